@@ -1,20 +1,33 @@
-//! The objects of a cluster from a file, served as they are: no controller changes them.
+//! The objects of a cluster from a dump, served as they are: no controller changes them.
 
+mod coverage;
+mod documents;
 mod files;
+mod layout;
+mod place;
 mod read;
+mod slim;
+
+pub use files::{DUMP, DUMP_FILES};
+pub(crate) use layout::read_layout;
+pub use read::DUMP_KEPT_BYTES;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use chrono::{DateTime, Datelike as _, Utc};
 use serde_json::Value;
 use windlass_input::InputError;
 
 use crate::api::ApiService;
 use crate::clock::SimClock;
 use crate::rng::Rng;
-use crate::store::resources::{ALL, CLUSTEROPERATORS, NODES, every};
+use crate::store::resources::{ALL, CLUSTEROPERATORS, MUTATINGWEBHOOKS, NODES, WEBHOOKS, every};
 use crate::store::{ResourceType, Store};
-use crate::world::json::{name, namespace, text};
+use crate::world::json::{name, namespace, text, time};
+use crate::world::snapshot::YEARS;
+use coverage::DumpCoverage;
+use read::{ObjectReader, ReadMode};
 
 /// The objects of a cluster, status included.
 ///
@@ -29,6 +42,11 @@ use crate::world::json::{name, namespace, text};
 pub struct FrozenCluster {
     objects: Vec<(&'static ResourceType, Value)>,
     left_out: BTreeMap<String, usize>,
+    /// Why each file or object could not be read.
+    skipped: Vec<String>,
+    coverage: DumpCoverage,
+    /// If the dump states it.
+    taken: Option<DateTime<Utc>>,
 }
 
 /// A file whose objects can't be served.
@@ -54,12 +72,53 @@ impl FrozenError {
 }
 
 impl FrozenCluster {
-    /// Reads the output of `oc get … -o yaml` or `windlass snapshot`: documents, lists or a
-    /// snapshot, as YAML or JSON. Of a directory, such as a must-gather, it reads all YAML files.
+    /// Like [`Self::load_dump`], but a single file is taken exactly as it is, or refused.
     pub fn load(path: &Path) -> Result<Self, FrozenError> {
-        let mut cluster = read::read(path)?;
+        Self::read(path, ReadMode::Exact)
+    }
+
+    /// Reads a must-gather, the output of `oc adm inspect` or `oc get`, or a snapshot: a file, a
+    /// directory or an archive. Secrets lose their data, and what can't be read is skipped.
+    pub fn load_dump(path: &Path) -> Result<Self, FrozenError> {
+        Self::read(path, ReadMode::Dump)
+    }
+
+    fn read(path: &Path, mode: ReadMode) -> Result<Self, FrozenError> {
+        let read = ObjectReader::read(path, mode).and_then(ObjectReader::finish);
+        let mut cluster = read.map_err(|error| FrozenError::new(path, error))?;
         cluster.identify();
         Ok(cluster)
+    }
+
+    /// The objects of a resource.
+    pub fn of<'a>(&'a self, wanted: &'a ResourceType) -> impl Iterator<Item = &'a Value> {
+        let all = self.objects.iter();
+        all.filter(move |(resource, _)| resource.same(wanted))
+            .map(|(_, object)| object)
+    }
+
+    /// Replaces the objects of a resource, without a change to what the dump [covers](Self::covers).
+    pub fn replace(&mut self, resource: &'static ResourceType, objects: Vec<Value>) {
+        self.objects.retain(|(other, _)| !other.same(resource));
+        self.objects
+            .extend(objects.into_iter().map(|object| (resource, object)));
+    }
+
+    /// When the dump says that it was taken, or else the latest time in its objects, or else now.
+    pub fn taken(&self) -> DateTime<Utc> {
+        let times = self.objects.iter().filter_map(|(_, it)| latest_time(it));
+        match self.taken.or_else(|| times.max()) {
+            Some(at) if YEARS.contains(&at.year()) => at,
+            _ => Utc::now(),
+        }
+    }
+
+    /// One line about the files and objects that could not be read, if any.
+    pub fn skipped_summary(&self) -> Option<String> {
+        Some(match self.skipped.split_first()? {
+            (only, []) => format!("skipped: {only}"),
+            (first, others) => format!("skipped: {first}; and {} more", others.len()),
+        })
     }
 
     pub fn len(&self) -> usize {
@@ -78,7 +137,7 @@ impl FrozenCluster {
     /// An API server with exactly these objects.
     pub fn serve(self, clock: SimClock) -> ApiService {
         let version = self.kubernetes();
-        let is_usual = |r: &ResourceType| ALL.iter().any(|usual| usual.same(r));
+        let is_usual = |r: &ResourceType| ALL.contains(&r) || r.group == WEBHOOKS.group;
         let is_all_usual = self.objects.iter().all(|(resource, _)| is_usual(resource));
         let store = Store::new(clock, 0);
         for (resource, object) in self.objects {
@@ -87,6 +146,7 @@ impl FrozenCluster {
         if !is_all_usual {
             store.serve(every());
         }
+        store.serve_also(&[&MUTATINGWEBHOOKS, &WEBHOOKS]);
         let service = ApiService::new(store);
         if let Some(version) = version {
             service.set_version(&version);
@@ -96,13 +156,9 @@ impl FrozenCluster {
 
     /// The release of Kubernetes that the control plane runs.
     fn kubernetes(&self) -> Option<String> {
-        let of = |wanted: ResourceType| {
-            self.objects
-                .iter()
-                .filter(move |(r, _)| **r == wanted)
-                .map(|(_, object)| object)
-        };
-        let operator = of(CLUSTEROPERATORS).find(|object| name(object) == "kube-apiserver");
+        let operator = self
+            .of(&CLUSTEROPERATORS)
+            .find(|object| name(object) == "kube-apiserver");
         let versions = operator
             .and_then(|object| object["status"]["versions"].as_array())
             .into_iter()
@@ -111,7 +167,7 @@ impl FrozenCluster {
             .filter(|v| v["name"] == "kube-apiserver")
             .find_map(|v| v["version"].as_str());
         let kubelet = || {
-            of(NODES)
+            self.of(&NODES)
                 .map(|node| text(node, "/status/nodeInfo/kubeletVersion"))
                 .find(|version| !version.is_empty())
         };
@@ -162,4 +218,19 @@ impl FrozenCluster {
 
 fn name_of(owner: &Value) -> String {
     text(owner, "/name").to_owned()
+}
+
+/// Nodes report every five minutes, so the latest of these times is close to that of the dump.
+fn latest_time(object: &Value) -> Option<DateTime<Utc>> {
+    let mut latest = time(object, "/metadata/creationTimestamp");
+    for condition in object["status"]["conditions"]
+        .as_array()
+        .into_iter()
+        .flatten()
+    {
+        for field in ["/lastHeartbeatTime", "/lastTransitionTime"] {
+            latest = latest.max(time(condition, field));
+        }
+    }
+    latest
 }

@@ -107,8 +107,15 @@ const WORKLOAD: [&str; 4] = [
     "status.replicas",
 ];
 
+/// Whether a KubeletConfig or ContainerRuntimeConfig has failed, but not what it sets.
+const NODE_SETTINGS: [&str; 3] = [
+    "metadata.generation",
+    "spec.machineConfigPoolSelector",
+    "status.observedGeneration",
+];
+
 /// Every kind, in the order in which they are read.
-pub const KINDS: [CapturedKind; 24] = [
+pub const KINDS: [CapturedKind; 26] = [
     kept(
         "config.openshift.io/v1",
         "ClusterVersion",
@@ -118,6 +125,9 @@ pub const KINDS: [CapturedKind; 24] = [
             "spec.clusterID",
             "spec.upstream",
             "spec.overrides",
+            "spec.desiredUpdate",
+            "status.availableUpdates",
+            "status.conditionalUpdates",
             "status.desired.version",
             "status.desired.image",
             "status.desired.channels",
@@ -174,6 +184,7 @@ pub const KINDS: [CapturedKind; 24] = [
             "spec.configuration.name",
             "status.configuration.name",
             "status.machineCount",
+            "status.updatedMachineCount",
             "status.degradedMachineCount",
         ],
     ),
@@ -228,6 +239,7 @@ pub const KINDS: [CapturedKind; 24] = [
             "spec.selector",
             "spec.pauseRequests",
             "spec.minHealthy",
+            "status.phase",
             "spec.unhealthyConditions",
         ],
     ),
@@ -238,6 +250,7 @@ pub const KINDS: [CapturedKind; 24] = [
         &[
             "metadata.ownerReferences",
             "spec.minAvailable",
+            "spec.unhealthyPodEvictionPolicy",
             "spec.maxUnavailable",
             "spec.selector",
             "status.currentHealthy",
@@ -266,6 +279,18 @@ pub const KINDS: [CapturedKind; 24] = [
         "MachineOSConfig",
         "machineosconfigs",
         &["spec.machineConfigPool.name"],
+    ),
+    kept(
+        "machineconfiguration.openshift.io/v1",
+        "KubeletConfig",
+        "kubeletconfigs",
+        &NODE_SETTINGS,
+    ),
+    kept(
+        "machineconfiguration.openshift.io/v1",
+        "ContainerRuntimeConfig",
+        "containerruntimeconfigs",
+        &NODE_SETTINGS,
     ),
     kept(
         "kubevirt.io/v1",
@@ -347,6 +372,8 @@ impl CapturedKind {
             self.kind,
             "ClusterVersion"
                 | "ClusterOperator"
+                | "ContainerRuntimeConfig"
+                | "KubeletConfig"
                 | "MachineConfigPool"
                 | "Node"
                 | "Pod"

@@ -37,12 +37,32 @@ const NEEDED: [&str; 4] = [
 pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     let access = app.cluster_access();
     let cluster = app.runner.connect(&access).await?;
-    let clock = access.settings.clock;
+    let snapshot = capture(app, &cluster, &access.settings.clock).await?;
+    write(app, &snapshot)?;
+    app.ui.info(&format!(
+        "exported {} objects of cluster {}; what looks like a secret is left out",
+        snapshot.objects.len(),
+        cluster.id()
+    ));
+    app.ui.info(if sim::IS_BUILT {
+        "next: windlass rehearse --from FILE eus-update"
+    } else {
+        "next: take the file to a windlass that has the simulator"
+    });
+    Ok(Exit::Done)
+}
+
+/// Reads the layout of a cluster.
+pub(crate) async fn capture(
+    app: &App,
+    cluster: &Cluster,
+    clock: &Arc<dyn Clock>,
+) -> Result<Capture, Failure> {
     let mut snapshot = Capture::new(cluster.time().to_datetime());
     for kept in &KINDS {
         let before = snapshot.objects.len();
-        let reading = ReadProgress::of(&cluster, &app.ui);
-        let read = read_with_retries(&cluster, &clock, kept).await;
+        let reading = ReadProgress::of(cluster, &app.ui);
+        let read = read_with_retries(cluster, clock, kept).await;
         drop(reading);
         match read {
             Ok(objects) => snapshot.objects.extend(objects),
@@ -70,18 +90,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
             "retry",
         )
     })?;
-    write(app, &snapshot)?;
-    app.ui.info(&format!(
-        "exported {} objects of cluster {}; what looks like a secret is left out",
-        snapshot.objects.len(),
-        cluster.id()
-    ));
-    app.ui.info(if sim::IS_BUILT {
-        "next: windlass rehearse --from FILE eus-update"
-    } else {
-        "next: take the file to a windlass that has the simulator"
-    });
-    Ok(Exit::Done)
+    Ok(snapshot)
 }
 
 fn write(app: &App, snapshot: &Capture) -> Result<(), Failure> {

@@ -1,306 +1,305 @@
-//! Parses files of objects, with line numbers in errors.
+//! Collects the objects of a dump's files.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use chrono::DateTime;
 use serde_json::Value;
-use serde_saphyr::Spanned;
 use windlass_input::InputError;
-use windlass_input::limits::{SNAPSHOT, SNAPSHOT_OBJECTS, count_text};
+use windlass_input::limits::{SNAPSHOT_OBJECTS, size_text};
 
-use super::{FrozenCluster, FrozenError, files};
-use crate::api::check_object;
+use super::FrozenCluster;
+use super::documents::{
+    CORRECT_IT, DocumentError, DocumentPosition, WRITE_IT, check, documents, entries, line, named,
+    resource, too_many_objects, type_name,
+};
+use super::files::{self, DUMP, DumpFiles};
+use super::place::{FilePlace, TIMESTAMP, VERSION, resources_of};
+use super::slim::{slim, weight_bytes};
 use crate::store::ResourceType;
-use crate::world::json::{name, namespace, text};
+use crate::world::json::{label, name, namespace, text};
 use crate::world::served_as;
-use crate::world::snapshot;
+use crate::world::snapshot::SnapshotFile;
 
-const WRITE_IT: &str = "write it with `oc get … -o yaml > FILE` or `windlass snapshot > FILE`";
-const CORRECT_IT: &str = "correct or remove that object; nothing was served";
+/// The objects that stay in memory.
+pub const DUMP_KEPT_BYTES: u64 = 1 << 30;
+/// More files or objects than this that can't be read are no accident.
+const MOST_SKIPPED: usize = 10_000;
 
-/// An object's position: its document, and its index if that is a list.
-#[derive(Clone, Copy)]
-struct DocumentPosition {
-    document: usize,
-    item: Option<usize>,
-}
-
-/// An error in an object.
-struct DocumentError {
-    at: DocumentPosition,
-    error: InputError,
-}
-
-impl DocumentError {
-    fn at(at: DocumentPosition, message: impl Into<String>, advice: &str) -> Self {
-        let error = InputError::new(message, advice);
-        Self { at, error }
-    }
-}
-
-pub(super) fn read(path: &Path) -> Result<FrozenCluster, FrozenError> {
-    let files = if path.is_dir() {
-        files::below(path)?
-    } else {
-        vec![path.to_owned()]
-    };
-    let mut reader = ObjectReader::default();
-    for file in &files {
-        reader
-            .read(file)
-            .map_err(|error| FrozenError::new(file, error))?;
-        if reader.cluster.len() > SNAPSHOT_OBJECTS {
-            return Err(FrozenError::new(path, too_many_objects()));
-        }
-    }
-    if reader.cluster.is_empty() {
-        let error = InputError::new("it has no objects that can be served", WRITE_IT);
-        return Err(FrozenError::new(path, error));
-    }
-    Ok(reader.cluster)
+/// How a single file is read. Directories and archives are always read as dumps.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum ReadMode {
+    /// Objects stay as they are, and a bad one is refused.
+    Exact,
+    /// Objects lose their secrets, a bad one is skipped, and the newer of two copies counts.
+    #[default]
+    Dump,
 }
 
 #[derive(Default)]
-struct ObjectReader<'a> {
+pub(super) struct ObjectReader {
+    mode: ReadMode,
     cluster: FrozenCluster,
-    /// By group, plural, namespace and name.
-    first_copies: HashMap<[String; 4], FirstCopy<'a>>,
+    /// Kept apart: a rehearsal takes it as it is.
+    snapshot: Option<SnapshotFile>,
+    /// Each object's index, by group, plural, namespace and name.
+    indexes: HashMap<[String; 4], usize>,
+    /// In [`ReadMode::Exact`], where each object is in the file.
+    positions: Vec<DocumentPosition>,
+    kept_bytes: usize,
+    has_several_clusters: bool,
 }
 
-struct FirstCopy<'a> {
-    file: &'a Path,
-    place: DocumentPosition,
-    /// Among the cluster's objects.
-    index: usize,
-}
-
-impl<'a> ObjectReader<'a> {
-    fn read(&mut self, file: &'a Path) -> Result<(), InputError> {
-        let text = SNAPSHOT.text(file)?;
-        let locate = |fault: DocumentError| InputError {
-            line: line(&text, fault.at),
-            ..fault.error
-        };
-        for (document, content) in documents(&text)?.into_iter().enumerate() {
-            for (place, object) in entries(document, content).map_err(locate)? {
-                self.add(file, &text, place, object).map_err(locate)?;
+impl ObjectReader {
+    pub(super) fn read(path: &Path, mode: ReadMode) -> Result<Self, InputError> {
+        let mut reader = Self::default();
+        match DumpFiles::open(path)? {
+            DumpFiles::One(text) => {
+                reader.mode = mode;
+                reader.read_file(FilePlace::Loose, &text)?;
             }
+            DumpFiles::Directory => {
+                files::in_directory(path, &mut |file, text| reader.visit(file, text))?;
+            }
+            DumpFiles::Archive(stream) => {
+                files::in_archive(stream, &mut |file, text| reader.visit(file, text))?;
+            }
+        }
+        reader.check_whole()?;
+        Ok(reader)
+    }
+
+    /// The snapshot, if that is all there was.
+    pub(super) fn take_only_snapshot(&mut self) -> Option<SnapshotFile> {
+        if self.cluster.is_empty() {
+            self.snapshot.take()
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn finish(mut self) -> Result<FrozenCluster, InputError> {
+        if let Some(snapshot) = self.snapshot.take() {
+            let checked = snapshot.check();
+            checked.map_err(|fault| InputError::new(fault, WRITE_IT))?;
+            self.cluster.coverage.note_snapshot(&snapshot);
+            self.cluster.taken = self.cluster.taken.max(Some(snapshot.taken));
+            for mut object in snapshot.objects {
+                if let Some(resource) = resource_of(&object) {
+                    slim(resource, &mut object);
+                    self.keep(resource, object);
+                }
+            }
+            self.check_whole()?;
+        }
+        if self.cluster.is_empty() {
+            let fault = match self.cluster.skipped.first() {
+                Some(first) => format!("it has no objects of a cluster, and {first}"),
+                None => "it has no objects of a cluster".to_owned(),
+            };
+            return Err(InputError::new(fault, WRITE_IT));
+        }
+        self.cluster.complete_coverage();
+        Ok(self.cluster)
+    }
+
+    fn check_whole(&self) -> Result<(), InputError> {
+        if self.has_several_clusters {
+            let advice = "name the directory or file of one of them";
+            Err(InputError::new("it has dumps of several clusters", advice))
+        } else if self.cluster.len() + self.cluster.left_out.len() > SNAPSHOT_OBJECTS {
+            Err(too_many_objects())
+        } else if self.kept_bytes as u64 > DUMP_KEPT_BYTES {
+            Err(DUMP.exceeded(&format!("{} of objects", size_text(DUMP_KEPT_BYTES))))
+        } else if self.cluster.skipped.len() > MOST_SKIPPED {
+            Err(DUMP.exceeded("10,000 damaged files or objects"))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// One of many files: if it can't be read, the others still count.
+    fn visit(&mut self, file: &Path, text: Result<String, InputError>) -> Result<(), InputError> {
+        if let Err(error) = text.and_then(|text| self.read_member(file, &text)) {
+            for resource in resources_of(file) {
+                self.cluster.coverage.note_loss(resource);
+            }
+            let file = file.display();
+            // A parser's message may quote a secret.
+            let note = match error.line {
+                Some(line) => format!("{file} is damaged at line {line}"),
+                None => format!("{file} can't be read: {}", error.fault),
+            };
+            self.kept_bytes += note.len();
+            self.cluster.skipped.push(note);
+        }
+        self.check_whole()
+    }
+
+    fn read_member(&mut self, file: &Path, text: &str) -> Result<(), InputError> {
+        if file.ends_with(TIMESTAMP) {
+            for line in text.lines() {
+                if let Ok((at, _)) = DateTime::parse_and_remainder(line, "%Y-%m-%d %T%.f %z") {
+                    self.cluster.taken = self.cluster.taken.max(Some(at.to_utc()));
+                }
+            }
+        } else if file.ends_with(VERSION) {
+            if text.lines().next() == Some("openshift/must-gather") {
+                self.cluster.coverage.note_must_gather();
+            }
+        } else if text.contains("apiVersion") {
+            self.read_file(FilePlace::of(file), text)?;
+        } else if FilePlace::of(file) != FilePlace::Loose && !resources_of(file).is_empty() {
+            return Err(InputError::new("it has no objects", WRITE_IT));
         }
         Ok(())
     }
 
-    /// A must-gather has some objects twice: in a list, and in a file of their own.
-    fn add(
+    fn read_file(&mut self, place: FilePlace<'_>, content: &str) -> Result<(), InputError> {
+        let is_dump = self.mode == ReadMode::Dump;
+        if is_dump && content.lines().any(|line| line.starts_with("windlass:")) {
+            self.keep_snapshot(SnapshotFile::parse(content)?);
+            return Ok(());
+        }
+        let mut namespaces = BTreeMap::new();
+        for (number, document) in documents(content)?.into_iter().enumerate() {
+            let document = unwrapped(document)?;
+            if is_dump && document.get("windlass").is_some() {
+                let snapshot = serde_json::from_value(document);
+                self.keep_snapshot(snapshot.map_err(|e| InputError::new(e.to_string(), WRITE_IT))?);
+                continue;
+            }
+            if let Some(kind) = text(&document, "/kind").strip_suffix("List")
+                && let Some(resource) = served_as(text(&document, "/apiVersion"), kind)
+            {
+                self.cluster.coverage.note_list(resource, place);
+            }
+            for (at, object) in entries(number, document).map_err(|it| it.located(content))? {
+                if let Some(resource) = resource_of(&object) {
+                    let of_kind = namespaces.entry((resource.group, resource.plural));
+                    let (_, seen) = of_kind.or_insert((resource, BTreeSet::new()));
+                    seen.insert(namespace(&object).to_owned());
+                }
+                if is_dump {
+                    self.add(at, object);
+                } else {
+                    let added = self.add_exactly(content, at, object);
+                    added.map_err(|it| it.located(content))?;
+                }
+            }
+        }
+        for (resource, seen) in namespaces.into_values() {
+            self.cluster.coverage.note_objects(resource, &seen, place);
+        }
+        Ok(())
+    }
+
+    fn keep_snapshot(&mut self, snapshot: SnapshotFile) {
+        self.has_several_clusters |= self.snapshot.replace(snapshot).is_some();
+    }
+
+    fn add(&mut self, at: DocumentPosition, mut object: Value) {
+        let Some(resource) = resource_of(&object) else {
+            // Other JSON and YAML, such as etcd's status, has no kind.
+            if object["kind"].is_string() {
+                self.leave_out(&object);
+            }
+            return;
+        };
+        // OLM copies an operator into every namespace.
+        if label(&object, "olm.copiedFrom").is_some() {
+            return;
+        }
+        slim(resource, &mut object);
+        match check(at, resource, &object) {
+            Ok(()) => self.keep(resource, object),
+            Err(bad) => {
+                self.cluster.coverage.note_loss(resource);
+                self.kept_bytes += bad.error.fault.len();
+                self.cluster.skipped.push(bad.error.fault);
+            }
+        }
+    }
+
+    fn add_exactly(
         &mut self,
-        file: &'a Path,
-        text: &str,
-        place: DocumentPosition,
+        content: &str,
+        at: DocumentPosition,
         object: Value,
     ) -> Result<(), DocumentError> {
-        let Some(resource) = resource(place, &object)? else {
-            *self.cluster.left_out.entry(type_name(&object)).or_default() += 1;
+        let Some(resource) = resource(at, &object)? else {
+            self.leave_out(&object);
             return Ok(());
         };
-        check(place, resource, &object)?;
-        let key = [
-            resource.group,
-            resource.plural,
-            namespace(&object),
-            name(&object),
-        ]
-        .map(str::to_owned);
-        let Some(first) = self.first_copies.get(&key) else {
-            let index = self.cluster.len();
-            self.first_copies
-                .insert(key, FirstCopy { file, place, index });
-            self.cluster.objects.push((resource, object));
+        check(at, resource, &object)?;
+        let Some(&first) = self.indexes.get(&key(resource, &object)) else {
+            self.positions.push(at);
+            self.keep(resource, object);
             return Ok(());
         };
-        if self.cluster.objects[first.index].1 == object {
+        if self.cluster.objects[first].1 == object {
             return Ok(());
         }
-        let origin = if first.file == file
-            && let Some(line) = line(text, first.place)
-        {
-            format!("on line {line}")
-        } else {
-            format!("in {}", first.file.display())
-        };
+        let origin = line(content, self.positions[first]);
+        let origin = origin.map_or_else(String::new, |line| format!(", first on line {line}"));
         let message = format!(
-            "{} appears twice, first {origin}, and the copies differ",
+            "{} appears twice{origin}, and the copies differ",
             named(&object)
         );
-        Err(DocumentError::at(place, message, CORRECT_IT))
+        Err(DocumentError::at(at, message, CORRECT_IT))
     }
-}
 
-fn too_many_objects() -> InputError {
-    SNAPSHOT.exceeded(&format!("{} objects", count_text(SNAPSHOT_OBJECTS)))
-}
-
-fn documents(text: &str) -> Result<Vec<Value>, InputError> {
-    let documents: Vec<Value> = if text.trim_start().starts_with('{') {
-        SNAPSHOT.json_documents(text)?
-    } else {
-        SNAPSHOT.yaml_documents(text)?
-    };
-    let objects = |document: &Value| {
-        let listed = |key: &str| document[key].as_array().map_or(0, Vec::len);
-        (listed("items") + listed("objects")).max(1)
-    };
-    if documents.iter().map(objects).sum::<usize>() > SNAPSHOT_OBJECTS {
-        return Err(too_many_objects());
+    fn leave_out(&mut self, object: &Value) {
+        let kind = type_name(object);
+        self.kept_bytes += kind.len();
+        *self.cluster.left_out.entry(kind).or_default() += 1;
     }
-    Ok(documents)
-}
 
-/// The objects in a document: a single object, a list or a snapshot.
-fn entries(
-    document: usize,
-    mut content: Value,
-) -> Result<Vec<(DocumentPosition, Value)>, DocumentError> {
-    let whole = DocumentPosition {
-        document,
-        item: None,
-    };
-    let listed = |items: Vec<Value>| {
-        items
-            .into_iter()
-            .enumerate()
-            .map(|(item, object)| {
-                (
-                    DocumentPosition {
-                        document,
-                        item: Some(item),
-                    },
-                    object,
-                )
-            })
-            .collect()
-    };
-    if content.get("windlass").is_some() {
-        snapshot::check_format(&content)
-            .map_err(|message| DocumentError::at(whole, message, WRITE_IT))?;
-        let objects = content
-            .get_mut("objects")
-            .and_then(Value::as_array_mut)
-            .map(std::mem::take);
-        return objects
-            .map(listed)
-            .ok_or_else(|| DocumentError::at(whole, "the snapshot has no objects", WRITE_IT));
-    }
-    let kind = text(&content, "/kind").to_owned();
-    let version = content["apiVersion"].clone();
-    match (
-        kind.strip_suffix("List"),
-        content.get_mut("items").map(Value::take),
-    ) {
-        (Some(kind), Some(Value::Array(mut items))) => {
-            // Items of a typed list omit the type fields.
-            for item in items
-                .iter_mut()
-                .filter(|item| !kind.is_empty() && item.is_object() && item["kind"].is_null())
-            {
-                (item["kind"], item["apiVersion"]) = (kind.into(), version.clone());
-            }
-            Ok(listed(items))
-        }
-        (Some(_), Some(Value::Null)) => Ok(vec![]),
-        _ => Ok(vec![(whole, content)]),
-    }
-}
-
-/// An object's resource type; `None` if the simulated server does not support it.
-fn resource(
-    place: DocumentPosition,
-    object: &Value,
-) -> Result<Option<&'static ResourceType>, DocumentError> {
-    for field in ["apiVersion", "kind"] {
-        if text(object, &format!("/{field}")).is_empty() {
-            return Err(DocumentError::at(
-                place,
-                format!("this is not a Kubernetes object: it has no {field}"),
-                CORRECT_IT,
-            ));
+    /// A must-gather takes minutes, and has some objects twice.
+    fn keep(&mut self, resource: &'static ResourceType, object: Value) {
+        let next = self.cluster.len();
+        let index = *self.indexes.entry(key(resource, &object)).or_insert(next);
+        let Some((_, known)) = self.cluster.objects.get_mut(index) else {
+            self.kept_bytes += weight_bytes(&object);
+            self.cluster.objects.push((resource, object));
+            return;
+        };
+        self.has_several_clusters |= known["spec"]["clusterID"] != object["spec"]["clusterID"];
+        if revision(&object) > revision(known) {
+            self.kept_bytes = self.kept_bytes + weight_bytes(&object) - weight_bytes(known);
+            *known = object;
         }
     }
-    Ok(served_as(
-        text(object, "/apiVersion"),
-        text(object, "/kind"),
-    ))
 }
 
-fn check(
-    place: DocumentPosition,
-    resource: &ResourceType,
-    object: &Value,
-) -> Result<(), DocumentError> {
-    let missing = |field: &str| {
-        DocumentError::at(
-            place,
-            format!("{} has no metadata.{field}", named(object)),
-            CORRECT_IT,
-        )
-    };
-    if name(object).is_empty() {
-        return Err(missing("name"));
+/// The snapshot in a bug report; any other document as it is.
+fn unwrapped(mut document: Value) -> Result<Value, InputError> {
+    if document["windlass"] != "bug-report" {
+        return Ok(document);
     }
-    if resource.namespaced && namespace(object).is_empty() {
-        return Err(missing("namespace"));
+    if document["layout"].is_null() {
+        return Err(InputError::new(
+            "this bug report was written without its cluster, so it has no layout",
+            "write it again where the cluster can be reached",
+        ));
     }
-    for part in ["spec", "status"] {
-        if object
-            .get(part)
-            .is_some_and(|part| !part.is_object() && !part.is_null())
-        {
-            return Err(DocumentError::at(
-                place,
-                format!("{}: {part} is not a mapping", named(object)),
-                CORRECT_IT,
-            ));
-        }
-    }
-    check_object(resource, object)
-        .map_err(|error| DocumentError::at(place, error.message, CORRECT_IT))
+    Ok(document["layout"].take())
 }
 
-fn type_name(object: &Value) -> String {
-    format!(
-        "{} ({})",
-        text(object, "/kind"),
-        text(object, "/apiVersion")
-    )
+fn resource_of(object: &Value) -> Option<&'static ResourceType> {
+    served_as(text(object, "/apiVersion"), text(object, "/kind"))
 }
 
-fn named(object: &Value) -> String {
-    let kind = text(object, "/kind");
-    let ns = namespace(object);
-    let name = name(object);
-    let parts = [ns, name]
-        .into_iter()
-        .filter(|part| !part.is_empty())
-        .collect::<Vec<_>>()
-        .join("/");
-    format!("{kind} {parts}").trim_end().to_owned()
+fn key(resource: &ResourceType, object: &Value) -> [String; 4] {
+    [
+        resource.group,
+        resource.plural,
+        namespace(object),
+        name(object),
+    ]
+    .map(str::to_owned)
 }
 
-/// The lists whose entries are objects.
-#[derive(Deserialize)]
-struct Lists {
-    items: Option<Vec<Spanned<IgnoredAny>>>,
-    objects: Option<Vec<Spanned<IgnoredAny>>>,
-}
-
-/// The line an object starts on. Parses the text again, so it is only used for errors.
-fn line(text: &str, place: DocumentPosition) -> Option<u64> {
-    let Some(item) = place.item else {
-        let documents: Vec<Spanned<IgnoredAny>> = SNAPSHOT.yaml_documents(text).ok()?;
-        return Some(documents.get(place.document)?.referenced.line());
-    };
-    let documents: Vec<Lists> = SNAPSHOT.yaml_documents(text).ok()?;
-    let lists = documents.get(place.document)?;
-    let items = lists.items.as_ref().or(lists.objects.as_ref())?;
-    Some(items.get(item)?.referenced.line())
+fn revision(object: &Value) -> Option<u64> {
+    text(object, "/metadata/resourceVersion").parse().ok()
 }

@@ -84,6 +84,12 @@ impl SnapshotFile {
             overlay_fields(store, version, &fields)?;
             keep_release_image(store, version)?;
         }
+        for config in self
+            .of("KubeletConfig")
+            .chain(self.of("ContainerRuntimeConfig"))
+        {
+            keep_failure(store, config)?;
+        }
         self.hold_back(store)?;
         [CLUSTERVERSIONS, MACHINECONFIGPOOLS]
             .iter()
@@ -213,6 +219,23 @@ impl SnapshotFile {
             .filter(|pod| nodes.contains(text(pod, "/spec/nodeName")));
         running.map(|pod| pod_draft(pod, plan)).collect()
     }
+}
+
+/// Adds node settings that have failed. The others are part of their pools' configurations already.
+fn keep_failure(store: &Store, config: &Value) -> Result<(), ApiError> {
+    let status = &config["status"];
+    let last = status["conditions"].as_array().and_then(|all| all.last());
+    let has_succeeded = last.is_some_and(|it| {
+        it["type"] == "Success" || (it["type"] == "Accepted" && it["status"] == "True")
+    });
+    if has_succeeded && status["observedGeneration"] == config["metadata"]["generation"] {
+        return Ok(());
+    }
+    let mut failed = config.clone();
+    failed["status"]["observedGeneration"] = json!(0);
+    // Without its settings, the simulated controller would find nothing wrong.
+    json::annotate(&mut failed, "sim.windlass.dev/unobserved", "");
+    overlays::apply(store, &failed)
 }
 
 /// Replaces the invented image of the installed release by the one that the history has, too.

@@ -40,22 +40,25 @@ pub struct SnapshotFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub graph: Option<UpdateGraph>,
     pub objects: Vec<Value>,
+    /// What the dump lacked that it was made from.
+    #[serde(skip)]
+    pub gaps: Vec<String>,
 }
 
 /// Size in bytes from which parsing YAML is worth two threads.
 const LARGE: usize = 1 << 20;
 /// Valid snapshot years. Ages are computed from the date, and times 300,000 years away would
 /// overflow.
-const YEARS: std::ops::RangeInclusive<i32> = 0..=9999;
+pub(crate) const YEARS: std::ops::RangeInclusive<i32> = 0..=9999;
 
 /// An unusable snapshot file.
 #[derive(Debug, Error)]
 pub enum SnapshotError {
     /// The file can't be read, is too large, or is not a snapshot.
-    #[error("read the snapshot {}; {}", error.of_file(path), error.advice)]
+    #[error("read {}; {}", error.of_file(path), error.advice)]
     Read { path: PathBuf, error: InputError },
     /// A malformed or missing object.
-    #[error("use the snapshot {}: {message}; fix it, or write a new one with `windlass snapshot`", path.display())]
+    #[error("use {}: {message}; fix it, or write a new one with `windlass snapshot`", path.display())]
     Content {
         path: PathBuf,
         /// Which object, and what is wrong with it.
@@ -76,19 +79,15 @@ impl SnapshotFile {
             unread: vec![],
             graph: None,
             objects: vec![],
+            gaps: vec![],
         }
     }
 
-    /// Reads a snapshot from a file and checks it.
+    /// Reads a snapshot, or makes one of any other dump, and checks it.
     pub fn load(path: &std::path::Path) -> Result<Self, SnapshotError> {
-        let failed = |error| SnapshotError::Read {
+        let snapshot = crate::frozen::read_layout(path).map_err(|error| SnapshotError::Read {
             path: path.into(),
             error,
-        };
-        let text = SNAPSHOT.text(path).map_err(|error| failed(error.into()))?;
-        let snapshot = Self::parse(&text).map_err(|mut error| {
-            error.advice += " (`windlass snapshot > FILE` writes a new one)";
-            failed(error)
         })?;
         snapshot.check().map_err(|message| SnapshotError::Content {
             path: path.into(),
@@ -97,7 +96,7 @@ impl SnapshotFile {
         Ok(snapshot)
     }
 
-    fn parse(text: &str) -> Result<Self, InputError> {
+    pub(crate) fn parse(text: &str) -> Result<Self, InputError> {
         if text.trim_start().starts_with('{') {
             return SNAPSHOT.json(text);
         }

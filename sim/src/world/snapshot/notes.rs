@@ -14,6 +14,7 @@ impl SnapshotFile {
     /// Describes how a rehearsal will differ from the real cluster, one line each.
     pub fn notes(&self) -> Vec<String> {
         let mut notes: Vec<String> = self.unread.iter().map(|what| unread(what)).collect();
+        notes.extend(self.gaps.iter().cloned());
         if self.graph.is_none() {
             notes.push(
                 "the update graph is not in the snapshot; it is generated from the version"
@@ -51,7 +52,8 @@ impl SnapshotFile {
         let mut notes = vec![];
         if self.is_updating() {
             notes.push(format!(
-                "an update was in progress; the rehearsal starts with {} installed",
+                "an update was in progress; the rehearsal starts with {} installed on the control \
+                 plane",
                 text(version, "/status/desired/version")
             ));
         }
@@ -85,11 +87,18 @@ impl SnapshotFile {
 
     fn pools(&self) -> Vec<String> {
         let mut notes = vec![];
+        let unfinished = self.unfinished_pools();
         for pool in self.of("MachineConfigPool") {
             let pool_name = name(pool);
             let wanted = text(pool, "/spec/configuration/name");
             let has = text(pool, "/status/configuration/name");
-            if wanted != has && pool["spec"]["paused"] != true {
+            let is_paused = pool["spec"]["paused"] == true;
+            if !is_paused && unfinished.contains_key(pool_name) {
+                notes.push(format!(
+                    "pool {pool_name} was not paused; the rehearsal pauses it, and then updates \
+                     its remaining nodes"
+                ));
+            } else if !is_paused && wanted != has {
                 notes.push(format!(
                     "pool {pool_name} was being updated; the rehearsal starts with the pool up \
                      to date"
@@ -118,9 +127,10 @@ impl SnapshotFile {
             .map(name)
             .filter(|node| !placed.contains(&(*node).to_owned()))
             .collect();
+        let moving = self.moving_nodes();
         let down: Vec<&str> = self
             .of("Node")
-            .filter(|n| !condition_is(n, "Ready", "True"))
+            .filter(|n| !condition_is(n, "Ready", "True") && !moving.contains(name(n)))
             .map(name)
             .collect();
         let mut notes = vec![];

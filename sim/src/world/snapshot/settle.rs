@@ -1,10 +1,11 @@
-//! Fast-forwards a snapshot taken during an update to the end of that update.
+//! Brings a snapshot taken during an update to a state from which a run can do the rest.
 //!
-//! The simulated operators start idle. Paused pools are not part of the update and stay on their
-//! nodes' release.
+//! The simulated operators start idle, so the control plane is fast-forwarded to its target. The
+//! nodes of other pools stay on their release, and their pools are paused.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use chrono::TimeDelta;
 use serde_json::{Value, json};
 
 use super::{SnapshotFile, pool_of, rank};
@@ -13,10 +14,16 @@ use crate::store::resources::{MACHINECONFIGPOOLS, MACHINECONFIGS, NODES};
 use crate::store::{ApiError, Store};
 use crate::world::graph::Release;
 use crate::world::json::{
-    ConditionValue, annotate, annotation, condition_is, name, set_condition, text,
+    ConditionValue, annotate, annotation, condition, condition_is, name, node_ready, set_condition,
+    text, time,
 };
 use crate::world::pools::{WAITING_TAINT, mco};
 use crate::world::render::{prepared_for, rendered_object, selected};
+
+/// A pod that has not been ready for longer than this is broken, not starting.
+const POD_START: TimeDelta = TimeDelta::minutes(10);
+/// Stands for a configuration that the new release has not rendered yet.
+const COMING_CONFIG: &str = "rendered-later";
 
 impl SnapshotFile {
     /// Whether the version operator was applying a release.
@@ -26,8 +33,10 @@ impl SnapshotFile {
             .is_some_and(|v| condition_is(v, "Progressing", "True") || partial(v))
     }
 
-    /// The same cluster with the update completed.
+    /// The same cluster with nothing under way.
     pub(super) fn settled(mut self) -> Self {
+        self.start_displaced_pods();
+        self.stop_pools();
         let updating = self.is_updating();
         let moving = self.moving_nodes();
         let taken = rfc3339(self.taken);
@@ -42,9 +51,110 @@ impl SnapshotFile {
         self
     }
 
+    /// Whether the update has yet to reach the machine-config operator, which comes last.
+    fn is_before_rendering(&self) -> bool {
+        let Some(version) = self.one("ClusterVersion") else {
+            return false;
+        };
+        let operator = self
+            .of("ClusterOperator")
+            .find(|it| name(it) == "machine-config");
+        let versions = operator.and_then(|it| it["status"]["versions"].as_array());
+        let target = &version["status"]["desired"]["version"];
+        let mut pools = self.of("MachineConfigPool");
+        self.is_updating()
+            && versions
+                .into_iter()
+                .flatten()
+                .all(|it| it["version"] != *target)
+            && !pools.any(|pool| name(pool) == "master" && has_new_target(pool))
+    }
+
+    /// By pool outside the control plane: the nodes that have yet to get the cluster's release.
+    pub(super) fn unfinished_pools(&self) -> BTreeMap<String, BTreeSet<String>> {
+        let is_early = self.is_before_rendering();
+        let mut pools: Vec<&Value> = self.of("MachineConfigPool").collect();
+        pools.sort_by_key(|pool| (rank(name(pool)), name(pool)));
+        let mut unfinished = BTreeMap::<String, BTreeSet<String>>::new();
+        for node in self.of("Node") {
+            let home = pool_of(&pools, node).filter(|it| !matches!(*it, "master" | "arbiter"));
+            let Some(pool) = pools.iter().find(|pool| Some(name(pool)) == home) else {
+                continue;
+            };
+            let is_behind = has_new_target(pool)
+                && annotation(node, &mco("currentConfig"))
+                    != text(pool, "/spec/configuration/name");
+            if (is_early || is_behind) && self.older_release(node).is_some() {
+                let nodes = unfinished.entry(name(pool).to_owned()).or_default();
+                nodes.insert(name(node).to_owned());
+            }
+        }
+        unfinished
+    }
+
+    /// Makes the pods ready that were just starting, or whose node was rebooting.
+    fn start_displaced_pods(&mut self) {
+        let mut rebooting = self.moving_nodes();
+        if rebooting.is_empty() && !self.is_updating() {
+            return;
+        }
+        for node in self.of("Node").filter(|node| node_ready(node)) {
+            rebooting.remove(name(node));
+        }
+        for pod in self.objects.iter_mut().filter(|it| it["kind"] == "Pod") {
+            let since = condition(pod, "Ready").and_then(|it| time(it, "/lastTransitionTime"));
+            if since.is_none_or(|since| self.taken - since < POD_START)
+                || rebooting.contains(text(pod, "/spec/nodeName"))
+            {
+                pod["status"]["conditions"] = json!([{ "type": "Ready", "status": "True" }]);
+            }
+        }
+    }
+
+    /// Pauses the unfinished pools. A node that was draining or rebooting starts again.
+    fn stop_pools(&mut self) {
+        let is_early = self.is_before_rendering();
+        let pools = self.unfinished_pools();
+        let taken = rfc3339(self.taken);
+        for object in &mut self.objects {
+            if object["kind"] == "MachineConfigPool" && pools.contains_key(name(object)) {
+                if is_early {
+                    object["spec"]["configuration"] = json!({ "name": COMING_CONFIG });
+                }
+                pause(object, &taken);
+            } else if object["kind"] == "Node" && pools.values().any(|it| it.contains(name(object)))
+            {
+                let current = annotation(object, &mco("currentConfig")).to_owned();
+                if annotation(object, &mco("desiredConfig")) != current {
+                    annotate(object, &mco("desiredConfig"), &current);
+                    return_to_service(object);
+                }
+            }
+        }
+    }
+
+    /// The newest of the cluster's earlier releases that fits a node's kubelet.
+    fn older_release(&self, node: &Value) -> Option<Release> {
+        let history = self.one("ClusterVersion")?["status"]["history"].as_array()?;
+        let kubelet = text(node, "/status/nodeInfo/kubeletVersion");
+        let older = history.iter().skip(1);
+        older
+            .map(|entry| Release::unlisted(text(entry, "/version")))
+            .find(|release| minor(&release.kubelet()) == minor(kubelet))
+    }
+
+    /// The oldest release of a paused pool, if one is behind the control plane.
+    pub fn unfinished_since(&self) -> Option<String> {
+        let oldest = self
+            .held_back()
+            .into_values()
+            .min_by_key(Release::ordinal)?;
+        Some(oldest.version)
+    }
+
     /// Nodes that the machine-config operator was updating, or would have: those behind the target
     /// of a pool that is not paused.
-    fn moving_nodes(&self) -> BTreeSet<String> {
+    pub(super) fn moving_nodes(&self) -> BTreeSet<String> {
         let mut pools: Vec<&Value> = self.of("MachineConfigPool").collect();
         pools.sort_by_key(|pool| (rank(name(pool)), name(pool)));
         let behind = |node: &&Value| {
@@ -86,30 +196,13 @@ impl SnapshotFile {
     /// Paused pools whose nodes run an older release than the control plane, with that release.
     fn held_back(&self) -> BTreeMap<String, Release> {
         let nodes = self.waiting_nodes();
-        let history = self
-            .one("ClusterVersion")
-            .and_then(|v| v["status"]["history"].as_array())
-            .into_iter()
-            .flatten();
-        let older: Vec<Release> = history
-            .skip(1)
-            .map(|entry| Release::unlisted(text(entry, "/version")))
-            .collect();
-        let paused = self.of("MachineConfigPool").filter(|pool| {
-            pool["spec"]["paused"] == true
-                && text(pool, "/spec/configuration/name")
-                    != text(pool, "/status/configuration/name")
-        });
+        let paused = self
+            .of("MachineConfigPool")
+            .filter(|pool| pool["spec"]["paused"] == true && has_new_target(pool));
         let running = |pool: &Value| {
             let first = nodes.get(name(pool))?.first()?;
-            let kubelet = text(
-                self.of("Node").find(|node| name(node) == first)?,
-                "/status/nodeInfo/kubeletVersion",
-            );
-            let release = older
-                .iter()
-                .find(|release| minor(&release.kubelet()) == minor(kubelet))?;
-            Some((name(pool).to_owned(), release.clone()))
+            let node = self.of("Node").find(|node| name(node) == first)?;
+            Some((name(pool).to_owned(), self.older_release(node)?))
         };
         paused.filter_map(running).collect()
     }
@@ -164,6 +257,24 @@ impl SnapshotFile {
     }
 }
 
+fn has_new_target(pool: &Value) -> bool {
+    text(pool, "/spec/configuration/name") != text(pool, "/status/configuration/name")
+}
+
+/// Pauses a pool as an earlier run would have, so that the next one continues it.
+fn pause(pool: &mut Value, now: &str) {
+    if pool["spec"]["paused"] == true {
+        return;
+    }
+    pool["spec"]["paused"] = json!(true);
+    pool["metadata"]["managedFields"] = json!([{
+        "manager": "windlass",
+        "operation": "Update",
+        "time": now,
+        "fieldsV1": { "f:spec": { "f:paused": {} } },
+    }]);
+}
+
 /// The minor version of a kubelet, as text.
 fn minor(kubelet: &str) -> Option<&str> {
     kubelet.split('.').nth(1)
@@ -197,6 +308,13 @@ fn rest(operator: &mut Value) {
 
 /// Clears a node's update state: the cordon, the reboot and the previous version.
 fn arrive(node: &mut Value) {
+    return_to_service(node);
+    if let Some(info) = node["status"]["nodeInfo"].as_object_mut() {
+        info.retain(|key, _| key == "architecture");
+    }
+}
+
+fn return_to_service(node: &mut Value) {
     let spec = node["spec"].as_object_mut();
     spec.map(|spec| spec.remove("unschedulable"));
     if let Some(taints) = node["spec"]["taints"].as_array_mut() {
@@ -207,8 +325,5 @@ fn arrive(node: &mut Value) {
     }
     if let Some(status) = node["status"].as_object_mut() {
         status.remove("conditions");
-    }
-    if let Some(info) = node["status"]["nodeInfo"].as_object_mut() {
-        info.retain(|key, _| key == "architecture");
     }
 }

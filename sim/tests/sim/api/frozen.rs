@@ -237,23 +237,20 @@ fn a_bad_file_is_refused_with_its_line() -> Result<()> {
 }
 
 #[test]
-fn a_directory_is_read_with_its_equal_copies() -> Result<()> {
+fn a_directory_is_read_with_the_newest_of_its_copies() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let inner = dir.path().join("namespaces");
     std::fs::create_dir(&inner)?;
     std::fs::write(inner.join("current.log"), "not: [yaml")?;
     std::os::unix::fs::symlink(dir.path(), inner.join("loop"))?;
-    let first = write(dir.path(), &DOCUMENTS.repeat(2))?;
+    write(dir.path(), &DOCUMENTS.repeat(2))?;
     write(&inner, DOCUMENTS)?;
     assert_eq!(FrozenCluster::load(dir.path())?.len(), 4);
 
-    let second = write(&inner, &DOCUMENTS.replace("replicas: 1", "replicas: 2"))?;
-    let error = FrozenCluster::load(dir.path()).err().context("taken")?;
-    let expected = format!(
-        "{} line 21: ReplicaSet shop/web appears twice, first in {}, and the copies differ",
-        second.display(),
-        first.display()
-    );
-    assert_eq!(error.to_string(), expected);
+    let newer = DOCUMENTS.replace("812", "1812").replace("stable", "fast");
+    write(&inner, &newer)?;
+    let cluster = FrozenCluster::load(dir.path())?;
+    let version = cluster.of(&resources::CLUSTERVERSIONS).next();
+    assert_eq!(version.context("one")?["spec"]["channel"], "fast-4.18");
     Ok(())
 }

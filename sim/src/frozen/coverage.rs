@@ -1,0 +1,208 @@
+//! Tells "the cluster has none" from "the dump does not say".
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+use windlass_snapshot::{CaptureScope, KINDS};
+
+use super::FrozenCluster;
+use super::place::FilePlace;
+use crate::store::ResourceType;
+use crate::store::resources::{
+    APIREQUESTCOUNTS, CERTIFICATESIGNINGREQUESTS, CLUSTEROPERATORS, CLUSTERSERVICEVERSIONS,
+    CONFIGMAPS, CRDS, IMAGECONTENTSOURCEPOLICIES, MACHINECONFIGPOOLS, MACHINECONFIGS,
+    MUTATINGWEBHOOKS, NAMESPACES, NODES, PERSISTENTVOLUMES, SECRETS, SUBSCRIPTIONS, WEBHOOKS,
+    loadable,
+};
+use crate::world::json::{name, text};
+use crate::world::served_as;
+use crate::world::snapshot::SnapshotFile;
+
+/// What the default must-gather asks for in the whole cluster. It writes no file if there is none.
+const GATHERED: [&ResourceType; 5] = [
+    &CERTIFICATESIGNINGREQUESTS,
+    &CLUSTERSERVICEVERSIONS,
+    &IMAGECONTENTSOURCEPOLICIES,
+    &PERSISTENTVOLUMES,
+    &SUBSCRIPTIONS,
+];
+
+/// `oc adm inspect` also fetches single ones of these, so one does not stand for all.
+const PICKED: [&ResourceType; 4] = [&CRDS, &MUTATINGWEBHOOKS, &NAMESPACES, &WEBHOOKS];
+
+/// Every cluster has these. If a dump has none, someone has removed them.
+const NEVER_EMPTY: [&ResourceType; 4] = [
+    &APIREQUESTCOUNTS,
+    &CLUSTERSERVICEVERSIONS,
+    &MACHINECONFIGS,
+    &NODES,
+];
+
+/// A dump without one of these has only a selection of their kind.
+const LANDMARKS: [(&ResourceType, &str); 5] = [
+    (&CLUSTEROPERATORS, "kube-apiserver"),
+    (&CLUSTEROPERATORS, "machine-config"),
+    (&CRDS, "clusterversions.config.openshift.io"),
+    (&MACHINECONFIGPOOLS, "master"),
+    (&MACHINECONFIGPOOLS, "worker"),
+];
+
+/// The parts of a cluster that a dump has in full.
+#[derive(Clone, Debug, Default)]
+pub(super) struct DumpCoverage {
+    /// Resource, namespace and name. An empty namespace or name stands for all.
+    parts: BTreeSet<[String; 3]>,
+    /// The resources of which objects were lost.
+    incomplete: BTreeSet<String>,
+    /// Whether the operators were inspected, which also fetches their related objects.
+    has_related_objects: bool,
+}
+
+/// As a CustomResourceDefinition is named.
+fn full_name(resource: &ResourceType) -> String {
+    format!("{}.{}", resource.plural, resource.group)
+}
+
+fn part(resource: &ResourceType, namespace: &str, name: &str) -> [String; 3] {
+    [full_name(resource), namespace.to_owned(), name.to_owned()]
+}
+
+impl DumpCoverage {
+    fn add(&mut self, resource: &ResourceType, namespace: &str) {
+        self.parts.insert(part(resource, namespace, ""));
+    }
+
+    pub(super) fn note_loss(&mut self, resource: &ResourceType) {
+        self.incomplete.insert(full_name(resource));
+    }
+
+    pub(super) fn note_must_gather(&mut self) {
+        for resource in GATHERED {
+            self.add(resource, "");
+        }
+    }
+
+    /// For a typed list, even an empty one.
+    pub(super) fn note_list(&mut self, resource: &ResourceType, place: FilePlace<'_>) {
+        if !resource.namespaced {
+            self.add(resource, "");
+        } else if let FilePlace::Namespace(namespace) = place {
+            self.add(resource, namespace);
+        }
+    }
+
+    /// For a file with objects of these namespaces.
+    pub(super) fn note_objects(
+        &mut self,
+        resource: &ResourceType,
+        namespaces: &BTreeSet<String>,
+        place: FilePlace<'_>,
+    ) {
+        match place {
+            FilePlace::Cluster if !resource.namespaced && !PICKED.contains(&resource) => {
+                self.has_related_objects |= *resource == CLUSTEROPERATORS;
+                self.add(resource, "");
+            }
+            // People pick these by name.
+            FilePlace::Loose if *resource != CONFIGMAPS && *resource != SECRETS => {
+                // `oc get` takes one namespace, or all.
+                match namespaces.first() {
+                    Some(only) if namespaces.len() == 1 => self.add(resource, only),
+                    _ => self.add(resource, ""),
+                }
+            }
+            FilePlace::Cluster | FilePlace::Loose | FilePlace::Namespace(_) => {}
+        }
+    }
+
+    pub(super) fn note_snapshot(&mut self, snapshot: &SnapshotFile) {
+        for kept in &KINDS {
+            let mut unread = snapshot.unread.iter();
+            if unread.any(|what| what.split(' ').next() == Some(kept.plural)) {
+                continue;
+            }
+            let Some(resource) = served_as(kept.api_version, kept.kind) else {
+                continue;
+            };
+            match kept.scope {
+                CaptureScope::All | CaptureScope::Without(_) => self.add(resource, ""),
+                CaptureScope::Named(names) | CaptureScope::MetadataOf(names) => {
+                    for (namespace, name) in names {
+                        self.parts.insert(part(resource, namespace, name));
+                    }
+                }
+            }
+        }
+    }
+
+    /// A related object without a name stands for all of its resource.
+    fn note_related(&mut self, related: &Value) {
+        let is_it = |it: &&ResourceType| {
+            it.plural == text(related, "/resource") && it.group == text(related, "/group")
+        };
+        let namespace = text(related, "/namespace");
+        if text(related, "/name").is_empty()
+            && let Some(resource) = loadable().find(is_it)
+            && resource.namespaced != namespace.is_empty()
+        {
+            self.add(resource, namespace);
+        }
+    }
+}
+
+impl FrozenCluster {
+    /// Whether the dump says what the cluster had here, even if that is nothing. An empty namespace
+    /// or name stands for all.
+    pub fn covers(&self, resource: &ResourceType, namespace: &str, name: &str) -> bool {
+        if !name.is_empty() && self.has(resource, namespace, name) {
+            return true;
+        }
+        let DumpCoverage {
+            parts, incomplete, ..
+        } = &self.coverage;
+        let mut around = [("", ""), (namespace, ""), (namespace, name)].into_iter();
+        !incomplete.contains(&full_name(resource))
+            && around.any(|(namespace, name)| parts.contains(&part(resource, namespace, name)))
+    }
+
+    fn has(&self, resource: &ResourceType, namespace: &str, wanted: &str) -> bool {
+        self.of(resource)
+            .any(|it| name(it) == wanted && text(it, "/metadata/namespace") == namespace)
+    }
+
+    /// Adds what follows from the objects of all files together.
+    pub(super) fn complete_coverage(&mut self) {
+        let mut coverage = std::mem::take(&mut self.coverage);
+        if coverage.has_related_objects {
+            let operators = self.of(&CLUSTEROPERATORS);
+            let lists = operators.filter_map(|it| it["status"]["relatedObjects"].as_array());
+            for related in lists.flatten() {
+                coverage.note_related(related);
+            }
+            for resource in NEVER_EMPTY {
+                if self.of(resource).next().is_none() {
+                    coverage.note_loss(resource);
+                }
+            }
+        }
+        for (resource, name) in LANDMARKS {
+            if !self.has(resource, "", name) {
+                coverage.note_loss(resource);
+            }
+        }
+        let pools = self.of(&MACHINECONFIGPOOLS);
+        let sizes = pools.filter_map(|pool| pool["status"]["machineCount"].as_u64());
+        if sizes.fold(0, u64::saturating_add) > self.of(&NODES).count() as u64 {
+            coverage.note_loss(&NODES);
+        }
+        self.coverage = coverage;
+        if self.covers(&CRDS, "", "") {
+            for resource in loadable().filter(|resource| resource.custom) {
+                if !self.has(&CRDS, "", &full_name(resource)) && self.of(resource).next().is_none()
+                {
+                    self.coverage.add(resource, "");
+                }
+            }
+        }
+    }
+}

@@ -5,6 +5,7 @@ use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass};
 
 use crate::app::App;
+use crate::args::dump::DumpArgs;
 use crate::args::inherit::InheritArgs;
 use crate::exit::{Exit, Outcome};
 use crate::output::progress::ReadProgress;
@@ -24,11 +25,13 @@ pub(crate) struct Args {
     #[command(subcommand)]
     workflow: Procedure,
     #[command(flatten)]
+    dump: DumpArgs,
+    #[command(flatten)]
     inherit: InheritArgs,
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let (planner, open) = app.planner(&args.workflow).await?;
+    let (planner, open) = args.dump.planner(app, &args.workflow).await?;
     let (input, inherited) = args.inherit.input(app, &planner, &args.workflow).await?;
     if let Some(inherited) = inherited {
         app.ui.info(&format!("inherits the {inherited}"));

@@ -1,0 +1,120 @@
+//! Turns each verdict that rests on something a dump lacks into "not checked".
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
+use windlass_sim::FrozenCluster;
+use windlass_sim::store::resources::{CLUSTERVERSIONS, NODES, PDBS, PODS};
+
+use super::needs::{DumpPart, TO_JUDGE, TO_PASS};
+
+const ADD_WORKLOADS: &str = "add the output of `oc get pod,pdb,service,namespace -A -o json` to \
+     the dump; what it has shows no problem";
+
+pub(super) struct DumpGaps {
+    by_check: BTreeMap<&'static str, CheckGaps>,
+    has_workloads: bool,
+}
+
+#[derive(Default)]
+struct CheckGaps {
+    /// What the dump does not show.
+    missing: Vec<String>,
+    voids_findings: bool,
+}
+
+impl DumpGaps {
+    pub(super) fn of(dump: &FrozenCluster) -> Self {
+        let mut by_check = BTreeMap::<_, CheckGaps>::new();
+        for (table, is_vital) in [(TO_JUDGE, true), (TO_PASS, false)] {
+            for (id, parts) in table {
+                let gaps = by_check.entry(*id).or_default();
+                for what in parts.iter().filter_map(|part| missing(dump, *part)) {
+                    gaps.voids_findings |= is_vital;
+                    if !gaps.missing.contains(&what) {
+                        gaps.missing.push(what);
+                    }
+                }
+            }
+        }
+        let has_workloads = [&NODES, &PODS, &PDBS]
+            .iter()
+            .all(|it| dump.covers(it, "", ""));
+        Self {
+            by_check,
+            has_workloads,
+        }
+    }
+
+    pub(super) fn review(&self, report: &mut PreflightReport) {
+        for check in &mut report.checks {
+            self.review_check(check);
+        }
+        report.checks.dedup();
+        if !self.has_workloads {
+            report.drains.clear();
+            report.at_once.clear();
+        }
+    }
+
+    fn review_check(&self, check: &mut Check) {
+        let Some(gaps) = self.by_check.get(check.id.as_str()) else {
+            if check.verdict == CheckVerdict::Pass {
+                mark_unchecked(
+                    check,
+                    "nothing was found, but a dump does not show all of it",
+                );
+            }
+            return;
+        };
+        if gaps.missing.is_empty() {
+            return;
+        }
+        let line = format!("the dump does not show {}", gaps.missing.join(", "));
+        if gaps.voids_findings || check.verdict <= CheckVerdict::NotChecked {
+            mark_unchecked(check, &line);
+            if check.id == "budgets" {
+                check.remedy = Some(ADD_WORKLOADS.to_owned());
+            }
+        } else {
+            check.evidence.push(format!("there may be more: {line}"));
+        }
+    }
+}
+
+fn mark_unchecked(check: &mut Check, why: &str) {
+    check.verdict = CheckVerdict::NotChecked;
+    check.evidence = vec![why.to_owned()];
+    check.remedy = None;
+    check.accepted = None;
+}
+
+/// Describes a part if the dump lacks it.
+fn missing(dump: &FrozenCluster, part: DumpPart) -> Option<String> {
+    let version = dump.of(&CLUSTERVERSIONS).next().unwrap_or(&Value::Null);
+    let (resource, namespace, name) = match part {
+        DumpPart::All(resource) => (resource, "", ""),
+        DumpPart::Within(resource, namespace) => (resource, namespace, ""),
+        DumpPart::Named(resource, namespace, name) => (resource, namespace, name),
+        DumpPart::FieldOwners if version["metadata"]["managedFields"].is_array() => return None,
+        DumpPart::FieldOwners => return Some("managedFields".to_owned()),
+        DumpPart::Updates if version["status"].get("availableUpdates").is_some() => return None,
+        DumpPart::Updates => return Some("the updates on offer".to_owned()),
+        DumpPart::Live(what) => return Some(what.to_owned()),
+    };
+    let plural = resource.plural;
+    if dump.covers(resource, namespace, name) {
+        None
+    } else if dump.of(resource).next().is_none() {
+        Some(plural.to_owned())
+    } else if !name.is_empty() {
+        Some(format!("{} {namespace}/{name}", resource.singular))
+    } else if !namespace.is_empty() {
+        Some(format!("the {plural} of {namespace}"))
+    } else if resource.namespaced {
+        Some(format!("the {plural} of all namespaces"))
+    } else {
+        Some(format!("all {plural}"))
+    }
+}

@@ -1,0 +1,197 @@
+//! `--from` with a must-gather.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use windlass_sim::graph::Release;
+use windlass_sim::store::resources::{ALL, CLUSTERVERSIONS, MACHINECONFIGPOOLS};
+use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
+
+use crate::support::{CliHarness, CommandOutput};
+
+/// Long ago: its certificates have expired by now.
+fn cluster() -> Sim {
+    let shape = ClusterShape::default().with_pools("worker=2").unwrap();
+    let clock = SimClock::new("2024-03-04T06:00:00Z".parse().unwrap(), 1.0);
+    Sim::start(shape, Scenario::calm(), clock).unwrap()
+}
+
+/// Writes a list for each resource and namespace, as `oc adm inspect` does.
+fn gather(sim: &Sim) -> CliHarness {
+    let cli = CliHarness::new();
+    for resource in ALL {
+        let mut lists = BTreeMap::<String, Vec<Value>>::new();
+        for object in sim.store().list(resource) {
+            let place = match object["metadata"]["namespace"].as_str() {
+                Some(namespace) => format!("namespaces/{namespace}"),
+                None => "cluster-scoped-resources".to_owned(),
+            };
+            lists.entry(place).or_default().push((*object).clone());
+        }
+        for (place, items) in lists {
+            let kind = format!("{}List", resource.kind);
+            let list =
+                json!({ "apiVersion": items[0]["apiVersion"], "kind": kind, "items": items });
+            let file = format!("{place}/{}/{}.yaml", resource.group, resource.plural);
+            add(&cli, &file, &list.to_string());
+        }
+    }
+    cli
+}
+
+fn add(cli: &CliHarness, file: &str, text: &str) {
+    let path = cli.path("dump").join(file);
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, text).unwrap();
+}
+
+/// There is no kubeconfig.
+fn run(cli: &CliHarness, line: &str) -> CommandOutput {
+    let dump = cli.path("dump").display().to_string();
+    let mut words: Vec<&str> = line.split(' ').collect();
+    words.splice(1..1, ["--from", &dump]);
+    cli.windlass(&words)
+}
+
+fn report(cli: &CliHarness, line: &str) -> Value {
+    let output = run(cli, &format!("{line} -o json"));
+    assert!(output.out.starts_with('{'), "{}", output.transcript());
+    serde_json::from_str(&output.out).unwrap()
+}
+
+fn expect_verdicts(cli: &CliHarness, expect: &[(&str, &str)]) {
+    let report = report(cli, "preflight eus-update --to 4.18");
+    let checks = report["checks"].as_array().unwrap();
+    for (id, verdict) in expect {
+        let check = checks.iter().find(|check| check["id"] == *id).unwrap();
+        assert_eq!(check["verdict"], *verdict, "{check}");
+    }
+    for check in checks.iter().filter(|check| check["verdict"] == "block") {
+        assert!(expect.iter().any(|(id, _)| check["id"] == *id), "{check}");
+    }
+}
+
+const WEBHOOK: &str = "\
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingWebhookConfiguration
+metadata: {name: injector}
+webhooks:
+- name: injector.example.com
+  failurePolicy: Fail
+  clientConfig: {service: {namespace: mesh, name: injector}}
+  rules: [{apiGroups: [''], apiVersions: [v1], operations: [CREATE], resources: [pods]}]
+";
+
+#[tokio::test(start_paused = true)]
+async fn what_a_dump_lacks_neither_passes_nor_blocks() {
+    let cli = gather(&cluster());
+    let scoped = cli.path("dump/cluster-scoped-resources");
+    fs::remove_file(scoped.join("machineconfiguration.openshift.io/machineconfigs.yaml")).unwrap();
+    add(&cli, "webhook.yaml", WEBHOOK);
+    let lacking = ["access", "budgets", "clock", "rendered-configs", "webhooks"];
+    let mut expect = lacking.map(|id| (id, "not_checked")).to_vec();
+    expect.extend(["certificates", "nodes", "operators"].map(|id| (id, "pass")));
+    expect_verdicts(&cli, &expect);
+
+    for kind in ["Pod", "Service"] {
+        let empty = format!("apiVersion: v1\nkind: {kind}List\nitems: []\n");
+        add(&cli, &format!("namespaces/mesh/core/{kind}.yaml"), &empty);
+    }
+    expect_verdicts(&cli, &[("webhooks", "block")]);
+
+    fs::remove_file(cli.path("dump/webhook.yaml")).unwrap();
+    fs::remove_file(scoped.join("nodes.yaml")).unwrap();
+    expect_verdicts(
+        &cli,
+        &[
+            ("nodes", "not_checked"),
+            ("plan", "not_checked"),
+            ("version", "pass"),
+        ],
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_plan_from_a_dump_is_only_for_reading() {
+    let cli = gather(&cluster());
+    let out = format!(
+        "plan eus-update --to 4.18 --out {}",
+        cli.path("plan").display()
+    );
+    for (line, code, expect) in [
+        ("plan eus-update --to 4.18", 0, "this plan can't be started"),
+        (
+            "plan eus-update --to 4.18",
+            0,
+            "not checked: access, alerts,",
+        ),
+        (out.as_str(), 2, "it has no plan file"),
+        ("plan -f fleet.yaml", 2, "names its own clusters"),
+        ("plan hosted-restore --cluster a/b", 2, "running systems"),
+    ] {
+        let output = run(&cli, line);
+        let said = output.transcript();
+        assert!(output.code == code && said.contains(expect), "{said}");
+    }
+    assert!(!cli.journal().exists() && !cli.path("plan").exists());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_kubelet_config_stops_the_rehearsal() {
+    let cli = gather(&cluster());
+    let failed = "apiVersion: machineconfiguration.openshift.io/v1\nkind: KubeletConfig\nmetadata: \
+         {name: dense}\nspec: {machineConfigPoolSelector: {}}\nstatus: {conditions: [{type: \
+         Failure, status: 'False', message: too many pods}]}\n";
+    add(&cli, "kubelet.yaml", failed);
+    let said = run(&cli, "rehearse eus-update").transcript();
+    assert!(said.contains("too many pods"), "{said}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dump_from_the_middle_of_an_update_rehearses_the_rest() {
+    let sim = cluster();
+    let release: Release = windlass_sim::registry::newest_patch(&ClusterShape::default()).unwrap();
+    let request = |version: &mut Value| {
+        version["spec"]["desiredUpdate"] = json!({ "image": release.image() });
+    };
+    sim.store()
+        .modify(&CLUSTERVERSIONS, None, "version", request)
+        .unwrap();
+    sim.clock().sleep(Duration::from_secs(600)).await;
+    let early = gather(&sim);
+    for _ in 0..1000 {
+        let pool = sim
+            .store()
+            .get(&MACHINECONFIGPOOLS, None, "worker")
+            .unwrap();
+        if pool["status"]["updatedMachineCount"] == 1 {
+            break;
+        }
+        sim.clock().sleep(Duration::from_secs(30)).await;
+    }
+    for (cli, left) in [(early, 2), (gather(&sim), 1)] {
+        let report = report(&cli, "rehearse cluster-update");
+        let reboots = report["reboots"].as_object().unwrap().values();
+        assert_eq!(report["state"], "completed");
+        assert_eq!(
+            reboots.filter_map(Value::as_u64).sum::<u64>(),
+            left,
+            "{report}"
+        );
+    }
+}
+
+#[test]
+fn the_manual_states_the_limits_of_a_dump() {
+    use windlass_input::limits::{count_text, size_text};
+    let page = include_str!("../../../docs/must-gather.md");
+    for limit in [
+        size_text(windlass_sim::DUMP.bytes),
+        size_text(windlass_sim::DUMP_KEPT_BYTES),
+        count_text(windlass_sim::DUMP_FILES),
+    ] {
+        assert!(page.contains(&format!("| {limit} |")), "{limit}");
+    }
+}

@@ -1,0 +1,187 @@
+//! How checks and plans differ when their cluster is a dump.
+
+use std::sync::Arc;
+
+use windlass_activities::preflight::{CheckVerdict, OLDEST, PreflightReport};
+use windlass_activities::update::path::{Hop, UpdatePath};
+use windlass_activities::update::release::{Minor, Release, present};
+use windlass_activities::update::target::Wanted;
+use windlass_cluster::views::{ClusterVersion, Conditions as _, Status};
+use windlass_cluster::{Cluster, Settings};
+use windlass_engine::dry_run::DryRunError;
+use windlass_workflows::plan::DraftError;
+
+use super::input::WorkflowInput;
+use super::planner::Planner;
+use super::preflight::refused_plan;
+use super::prepared::PreparedRun;
+use super::survey::{Survey, survey_failure};
+use crate::failure::Failure;
+
+/// The label of the fact that marks such a plan.
+const SOURCE: &str = "source";
+
+/// A dump that stands in for a cluster.
+pub struct DumpSource {
+    /// For the top of a plan.
+    pub description: String,
+    /// Set if it lacks something that every plan needs.
+    pub why_no_plan: Option<Failure>,
+    /// Takes back the verdicts that rest on what it lacks.
+    pub review: Box<dyn Fn(&mut PreflightReport) + Send + Sync>,
+}
+
+impl DumpSource {
+    /// The digest covers the mark, so it approves no plan of the cluster itself.
+    pub(super) fn mark(&self, prepared: &mut PreparedRun, checks: &PreflightReport) {
+        let PreparedRun { plan, outline, .. } = prepared;
+        fold_unchecked(&mut plan.warnings, checks);
+        let line = format!("{SOURCE}: {}", self.description);
+        plan.scope.lines.push(line.clone());
+        plan.facts.insert(0, line);
+        plan.digest = plan.digest_of_content();
+        let fact = (SOURCE.to_owned(), self.description.clone());
+        outline.facts.insert(0, fact);
+    }
+}
+
+/// A dump leaves a dozen checks open, which would bury the real warnings.
+fn fold_unchecked(warnings: &mut Vec<String>, report: &PreflightReport) {
+    let mut ids = Vec::new();
+    for check in &report.checks {
+        if check.verdict == CheckVerdict::NotChecked {
+            warnings.retain(|line| *line != check.line());
+            ids.push(check.id.as_str());
+        }
+    }
+    ids.sort_unstable();
+    ids.dedup();
+    if !ids.is_empty() {
+        let ids = ids.join(", ");
+        warnings.push(format!("not checked: {ids}; preflight says why"));
+    }
+}
+
+impl Planner {
+    /// Plans without a journal. Every request goes to `client`, whatever its address.
+    pub async fn of_dump(
+        client: kube::Client,
+        settings: Settings,
+        dump: DumpSource,
+    ) -> Result<Self, Failure> {
+        Ok(Self {
+            is_advisory: true,
+            clock: settings.clock.clone(),
+            cluster: Arc::new(Cluster::from_client(client, settings).await?),
+            open: Vec::new(),
+            learns_from: None,
+            name: None,
+            dump: Some(Box::new(dump)),
+        })
+    }
+
+    /// For a dump that lists no releases of the update's channel: a path by minor releases alone.
+    pub(super) async fn assumed_path(
+        &self,
+        input: &WorkflowInput,
+    ) -> Result<Option<UpdatePath>, Failure> {
+        let (Some(_), WorkflowInput::Eus(eus)) = (&self.dump, input) else {
+            return Ok(None);
+        };
+        let (version, from) = self.read_version().await?;
+        if version.spec.channel == eus.channel.as_str()
+            && version.says("RetrievedUpdates") == Status::True
+            && (version.recommended().next().is_some()
+                || !version.status.conditional_updates.is_empty())
+        {
+            return Ok(None);
+        }
+        let minors = Minor::of(&from.version).path_to(eus.target);
+        let hops = minors.into_iter().map(|minor| Hop {
+            minor,
+            release: None,
+        });
+        Ok(Some(UpdatePath {
+            channel: eus.channel.clone(),
+            from,
+            hops: hops.collect(),
+            source: "no update graph".to_owned(),
+            notes: vec![format!(
+                "releases: not checked: the dump lists none of channel {}; --graph FILE pins them",
+                eus.channel
+            )],
+        }))
+    }
+
+    /// Explains a target that could not be looked up in a dump.
+    pub(super) fn unlisted_target(&self, error: &DraftError) -> Option<Failure> {
+        match error {
+            DryRunError::Oracle(error) if self.dump.is_some() && error.code == "no-list" => {
+                Some(no_list())
+            }
+            DryRunError::Oracle(_)
+            | DryRunError::Broken(_)
+            | DryRunError::Signal(_)
+            | DryRunError::Endless(_) => None,
+        }
+    }
+
+    /// Without a plan, no check has said that the release is too old.
+    pub(super) async fn with_old_release(&self, mut failure: Failure) -> Result<Failure, Failure> {
+        let here = Minor::of(&self.read_version().await?.1.version);
+        if here < OLDEST {
+            failure.message = format!("{here} is not supported, and {}", failure.message);
+            failure.next = format!("update the cluster to {OLDEST} with `oc adm upgrade` first");
+        }
+        Ok(failure)
+    }
+
+    /// The checks of an update that need no plan.
+    pub(super) async fn check_unplanned_dump(
+        &self,
+        dump: &DumpSource,
+        input: &WorkflowInput,
+        failure: Failure,
+    ) -> Result<PreflightReport, Failure> {
+        let Self { cluster, clock, .. } = self;
+        let checks = if let WorkflowInput::Eus(eus) = input {
+            eus.preflight(clock.now())
+        } else if let WorkflowInput::Cluster(update) = input {
+            let minor = match &update.wanted {
+                Wanted::Version(version) => Minor::of(version),
+                Wanted::Newest | Wanted::Digest(_) => {
+                    Minor::of(&self.read_version().await?.1.version)
+                }
+            };
+            let settings = &update.settings;
+            let mut checks = settings.preflight(minor, update.pause_days, clock.now());
+            checks.hops = vec![minor];
+            checks
+        } else {
+            return Err(failure);
+        };
+        let mut report = Survey { cluster, clock }.read(checks).await?;
+        (dump.review)(&mut report);
+        let is_gap = dump.why_no_plan.is_some() || failure == no_list();
+        let mut plan = refused_plan(vec![failure.message], Some(failure.next));
+        if is_gap {
+            plan.verdict = CheckVerdict::NotChecked;
+        }
+        report.checks.push(plan);
+        Ok(report)
+    }
+
+    async fn read_version(&self) -> Result<(ClusterVersion, Release), Failure> {
+        let version = self.cluster.must_get(None, "version").await;
+        let version: ClusterVersion = version.map_err(|error| survey_failure(&error))?;
+        let release = present(&version).map_err(|error| survey_failure(&error))?;
+        Ok((version, release))
+    }
+}
+
+fn no_list() -> Failure {
+    Failure::usage(
+        "the dump lists no releases of this channel, and --from asks no update service",
+        "pass a saved update graph with --graph FILE; docs/must-gather.md shows how to save one",
+    )
+}

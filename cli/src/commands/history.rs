@@ -16,26 +16,29 @@ use windlass_runner::report::hints::Hints;
 use windlass_runner::report::history::Flattener;
 use windlass_runner::report::logbook::{LogEntry, Logbook};
 use windlass_runner::report::requests::{self, RecordedRequest, requests_in};
+use windlass_runner::report::short_history::shorten;
 use windlass_runner::report::step_lines::step_lines;
 use windlass_runner::{Delivery, Failure, LATEST, labels, no_such_run};
 
 use crate::app::App;
 use crate::args::since;
+use crate::bug_report::BugReport;
 use crate::exit::{Exit, Outcome};
 use crate::files::archive_file::{self, ExportTrust};
 use crate::output::ui::{Format, Ui};
 use crate::steer;
 
-/// Show what happened in a run: one line per step, or with `-o json` one object per event.
+/// Show what happened in a run: its decisions, disruptions and failures. With -v, one line per
+/// step; with `-o json`, one object per event.
 #[derive(clap::Args)]
 #[command(group = ArgGroup::new("view").conflicts_with_all(["follow", "lines", "since", "all"]))]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(crate) struct Args {
     /// The run: its id, a part of it, its cluster's or fleet's name, or `latest`; or a file that
-    /// `windlass export` has written
+    /// `windlass export` or `windlass bug-report` has written
     #[arg(default_value = LATEST)]
     run: String,
-    /// Print new events until the run ends or its worker stops
+    /// Print new events until the run ends or its runner stops
     #[arg(long, short)]
     follow: bool,
     /// Only the last N lines
@@ -61,7 +64,7 @@ pub(crate) struct Args {
     compare: Option<String>,
 }
 
-/// Poll interval for new records when the worker does not respond.
+/// Poll interval for new records when the runner does not respond.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
@@ -156,6 +159,10 @@ async fn print_view(app: &App, args: &Args) -> Outcome {
         ("request", objects, requests::table(&requests))
     };
     match ui.format {
+        Format::Table if objects.is_empty() && history.watch.stage.is_some() => {
+            ui.info(&format!("this watch has recorded no {what}"));
+            ui.data(&history.unseen_text())?;
+        }
         Format::Table if objects.is_empty() => ui.info(&format!(
             "this run has recorded no {what}; runs of earlier builds record none"
         )),
@@ -208,6 +215,11 @@ async fn exported(app: &App, name: &str) -> Result<Option<Vec<Record>>, Failure>
 }
 
 fn read_file(app: &App, file: &Path) -> Result<Vec<Record>, Failure> {
+    if let Some(report) = BugReport::read(file)? {
+        app.ui
+            .info("note: a bug report has pseudonyms, and is not signed");
+        return report.records();
+    }
     let (archive, records) = archive_file::read_all(file)?;
     if ExportTrust::of(app, &archive, &[]) != Ok(ExportTrust::Ours) {
         let file = quote(file.display());
@@ -227,7 +239,7 @@ fn write_object(ui: &Ui, object: &Value) -> Result<(), Failure> {
     ui.exact(&format!("{object}\n"))
 }
 
-/// Wakes on worker updates.
+/// Wakes on runner updates.
 #[derive(Default)]
 struct WorkerWatch {
     watch: Option<Watch>,
@@ -236,7 +248,7 @@ struct WorkerWatch {
 }
 
 impl WorkerWatch {
-    /// Waits for an update; `false` if there is no worker.
+    /// Waits for an update; `false` if there is no runner.
     async fn wait(&mut self, app: &App, run: RunId) -> Result<bool, Failure> {
         if self.relay.is_none() {
             self.relay = app.runner.follow()?.map(|all| (all.clone(), all.watch()));
@@ -357,8 +369,16 @@ impl Printer {
     /// Flushes the buffer once all existing records are read.
     fn catch_up(&mut self, ui: &Ui) -> Result<(), Failure> {
         if let (Some(records), Form::Logbook(logbook)) = (self.by_step.take(), &mut self.form) {
-            let lines = step_lines(logbook, &records).into_iter();
+            let mut lines = step_lines(logbook, &records);
+            // A part of the history that was asked for is shown whole.
+            let is_short = !ui.verbose() && self.since.is_none() && self.kept.is_none();
+            let folded = if is_short {
+                shorten(&mut lines, &records)
+            } else {
+                None
+            };
             let entries: Vec<_> = lines
+                .into_iter()
                 .map(|line| {
                     (
                         logbook.lay_out(line.record.at, line.tone, &line.text),
@@ -368,6 +388,9 @@ impl Printer {
                 .collect();
             for (entry, until) in entries {
                 self.offer(ui, RenderedRecord::LogEntry(entry), until)?;
+            }
+            if let Some(folded) = folded {
+                ui.data(&format!("{folded}\n"))?;
             }
         }
         let kept = self.kept.take().map(|(_, kept)| kept).unwrap_or_default();

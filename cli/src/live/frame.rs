@@ -8,8 +8,10 @@ use windlass_engine::view::{RunStatus, StepKind, StepState, StepView};
 use windlass_engine::{OpenRun, Timestamp};
 use windlass_runner::labels;
 use windlass_runner::report::cause::{self, Situation, TimeRemaining, rough};
+use windlass_runner::report::forecast::ends_about;
 use windlass_runner::report::format;
 use windlass_runner::report::hints::Hints;
+use windlass_runner::report::watch::{WatchStatus, unseen};
 use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::report::{logbook, rollout};
 
@@ -32,6 +34,9 @@ const TABLE: usize = 4;
 
 /// Draws one run.
 pub(crate) fn frame(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<String> {
+    if let Some(watch) = board.watch_status(now) {
+        return watch_frame(board, &watch, canvas);
+    }
     let situation = board.at(now);
     let mut lines = header(board, &situation, canvas);
     let mut done = done(board, canvas);
@@ -55,6 +60,38 @@ pub(crate) fn frame(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<
     lines.extend(rollouts(&situation, canvas, room));
     lines.extend(ahead);
     lines.truncate(canvas.height.saturating_sub(1).max(1));
+    lines
+}
+
+/// A watch has no steps worth listing, so the cluster gets their room.
+fn watch_frame(board: &WatchedRun, watch: &WatchStatus<'_>, canvas: &Canvas) -> Vec<String> {
+    let situation = &watch.situation;
+    let mut lines = header(board, situation, canvas);
+    if watch.sees_cluster() {
+        lines.extend(under_way(situation, &board.hints, canvas));
+        for warning in &watch.log.warnings {
+            let remedy = board.hints.complete(&warning.remedy);
+            lines.extend(canvas.text(&format!(" ! {}", warning.text), &canvas.bad));
+            lines.extend(canvas.text(&format!("      {remedy}"), &canvas.dim));
+        }
+    } else {
+        lines.extend(canvas.text(&format!(" ! {}", watch.headline()), &canvas.bad));
+    }
+    for line in watch.progress_table(None) {
+        lines.push(canvas.row(&format!("   {line}"), "", &Style::new()));
+    }
+    if let Some(gap) = unseen(watch.log).pop() {
+        lines.extend(canvas.text(&format!(" – not seen: {gap}"), &canvas.dim));
+    }
+    let height = canvas.height.saturating_sub(1).max(1);
+    if watch.sees_cluster() {
+        lines.extend(rollouts(
+            situation,
+            canvas,
+            height.saturating_sub(lines.len()),
+        ));
+    }
+    lines.truncate(height);
     lines
 }
 
@@ -99,8 +136,7 @@ fn header(board: &WatchedRun, situation: &Situation<'_>, canvas: &Canvas) -> Vec
     };
     let time_remaining = match situation.time_remaining() {
         TimeRemaining::Unknown => String::new(),
-        TimeRemaining::Left(left) if left.is_zero() => String::new(),
-        TimeRemaining::Left(left) => format!("about {} left", rough(left)),
+        TimeRemaining::Ends(at) => ends_about(at),
         TimeRemaining::Overdue(late) => format!("overdue by {}", rough(late)),
     };
     if detail.is_some() || !time_remaining.is_empty() {

@@ -12,6 +12,7 @@ use windlass_engine::view::RunView;
 use windlass_engine::{Clock, CommandId, Progress, Record, RunId, Timestamp, Update};
 use windlass_runner::labels;
 use windlass_runner::report::cause::TimeRemaining;
+use windlass_runner::report::forecast::ends_about;
 use windlass_runner::report::format;
 use windlass_runner::report::logbook::Logbook;
 use windlass_runner::report::watched::WatchedRun;
@@ -187,7 +188,7 @@ impl<'a> LiveView<'a> {
             let situation = board.at(now);
             let done = now.since(board.view.state.started_at);
             let left = match situation.time_remaining() {
-                TimeRemaining::Left(left) => format!(", about {} to go", format::duration(left)),
+                TimeRemaining::Ends(at) => format!(", {}", ends_about(at)),
                 TimeRemaining::Unknown | TimeRemaining::Overdue(_) => String::new(),
             };
             let step = situation
@@ -431,7 +432,7 @@ impl<'a> LiveView<'a> {
             let obstacle = undriven.remove(run).flatten();
             match (&obstacle, board.obstacle.as_ref().map(|(known, _)| known)) {
                 (Some(why), known) if known != Some(why) && !is_printed => {
-                    lines.push(format!("the worker waits for the cluster: {why}"));
+                    lines.push(format!("the runner waits for the cluster: {why}"));
                 }
                 (None, Some(_)) => lines.push(format!("run {run:#} is no longer held up")),
                 (Some(_) | None, _) => {}
@@ -482,7 +483,7 @@ impl<'a> LiveView<'a> {
         }
         self.withdraw();
         self.print(if remote {
-            "No longer watching. The run continues in its worker."
+            "No longer watching. The run continues in its runner."
         } else {
             "Stopping; a write in progress is finished first. Press Ctrl-C again to quit now."
         });

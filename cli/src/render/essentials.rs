@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use windlass_activities::windows::{Blackout, Calendar, RecurringWindow};
-use windlass_runner::local_time;
+use windlass_runner::report::forecast::ends_about;
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::report::printable::{GUTTER, LONGEST};
 use windlass_workflows::Plan;
@@ -65,8 +65,8 @@ pub(crate) fn summary(outline: &Outline) -> String {
         0 => String::new(),
         seconds => format!(", pools paused for {}", rounded(seconds)),
     };
-    let ends = local_time::moment(ends);
-    format!("{work}\n{windows}, ends about {ends}{paused}")
+    let ends = ends_about(ends);
+    format!("{work}\n{windows}, {ends}{paused}")
 }
 
 /// The parsed calendar: its windows and blackouts.

@@ -1,5 +1,7 @@
 //! Renders a plan: overview, impact, steps and blockers.
 
+mod short;
+
 use std::fmt::Write as _;
 
 use serde_json::{Value, json};
@@ -11,6 +13,7 @@ use windlass_runner::local_time;
 use windlass_runner::report::calendar;
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::report::hints::Hints;
+use windlass_runner::report::key_steps::without_digest;
 use windlass_runner::report::printable::visible;
 use windlass_workflows::plan::Outline;
 use windlass_workflows::{PlacedStep, Plan, PlannedStep};
@@ -33,6 +36,8 @@ const MOMENT_SECONDS: u64 = 60;
 pub(crate) struct Layout {
     /// Terminal width; `None` without a terminal, so nothing is truncated or wrapped.
     pub(crate) width: Option<usize>,
+    /// Only what a decision needs, for one screen.
+    pub(crate) is_short: bool,
     /// With every step, its class and number, and everything that was resolved.
     pub(crate) in_full: bool,
     /// With the exact requests of each step, too.
@@ -64,28 +69,44 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
         .width
         .map_or(usize::MAX, |width| width.max(NARROWEST));
     let mut text = format!(
-        "plan: {}\n{}\n\n",
+        "plan: {}\n{}\n",
         visible(&essentials::title(plan, outline)),
         essentials::summary(outline)
     );
-    draw_facts(&mut text, plan, outline, width);
-    if layout.in_full {
-        draw_resolved(&mut text, plan);
+    if layout.is_short {
+        short::draw(&mut text, plan, outline, width);
+    } else {
+        draw_details(&mut text, plan, outline, layout, width);
     }
-    draw_operators(&mut text, &plan.operators, width);
+    let notes = plan.warnings.len() + plan.blockers.len();
+    if notes > 0 {
+        text.push('\n');
+    }
+    draw_warnings(&mut text, plan, layout, width);
+    draw_blockers(&mut text, plan, layout, width);
+    text
+}
+
+fn draw_details(text: &mut String, plan: &Plan, outline: &Outline, layout: Layout, width: usize) {
+    text.push('\n');
+    draw_facts(text, plan, outline, width);
+    if layout.in_full {
+        draw_resolved(text, plan);
+    }
+    draw_operators(text, &plan.operators, width);
     text.push_str("\nsteps\n");
     if layout.in_full || layout.requests {
-        draw_every_step(&mut text, plan, layout.requests);
+        draw_every_step(text, plan, layout.requests);
     } else {
-        draw_steps(&mut text, plan, outline, layout.width);
+        draw_steps(text, plan, outline, layout.width);
     }
-    draw_gates(&mut text, plan);
+    draw_gates(text, plan);
     if let Some(windows) = windows(plan) {
         text.push('\n');
         text.push_str(&windows);
     }
     if !plan.restores.is_empty() {
-        draw_temporary_changes(&mut text, plan, layout);
+        draw_temporary_changes(text, plan, layout);
     }
     if !plan.local.is_empty() {
         text.push_str("\non this machine\n");
@@ -95,15 +116,8 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
         text.push_str("\nestimates\n");
         plan.reckoned_from
             .iter()
-            .for_each(|source| add_wrapped(&mut text, "  ", source, width));
+            .for_each(|source| add_wrapped(text, "  ", source, width));
     }
-    let notes = plan.warnings.len() + plan.blockers.len();
-    if notes > 0 {
-        text.push('\n');
-    }
-    draw_warnings(&mut text, plan, layout, width);
-    draw_blockers(&mut text, plan, layout, width);
-    text
 }
 
 /// When a person will be asked.
@@ -172,6 +186,10 @@ fn draw_temporary_changes(text: &mut String, plan: &Plan, layout: Layout) {
             }
         ));
     }
+    draw_early_end(text, plan);
+}
+
+fn draw_early_end(text: &mut String, plan: &Plan) {
     if plan
         .restores
         .iter()
@@ -385,22 +403,13 @@ fn draw_every_step(text: &mut String, plan: &Plan, requests: bool) {
         if step.p50_seconds > MOMENT_SECONDS {
             let [p50, p90] = [step.p50_seconds, step.p90_seconds].map(essentials::rounded);
             // Writing to a string can't fail.
-            let _ = write!(line, "  about {p50} (P90 {p90})");
+            let _ = write!(line, "  about {p50} ({} {p90})", step.p90_label());
         }
         text.line(line.trim_end());
         for request in step.requests.iter().filter(|_| requests) {
             text.line(format!("  {:>number_width$}    {request}", ""));
         }
     }
-}
-
-/// Strips the digest from `ask the cluster to update to 4.17.11 (sha256:…)`.
-fn without_digest(summary: &str) -> String {
-    let Some((before, rest)) = summary.split_once(" (sha256:") else {
-        return summary.to_owned();
-    };
-    let after = rest.split_once(')').map_or("", |(_, after)| after);
-    format!("{before}{after}")
 }
 
 /// Strips the manual revert command, which `windlass leftovers` shows when needed.
@@ -557,6 +566,7 @@ mod tests {
         };
         Outline {
             commitments: Vec::new(),
+            activities: Vec::new(),
             hosted_cluster: None,
             cluster_name: Some("harbour-k8l84".to_owned()),
             from: Some("4.16.21".to_owned()),
@@ -608,6 +618,27 @@ mod tests {
             ..Layout::default()
         };
         insta::assert_snapshot!("plan_with_requests", text(&plan, &outline, full));
+    }
+
+    #[test]
+    fn the_short_plan_keeps_blockers_warnings_and_uses_of_this_machine() {
+        let plan = Plan {
+            local: vec!["run ./drain.sh".to_owned()],
+            ..plan()
+        };
+        let layout = Layout {
+            is_short: true,
+            ..Layout::default()
+        };
+        let text = text(&plan, &outline(), layout);
+        for part in [
+            "blocks: pools: ",
+            "warning: cordons: ",
+            "run ./drain.sh",
+            "reboot  IRREVERSIBLE",
+        ] {
+            assert!(text.contains(part), "{part}: {text}");
+        }
     }
 
     /// Catches: a step takes two lines on a terminal, class and time wrapped under it.

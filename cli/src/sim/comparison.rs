@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use serde::Serialize;
+use windlass_activities::hooks::HOOK;
 use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_runner::report::cause::matches_planned;
 use windlass_runner::report::format::{self, PushLine as _};
+use windlass_runner::report::rounds::pool_before;
 use windlass_workflows::{Plan, PlannedStep};
 
 /// A plan compared with its run.
@@ -22,6 +24,9 @@ struct StepComparison {
     /// `None` if no step of the run matches.
     actual_seconds: Option<u64>,
     verdict: TimingVerdict,
+    /// Such a wait is longer when the work before it was faster.
+    #[serde(skip)]
+    is_window_wait: bool,
 }
 
 /// A step's duration relative to its estimate.
@@ -46,24 +51,8 @@ const FIGURES_WIDTH: usize = 56;
 impl Comparison {
     /// Pairs planned steps with the run's steps; both are in order.
     pub(crate) fn of(plan: &Plan, view: &RunView) -> Self {
-        // A plan names the waits for windows, which are timers.
-        let is_act = |step: &&StepView| {
-            matches!(
-                step.kind,
-                StepKind::Activity { .. } | StepKind::Timer { .. }
-            )
-        };
-        let started: Vec<(&str, u64)> = view
-            .steps
-            .iter()
-            .filter(is_act)
-            .map(|step| {
-                let end = step.ended_at.unwrap_or(view.state.last_at);
-                (step.summary.as_str(), end.since(step.started_at).as_secs())
-            })
-            .collect();
         let acts: Vec<&PlannedStep> = plan.steps.iter().filter(|step| !step.is_gate()).collect();
-        Self(matched(&acts, &started))
+        Self(matched(&acts, &durations(plan, view)))
     }
 
     /// The table; empty if the plan has no steps.
@@ -127,6 +116,9 @@ impl StepComparison {
     }
 
     fn describe(&self) -> String {
+        if self.is_window_wait {
+            return "by the calendar".to_owned();
+        }
         match self.verdict {
             TimingVerdict::WithinP50 => "within P50".to_owned(),
             TimingVerdict::WithinP90 => "within P90".to_owned(),
@@ -140,6 +132,45 @@ impl StepComparison {
             TimingVerdict::NotRun => "not run".to_owned(),
         }
     }
+}
+
+/// The run's steps and their seconds. As in the plan, one round stands for all nights of a pool.
+fn durations<'a>(plan: &Plan, view: &'a RunView) -> Vec<(&'a str, u64)> {
+    let seconds = |step: &StepView| {
+        let end = step.ended_at.unwrap_or(view.state.last_at);
+        end.since(step.started_at).as_secs()
+    };
+    let pools: Vec<_> = view
+        .steps
+        .iter()
+        .map(|step| Some(pool_before(step)?.pool))
+        .collect();
+    let mut started = Vec::new();
+    let mut rounds = 0..0;
+    for (index, step) in view.steps.iter().enumerate() {
+        let summary = step.summary.as_str();
+        if rounds.contains(&index) && !summary.starts_with(HOOK) {
+            // The wait for the last node is a planned step, and its time is already counted.
+            if index + 1 == rounds.end {
+                started.push((summary, 0));
+            }
+        } else if plan
+            .steps
+            .iter()
+            .any(|it| it.is_in_rounds() && it.summary == summary)
+        {
+            let of_pool = (0..pools.len()).filter(|at| pools[*at] == pools[index]);
+            rounds = index..of_pool.clone().max().unwrap_or(index) + 1;
+            started.push((summary, of_pool.map(|at| seconds(&view.steps[at])).sum()));
+        } else if matches!(
+            step.kind,
+            StepKind::Activity { .. } | StepKind::Timer { .. }
+        ) {
+            // A plan names the waits for windows, which are timers.
+            started.push((summary, seconds(step)));
+        }
+    }
+    started
 }
 
 /// The most pairs that the rest of the plan and the rest of the run can form, from each position.
@@ -196,6 +227,7 @@ fn matched(planned: &[&PlannedStep], started: &[(&str, u64)]) -> Vec<StepCompari
             p90_seconds,
             actual_seconds,
             verdict,
+            is_window_wait: step.awaits_window_to().is_some(),
         });
     }
     lines

@@ -177,7 +177,7 @@ fn journal_dir(app: &App) -> Result<PathBuf, Failure> {
     if let Some(dir) = app.global.journal.as_ref().filter(|_| named) {
         app.runner.require_folder(
             "a rehearsal",
-            "leave out --journal, or name a directory: other workers would see its run",
+            "leave out --journal, or name a directory: other runners would see its run",
         )?;
         return Ok(dir.clone());
     }
@@ -201,7 +201,7 @@ async fn judge(
     let journal = JournalView::open(&dir)?;
     let view = journal.run(run)?.view;
     let history: Vec<Record> = journal.records_of(run).collect::<Result<_, _>>()?;
-    let rehearsal = Rehearsal::of(&view, plan, sim, baseline, dir).await;
+    let rehearsal = Rehearsal::of(&view, &history, plan, sim, baseline, dir).await;
     let verdict = watch_and_judge(sim, person.read(&history)).await;
     let (violations, rule) = person.report(verdict);
     Ok(rehearsal.judged(violations, rule))
@@ -211,7 +211,7 @@ fn report(app: &App, rehearsal: &Rehearsal, exit: Exit) -> Outcome {
     match app.ui.format {
         Format::Table => app
             .ui
-            .data(&rehearsal.text(app.ui.out_width().unwrap_or(usize::MAX)))?,
+            .data(&rehearsal.text(app.ui.out_width().unwrap_or(usize::MAX), app.ui.verbose()))?,
         Format::Json | Format::Yaml => app.ui.value(rehearsal)?,
     }
     Ok(if exit == Exit::Done && !rehearsal.is_sound() {

@@ -6,9 +6,12 @@ use std::time::Duration;
 
 use serde::Serialize;
 use windlass_cluster::shell::quote;
-use windlass_engine::RunEnd;
 use windlass_engine::view::{RunStatus, RunView, StepKind, StepState};
+use windlass_engine::{Record, RunEnd, Timestamp};
+use windlass_runner::local_time;
 use windlass_runner::report::format::{self, PushLine as _};
+use windlass_runner::report::key_steps::KeyStep;
+use windlass_runner::report::wrap::wrap;
 use windlass_sim::Sim;
 use windlass_sim::check::{
     CloudBaseline, ClusterBaseline, HostedBaseline, Violation, budgets_kept, rebooted,
@@ -21,6 +24,7 @@ use windlass_workflows::{
     KURYR_TO_OVN, OVN_TO_SDN, Plan, RELEASE_MIRROR, SDN_TO_OVN, VSPHERE_HARDWARE,
 };
 
+use crate::render::step_table::{self, StepRow, day_and_time};
 use crate::sim::comparison::Comparison;
 use crate::sim::hosted_report::{self, HostedRehearsal};
 use crate::sim::rule::RuleReport;
@@ -36,6 +40,12 @@ pub(crate) struct Rehearsal {
     state: RunStatus,
     simulated_seconds: u64,
     steps: Vec<RehearsedStep>,
+    #[serde(skip)]
+    key_steps: Vec<KeyStep>,
+    #[serde(skip)]
+    ended_at: Timestamp,
+    #[serde(skip)]
+    planned_end: Option<Timestamp>,
     planned: Comparison,
     #[serde(skip)]
     windows: Option<String>,
@@ -213,6 +223,7 @@ impl Rehearsal {
     /// Builds the report from the history and from what actually happened on the cluster.
     pub(crate) async fn of(
         view: &RunView,
+        history: &[Record],
         plan: &Plan,
         sim: &Sim,
         before: &RehearsalBaseline,
@@ -249,6 +260,9 @@ impl Rehearsal {
             state: view.status(),
             simulated_seconds: end.since(view.state.started_at).as_secs(),
             steps: steps(view),
+            key_steps: KeyStep::all(view, history),
+            ended_at: end,
+            planned_end: plan.ends(),
             planned: Comparison::of(plan, view),
             windows: crate::render::plan::windows(plan),
             reboots,
@@ -281,14 +295,64 @@ impl Rehearsal {
         self.violations.is_empty()
     }
 
-    pub(crate) fn text(&self, columns: usize) -> String {
-        let time = |seconds: u64| format::duration(Duration::from_secs(seconds));
+    pub(crate) fn text(&self, columns: usize, in_full: bool) -> String {
         let mut text = format!(
             "\nrehearsal of {}: {} after {} of simulated time\n",
             self.workflow,
             self.state,
-            time(self.simulated_seconds)
+            format::duration(Duration::from_secs(self.simulated_seconds))
         );
+        if self.state == RunStatus::Completed
+            && let Some(planned) = self.planned_end
+        {
+            let [ended, planned] = [self.ended_at, planned].map(local_time::moment);
+            text.line(format!("ended {ended}; the plan expected {planned}"));
+        }
+        if in_full {
+            self.add_details(&mut text, columns);
+        } else {
+            self.add_key_steps(&mut text, columns);
+        }
+        text.push('\n');
+        if self.kind == RehearsalKind::Update || !self.updates_asked_for.is_empty() {
+            text.line(format!(
+                "updates requested: {}",
+                self.updates_asked_for.join(", then ")
+            ));
+        }
+        text.push_str(&self.verdict());
+        let dir = quote(self.journal.display());
+        text.line(format!(
+            "journal: {} at {dir}",
+            format::count(usize::try_from(self.events).unwrap_or(usize::MAX), "event")
+        ));
+        text.line(format!("  windlass --journal {dir} history"));
+        text
+    }
+
+    fn add_key_steps(&self, text: &mut String, columns: usize) {
+        let rows: Vec<StepRow> = self.key_steps.iter().map(key_row).collect();
+        text.push('\n');
+        step_table::draw(text, &rows, columns);
+        let retried = self.steps.iter().filter(|step| step.attempts > 1).count();
+        if retried > 0 {
+            let steps = format::count(retried, "step");
+            text.line(format!(
+                "  {steps} took several attempts; the history has each error."
+            ));
+        }
+        let shown: usize = self.key_steps.iter().map(|step| step.count).sum();
+        let writes = self.writes.values().chain(self.cloud_writes.values());
+        text.line(format!(
+            "  Folded: {}, {}, the planned times; -v shows all.",
+            format::count(self.steps.len() - shown, "routine step"),
+            format::count(writes.sum(), "write")
+        ));
+        self.add_reboots(text, columns);
+    }
+
+    fn add_details(&self, text: &mut String, columns: usize) {
+        let time = |seconds: u64| format::duration(Duration::from_secs(seconds));
         text.push_str("\nsteps\n");
         let width = self
             .steps
@@ -316,9 +380,7 @@ impl Rehearsal {
             text.push_str("\nplanned ");
             text.push_str(windows);
         }
-        if self.kind != RehearsalKind::Membership && !self.reboots.is_empty() {
-            self.add_reboots(&mut text);
-        }
+        self.add_reboots(text, columns);
         text.push_str("\nwrites to the cluster\n");
         for (write, times) in &self.writes {
             text.line(format!("  {times:>3}  {write}"));
@@ -329,24 +391,12 @@ impl Rehearsal {
         for (write, times) in &self.cloud_writes {
             text.line(format!("  {times:>3}  {write}"));
         }
-        text.push('\n');
-        if self.kind == RehearsalKind::Update || !self.updates_asked_for.is_empty() {
-            text.line(format!(
-                "updates requested: {}",
-                self.updates_asked_for.join(", then ")
-            ));
-        }
-        text.push_str(&self.verdict());
-        let dir = quote(self.journal.display());
-        text.line(format!(
-            "journal: {} at {dir}",
-            format::count(usize::try_from(self.events).unwrap_or(usize::MAX), "event")
-        ));
-        text.line(format!("  windlass --journal {dir} history"));
-        text
     }
 
-    fn add_reboots(&self, text: &mut String) {
+    fn add_reboots(&self, text: &mut String, columns: usize) {
+        if self.kind == RehearsalKind::Membership || self.reboots.is_empty() {
+            return;
+        }
         text.push_str("\nreboots\n");
         for (times, nodes) in self.nodes_by_reboots() {
             let more = nodes.len().saturating_sub(NAMED);
@@ -361,10 +411,10 @@ impl Rehearsal {
                 .copied()
                 .collect::<Vec<_>>()
                 .join(", ");
-            text.line(format!(
-                "  {} each: {named}{more}",
-                format::count(times, "reboot")
-            ));
+            let line = format!("  {} each: {named}{more}", format::count(times, "reboot"));
+            for part in wrap(&line, columns, 2) {
+                text.line(part);
+            }
         }
     }
 
@@ -405,6 +455,20 @@ impl Rehearsal {
             by.entry(*times).or_default().push(node);
         }
         by
+    }
+}
+
+fn key_row(step: &KeyStep) -> StepRow {
+    let outcome = if step.is_done { "✓" } else { "✗" };
+    let mark = if step.is_irreversible {
+        "IRREVERSIBLE"
+    } else {
+        ""
+    };
+    StepRow {
+        when: format!("{outcome} {}", day_and_time(step.started_at)),
+        summary: step.describe(),
+        mark: mark.to_owned(),
     }
 }
 

@@ -6,12 +6,14 @@ use windlass_activities::condition::{Finding, PoolRollout, Severity, WaitReport}
 use windlass_activities::hooks::HOOK;
 use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::update::deadline::ReadDeadlines;
+use windlass_activities::watch::FollowUpdate;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
 use windlass_engine::{Activity as _, ActivityError, FailureKind, Progress, RunEnd, Timestamp};
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
-use windlass_workflows::{HOOK_SIGNAL, PlannedStep, WINDOW_SIGNAL};
+use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WATCH, WINDOW_SIGNAL};
 
 use crate::approval::holds_start;
+use crate::report::forecast::Forecast;
 use crate::report::format;
 
 /// A run's state at one moment.
@@ -21,6 +23,7 @@ pub struct Situation<'a> {
     /// The latest progress of in-flight attempts.
     pub progress: &'a [Progress],
     pub planned: &'a [PlannedStep],
+    pub placements: &'a [PlacedStep],
     pub now: Timestamp,
 }
 
@@ -29,8 +32,8 @@ pub struct Situation<'a> {
 pub enum TimeRemaining {
     /// No estimate is available.
     Unknown,
-    /// Median time remaining.
-    Left(Duration),
+    /// The expected end, with every wait for a window.
+    Ends(Timestamp),
     /// A step is overdue by this much, so its end is unknown.
     Overdue(Duration),
 }
@@ -143,6 +146,9 @@ impl<'a> Situation<'a> {
 
     /// How long a step has reported nothing new, if notable.
     pub fn quiet_for(&self, step: &StepView) -> Option<Duration> {
+        if awaits_administrator(step) {
+            return None;
+        }
         let quiet = self.now.since(self.progress_of(step)?.at);
         (quiet >= QUIET).then_some(quiet)
     }
@@ -251,18 +257,9 @@ impl<'a> Situation<'a> {
         {
             return TimeRemaining::Unknown;
         }
-        let expected = |step: &StepView| {
-            Duration::from_secs(self.expected(step).map_or(0, |planned| planned.p50_seconds))
-        };
-        let under_way = self
-            .steps()
-            .into_iter()
-            .map(|step| expected(step).saturating_sub(self.now.since(step.started_at)));
-        let ahead = self
-            .ahead()
-            .iter()
-            .map(|planned| Duration::from_secs(planned.p50_seconds));
-        TimeRemaining::Left(under_way.sum::<Duration>() + ahead.sum::<Duration>())
+        Forecast::of(*self)
+            .ends()
+            .map_or(TimeRemaining::Unknown, TimeRemaining::Ends)
     }
 
     /// Why the run needs attention: a gate, parking, a persistent problem, or a step past its P90.
@@ -291,8 +288,12 @@ impl<'a> Situation<'a> {
         let stuck = |step: &'a StepView| {
             let reported = self.progress_of(step)?.at;
             // What is older than the step may be just what the step before it has dealt with.
+            // A watch deals with nothing.
             let lasting = |finding: &Finding| {
-                let since = finding.since.unwrap_or(reported).max(step.started_at);
+                let mut since = finding.since.unwrap_or(reported);
+                if self.view.state.workflow != WATCH {
+                    since = since.max(step.started_at);
+                }
                 finding.severity == Severity::Problem && self.now.since(since) >= LASTING
             };
             Some((step, self.report(step).findings.into_iter().find(lasting)?))
@@ -312,6 +313,17 @@ impl<'a> Situation<'a> {
             format!("taking longer than its P90 estimate: {}", late.summary),
         ))
     }
+}
+
+/// Whether it is a watch's step in which the cluster does nothing until someone acts.
+fn awaits_administrator(step: &StepView) -> bool {
+    let StepKind::Activity { name, input, .. } = &step.kind else {
+        return false;
+    };
+    name == FollowUpdate::NAME.as_str()
+        && input
+            .to::<FollowUpdate>()
+            .is_ok_and(|step| !step.last.stage.is_moving())
 }
 
 /// Whether to show the step. The listeners for overrides are hidden.

@@ -3,9 +3,9 @@
 use maud::{Markup, html};
 use windlass_engine::view::GateView;
 use windlass_runner::approval::{ApprovalSubject, GatesAhead, PlannedGate, is_ahead};
+use windlass_runner::report::forecast::ExpectedStep;
 
 use super::controls::{RunForms, denial, text_field};
-use super::forecast::ExpectedStep;
 use super::text;
 use super::times::moment;
 

@@ -5,12 +5,12 @@ use std::time::Duration;
 use maud::{Markup, html};
 use windlass_engine::{Effect, Record};
 use windlass_runner::report::cause::rough;
+use windlass_runner::report::forecast::Forecast;
 use windlass_runner::report::format;
 use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::{Failure, plan_in};
 use windlass_workflows::{Plan, PlannedStep};
 
-use super::forecast::Forecast;
 use super::text;
 use super::times::{ClusterTime, moment};
 use super::widgets;
@@ -39,7 +39,7 @@ pub(super) fn tab(
             }
         });
     };
-    let reached = Forecast::of(run, time.now).reached();
+    let reached = Forecast::of(run.at(time.now)).reached();
     let is_open = run.view.state.ended.is_none();
     let pages = plan.steps.len().div_ceil(PER_PAGE).max(1);
     let page = widgets::number(query, "page")?.unwrap_or(1).clamp(1, pages);
@@ -92,7 +92,8 @@ fn step(number: usize, step: &PlannedStep, is_current: bool) -> Markup {
             }
             small {
                 @if step.p50_seconds >= 60 {
-                    b { (length(step.p50_seconds)) } ", P90 " (length(step.p90_seconds))
+                    b { (length(step.p50_seconds)) } ", " (step.p90_label()) " "
+                    (length(step.p90_seconds))
                     @if let Some(at) = step.expected_at { br; (moment(at)) }
                 } @else if step.is_gate() {
                     @if let Some(at) = step.expected_at { (moment(at)) }
@@ -119,7 +120,7 @@ fn notes(plan: &Plan, approved_digest: Option<&str>) -> Markup {
         ("Windows", &windows),
         ("Nodes", &nodes),
         ("Temporary changes", &plan.restores),
-        ("On the worker's machine", &plan.local),
+        ("On the runner's machine", &plan.local),
         ("Estimates", &plan.reckoned_from),
     ];
     html! {

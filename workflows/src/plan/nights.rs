@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use windlass_activities::update::estimate::at_once;
 use windlass_activities::update::pool::PoolState;
-use windlass_activities::windows::{CalendarError, Placement};
+use windlass_activities::windows::{Calendar, CalendarError, Placement};
 use windlass_engine::Timestamp;
 
-use super::PlacedStep;
+use super::{PlacedStep, PlannedStep};
+use crate::Options;
 use crate::run::ROUND_CHECKS;
 use crate::settings::UpdateSettings;
 
@@ -17,6 +18,80 @@ const CHOICE: Duration = Duration::from_secs(15);
 /// The health check at the start of a window.
 const CHECKS: Duration = Duration::from_secs(60);
 
+/// Rounds to come. The plan and the forecast of an open run both place them with this.
+#[derive(Clone, Copy, Debug)]
+pub struct PoolRounds {
+    pub count: u32,
+    /// The median time of a node.
+    pub node: Duration,
+    /// How long the window must stay open for a round to start.
+    pub needs: Duration,
+}
+
+struct PlacedRounds {
+    /// Each window, and how many rounds start in it.
+    windows: Vec<(Placement, u32)>,
+    ends: Timestamp,
+    refusal: Option<CalendarError>,
+}
+
+impl PoolRounds {
+    /// The rounds that a step of the plan stands for.
+    pub fn of_step(options: &Options, step: &PlannedStep, needs: Duration) -> Self {
+        let node = options.settings.estimates().node.p50_seconds.max(1);
+        Self {
+            count: u32::try_from(step.p50_seconds.div_ceil(node)).unwrap_or(u32::MAX),
+            node: Duration::from_secs(node),
+            needs,
+        }
+    }
+
+    /// When the last node is back; `None` if the windows run out first.
+    pub fn ends(self, calendar: &Calendar, begins: Timestamp) -> Option<Timestamp> {
+        let placed = self.place(Some(calendar), begins);
+        placed.refusal.is_none().then_some(placed.ends)
+    }
+
+    fn place(self, calendar: Option<&Calendar>, begins: Timestamp) -> PlacedRounds {
+        let round = self.node + CHOICE;
+        let mut placed = PlacedRounds {
+            windows: Vec::new(),
+            ends: begins,
+            refusal: None,
+        };
+        let mut left = self.count;
+        let mut from = begins;
+        while left > 0
+            && let Some(calendar) = calendar
+        {
+            // The checks of the first window are over when the rollout begins.
+            let (reserve, checks) = if placed.windows.is_empty() {
+                (Duration::ZERO, Duration::ZERO)
+            } else {
+                (ROUND_CHECKS, CHECKS)
+            };
+            let placement = match calendar.place(from, self.needs + reserve) {
+                Ok(placement) => Placement {
+                    latest_start: placement.latest_start.plus(reserve),
+                    ..placement
+                },
+                Err(refusal) => {
+                    placed.refusal = Some(refusal);
+                    break;
+                }
+            };
+            let first = placement.begin_at.plus(checks);
+            let fit = placement.latest_start.since(first).as_secs() / round.as_secs() + 1;
+            let rounds = left.min(u32::try_from(fit).unwrap_or(u32::MAX));
+            placed.ends = first.plus(round * rounds);
+            placed.windows.push((placement, rounds));
+            left -= rounds;
+            from = placement.window.ends;
+        }
+        placed
+    }
+}
+
 /// A pool's rollout, with median times.
 pub struct Nights {
     pub(super) pool: PoolState,
@@ -25,7 +100,7 @@ pub struct Nights {
     /// Whether each round leaves time for a playbook.
     has_rhel: bool,
     /// Each window, and how many nodes are updated in it.
-    windows: Vec<(Placement, u32)>,
+    pub(super) windows: Vec<(Placement, u32)>,
     /// Why the calendar has no room for the rest.
     pub(super) refusal: Option<CalendarError>,
 }
@@ -37,47 +112,27 @@ impl Nights {
         begins: Timestamp,
         has_rhel: bool,
     ) -> Self {
-        let round = Duration::from_secs(settings.estimates().node.p50_seconds) + CHOICE;
+        let node = Duration::from_secs(settings.estimates().node.p50_seconds);
         let needs =
             settings.round_needs(pool.nodes, &[]) + settings.playbook_needs() * u32::from(has_rhel);
         let slots = at_once(pool.nodes, &pool.max_unavailable);
         let mut left = pool.nodes_to_update();
-        let mut nights = Self {
+        let count = left.div_ceil(slots.max(1));
+        let placed = PoolRounds { count, node, needs }.place(settings.windows.as_ref(), begins);
+        let mut windows = Vec::new();
+        for (placement, rounds) in placed.windows {
+            let nodes = left.min(rounds.saturating_mul(slots));
+            windows.push((placement, nodes));
+            left -= nodes;
+        }
+        Self {
             pool,
             begins,
-            ends: begins,
+            ends: placed.ends,
             has_rhel,
-            windows: Vec::new(),
-            refusal: None,
-        };
-        let mut from = begins;
-        while let Some(calendar) = settings.windows.as_ref().filter(|_| left > 0) {
-            // The checks of the first window are over when the rollout begins.
-            let (reserve, checks) = if nights.windows.is_empty() {
-                (Duration::ZERO, Duration::ZERO)
-            } else {
-                (ROUND_CHECKS, CHECKS)
-            };
-            let placement = match calendar.place(from, needs + reserve) {
-                Ok(placement) => Placement {
-                    latest_start: placement.latest_start.plus(reserve),
-                    ..placement
-                },
-                Err(refusal) => {
-                    nights.refusal = Some(refusal);
-                    break;
-                }
-            };
-            let first = placement.begin_at.plus(checks);
-            let fit = placement.latest_start.since(first).as_secs() / round.as_secs() + 1;
-            let rounds = u32::try_from(fit).unwrap_or(u32::MAX);
-            let nodes = left.min(rounds.saturating_mul(slots));
-            nights.ends = first.plus(round * nodes.div_ceil(slots));
-            nights.windows.push((placement, nodes));
-            left -= nodes;
-            from = placement.window.ends;
+            windows,
+            refusal: placed.refusal,
         }
-        nights
     }
 
     pub(super) fn steps(&self) -> impl Iterator<Item = PlacedStep> {

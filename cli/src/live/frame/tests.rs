@@ -235,7 +235,7 @@ fn frame_shows_past_current_and_upcoming_steps() {
                 "eus-update to 4.18  run abababab  cluster 5a2c0f6e",
                 "7 min 40 s",
             ),
-            ("pool worker", "about 1 h 16 min left"),
+            ("pool worker", &ends_about(seconds(5020))),
             (" ✓ pause pool worker", "10 s"),
             (
                 " ▸ wait until every node of pool worker is updated",

@@ -7,12 +7,12 @@ use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Effect, Event, Record, Timestamp};
 use windlass_runner::report::cause::{is_shown, is_watch, not_started};
 use windlass_runner::report::cluster_history::finished_unseen;
+use windlass_runner::report::forecast::{ExpectedStep, Forecast};
 use windlass_runner::report::logbook::park_reason;
 use windlass_runner::report::rounds::Rounds;
 use windlass_runner::report::watched::WatchedRun;
 use windlass_workflows::fleet::{StepOutcome, step_outcome};
 
-use crate::page::forecast::{ExpectedStep, Forecast};
 use crate::page::scale::TimeSpan;
 
 /// A read that takes no longer is folded into its neighbours.
@@ -108,7 +108,7 @@ pub(super) fn past(run: &WatchedRun, records: &[Record], now: Timestamp) -> Vec<
 
 /// What the plan expects after `now`.
 pub(super) fn future(run: &WatchedRun, now: Timestamp) -> Vec<TimelineRow> {
-    let forecast = Forecast::of(run, now);
+    let forecast = Forecast::of(run.at(now));
     let steps = (forecast.reached()..).zip(forecast.steps());
     fold(
         steps

@@ -1,0 +1,297 @@
+//! What a run has still to do, and when: its plan, moved to the present and into its windows.
+//!
+//! The live view, `status` and the page all take the end of a run from here.
+
+mod rolling;
+
+use std::time::Duration;
+
+use windlass_activities::windows::{Calendar, Placement, Window};
+use windlass_engine::Timestamp;
+use windlass_engine::view::{StepKind, StepView};
+use windlass_workflows::plan::PoolRounds;
+use windlass_workflows::{Options, PlannedStep};
+
+use crate::local_time;
+use crate::report::cause::{Situation, is_watch, matches_planned};
+use crate::report::schedule::RunSchedule;
+use crate::reschedule::changed_calendar;
+use rolling::RollingPool;
+
+/// A step that begins this close to its planned time is on schedule.
+const ON_TIME: Duration = Duration::from_secs(60);
+
+/// The end of a run, as every view words it.
+pub fn ends_about(at: Timestamp) -> String {
+    format!("ends about {}", local_time::moment(at))
+}
+
+/// It assumes that each step takes its median time, and that every gate is approved at once.
+pub struct Forecast<'a> {
+    run: Situation<'a>,
+    schedule: RunSchedule,
+    is_rescheduled: bool,
+    rolling: Option<RollingPool>,
+    /// The index of the first planned step that has not started.
+    next: usize,
+}
+
+pub struct ExpectedStep<'a> {
+    pub planned: &'a PlannedStep,
+    pub at: Timestamp,
+    /// Until the next step, with any wait for a window.
+    pub takes: Duration,
+    pub is_window_wait: bool,
+}
+
+/// The window that matters next.
+pub struct WindowOutlook {
+    pub calendar: Calendar,
+    pub window: Window,
+    /// The next step that must fit into a window, and the last moment at which it does.
+    pub latest_start: Option<(String, Timestamp)>,
+}
+
+impl<'a> Forecast<'a> {
+    pub fn of(run: Situation<'a>) -> Self {
+        let rolling = RollingPool::of(&run);
+        let next = match &rolling {
+            Some(pool) => pool.step + 1,
+            None => run.planned.len() - run.ahead().len(),
+        };
+        Self {
+            run,
+            schedule: RunSchedule::of(run.view),
+            is_rescheduled: changed_calendar(&run.view.state).is_some(),
+            rolling,
+            next,
+        }
+    }
+
+    /// How many planned steps have started.
+    pub fn reached(&self) -> usize {
+        self.next
+    }
+
+    /// The planned seconds of work that are behind the run, and those of the whole plan.
+    pub fn work(&self) -> (u64, u64) {
+        let sum = |steps: &[PlannedStep]| steps.iter().map(work_seconds).sum::<u64>();
+        let current = self.run.view.current();
+        let under_way: Duration = match &self.rolling {
+            Some(pool) => pool.work_left(&self.run.planned[pool.step]),
+            None => current.map(|step| self.work_left_in(step)).sum(),
+        };
+        let started = sum(&self.run.planned[..self.next]);
+        let done = started.saturating_sub(under_way.as_secs());
+        (done, sum(&self.run.planned))
+    }
+
+    /// When the run ends; `None` without a plan, and if the windows run out first.
+    pub fn ends(&self) -> Option<Timestamp> {
+        self.walk(&mut Vec::new())
+    }
+
+    /// The steps to come, as far as there are windows for them.
+    pub fn steps(&self) -> Vec<ExpectedStep<'a>> {
+        let mut steps = Vec::new();
+        self.walk(&mut steps);
+        steps
+    }
+
+    fn walk(&self, steps: &mut Vec<ExpectedStep<'a>>) -> Option<Timestamp> {
+        let state = &self.run.view.state;
+        if state.ended.is_some() || state.cancelling || self.run.planned.is_empty() {
+            return None;
+        }
+        let mut at = self.current_ends()?;
+        for (index, planned) in self.run.planned.iter().enumerate().skip(self.next) {
+            let ends = self.end_of(planned, self.run.planned.get(index + 1), at)?;
+            let is_window_wait = planned.awaits_window_to().is_some();
+            let takes = if planned.is_gate() {
+                Duration::ZERO
+            } else {
+                ends.since(at)
+            };
+            if !is_window_wait || takes > ON_TIME {
+                steps.push(ExpectedStep {
+                    planned,
+                    at,
+                    takes,
+                    is_window_wait,
+                });
+            }
+            at = ends;
+        }
+        Some(at)
+    }
+
+    /// When `next` begins, if `step` begins `at`.
+    fn end_of(
+        &self,
+        step: &PlannedStep,
+        next: Option<&PlannedStep>,
+        at: Timestamp,
+    ) -> Option<Timestamp> {
+        let work = Duration::from_secs(work_seconds(step));
+        let until = next.map_or(step.expected_end(), |next| next.expected_at);
+        let span = step.expected_at.zip(until);
+        // So a run that keeps to its plan shows the very date that was approved.
+        if !self.is_rescheduled && span.is_some_and(|(from, _)| is_close(from, at)) {
+            return until;
+        }
+        if let Some((rounds, calendar)) = self.rounds(step).zip(self.schedule.calendar()) {
+            return rounds.ends(calendar, at);
+        }
+        if let Some((_, need)) = self.windowed(step) {
+            return self.next_start(at, need);
+        }
+        let Some((from, until)) = span else {
+            return Some(at.plus(work));
+        };
+        // The plan has no step for a second wait for a window, nor for a soak time: both are gaps.
+        let awaited = self
+            .placements()
+            .find(|it| from.plus(work) < it.window.begins && is_close(it.window.begins, until));
+        match awaited {
+            Some(placement) => self.next_start(at.plus(work), need_of(placement)),
+            None if step.is_in_rounds() => Some(at.plus(work)),
+            None => Some(at.plus(until.since(from))),
+        }
+    }
+
+    fn next_start(&self, at: Timestamp, need: Duration) -> Option<Timestamp> {
+        match self.schedule.calendar() {
+            Some(calendar) => Some(calendar.place(at, need).ok()?.begin_at),
+            None => Some(at),
+        }
+    }
+
+    pub fn window(&self) -> Option<WindowOutlook> {
+        let schedule = &self.schedule;
+        let calendar = schedule.calendar()?.clone();
+        if let Some((asked, found)) = schedule.awaited_step() {
+            return Some(WindowOutlook {
+                calendar,
+                window: found.window,
+                latest_start: Some((asked.step.clone(), found.latest_start)),
+            });
+        }
+        let mut ahead = self.run.planned[self.next..].iter();
+        let next = ahead.find_map(|planned| self.windowed(planned));
+        let latest_start = next.and_then(|(step, need)| {
+            Some((
+                step.to_owned(),
+                calendar.place(self.run.now, need).ok()?.latest_start,
+            ))
+        });
+        Some(WindowOutlook {
+            window: calendar.first_from(self.run.now).ok()?,
+            calendar,
+            latest_start,
+        })
+    }
+
+    /// For a wait for a window: what it is for, and how long the window must stay open.
+    fn windowed<'s>(&self, planned: &'s PlannedStep) -> Option<(&'s str, Duration)> {
+        let step = planned.awaits_window_to()?;
+        let named = self.run.placements.iter().find(|it| it.step == step);
+        let need = match named {
+            Some(placed) => need_of(placed.placement),
+            None => self.need_after(planned),
+        };
+        Some((step, need))
+    }
+
+    fn placements(&self) -> impl Iterator<Item = Placement> {
+        self.run.placements.iter().map(|placed| placed.placement)
+    }
+
+    /// A pool is placed night by night, under other names than its steps.
+    fn need_after(&self, planned: &PlannedStep) -> Duration {
+        let next = self
+            .placements()
+            .find(|it| Some(it.begin_at) >= planned.expected_at);
+        next.map(need_of).unwrap_or_default()
+    }
+
+    fn rounds(&self, planned: &PlannedStep) -> Option<PoolRounds> {
+        if !planned.is_in_rounds() {
+            return None;
+        }
+        let state = &self.run.view.state;
+        let options = Options::of(&state.workflow, &state.input)?;
+        Some(PoolRounds::of_step(
+            &options,
+            planned,
+            self.need_after(planned),
+        ))
+    }
+
+    /// When the first planned step that has not started can begin.
+    fn current_ends(&self) -> Option<Timestamp> {
+        let now = self.run.now;
+        let opens = match self.schedule.awaited_step() {
+            Some(_) => Some(self.schedule.next_placement(now)?.begin_at.max(now)),
+            None => None,
+        };
+        if let Some(pool) = &self.rolling
+            && let Some(planned) = self.rounds(&self.run.planned[pool.step])
+        {
+            let (rounds, begins) = pool.rest(planned, opens.unwrap_or(now));
+            return match self.schedule.calendar() {
+                Some(calendar) if opens.is_some() || pool.keeps_to(calendar) => {
+                    rounds.ends(calendar, begins)
+                }
+                Some(_) | None => Some(begins.plus(rounds.node * rounds.count)),
+            };
+        }
+        Some(opens.unwrap_or_else(|| self.open_steps_end()))
+    }
+
+    fn open_steps_end(&self) -> Timestamp {
+        let mut steps = self.run.steps();
+        steps.retain(|step| !is_watch(step));
+        let work = steps.iter().map(|step| self.work_left_in(step)).max();
+        // A timer beside other work is that work's deadline.
+        match steps.as_slice() {
+            [
+                StepView {
+                    kind: StepKind::Timer { due_at },
+                    ..
+                },
+            ] => self.run.now.max(*due_at),
+            _ => self.run.now.plus(work.unwrap_or_default()),
+        }
+    }
+
+    fn work_left_in(&self, step: &StepView) -> Duration {
+        let mut started = self.run.planned[..self.next].iter();
+        let planned = started.rfind(|planned| matches_planned(planned, &step.summary));
+        let whole = Duration::from_secs(planned.map_or(0, work_seconds));
+        let by_clock = whole.saturating_sub(self.run.now.since(step.started_at));
+        // While a rollout is held up, its nodes say what is left.
+        let situation = &self.run;
+        let is_late = situation.cause().is_some() || situation.overdue(step).is_some();
+        let by_nodes = situation.rollouts().into_iter().filter_map(|pool| {
+            let left = u32::try_from(pool.total.saturating_sub(pool.updated)).ok()?;
+            (whole * left).checked_div(u32::try_from(pool.total).ok()?)
+        });
+        by_nodes.filter(|_| is_late).fold(by_clock, Duration::max)
+    }
+}
+
+fn work_seconds(step: &PlannedStep) -> u64 {
+    if step.awaits_window_to().is_some() {
+        0
+    } else {
+        step.p50_seconds
+    }
+}
+
+fn need_of(placement: Placement) -> Duration {
+    placement.window.ends.since(placement.latest_start)
+}
+
+fn is_close(one: Timestamp, other: Timestamp) -> bool {
+    one.since(other).max(other.since(one)) < ON_TIME
+}

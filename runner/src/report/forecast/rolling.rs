@@ -1,0 +1,108 @@
+//! How far the rounds of a pool have come. The plan has one step for all of its nights.
+
+use std::time::Duration;
+
+use windlass_activities::update::return_pool::ReturnPool;
+use windlass_activities::update::round::{AwaitRound, OpenRound, PoolProgress, RoundGoal};
+use windlass_activities::windows::Calendar;
+use windlass_engine::view::StepView;
+use windlass_engine::{Activity as _, Timestamp};
+use windlass_workflows::PlannedStep;
+use windlass_workflows::plan::PoolRounds;
+
+use crate::report::cause::Situation;
+use crate::report::key_steps::activity_of;
+use crate::report::rounds::pool_before;
+
+/// The pace comes from this many of the latest steps, since the live view asks for every frame.
+const RECENT_STEPS: usize = 40;
+
+/// Fewer nodes say less about the next one than the plan does.
+const FEWEST_TIMED: usize = 3;
+
+pub(super) struct RollingPool {
+    /// The index of its rounds in the plan.
+    pub(super) step: usize,
+    /// How many nodes waited before its first round.
+    total: u32,
+    latest: PoolProgress,
+    last_opened_at: Timestamp,
+    /// The median time of its own nodes.
+    pace: Option<Duration>,
+}
+
+impl RollingPool {
+    /// The pool that has had a round and still has nodes to finish.
+    pub(super) fn of(run: &Situation<'_>) -> Option<Self> {
+        let steps = &run.view.steps;
+        let opens = |step: &StepView| activity_of(step) == OpenRound::NAME.as_str();
+        let (last, later) = steps[steps.iter().rposition(opens)?..].split_first()?;
+        if later
+            .iter()
+            .any(|step| activity_of(step) == ReturnPool::NAME.as_str())
+        {
+            return None;
+        }
+        let first = pool_before(steps.iter().find(|step| step.summary == last.summary)?)?;
+        let recent = steps.iter().rev().filter_map(pool_after);
+        let recent: Vec<PoolProgress> = recent
+            .take_while(|seen| seen.pool == first.pool)
+            .take(RECENT_STEPS)
+            .collect();
+        let latest = recent.first().unwrap_or(&first).clone();
+        if latest.waiting == 0 && latest.under_way.is_empty() {
+            return None;
+        }
+        let mut took: Vec<u64> = recent.into_iter().flat_map(|it| it.took_seconds).collect();
+        took.sort_unstable();
+        let total = first.waiting.max(1);
+        let follow = AwaitRound {
+            seen: first,
+            goal: RoundGoal::Room,
+            until: None,
+            stall_seconds: None,
+        };
+        let summary = follow.summary();
+        Some(Self {
+            step: run.planned.iter().position(|it| it.summary == summary)?,
+            total,
+            latest,
+            last_opened_at: last.started_at,
+            pace: (took.len() >= FEWEST_TIMED).then(|| Duration::from_secs(took[took.len() / 2])),
+        })
+    }
+
+    /// The share of the planned work that its waiting nodes stand for.
+    pub(super) fn work_left(&self, planned: &PlannedStep) -> Duration {
+        Duration::from_secs(planned.p50_seconds).saturating_mul(self.latest.waiting) / self.total
+    }
+
+    /// The rounds to come, and when the nodes under way have made room for them.
+    pub(super) fn rest(&self, planned: PoolRounds, earliest: Timestamp) -> (PoolRounds, Timestamp) {
+        let node = self.pace.unwrap_or(planned.node);
+        let count = planned
+            .count
+            .saturating_mul(self.latest.waiting)
+            .div_ceil(self.total);
+        let back = self.latest.under_way.values().map(|since| since.plus(node));
+        (
+            PoolRounds {
+                count,
+                node,
+                ..planned
+            },
+            back.fold(earliest, Timestamp::max),
+        )
+    }
+
+    /// False after `resume --now`, which lets its rounds start outside a window.
+    pub(super) fn keeps_to(&self, calendar: &Calendar) -> bool {
+        let window = calendar.first_from(self.last_opened_at);
+        window.is_ok_and(|window| window.begins <= self.last_opened_at)
+    }
+}
+
+fn pool_after(step: &StepView) -> Option<PoolProgress> {
+    pool_before(step)?;
+    step.output.as_ref()?.to().ok()
+}

@@ -1,7 +1,8 @@
 //! `windlass leftovers`
 
 use windlass_engine::OpenRun;
-use windlass_runner::JournalView;
+use windlass_runner::report::change;
+use windlass_runner::{ChangeSurvey, JournalView, has_leftovers};
 
 use crate::app::App;
 use crate::elsewhere;
@@ -16,28 +17,30 @@ pub(crate) struct Args {}
 
 pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     let journal = app.runs_if_present().await?;
-    let (runs, damage) = match &journal {
+    let (mut runs, damage) = match &journal {
         // A mistyped prefix must not pass for a clean slate.
         None => app.runner.etcd().map(|_| (Vec::new(), None))?,
         Some(journal) => {
             let mut read = journal.named_runs();
-            if read
-                .runs
-                .iter()
-                .any(|run| run.ended.is_some() && !run.held.is_empty())
-            {
+            if read.runs.iter().any(has_leftovers) {
                 forget_taken_over(journal, &mut read.runs);
             }
             (read.runs, read.damage)
         }
     };
-    let others = if runs.iter().all(|run| run.ended.is_some()) {
-        elsewhere::find(app).await
-    } else {
-        Vec::new()
+    let find_others = async {
+        if runs.iter().all(|run| run.ended.is_some()) {
+            elsewhere::find(app).await
+        } else {
+            Vec::new()
+        }
     };
+    let (others, survey) = tokio::join!(find_others, app.runner.survey_changes(&runs));
+    if let Some(journal) = &journal {
+        drop_reverted(app, journal, &survey, &mut runs);
+    }
     let holding = runs.iter().filter(|run| !run.held.is_empty());
-    let of_run = |run| Leftover::of_run(run, &app.runner.hints(run));
+    let of_run = |run| Leftover::of_run(run, &app.runner.hints(run), &survey);
     let mut leftovers: Vec<Leftover> = holding.flat_map(of_run).collect();
     for other in &others {
         let held = of_run(&other.state).into_iter();
@@ -57,6 +60,35 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     match damage {
         Some(damage) => Err(damage.into()),
         None => Ok(Exit::Done),
+    }
+}
+
+/// Drops the changes of ended runs that their clusters no longer have, and says so.
+fn drop_reverted(app: &App, journal: &JournalView, survey: &ChangeSurvey, runs: &mut [OpenRun]) {
+    for (cluster, cause) in &survey.failures {
+        app.ui.notice(&format!(
+            "can't check cluster {cluster}, so its changes stay listed: {cause}"
+        ));
+    }
+    // A colleague may read a journal, but not write to it.
+    if let Err(failure) = survey.record(journal, runs) {
+        app.ui.notice(&format!(
+            "other commands will still list what was reverted by hand: {}",
+            failure.message
+        ));
+    }
+    for run in runs {
+        for (key, held) in std::mem::take(&mut run.held) {
+            if survey.is_reverted(run, &key) {
+                let what = change::describe(&held);
+                app.ui.info(&format!(
+                    "run {:#}: no longer true, and dropped: {what}",
+                    run.run
+                ));
+            } else {
+                run.held.insert(key, held);
+            }
+        }
     }
 }
 

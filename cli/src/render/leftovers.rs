@@ -6,7 +6,7 @@ use windlass_engine::{OpenRun, RunId};
 use windlass_runner::report::change;
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::report::hints::Hints;
-use windlass_runner::{labels, local_time};
+use windlass_runner::{ChangeSurvey, labels, local_time};
 use windlass_workflows::{is_request, stopped_vm};
 
 /// The JSON form of an unreverted temporary change; a public contract.
@@ -25,6 +25,9 @@ pub(crate) struct Leftover {
     text: String,
     prior: serde_json::Value,
     since: String,
+    /// Whether the cluster has it now; absent if that was not checked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    in_force: Option<bool>,
     #[serde(skip)]
     since_local: String,
     /// The change, and how to revert it by hand once the run has ended.
@@ -38,7 +41,13 @@ pub(crate) struct Leftover {
 
 impl Leftover {
     /// A run's temporary changes.
-    pub(crate) fn of_run(run: &OpenRun, hints: &Hints) -> Vec<Self> {
+    pub(crate) fn of_run(run: &OpenRun, hints: &Hints, survey: &ChangeSurvey) -> Vec<Self> {
+        let mut keys = run.held.keys();
+        let age = if keys.any(|key| survey.is_in_force(run.run, key).is_some()) {
+            None
+        } else {
+            change::age_of_pauses(run)
+        };
         let of = |(key, held): (&String, &windlass_engine::PendingRevert)| Self {
             run: run.run,
             workflow: run.workflow.clone(),
@@ -51,7 +60,8 @@ impl Leftover {
             prior: held.prior.to_value(),
             since: format::rfc3339(held.since),
             since_local: local_time::moment(held.since),
-            age: change::age_of_pauses(run),
+            in_force: survey.is_in_force(run.run, key),
+            age: age.clone(),
             hints: hints.clone(),
             lines: if run.ended.is_some() || is_request(key) {
                 change::with_revert_command(held)
@@ -68,6 +78,14 @@ impl Leftover {
         Self {
             other_journal: Some(journal.to_owned()),
             ..self
+        }
+    }
+
+    fn remark(&self) -> &'static str {
+        match self.in_force {
+            Some(true) => "",
+            Some(false) => " (not on the cluster now; listed while the run is open)",
+            None => " (not checked)",
         }
     }
 
@@ -116,7 +134,7 @@ pub(crate) fn text(leftovers: &[Leftover]) -> String {
         }
         for (number, line) in leftover.lines.iter().enumerate() {
             let since = if number == 0 {
-                format!(", since {}", leftover.since_local)
+                format!(", since {}{}", leftover.since_local, leftover.remark())
             } else {
                 String::new()
             };
@@ -165,7 +183,11 @@ mod tests {
             };
             run.held.insert(key.to_owned(), held);
         }
-        let text = text(&Leftover::of_run(&run, &Hints::default()));
+        let text = text(&Leftover::of_run(
+            &run,
+            &Hints::default(),
+            &ChangeSurvey::default(),
+        ));
         let (reverted, requests) = text.split_once("requests that").unwrap();
         assert!(
             reverted.contains("a wave") && !reverted.contains("oc "),

@@ -1,0 +1,138 @@
+//! The changes of ended runs that the cluster no longer has. An ended run takes no more events, so
+//! they are kept beside the log: in a file, or a value in etcd.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+use windlass_engine::journal::private;
+use windlass_engine::{OpenRun, RunEnd, RunId, Timestamp};
+use windlass_workflows::paused_pool;
+
+use super::view::JournalView;
+use crate::failure::Failure;
+use crate::replace_file::replace_file;
+use crate::report::result::split_next_command;
+
+const NAME: &str = "reverted.json";
+
+/// What people have reverted by hand, by run.
+#[derive(Default, Serialize, Deserialize)]
+pub struct RevertedChanges(BTreeMap<RunId, RevertedOfRun>);
+
+#[derive(Default, Serialize, Deserialize)]
+struct RevertedOfRun {
+    /// A run of a restored journal may end a second time, with other changes.
+    ended_at: Timestamp,
+    keys: BTreeSet<String>,
+}
+
+impl RevertedChanges {
+    /// Removes them from a run's state.
+    pub fn apply_to(&self, run: &mut OpenRun) {
+        if let Some(reverted) = self.0.get(&run.run)
+            && reverted.ended_at == run.last_at
+        {
+            retain_leftovers(run, |key| !reverted.keys.contains(key));
+        }
+    }
+
+    pub(crate) fn add(&mut self, run: &OpenRun, key: &str) {
+        let reverted = self.0.entry(run.run).or_default();
+        if reverted.ended_at != run.last_at {
+            reverted.ended_at = run.last_at;
+            reverted.keys.clear();
+        }
+        reverted.keys.insert(key.to_owned());
+    }
+}
+
+/// Whether a run has ended with temporary changes in place.
+pub fn has_leftovers(run: &OpenRun) -> bool {
+    run.ended.is_some() && !run.held.is_empty()
+}
+
+/// Keeps some changes of an ended run. The advice to continue goes with its last paused pool.
+pub fn retain_leftovers(run: &mut OpenRun, is_left: impl Fn(&str) -> bool) {
+    if run.ended.is_none() || run.held.keys().all(|key| is_left(key)) {
+        return;
+    }
+    run.held.retain(|key, _| is_left(key));
+    if run.held.keys().all(|key| paused_pool(key).is_none())
+        && let Some(RunEnd::Failed(error) | RunEnd::Cancelled(error)) = &mut run.ended
+    {
+        *error = split_next_command(error).0;
+        // Only a cancellation has no cause of its own.
+        if error.is_empty() {
+            error.push_str("cancelled");
+        }
+    }
+}
+
+impl JournalView {
+    /// Empty if the record can't be read: the changes then count as left until the next look.
+    pub fn reverted(&self) -> RevertedChanges {
+        self.read_reverted().unwrap_or_else(|failure| {
+            tracing::warn!("{NAME} is ignored: {}", failure.message);
+            RevertedChanges::default()
+        })
+    }
+
+    fn read_reverted(&self) -> Result<RevertedChanges, Failure> {
+        let path = self.dir.join(NAME);
+        let text = match self.etcd() {
+            Some(store) => store.value(NAME)?.map(|value| value.text),
+            None => match fs::read_to_string(&path) {
+                Ok(text) => Some(text),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+                Err(error) => return Err(Failure::io("reading", &path, &error)),
+            },
+        };
+        serde_json::from_str(text.as_deref().unwrap_or("{}"))
+            .map_err(|error| Failure::io("reading", &path, &error.into()))
+    }
+
+    /// Of two writers the last one wins. The next look finds again what the other had seen.
+    pub(crate) fn save_reverted(&self, reverted: &RevertedChanges) -> Result<(), Failure> {
+        let text = serde_json::json!(reverted).to_string();
+        if let Some(store) = self.etcd() {
+            return Ok(store.put_value(NAME, &text)?);
+        }
+        private::check(&self.dir)?;
+        replace_file(&self.dir, NAME, &text)
+    }
+
+    /// Drops the record of runs that were pruned.
+    pub(crate) fn forget_reverted(&self, runs: &[RunId]) -> Result<(), Failure> {
+        let mut reverted = self.reverted();
+        if !runs.iter().any(|run| reverted.0.contains_key(run)) {
+            return Ok(());
+        }
+        reverted.0.retain(|run, _| !runs.contains(run));
+        self.save_reverted(&reverted)
+    }
+
+    /// Removes the changes of ended runs that were reverted by hand.
+    pub(super) fn drop_reverted(&self, runs: &mut [OpenRun]) {
+        if runs.iter().any(has_leftovers) {
+            let reverted = self.reverted();
+            for run in runs {
+                reverted.apply_to(run);
+            }
+        }
+    }
+
+    /// Removes the changes of an ended run that a later run took over.
+    pub(super) fn drop_taken_over(&self, run: &mut OpenRun) {
+        if has_leftovers(run)
+            && let Some(cluster) = run.cluster.clone()
+        {
+            let holders = self.last_holders(&self.runs_on(&cluster).runs);
+            let id = run.run;
+            retain_leftovers(run, |key| {
+                let holder = holders.get(&(Some(cluster.clone()), key.to_owned()));
+                holder.is_none_or(|holder| *holder == id)
+            });
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! Follows what `windlass leftovers` has found reverted by hand. No event announces that.
+
+use std::time::Duration;
+
+use windlass_runner::{has_leftovers, unblocked};
+
+use super::Tracker;
+
+/// Each look is one small read, and only while an ended run has leftovers.
+pub(super) const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+impl Tracker {
+    pub(super) async fn drop_reverted(&self) {
+        let has_any = self.lock().ended.values().any(has_leftovers);
+        if !has_any || self.drivers.refuse_if_away().is_err() {
+            return;
+        }
+        let runner = self.runner.clone();
+        // The worker reports a journal that is away, and the next look tries again.
+        if let Ok(reverted) = unblocked(move || runner.view().map(|it| it.reverted())).await {
+            for run in self.lock().ended.values_mut() {
+                reverted.apply_to(run);
+            }
+        }
+    }
+}

@@ -10,7 +10,7 @@ use anyhow::Result;
 use http::Method;
 use serde_json::{Value, json};
 use windlass_sim::Store;
-use windlass_sim::store::resources::{NAMESPACES, PODS};
+use windlass_sim::store::resources::{BINDINGS, NAMESPACES, PODS, POLICIES};
 use windlass_sim::store::{Removal, ResourceType};
 
 use crate::audit::AuditTail;
@@ -63,6 +63,7 @@ impl Bridge {
     pub async fn new(api: Api, store: Store, audit: AuditTail) -> Result<Self> {
         store.delegate_pods();
         let mut resources: Vec<_> = store.resources().filter(|r| is_mirrored(r)).collect();
+        resources.extend([&POLICIES, &BINDINGS]);
         resources.sort_by_key(|resource| **resource != NAMESPACES);
         for resource in resources.iter().filter(|resource| resource.custom) {
             api.create(&definition(resource)).await?;
@@ -246,6 +247,7 @@ impl Bridge {
         let path = key.path();
         let mut wanted = self.for_server(key, object);
         let link = self.links.get_mut(&path).expect("it is linked");
+        link.send_reboot(&self.api, &wanted).await?;
         let mut status = Value::Null;
         if key.resource.status {
             status = std::mem::replace(&mut wanted["status"], link.sent["status"].clone());
@@ -392,6 +394,20 @@ impl Bridge {
 }
 
 impl Link {
+    /// Sends a node's new boot and its annotations in one write. Otherwise a bridge that lags would
+    /// show an update without a reboot, and then a reboot without a cause.
+    async fn send_reboot(&mut self, api: &Api, wanted: &Value) -> kube::Result<()> {
+        let boot = "/status/nodeInfo/bootID";
+        if self.sent.pointer(boot) == wanted.pointer(boot) {
+            return Ok(());
+        }
+        let mut rebooted = self.sent.clone();
+        rebooted["status"] = wanted["status"].clone();
+        rebooted["metadata"]["annotations"] = wanted["metadata"]["annotations"].clone();
+        let path = format!("{}/status", self.key.path());
+        self.send(api, &path, &rebooted).await
+    }
+
     /// Fails with a conflict if the server has changes that the simulator has not seen.
     async fn send(&mut self, api: &Api, path: &str, wanted: &Value) -> kube::Result<()> {
         if let Some(mut patch) = diff(&self.sent, wanted) {

@@ -11,8 +11,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::sync::Mutex;
-use windlass_engine::Event;
 use windlass_engine::journal::JournalReader;
+use windlass_engine::{Event, Record};
 use windlass_sim::shape::Timing;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 use windlass_tests::served::Daemon;
@@ -112,7 +112,12 @@ impl RealCluster {
     }
 
     async fn grant(&self, rbac: &str) -> Result<()> {
-        let words = format!("rbac {rbac} --mirror cluster --to-user {WINDLASS}");
+        let replica = if rbac == "watch" {
+            ""
+        } else {
+            " --replica cluster"
+        };
+        let words = format!("rbac {rbac}{replica} --to-user {WINDLASS}");
         let printed = self.windlass(&words).await?;
         ensure!(printed.code == Some(0), "{}", printed.stderr);
         for object in serde_saphyr::from_multiple::<Value>(&printed.stdout)? {
@@ -151,7 +156,7 @@ impl RealCluster {
         Ok(())
     }
 
-    async fn report(&self) -> String {
+    pub async fn report(&self) -> String {
         let log = std::fs::read_to_string(self.scratch.path().join("worker.err"));
         let bridge = self.bridge.lock().await;
         format!(
@@ -185,6 +190,26 @@ impl RealCluster {
 
     fn journal(&self) -> PathBuf {
         self.scratch.path().join("journal")
+    }
+
+    /// A file beside the logs.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.scratch.path().join(name)
+    }
+
+    pub fn admin_kubeconfig(&self) -> Result<PathBuf> {
+        self.plane.kubeconfig(ADMIN, None)
+    }
+
+    /// The output of a command that must succeed.
+    pub async fn stdout_of(&self, words: &str) -> Result<String> {
+        let Printed {
+            code,
+            stdout,
+            stderr,
+        } = self.windlass(words).await?;
+        ensure!(code == Some(0), "{words}: exit {code:?}\n{stdout}{stderr}");
+        Ok(stdout)
     }
 
     /// Runs the command to its end.
@@ -231,11 +256,16 @@ impl RealCluster {
         }
     }
 
-    fn is_completed(&self) -> Result<bool> {
+    /// Empty while there is no journal.
+    pub fn records(&self) -> Result<Vec<Record>> {
         let Ok(journal) = JournalReader::open(&self.journal()) else {
-            return Ok(false);
+            return Ok(Vec::new());
         };
-        let records: Vec<_> = journal.records().collect::<Result<_, _>>()?;
+        Ok(journal.records().collect::<Result<_, _>>()?)
+    }
+
+    fn is_completed(&self) -> Result<bool> {
+        let records = self.records()?;
         let mut events = records.iter().map(|record| &record.event);
         Ok(events.any(|event| matches!(event, Event::RunCompleted { .. })))
     }

@@ -7,6 +7,7 @@
 mod audit;
 mod backup;
 mod bridge;
+mod by_hand;
 mod control_plane;
 mod fixture;
 mod guard;
@@ -14,6 +15,7 @@ mod hooks;
 mod kubelet;
 mod objects;
 mod olm;
+mod person;
 mod pod;
 mod recovery;
 mod refusals;

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 use windlass_sim::store::ResourceType;
-use windlass_sim::store::resources::{NAMESPACES, PDBS, PODS, REPLICASETS};
+use windlass_sim::store::resources::{BINDINGS, NAMESPACES, PDBS, PODS, POLICIES, REPLICASETS};
 
 use crate::control_plane::collection;
 
@@ -30,7 +30,9 @@ const SHARED_METADATA: [&str; 6] = [
 ];
 
 pub fn is_mirrored(resource: &ResourceType) -> bool {
-    resource.plural != "events" && !SIMULATED_GROUPS.contains(&resource.group)
+    // The simulated node controller obeys the tickets itself.
+    [POLICIES, BINDINGS].contains(resource)
+        || (resource.plural != "events" && !SIMULATED_GROUPS.contains(&resource.group))
 }
 
 /// A CustomResourceDefinition that accepts any content.
@@ -50,7 +52,11 @@ pub fn definition(resource: &ResourceType) -> Value {
         "spec": {
             "group": resource.group,
             "scope": if resource.namespaced { "Namespaced" } else { "Cluster" },
-            "names": {"plural": resource.plural, "kind": resource.kind},
+            "names": {
+                "plural": resource.plural,
+                "kind": resource.kind,
+                "shortNames": resource.short_names,
+            },
             "versions": [{
                 "name": resource.version,
                 "served": true,

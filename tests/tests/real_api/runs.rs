@@ -10,7 +10,7 @@ use windlass_tests::migration::assert_migrated_to_ovn;
 
 use crate::fixture::{RealCluster, small_cluster};
 
-const HOPS: [&str; 2] = ["4.17.11", "4.18.5"];
+pub const HOPS: [&str; 2] = ["4.17.11", "4.18.5"];
 
 #[tokio::test]
 async fn eus_update_reboots_each_worker_once() -> Result<()> {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use windlass_activities::watch::Stage;
 use windlass_activities::windows::{Calendar, Window};
 use windlass_engine::{Clock as _, Json, OpenRun, RunEnd, SystemClock, Timestamp};
 use windlass_runner::calendar_of;
@@ -14,7 +15,7 @@ use windlass_runner::report::format::rfc3339;
 use windlass_runner::report::list::Item;
 use windlass_runner::report::result::result;
 use windlass_runner::report::schedule::{RunSchedule, calendar_in};
-use windlass_runner::{hosted_name, labels};
+use windlass_runner::{hosted_name, is_watch, labels};
 use windlass_workflows::fleet::FleetInput;
 use windlass_workflows::hosted::hosted_cluster;
 
@@ -57,7 +58,15 @@ pub(crate) fn all(tracker: &Tracker) -> Vec<KnownCluster> {
     tracker.runner().add_names(&mut ended);
     for run in latest(ended) {
         if let Some(cluster) = learn(&mut clusters, &run) {
-            cluster.last = Some(run);
+            // A watch must not hide what an earlier run has left to revert.
+            if !is_watch(&run)
+                || cluster
+                    .last
+                    .as_ref()
+                    .is_none_or(|last| last.held.is_empty())
+            {
+                cluster.last = Some(run);
+            }
         } else if let Ok(input) = run.input.to() {
             add_members(&mut clusters, &run, &input);
         }
@@ -68,7 +77,11 @@ pub(crate) fn all(tracker: &Tracker) -> Vec<KnownCluster> {
     }
     for run in open {
         if let Some(cluster) = learn(&mut clusters, run.state()) {
-            cluster.open = Some(run);
+            if is_watch(run.state()) {
+                cluster.learn_watch(tracker, run);
+            } else {
+                cluster.open = Some(run);
+            }
         }
     }
     let mut clusters: Vec<KnownCluster> = clusters.into_values().collect();
@@ -116,6 +129,17 @@ fn learn<'a>(clusters: &'a mut KnownClusters, run: &OpenRun) -> Option<&'a mut K
     let cluster = entry(clusters, (run.cluster.clone()?, hosted_name(run)));
     if let Some(name) = labels::cluster(run) {
         cluster.name = Some(name.to_owned());
+    }
+    if is_watch(run) {
+        if let Some(RunEnd::Completed(output)) = &run.ended
+            && let Some(version) = output.to_value()["version"].as_str()
+        {
+            cluster.saw(version.to_owned(), run.last_at);
+            cluster.target = None;
+        } else if let Some(version) = labels::version(run) {
+            cluster.saw(version.to_owned(), run.started_at);
+        }
+        return Some(cluster);
     }
     cluster.learn_input(&run.input, run.started_at);
     cluster.calendar = calendar_of(run);
@@ -195,6 +219,20 @@ impl KnownCluster {
             self.saw(version.to_owned(), at);
         }
         self.calendar = calendar_in(&input);
+    }
+
+    /// A run that changes the cluster says more than a watch beside it.
+    fn learn_watch(&mut self, tracker: &Tracker, run: Arc<TrackedRun>) {
+        if let Some(watch) = tracker.details(&run).watch_status()
+            && let Some(stage) = &watch.log.stage
+            && !matches!(stage, Stage::ControlPlane { .. })
+        {
+            self.saw(stage.version().to_owned(), watch.last_seen_at());
+        }
+        if self.open.is_none() && self.need_without_run().is_none() {
+            self.target = None;
+            self.open = Some(run);
+        }
     }
 
     fn saw(&mut self, version: String, at: Timestamp) {

@@ -5,6 +5,7 @@ mod fleet;
 mod left_paused;
 mod load;
 mod outage;
+mod reverted;
 mod scope;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -27,7 +28,7 @@ use windlass_runner::report::interference::interference_in;
 use windlass_runner::report::logbook::{Logbook, Tone};
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::report::watched::WatchedRun;
-use windlass_runner::{Failure, Runner, no_such_run, offline_registry};
+use windlass_runner::{Failure, Runner, no_such_run, offline_registry, retain_leftovers};
 
 use crate::access::Caller;
 use crate::drivers::RunDrivers;
@@ -194,6 +195,7 @@ impl Tracker {
         };
         tracker.catch_up()?;
         tracker.redact_again()?;
+        tracker.drop_reverted().await;
         tracker.ask_for_progress().await;
         tracker.on_obstacles(&tracker.worker.undriven().await.unwrap_or_default());
         tracker.lock().answered_at = Some(Instant::now());
@@ -204,6 +206,8 @@ impl Tracker {
     pub(crate) async fn follow(&self, mut inbox: TrackerInbox) -> Result<(), Failure> {
         let mut ticks = tokio::time::interval(ASK_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut looks = tokio::time::interval(reverted::LOOK_EVERY);
+        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let waiting = tokio::select! {
                 update = inbox.updates.recv() => match update {
@@ -214,6 +218,10 @@ impl Tracker {
                     }
                 },
                 _ = ticks.tick() => None,
+                _ = looks.tick() => {
+                    self.drop_reverted().await;
+                    continue;
+                }
                 waiting = inbox.refreshes.recv() => waiting,
             };
             let Ok(undriven) = self.worker.undriven().await else {
@@ -302,7 +310,12 @@ impl Tracker {
         if let Some(followed) = self.lock().open.get(&run) {
             return Ok(followed.tracked.clone());
         }
-        Ok(Arc::new(self.fold(run, &self.records(run)?)?))
+        let mut tracked = self.fold(run, &self.records(run)?)?;
+        if let Some(known) = self.lock().ended.get(&run) {
+            let state = &mut tracked.watched.view.state;
+            retain_leftovers(state, |key| known.held.contains_key(key));
+        }
+        Ok(Arc::new(tracked))
     }
 
     /// A run's history, from the journal.
@@ -334,12 +347,18 @@ impl Tracker {
             obstacle: run.obstacle(),
             progress: &run.watched.progress,
             planned: &run.watched.planned,
+            placements: &run.watched.placements,
             interference: &run.watched.interference,
             alerts: &run.watched.alerts,
             first_approvals: &run.watched.first_approvals,
             registry: &self.registry,
             replica: None,
             fleet: self.fleet_table(run),
+            watch: &run.watched.watch,
+            last_look: match run.watched.watch.stage {
+                Some(_) => self.runner.last_look(run.state()),
+                None => None,
+            },
             hints: &run.watched.hints,
             now: run.now(),
         }
@@ -456,7 +475,7 @@ impl Tracker {
                 .values_mut()
                 .filter(|run| run.cluster == *cluster)
             {
-                earlier.held.remove(key);
+                retain_leftovers(earlier, |left| left != key);
             }
         }
         if followed.tracked.state().ended.is_some() {

@@ -16,6 +16,7 @@ use crate::report::result::split_next_command;
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
 use crate::report::status::decided;
+use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
 use crate::report::{change, options, parked};
 use crate::shared::JournalOutage;
@@ -122,6 +123,9 @@ fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
     if view.state.is_suspended() {
         return suspended(details);
     }
+    if let Some(watch) = details.watch_status() {
+        return watching(details, &watch, width);
+    }
     if view.status() == RunStatus::Waiting && view.open_gates().next().is_some() {
         return at_gates(details);
     }
@@ -151,6 +155,31 @@ fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
         headline: headline(details),
         evidence,
         options,
+    }
+}
+
+fn watching(
+    details: &RunDetails<'_>,
+    watch: &WatchStatus<'_>,
+    width: Option<usize>,
+) -> Explanation {
+    let width = width.map(|width| width.saturating_sub(2));
+    let headline = watch.headline();
+    let mut evidence = watch.findings();
+    for warning in &watch.log.warnings {
+        if !headline.ends_with(&warning.text) {
+            evidence.push(format!("warning: {}", watch.warning(warning)));
+        }
+    }
+    evidence.extend(watch.progress_table(width));
+    evidence.extend(watch.node_tables(width));
+    for gap in latest_unseen(watch.log) {
+        evidence.push(format!("not seen: {gap}"));
+    }
+    Explanation {
+        headline,
+        evidence,
+        options: options::of_run(details),
     }
 }
 
@@ -205,7 +234,7 @@ fn headline(details: &RunDetails<'_>) -> String {
         && !view.state.cancelling
         && open.any(is_write)
     {
-        return format!("Held up: no change begins until the required mirror works: {error}");
+        return format!("Held up: no change begins until the required replica works: {error}");
     }
     if let Some(awaited) = RunSchedule::of(view).awaited(details.now) {
         return format!("Waiting for a maintenance window {awaited}.");
@@ -373,7 +402,6 @@ fn decisions(details: &RunDetails<'_>) -> impl Iterator<Item = String> {
 }
 
 fn ended(details: &RunDetails<'_>, end: &RunEnd) -> Explanation {
-    let run = details.view.state.run;
     let at = details
         .view
         .ended_at
@@ -400,9 +428,12 @@ fn ended(details: &RunDetails<'_>, end: &RunEnd) -> Explanation {
         .collect();
     let again =
         again.map(|command| format!("{command}    continues with the pools that are still paused"));
+    let look = crate::has_leftovers(&details.view.state)
+        .then(|| "windlass leftovers    drops what was reverted by hand".to_owned());
     let options = again
         .into_iter()
-        .chain([format!("windlass history {run:#}    shows every step")])
+        .chain(look)
+        .chain([options::history(details)])
         .collect();
     Explanation {
         headline,
@@ -455,12 +486,15 @@ mod tests {
             obstacle: None,
             progress: &[],
             planned: &[],
+            placements: &[],
             interference: &[],
             alerts: &[],
             first_approvals: &[],
             registry: &Registry::default(),
             replica: None,
             fleet: None,
+            watch: &windlass_activities::watch::WatchLog::default(),
+            last_look: None,
             hints: &Hints::default(),
             now: Timestamp::default(),
         };

@@ -158,7 +158,7 @@ fn kind(program: &str, verb: &str) -> Option<CommandKind> {
             | "mark-done" | "note" | "pause" | "recover" | "reject" | "resume" | "retry"
             | "set-timeout" | "skip" | "status" | "unpause",
         ) => Some(CommandKind::Runs),
-        (true, "adopt" | "adopt-procedure" | "plan" | "preflight" | "start") => {
+        (true, "adopt" | "adopt-procedure" | "plan" | "preflight" | "start" | "watch") => {
             Some(CommandKind::Workflow)
         }
         (

@@ -4,9 +4,9 @@ use serde::Serialize;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenCommand, OpenRun, ParkReason, RunId, Timestamp};
-use windlass_workflows::WINDOW_SIGNAL;
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
 use windlass_workflows::hosted::hosted_cluster;
+use windlass_workflows::{WATCH, WINDOW_SIGNAL};
 
 use crate::report::columns::columns;
 use crate::report::format;
@@ -139,6 +139,7 @@ pub fn state(run: &OpenRun, worker: Option<&LockOwner>) -> &'static str {
         (run.parked.is_none() && run.paused.is_some(), "paused"),
         (is_interrupted(run, worker), "interrupted"),
         (run.cancelling, "cancelling"),
+        (run.workflow == WATCH && run.parked.is_none(), "watching"),
     ];
     special
         .into_iter()

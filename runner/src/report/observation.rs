@@ -1,6 +1,7 @@
-//! An observation as a line of the detailed logbook.
+//! An observation as a line of the logbook.
 
 use windlass_activities::recorder::{ClusterChanges, NodeStage, NodeState};
+use windlass_activities::watch::{Gap, Warning};
 use windlass_cluster::SentRequest;
 use windlass_engine::Observation;
 
@@ -9,7 +10,24 @@ use crate::report::format;
 /// More nodes or operators than this are counted. A worker's first look has them all.
 const MOST_NAMED: usize = 4;
 
+/// A watch's gaps and warnings, which every logbook shows.
+pub(super) fn of_watch(observation: &Observation) -> Option<String> {
+    if let Some(gap) = observation.read::<Gap>(Gap::KIND) {
+        return Some(format!("sees the cluster again; until now {}", gap.cause));
+    }
+    let warnings: Vec<Warning> = observation.read(Warning::KIND)?;
+    let lines: Vec<String> = warnings
+        .iter()
+        .map(|it| format!("warning: {}", it.text))
+        .collect();
+    (!lines.is_empty()).then(|| lines.join("\n"))
+}
+
+/// For the detailed logbook.
 pub(super) fn describe(observation: &Observation) -> String {
+    if observation.kind == Warning::KIND {
+        return "seen: nothing to warn of".to_owned();
+    }
     if let Some(request) = observation.read::<SentRequest>(SentRequest::KIND) {
         let SentRequest {
             method,

@@ -2,6 +2,7 @@
 //! engine would refuse.
 
 use windlass_activities::hooks::HookStep;
+use windlass_activities::watch::WarningKind;
 use windlass_engine::control::{Action, DecisionContext, Refusal, Request, decide};
 use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, ParkReason};
@@ -10,6 +11,7 @@ use crate::approval::holds_start;
 use crate::replica::GIVE_UP_REPLICA;
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
+use crate::report::watch::WatchStatus;
 use crate::report::wrap::wrap;
 
 /// A command and, unless obvious, its effect.
@@ -59,6 +61,9 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
         };
         return vec![option(&format!("windlass recover {run:#}"), effect)];
     }
+    if let Some(watch) = details.watch_status() {
+        return of_watch(details, &watch);
+    }
     let mut options = remedies(details);
     if state.paused.as_ref().is_some_and(|it| !holds_start(it)) {
         options.push(option(
@@ -68,7 +73,7 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
     }
     options.extend(moving(details));
     if details.required_replica_error().is_some() {
-        let effect = "if the required mirror is lost: goes on without it; stop any worker first";
+        let effect = "if the required replica is lost: goes on without it; stop any runner first";
         options.push(option(GIVE_UP_REPLICA, effect));
     }
     if let Some(hook) = hook_after_cancel(details) {
@@ -110,6 +115,56 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
         ));
     }
     options
+}
+
+/// A watch has no step to override. It advises no change to a cluster that it does not see.
+fn of_watch(details: &RunDetails<'_>, watch: &WatchStatus<'_>) -> Vec<String> {
+    let state = &details.view.state;
+    let run = state.run;
+    let mut options = Vec::new();
+    if watch.cause().is_some() {
+        options.extend(remedies(details));
+    }
+    if watch.sees_cluster() {
+        for warning in &watch.log.warnings {
+            let effect = match warning.kind {
+                WarningKind::NotPaused => "pauses the pool; a node that has started still finishes",
+                WarningKind::HealthChecks => "pauses the health checks; undo it after the update",
+                WarningKind::Forgotten
+                | WarningKind::DeadlineAhead
+                | WarningKind::DeadlineNear
+                | WarningKind::DeadlinePassed => "unpauses the pool: its nodes drain and reboot",
+            };
+            options.push(option(&warning.remedy, effect));
+        }
+        options.dedup();
+    }
+    if state.paused.is_some() {
+        options.push(option(
+            &format!("windlass unpause {run:#}"),
+            "watches again",
+        ));
+    } else if state.parked.is_some() || (details.worker.is_none() && details.obstacle.is_none()) {
+        options.push(option(&format!("windlass resume {run:#}"), "watches again"));
+    }
+    options.push(history(details));
+    if !state.cancelling {
+        let effect = "ends the watch; an update goes on";
+        options.push(option(&format!("windlass cancel {run:#}"), effect));
+    }
+    options
+}
+
+/// The command that shows what has happened.
+pub(super) fn history(details: &RunDetails<'_>) -> String {
+    let command = format!("windlass history {:#}", details.view.state.run);
+    match details.watch.stage {
+        Some(_) => option(
+            &format!("{command} --nodes"),
+            "shows the times of each node",
+        ),
+        None => option(&command, "shows every step"),
+    }
 }
 
 /// The hook that a cancelled run waits for.

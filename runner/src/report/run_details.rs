@@ -1,10 +1,11 @@
 //! The facts behind `status` and `explain`.
 
 use windlass_activities::alerts::AlertNote;
+use windlass_activities::watch::WatchLog;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::RunView;
 use windlass_engine::{Progress, Registry, Timestamp};
-use windlass_workflows::PlannedStep;
+use windlass_workflows::{PlacedStep, PlannedStep};
 
 use crate::ReplicaStatus;
 use crate::approval::FirstApproval;
@@ -12,6 +13,7 @@ use crate::report::change;
 use crate::report::fleet::FleetTable;
 use crate::report::hints::Hints;
 use crate::report::interference::Interference;
+use crate::report::watch::WatchStatus;
 
 /// The inputs for rendering a status.
 pub struct RunDetails<'a> {
@@ -22,6 +24,7 @@ pub struct RunDetails<'a> {
     /// The latest progress of in-flight attempts.
     pub progress: &'a [Progress],
     pub planned: &'a [PlannedStep],
+    pub placements: &'a [PlacedStep],
     /// The latest first.
     pub interference: &'a [Interference],
     pub alerts: &'a [AlertNote],
@@ -31,11 +34,30 @@ pub struct RunDetails<'a> {
     pub replica: Option<&'a ReplicaStatus>,
     /// The clusters, if the run is a fleet.
     pub fleet: Option<FleetTable>,
+    /// Empty unless the run is a watch.
+    pub watch: &'a WatchLog,
+    /// When a watch last saw its cluster, if this machine knows.
+    pub last_look: Option<Timestamp>,
     pub hints: &'a Hints,
     pub now: Timestamp,
 }
 
 impl RunDetails<'_> {
+    /// `None` unless the run is an open watch.
+    pub fn watch_status(&self) -> Option<WatchStatus<'_>> {
+        if self.view.state.ended.is_some() {
+            return None;
+        }
+        Some(WatchStatus {
+            situation: self.situation(),
+            log: self.watch,
+            stage: self.watch.stage.as_ref()?,
+            is_driven: self.worker.is_some(),
+            obstacle: self.obstacle,
+            last_look: self.last_look,
+        })
+    }
+
     /// Why the replica does not work, if changes wait for it.
     pub(super) fn required_replica_error(&self) -> Option<&str> {
         let replica = self.replica.filter(|it| it.required)?;

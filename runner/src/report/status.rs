@@ -12,12 +12,14 @@ use crate::approval::is_ahead;
 use crate::labels;
 use crate::local_time;
 use crate::report::cause::{Situation, TimeRemaining, rough};
+use crate::report::forecast::ends_about;
 use crate::report::format::{self, PushLine as _};
 use crate::report::list::ago;
 use crate::report::printable::{Printable, TextStyle, quoted};
 use crate::report::result::{follow_up, result};
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
+use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
 use crate::report::{change, logbook, options, parked, replica, rollout};
 
@@ -32,6 +34,7 @@ impl RunDetails<'_> {
             view: self.view,
             progress: self.progress,
             planned: self.planned,
+            placements: self.placements,
             now: self.now,
         }
     }
@@ -66,7 +69,10 @@ impl RunDetails<'_> {
             "interference",
             interference.map(|one| one.line(&self.view.state)).collect(),
         );
-        section("now", self.under_way(width));
+        for (title, lines) in self.present(width) {
+            section(title, lines);
+        }
+        section("not seen", latest_unseen(self.watch));
         if let Some(fleet) = &self.fleet {
             section("clusters", fleet.lines(Some(width.saturating_sub(2))));
         }
@@ -157,10 +163,12 @@ impl RunDetails<'_> {
                     .map(|why| ("held up by", self.hints.complete(why))),
             );
         }
-        if let Some(mirror) = self.replica {
-            rows.push(("mirror", replica::text(mirror, self.now)));
+        if let Some(status) = self.replica {
+            rows.push(("replica", replica::text(status, self.now)));
         }
-        rows.push(("steps", self.step_progress()));
+        if self.watch.stage.is_none() {
+            rows.push(("steps", self.step_progress()));
+        }
         if let Some(end) = &state.ended {
             match end {
                 RunEnd::Completed(output) => {
@@ -202,11 +210,12 @@ impl RunDetails<'_> {
         let open = self.situation().steps().len();
         let time_remaining = match self.situation().time_remaining() {
             // Time without a worker does not count as delay.
-            TimeRemaining::Left(_) | TimeRemaining::Overdue(_) if self.worker.is_none() => {
-                String::new()
-            }
+            TimeRemaining::Overdue(_) if self.worker.is_none() => String::new(),
             TimeRemaining::Unknown => String::new(),
-            TimeRemaining::Left(left) => format!("; about {} left", rough(left)),
+            TimeRemaining::Ends(at) if self.worker.is_none() => {
+                format!("; {} if resumed in time", ends_about(at))
+            }
+            TimeRemaining::Ends(at) => format!("; {}", ends_about(at)),
             TimeRemaining::Overdue(late) => format!("; overdue by {}", rough(late)),
         };
         match self.situation().place_in_plan() {
@@ -227,6 +236,7 @@ impl RunDetails<'_> {
             .map(|pause| format!(", paused by {}: {}", pause.by, pause.reason));
         let word = match status {
             RunStatus::Running if self.worker.is_none() => "interrupted",
+            RunStatus::Running if self.watch.stage.is_some() => "watching",
             RunStatus::Waiting if self.view.open_gates().next().is_some() => "waiting for approval",
             RunStatus::Running
             | RunStatus::Waiting
@@ -268,6 +278,36 @@ impl RunDetails<'_> {
                 )
             }
         }
+    }
+
+    /// The sections on what is happening now.
+    fn present(&self, width: usize) -> Vec<(&'static str, Vec<String>)> {
+        let Some(watch) = self.watch_status() else {
+            return vec![("now", self.under_way(width))];
+        };
+        let width = Some(width.saturating_sub(2));
+        let mut now = vec![watch.summary()];
+        if let Some(look) = watch.cause().and_then(|cause| cause.look) {
+            now.push(format!("  {}", self.hints.complete(&look)));
+        }
+        now.extend(watch.findings());
+        vec![
+            ("now", now),
+            ("warnings", self.warnings(&watch)),
+            ("progress", watch.progress_table(width)),
+            ("nodes", watch.node_tables(width)),
+        ]
+    }
+
+    fn warnings(&self, watch: &WatchStatus<'_>) -> Vec<String> {
+        let mut lines = Vec::new();
+        for warning in &self.watch.warnings {
+            lines.push(watch.warning(warning));
+            if watch.sees_cluster() {
+                lines.push(format!("  {}", self.hints.complete(&warning.remedy)));
+            }
+        }
+        lines
     }
 
     /// The current work, blockers first.

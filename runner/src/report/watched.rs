@@ -1,6 +1,7 @@
 //! The state of one watched run.
 
 use windlass_activities::alerts::AlertNote;
+use windlass_activities::watch::WatchLog;
 use windlass_engine::view::{RunView, StepState, StepView};
 use windlass_engine::{Progress, Record, Timestamp};
 use windlass_workflows::fleet::{FleetHistory, MemberProgress};
@@ -13,6 +14,7 @@ use crate::report::cause::Situation;
 use crate::report::consent::PlanConsent;
 use crate::report::hints::Hints;
 use crate::report::interference::Interference;
+use crate::report::watch::WatchStatus;
 
 /// One run, with its latest progress and its planned steps.
 #[derive(Clone)]
@@ -32,6 +34,8 @@ pub struct WatchedRun {
     pub consent: PlanConsent,
     /// If it is a fleet.
     pub fleet: Option<FleetHistory>,
+    /// Empty unless it is a watch.
+    pub watch: WatchLog,
     pub hints: Hints,
     /// Why its worker can't drive it, and since when that is known.
     pub obstacle: Option<(String, Timestamp)>,
@@ -48,6 +52,7 @@ impl WatchedRun {
             consent: PlanConsent::of_new(&view),
             view,
             status: None,
+            watch: WatchLog::default(),
             progress: Vec::new(),
             planned: Vec::new(),
             placements: Vec::new(),
@@ -69,6 +74,7 @@ impl WatchedRun {
             fleet.apply(record);
         }
         self.consent.apply(record);
+        self.watch.apply(record);
         Interference::collect(&mut self.interference, record);
         AlertNote::collect(&mut self.alerts, &record.event);
         FirstApproval::collect(&mut self.first_approvals, &record.event, &self.view.state);
@@ -100,8 +106,24 @@ impl WatchedRun {
             view: &self.view,
             progress: &self.progress,
             planned: &self.planned,
+            placements: &self.placements,
             now,
         }
+    }
+
+    /// `None` unless it is an open watch.
+    pub fn watch_status(&self, now: Timestamp) -> Option<WatchStatus<'_>> {
+        if self.view.state.ended.is_some() {
+            return None;
+        }
+        Some(WatchStatus {
+            situation: self.at(now),
+            log: &self.watch,
+            stage: self.watch.stage.as_ref()?,
+            is_driven: true,
+            obstacle: self.obstacle.as_ref().map(|(why, _)| why.as_str()),
+            last_look: None,
+        })
     }
 
     /// The failed clusters of a fleet that goes on, until a person has dealt with them.

@@ -7,7 +7,8 @@ use windlass_engine::Timestamp;
 use windlass_engine::view::{RunStatus, StepKind, StepView};
 use windlass_runner::approval::holds_start;
 use windlass_runner::report::schedule::RunSchedule;
-use windlass_runner::{Failure, ReplicaStatus};
+use windlass_runner::report::watch::WatchStatus;
+use windlass_runner::{Failure, ReplicaStatus, is_watch};
 
 use super::exposition::Exposition;
 use crate::drivers::RunDrivers;
@@ -43,14 +44,15 @@ pub(super) fn write(out: &mut Exposition, tracker: &Tracker) {
     times(out, &runs);
     changes(out, &runs, tracker);
     claims(out, &runs, &tracker.drivers);
+    watches(out, &runs);
     out.gauge(
         "windlass_mirror_behind_events",
-        "Events that the mirror does not have yet.",
+        "Events that the replica does not have yet.",
     );
     if let Err(failure) = replicas(out, tracker, &runs) {
         tracing::warn!(
             cause = failure.message,
-            "could not measure the mirror's lag"
+            "could not measure the replica's lag"
         );
     }
 }
@@ -80,6 +82,10 @@ impl<'a> MeasuredRun<'a> {
             schedule,
             state,
         }
+    }
+
+    fn watch(&self) -> Option<WatchStatus<'a>> {
+        self.tracked.watched.watch_status(self.tracked.now())
     }
 
     fn labels<'b>(&'b self, more: &[(&'b str, &'b str)]) -> Vec<(&'b str, &'b str)> {
@@ -219,7 +225,38 @@ fn changes(out: &mut Exposition, runs: &[MeasuredRun<'_>], tracker: &Tracker) {
         let mut deadlines = run.schedule.known_deadlines().iter();
         if let Some(deadline) = deadlines.find(|it| is_open || run.tracked.now() < it.at) {
             out.sample(&run.labels(&[]), unix_seconds(deadline.at));
+        } else if let Some(at) = run.watch().and_then(|watch| watch.deadline()) {
+            out.sample(&run.labels(&[]), unix_seconds(at));
         }
+    }
+}
+
+fn watches(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
+    let watches: Vec<_> = runs
+        .iter()
+        .filter_map(|run| Some((run.labels(&[]), run.watch()?)))
+        .collect();
+    out.gauge(
+        "windlass_watch_sees_cluster",
+        "1 if a watch can read its cluster now.",
+    );
+    for (labels, watch) in &watches {
+        out.sample(labels, u8::from(watch.sees_cluster()));
+    }
+    out.gauge(
+        "windlass_watch_stuck",
+        "1 if a lasting problem holds a watched update.",
+    );
+    for (labels, watch) in &watches {
+        let is_stuck = watch.sees_cluster() && watch.situation.trouble().is_some();
+        out.sample(labels, u8::from(is_stuck));
+    }
+    out.gauge(
+        "windlass_watch_warnings",
+        "A watch's warnings that are in force.",
+    );
+    for (labels, watch) in &watches {
+        out.sample(labels, watch.log.warnings.len());
     }
 }
 
@@ -232,7 +269,7 @@ fn claims(out: &mut Exposition, runs: &[MeasuredRun<'_>], drivers: &RunDrivers) 
     let mut claimed = BTreeMap::<&str, bool>::new();
     for run in runs
         .iter()
-        .filter(|run| !run.tracked.state().is_suspended())
+        .filter(|run| !run.tracked.state().is_suspended() && !is_watch(run.tracked.state()))
     {
         let is_driven = run.state != BLOCKED && drivers.is_own(run.tracked.state());
         *claimed.entry(&run.tracked.cluster).or_default() |= is_driven;
@@ -253,6 +290,7 @@ fn replicas(
     let journal = tracker.runner().view()?;
     let clusters: BTreeMap<_, _> = runs
         .iter()
+        .filter(|run| !is_watch(run.tracked.state()))
         .map(|run| (&run.tracked.cluster, run.tracked.state().cluster.as_deref()))
         .collect();
     for (cluster, id) in clusters {

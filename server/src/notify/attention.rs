@@ -46,6 +46,7 @@ impl<'a> Attention<'a> {
             attention.add_obstacle();
             attention.add_missed_window();
             attention.add_window_end();
+            attention.add_warnings();
         }
         attention
     }
@@ -59,7 +60,7 @@ impl<'a> Attention<'a> {
         let run = view.state.run;
         let before = self.schedule.needed_before(self.now);
         let text = format!(
-            "no worker drives this run; resume {}",
+            "no runner drives this run; resume {}",
             before.as_deref().unwrap_or("it to continue")
         );
         let next = format!("windlass resume {run:#}");
@@ -88,7 +89,9 @@ impl<'a> Attention<'a> {
     fn add_obstacle(&mut self) {
         let view = &self.watched.view;
         let run = view.state.run;
-        let mut key = format!("{run}/blocked/{}/{}", view.resumes.len(), view.steps.len());
+        // A watch gets no further after an outage, but records a gap.
+        let reached = view.steps.len() + self.watched.watch.gaps.len();
+        let mut key = format!("{run}/blocked/{}/{reached}", view.resumes.len());
         let next = self.schedule.next_placement(self.now);
         let left = next.map(|next| next.begin_at.since(self.now));
         if let Some(due) = REMINDERS
@@ -99,6 +102,7 @@ impl<'a> Attention<'a> {
         }
         // After an outage, steps follow each other before its end is known.
         let moved_at = view.steps.last().map(|step| step.started_at);
+        let moved_at = moved_at.max(self.watched.watch.gaps.last().map(|gap| gap.to));
         let lasts = |since: Timestamp| {
             self.now.since(since.max(moved_at.unwrap_or(since))) >= LASTING_OBSTACLE
         };
@@ -106,11 +110,23 @@ impl<'a> Attention<'a> {
             Some((why, since)) if lasts(*since) && !view.state.is_suspended() => {
                 let text = match self.schedule.needed_before(self.now) {
                     Some(before) => format!("can't continue unless this is fixed {before}: {why}"),
+                    None if self.watched.watch.stage.is_some() => {
+                        format!("no view of the cluster: {why}")
+                    }
                     None => format!("can't continue: {why}"),
                 };
                 self.add(key, NotifyEvent::Blocked, &text);
             }
             Some(_) | None => self.lasting.push(key),
+        }
+    }
+
+    fn add_warnings(&mut self) {
+        let watched = self.watched;
+        let run = watched.view.state.run;
+        for warning in &watched.watch.warnings {
+            let key = format!("{run}/warning/{:?}/{:?}", warning.pool, warning.kind);
+            self.add(key, NotifyEvent::Warning, &warning.text);
         }
     }
 

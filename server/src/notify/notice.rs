@@ -39,10 +39,12 @@ pub enum NotifyEvent {
     Stopped,
     /// A cluster of a fleet has failed.
     ClusterFailed,
+    /// A watch has found a likely mistake in a manual update.
+    Warning,
 }
 
 impl NotifyEvent {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Gate,
         Self::Parked,
         Self::Stuck,
@@ -57,6 +59,7 @@ impl NotifyEvent {
         Self::WindowMissed,
         Self::Stopped,
         Self::ClusterFailed,
+        Self::Warning,
     ];
 
     pub const fn as_str(self) -> &'static str {
@@ -75,6 +78,7 @@ impl NotifyEvent {
             Self::WindowMissed => "window-missed",
             Self::Stopped => "stopped",
             Self::ClusterFailed => "cluster-failed",
+            Self::Warning => "warning",
         }
     }
 }
@@ -247,14 +251,40 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
             ),
         });
     }
-    if let Some((step, why)) = watched.at(now).trouble() {
-        let subject = stuck_subject(&why);
-        needs.push(Need {
-            key: format!("{}{}", stuck_key(state, step.command), subject.trim()),
-            notice: Notice::new(NotifyEvent::Stuck, watched, &why, &explain_command(state)),
-        });
-    }
+    needs.extend(stuck(watched, now));
     needs
+}
+
+fn stuck(watched: &WatchedRun, now: Timestamp) -> Option<Need> {
+    let state = &watched.view.state;
+    let (step, why) = watched.at(now).trouble()?;
+    let key = stuck_key(state, step.command);
+    let next = explain_command(state);
+    let Some(why) = watched
+        .watch_status(now)
+        .and_then(|watch| watch.blindness())
+    else {
+        return Some(Need {
+            key: format!("{key}{}", stuck_subject(&why).trim()),
+            notice: Notice::new(NotifyEvent::Stuck, watched, &why, &next),
+        });
+    };
+    // An obstacle has its own message. A gap is on record a moment before the report changes.
+    let reported_at = watched.at(now).progress_of(step)?.at;
+    let is_over = watched
+        .watch
+        .gaps
+        .last()
+        .is_some_and(|gap| gap.to > reported_at);
+    if watched.obstacle.is_some() || is_over {
+        return None;
+    }
+    // The update may be going well. A watch's step lasts weeks, so each outage in it is news.
+    let text = format!("no view of the cluster: {why}");
+    Some(Need {
+        key: format!("{key}gap/{}", watched.watch.gaps.len()),
+        notice: Notice::new(NotifyEvent::Blocked, watched, &text, &next),
+    })
 }
 
 /// Whether `key` reports a stuck step that is still open. A wait's reasons can flap, so such a step
@@ -269,6 +299,10 @@ fn ended(watched: &WatchedRun, end: &RunEnd) -> Need {
     let state = &watched.view.state;
     let took = format::duration(state.last_at.since(state.started_at));
     let (why, next) = match end {
+        RunEnd::Completed(output) if watched.watch.stage.is_some() => (
+            format!(": {}", result::result(output).unwrap_or_default()),
+            format!("windlass history {:#} --nodes", state.run),
+        ),
         // The run may have ended before the message about it was sent.
         RunEnd::Completed(_) => match result::interference(state).as_slice() {
             [] => (String::new(), String::new()),

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 
 use maud::{Markup, html};
 use windlass_engine::{RunId, RunStatus};
-use windlass_runner::Failure;
 use windlass_runner::report::{format, list};
+use windlass_runner::{Failure, is_watch};
 
 use super::fleet::colour;
 use super::glance::StateLabel;
@@ -217,7 +217,7 @@ fn window(cluster: &KnownCluster, time: &ClusterTime) -> Markup {
             Some((calendar, window)) => {
                 time datetime=(window.begins) { (text::shown(&calendar.local_text(window.begins))) }
             }
-            None => { @if cluster.active().is_some() { "any time" } }
+            None => { @if cluster.active().is_some_and(|run| !is_watch(run.state())) { "any time" } }
         }
     }
 }

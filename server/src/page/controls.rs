@@ -9,7 +9,7 @@ use windlass_engine::view::GateView;
 use windlass_engine::{CommandId, RunId};
 use windlass_runner::approval::{ApprovalSubject, holds_start};
 use windlass_runner::report::fleet::FleetTable;
-use windlass_runner::{Failure, can_only_end};
+use windlass_runner::{Failure, can_only_end, is_watch};
 use windlass_workflows::fleet::ClusterAction;
 
 use super::text;
@@ -92,6 +92,14 @@ const CANCEL: ControlSpec = ControlSpec {
     label: "Cancel",
     effect: "Ends the run and reverts what it safely can. A rollout goes on. This can't be undone.",
     submit: "Cancel run",
+    needs_text: false,
+};
+
+const END_WATCH: ControlSpec = ControlSpec {
+    action: "cancel",
+    label: "End watch",
+    effect: "Ends this watch, and changes nothing on the cluster: an update goes on.",
+    submit: "End watch",
     needs_text: false,
 };
 
@@ -253,11 +261,13 @@ impl RunForms<'_> {
     pub(super) fn all(&self, options: &[String]) -> Markup {
         let state = self.run.state();
         let operates = self.rights.require(Role::Operator).is_ok();
+        let cancel = if is_watch(state) { &END_WATCH } else { &CANCEL };
         html! {
             (self.remedies(options))
-            @if operates && state.paused.is_none() { (self.control(&PAUSE, None)) }
+            // On a watch, this button would seem to pause the update.
+            @if operates && state.paused.is_none() && !is_watch(state) { (self.control(&PAUSE, None)) }
             @if self.rights.note().is_ok() { (self.control(&NOTE, None)) }
-            @if operates && !state.cancelling && !state.awaits_recovery() { (self.control(&CANCEL, None)) }
+            @if operates && !state.cancelling && !state.awaits_recovery() { (self.control(cancel, None)) }
         }
     }
 

@@ -6,6 +6,7 @@ use windlass_engine::view::StepState;
 use windlass_runner::approval::holds_start;
 use windlass_runner::report::cause::Situation;
 use windlass_runner::report::schedule::RunSchedule;
+use windlass_runner::report::watch::WatchStatus;
 
 use crate::tracker::TrackedRun;
 
@@ -24,6 +25,11 @@ impl StateLabel {
                 colour: "red",
             };
         }
+        if let Some(watch) = run.watched.watch_status(run.now())
+            && !run.state().is_suspended()
+        {
+            return Self::of_watch(&watch);
+        }
         let label = Self::in_situation(&run.watched.at(run.now()), run.obstacle().is_some());
         if matches!(label.colour, "blue" | "violet")
             && run.watched.failed_clusters().next().is_some()
@@ -34,6 +40,19 @@ impl StateLabel {
             };
         }
         label
+    }
+
+    fn of_watch(watch: &WatchStatus<'_>) -> Self {
+        let (word, colour) = if !watch.sees_cluster() {
+            ("no view", "amber")
+        } else if watch.situation.trouble().is_some() {
+            ("stuck", "red")
+        } else if watch.log.warnings.is_empty() {
+            ("watching", "blue")
+        } else {
+            ("warning", "amber")
+        };
+        Self { word, colour }
     }
 
     pub(super) fn in_situation(situation: &Situation<'_>, has_obstacle: bool) -> Self {
@@ -91,8 +110,10 @@ impl Render for StateLabel {
     }
 }
 
-/// Whether the run waits for approval, is parked or stuck, has a failed cluster, or can't be driven.
+/// Whether the run waits for approval, is parked or stuck, has a failed cluster or a warning, or
+/// can't be driven.
 pub(crate) fn needs_person(run: &TrackedRun) -> bool {
     let is_blocked = run.obstacle().is_some() && run.state().paused.is_none();
-    is_blocked || run.watched.needs_person(run.now()).is_some()
+    let is_warned = run.state().ended.is_none() && !run.watched.watch.warnings.is_empty();
+    is_blocked || is_warned || run.watched.needs_person(run.now()).is_some()
 }

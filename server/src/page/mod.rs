@@ -8,7 +8,6 @@ mod controls;
 mod export;
 mod files;
 mod fleet;
-mod forecast;
 mod glance;
 mod layout;
 mod logbook;
@@ -25,6 +24,7 @@ mod text;
 mod timeline;
 mod times;
 mod tonight;
+mod watch;
 mod widgets;
 
 pub use export::html_export;

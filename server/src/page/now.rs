@@ -6,6 +6,7 @@ use maud::{Markup, html};
 use windlass_engine::{Effect, RunEnd};
 use windlass_runner::report::cause::rough;
 use windlass_runner::report::explain::Explanation;
+use windlass_runner::report::forecast::{ExpectedStep, Forecast};
 use windlass_runner::report::parked;
 use windlass_runner::report::result::{follow_up, result};
 use windlass_runner::report::run_details::RunDetails;
@@ -15,10 +16,10 @@ use windlass_runner::report::status::decided;
 use super::ahead;
 use super::controls::RunForms;
 use super::fleet;
-use super::forecast::{ExpectedStep, Forecast};
 use super::glance::StateLabel;
 use super::text;
 use super::times::{ClusterTime, moment};
+use super::watch;
 use super::widgets;
 use crate::tracker::TrackedRun;
 
@@ -33,10 +34,14 @@ pub(super) fn tab(
     explanation: &Explanation,
 ) -> Markup {
     let RunForms { run, time, .. } = forms;
-    let expected = Forecast::of(&run.watched, time.now).steps();
-    let is_open = run.state().ended.is_none();
+    let expected = Forecast::of(run.watched.at(time.now)).steps();
     let colour = StateLabel::of(run).colour;
     let has_rule = forms.rights.rule.applies();
+    let watching = if run.state().is_suspended() {
+        None
+    } else {
+        details.watch_status()
+    };
     let works = |option: &&String| {
         !(has_rule && option.starts_with("windlass ") && option.contains(" approve "))
     };
@@ -44,18 +49,12 @@ pub(super) fn tab(
         div #columns.columns {
             div #primary {
                 article #situation class={ "card need " (colour) } {
-                    p.headline { (text::shown(&explanation.headline)) }
-                    @for line in details.interference_lines().iter().take(LISTED) {
-                        p.obstacle { (text::shown(line)) }
-                    }
-                    @if is_open {
-                        (evidence(run, details, explanation))
-                        @for gate in details.view.open_gates() { (forms.gate(gate)) }
-                        (widgets::outlook(run, time))
-                    } @else {
-                        (outcome(run))
+                    @match &watching {
+                        Some(status) => (watch::situation(status)),
+                        None => (situation(forms, details, explanation)),
                     }
                 }
+                @if let Some(status) = &watching { (watch::progress(status)) }
                 @if let Some(clusters) = &details.fleet { (fleet::table(clusters)) }
                 @if !expected.is_empty() { (next_steps(run, &expected)) }
                 (ahead::section(forms, &expected))
@@ -65,6 +64,23 @@ pub(super) fn tab(
                 }
             }
             aside #aside { (side_notes(run, time)) (facts(run, time, details)) }
+        }
+    }
+}
+
+fn situation(forms: &RunForms<'_>, details: &RunDetails<'_>, explanation: &Explanation) -> Markup {
+    let RunForms { run, time, .. } = forms;
+    html! {
+        p.headline { (text::shown(&explanation.headline)) }
+        @for line in details.interference_lines().iter().take(LISTED) {
+            p.obstacle { (text::shown(line)) }
+        }
+        @if run.state().ended.is_none() {
+            (evidence(run, details, explanation))
+            @for gate in details.view.open_gates() { (forms.gate(gate)) }
+            (widgets::outlook(run, time))
+        } @else {
+            (outcome(run))
         }
     }
 }
@@ -106,10 +122,10 @@ fn outcome(run: &TrackedRun) -> Markup {
         p.muted {
             @if let Some(result) = result { (text::shown(&result)) " · " }
             @match run.watched.at(state.last_at).place_in_plan() {
-                Some(place) => { (place) }
-                None => { (run.watched.view.steps_done()) }
+                Some(place) => { (place) " steps in " }
+                None if run.watched.watch.stage.is_some() => { "watched for " }
+                None => { (run.watched.view.steps_done()) " steps in " }
             }
-            " steps in "
             (rough(state.last_at.since(state.started_at)))
         }
         @for line in follow_up(state).iter().take(LISTED) {
@@ -137,13 +153,13 @@ fn next_steps(run: &TrackedRun, expected: &[ExpectedStep<'_>]) -> Markup {
                     }
                 }
             }
-            @if let Some(last) = expected.last() {
+            @if let Some(ends) = Forecast::of(run.watched.at(run.now())).ends() {
                 p.more {
                     @if run.watched.at(run.now()).trouble().is_some() {
                         "These times hold only if the run gets going now. "
                     } @else {
                         "If it goes on as planned from now, the run ends at "
-                        (moment(last.at.plus(last.takes))) ". "
+                        (moment(ends)) ". "
                     }
                     a href={ "/runs/" (run.state().run) "/timeline" } { "Show all steps" }
                 }
@@ -168,6 +184,7 @@ fn side_notes(run: &TrackedRun, time: &ClusterTime) -> Markup {
                 (widgets::temporary_changes(&view.state, &run.watched.hints, LISTED))
             }
         }
+        (watch::latest_gaps(&run.watched.watch))
         @if !deadlines.is_empty() {
             section #deadlines {
                 h2 { "Deadlines" }
@@ -206,7 +223,7 @@ fn facts(run: &TrackedRun, time: &ClusterTime, details: &RunDetails<'_>) -> Mark
                 dd { "revision " (state.revision) ", windlass " (text::shown(&details.view.build)) }
                 @if let Some(worker) = worker {
                     dt { "Open for" } dd { (time.age(state.started_at)) }
-                    dt { "Worker" } dd { "pid " (worker.pid) " on " (text::shown(&worker.host)) }
+                    dt { "Runner" } dd { "pid " (worker.pid) " on " (text::shown(&worker.host)) }
                 }
             }
         }

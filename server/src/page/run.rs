@@ -2,11 +2,11 @@
 
 use maud::{Markup, html};
 use windlass_runner::Failure;
-use windlass_runner::labels;
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::list::subject;
 use windlass_runner::report::parent::fleet_of;
+use windlass_runner::{is_watch, labels};
 
 use super::controls::{RefusedForm, RunForms};
 use super::glance::{StateLabel, needs_person};
@@ -80,10 +80,14 @@ pub(super) fn content(
         RunTab::Plan => plan::tab(&time, &run.watched, &tracker.records(id)?, query)?,
         RunTab::Json => raw::tab(&details, &tracker.records(id)?, query)?,
     };
+    let has_plan = !is_watch(run.state());
+    let tabs = TABS
+        .into_iter()
+        .filter(|(tab, ..)| has_plan || *tab != RunTab::Plan);
     let body = html! {
         (heading(&forms, &explanation.options, details.fleet.as_ref()))
         nav #tabs.tabs aria-label="Views of the run" {
-            @for (other, path, label) in TABS {
+            @for (other, path, label) in tabs {
                 a href={ "/runs/" (id) (path) } aria-current=[(other == tab).then_some("page")] {
                     (label)
                 }

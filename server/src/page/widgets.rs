@@ -7,13 +7,13 @@ use windlass_engine::view::{StepKind, StepView};
 use windlass_engine::{OpenRun, RunStatus, Timestamp};
 use windlass_runner::report::cause::{TimeRemaining, rough};
 use windlass_runner::report::explain::explain;
+use windlass_runner::report::forecast::{Forecast, WindowOutlook, ends_about};
 use windlass_runner::report::hints::Hints;
 use windlass_runner::report::list::subject;
 use windlass_runner::report::{change, format, rollout};
 use windlass_runner::{Failure, labels, local_time};
 use windlass_workflows::hosted::UNFINISHED;
 
-use super::forecast::{Forecast, WindowOutlook};
 use super::glance::StateLabel;
 use super::text;
 use super::times::{ClusterTime, moment};
@@ -62,7 +62,7 @@ pub(super) fn open_line(tracker: &Tracker, run: &TrackedRun) -> Markup {
     let headline = explain(&tracker.details(run), None).headline;
     // What comes before the colon repeats the state beside it.
     let why = headline.split_once(": ").map_or(&*headline, |(_, why)| why);
-    let (done, all) = Forecast::of(&run.watched, time.now).work();
+    let (done, all) = Forecast::of(run.watched.at(time.now)).work();
     html! {
         li.line id={ "run-" (run.state().run) } {
             (identity(&run.cluster, run.state()))
@@ -93,7 +93,7 @@ pub(super) fn ended_line(tracker: &Tracker, state: &OpenRun) -> Markup {
 
 /// Progress against the plan, and the window; nothing for a run with neither.
 pub(super) fn outlook(run: &TrackedRun, time: &ClusterTime) -> Markup {
-    let forecast = Forecast::of(&run.watched, time.now);
+    let forecast = Forecast::of(run.watched.at(time.now));
     html! {
         div.outlook {
             (progress(run, &forecast))
@@ -111,9 +111,9 @@ fn progress(run: &TrackedRun, forecast: &Forecast<'_>) -> Markup {
                 small {
                     "step " (forecast.reached()) " of " (run.watched.planned.len())
                     @match run.watched.at(run.now()).time_remaining() {
-                        // Its own estimate includes the waits for windows.
-                        TimeRemaining::Left(_) => {
+                        TimeRemaining::Ends(at) => {
                             " · about " (rough(Duration::from_secs(all - done))) " of work left"
+                            " · " (ends_about(at))
                         }
                         TimeRemaining::Overdue(late) => { " · overdue by " (rough(late)) }
                         TimeRemaining::Unknown => {}
@@ -162,6 +162,13 @@ fn countdowns(time: &ClusterTime, outlook: &WindowOutlook) -> Markup {
 
 /// How far the cluster is with the current step: its rollouts, or else what it reports.
 pub(super) fn observations(run: &TrackedRun, limit: usize) -> Markup {
+    if run
+        .watched
+        .watch_status(run.now())
+        .is_some_and(|watch| !watch.sees_cluster())
+    {
+        return Markup::default();
+    }
     let situation = run.watched.at(run.now());
     let rollouts = situation.rollouts();
     let titles = rollouts.iter().flat_map(|pool| {

@@ -8,6 +8,7 @@ use windlass_activities::recorder::{
     ClusterChanges, Hold, HopState, NodeStage, NodeState, OperatorState, PoolCompletion,
 };
 use windlass_activities::update::control_plane::{AwaitControlPlane, ControlPlaneUpdated};
+use windlass_activities::watch::WatchLog;
 use windlass_engine::{Activity as _, CommandId, Event, Json, Observation, Record, Timestamp};
 
 use super::{ClusterHistory, Hop, Moment, NodeUpdate, OperatorUpdate, PoolUpdate};
@@ -55,6 +56,7 @@ struct HistoryFold {
     completions: Vec<PoolCompletion>,
     /// When each was seen.
     holds: Vec<(Hold, Timestamp)>,
+    watch: WatchLog,
 }
 
 struct NodeTrack {
@@ -66,6 +68,7 @@ struct NodeTrack {
 impl HistoryFold {
     fn apply(&mut self, record: &Record) {
         self.run_started_at.get_or_insert(record.at);
+        self.watch.apply(record);
         let observation = Observation::of(&record.event);
         if let Some(changes) = observation.and_then(|one| one.read(ClusterChanges::KIND)) {
             self.changed(changes);
@@ -115,12 +118,16 @@ impl HistoryFold {
         let Some(started_at) = state.started_at else {
             return;
         };
-        match self.hops.last_mut() {
-            Some(hop) if hop.started_at == started_at => {
+        match self
+            .hops
+            .iter_mut()
+            .rfind(|hop| hop.started_at == started_at)
+        {
+            Some(hop) => {
                 hop.version = state.version;
                 hop.completed_at = state.completed_at;
             }
-            Some(_) | None => self.hops.push(Hop {
+            None => self.hops.push(Hop {
                 from: state.from,
                 version: state.version,
                 started_at,
@@ -210,7 +217,12 @@ impl HistoryFold {
         }
     }
 
-    fn finish(self) -> ClusterHistory {
+    fn finish(mut self) -> ClusterHistory {
+        let watch = std::mem::take(&mut self.watch);
+        for hop in watch.gaps.iter().flat_map(|gap| &gap.hops) {
+            self.hop(hop.clone());
+        }
+        self.hops.sort_by_key(|hop| hop.started_at);
         let is_in_run = |at: Timestamp| Some(at) >= self.run_started_at;
         let mut hops = self.hops;
         hops.retain(|hop| hop.completed_at.is_none_or(is_in_run));
@@ -222,8 +234,17 @@ impl HistoryFold {
         });
         let mut nodes: Vec<NodeUpdate> = self.finished.into_iter().chain(open).collect();
         nodes.sort_by_key(|update| update.moments().next());
-        let pools = pools(&nodes, &self.completions);
-        ClusterHistory { hops, nodes, pools }
+        let mut pools = pools(&nodes, &self.completions);
+        for pool in &mut pools {
+            // Other nodes may have finished before the watch began.
+            pool.is_start_known &= Some(pool.started_at) > watch.joined_at;
+        }
+        ClusterHistory {
+            hops,
+            nodes,
+            pools,
+            watch,
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use windlass_activities::watch::WatchLog;
 use windlass_engine::Timestamp;
 
 /// What the cluster did during a run, each list in the order of time.
@@ -11,6 +12,8 @@ pub struct ClusterHistory {
     /// A control-plane node has one for each hop.
     pub nodes: Vec<NodeUpdate>,
     pub pools: Vec<PoolUpdate>,
+    /// Empty unless the run is a watch.
+    pub watch: WatchLog,
 }
 
 /// A time on the cluster's clock.
@@ -84,6 +87,21 @@ impl ClusterHistory {
 
     pub fn nodes_without_pool(&self) -> impl Iterator<Item = &NodeUpdate> {
         self.nodes.iter().filter(|node| node.pool.is_none())
+    }
+
+    /// Whether a node's time says something about the next update. A watch also records crashes,
+    /// changes that need no reboot, and updates of which it missed a part.
+    pub(crate) fn is_typical(&self, node: &NodeUpdate) -> bool {
+        if self.watch.stage.is_none() {
+            return true;
+        }
+        let (Some(first), Some(_), Some(last)) = (node.started, node.down, node.moments().last())
+        else {
+            return false;
+        };
+        let mut gaps = self.watch.gaps.iter();
+        Some(first.at) > self.watch.joined_at
+            && gaps.all(|gap| gap.to < first.at || last.at <= gap.from)
     }
 
     /// The nodes of a pool whose whole update was seen, the quickest first.

@@ -10,6 +10,7 @@ use crate::local_time;
 use crate::report::cause::rough;
 use crate::report::columns::columns;
 use crate::report::format::{self, PushLine as _};
+use crate::report::watch::unseen;
 
 const LEGEND: &str = "~ when windlass saw it; the cluster keeps no time for that    - not seen";
 
@@ -26,6 +27,7 @@ impl ClusterHistory {
             text.line("in no pool");
             text += &node_table(&others);
         }
+        text += &self.unseen_text();
         text.line(LEGEND);
         text
     }
@@ -44,7 +46,17 @@ impl ClusterHistory {
             let rows = hop.operators.iter().map(|one| (row(one), &one.holds[..]));
             text += &table(header, rows.collect());
         }
+        text += &self.unseen_text();
         text.line(LEGEND);
+        text
+    }
+
+    /// A line for each time in which a watch saw nothing.
+    pub fn unseen_text(&self) -> String {
+        let mut text = String::new();
+        for gap in unseen(&self.watch) {
+            text.line(format!("not seen: {gap}"));
+        }
         text
     }
 

@@ -12,6 +12,7 @@ use crate::report::list::ListedRun;
 use crate::report::parent::fleet_of;
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
+use crate::report::watch::WatchStatus;
 use crate::report::{format, logbook, replica};
 
 /// The JSON form of a run; a public contract.
@@ -39,6 +40,8 @@ pub struct Object {
     mirror: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     fleet: Option<FleetTable>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    watch: Option<Value>,
     /// The fleet that started it.
     #[serde(skip_serializing_if = "Option::is_none")]
     parent: Option<RunId>,
@@ -94,6 +97,7 @@ impl RunDetails<'_> {
             alerts: self.alerts.iter().map(|note| note.0.clone()).collect(),
             mirror: self.replica.map(replica::object),
             fleet: self.fleet.clone(),
+            watch: WatchStatus::object(self.watch, self.watch_status().as_ref()),
             parent: fleet_of(&view.by),
             parked: logbook::suspension_reason(&view.state),
             error,

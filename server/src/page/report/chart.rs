@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
+use windlass_activities::watch::Gap;
 use windlass_activities::windows::Calendar;
 use windlass_engine::Timestamp;
 use windlass_runner::local_time;
@@ -41,6 +42,8 @@ pub(super) struct ChartRow {
 pub(super) struct Chart<'a> {
     pub(super) rows: Vec<ChartRow>,
     pub(super) calendar: Option<&'a Calendar>,
+    /// The times in which a watch saw nothing.
+    pub(super) unseen: &'a [Gap],
     /// Whether to show all of each window with work, so that the unused part shows too.
     pub(super) whole_windows: bool,
 }
@@ -79,6 +82,9 @@ impl Chart<'_> {
                         }
                     }
                     @for gap in &scale.gaps { (bar("idle", *gap)) }
+                    @for gap in self.unseen.iter().filter(|gap| first.0 < gap.to && gap.from < last.1) {
+                        (bar("unseen", (gap.from.max(first.0), gap.to.min(last.1))))
+                    }
                     @for tick in &ticks { line.tick x1=(x(tick)) x2=(x(tick)) y1="0" y2="100%" {} }
                 }
                 ol {

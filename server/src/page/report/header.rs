@@ -49,6 +49,9 @@ pub(super) fn facts(
                 dt { "Versions" } dd { (text::shown(&versions.join(" → "))) }
             }
             @if let Some(reason) = reason { dt { "Reason" } dd { (text::shown(&reason)) } }
+            @if history.watch.stage.is_some() {
+                dt { "Changes" } dd { "none by this run: it only watched" }
+            }
             dt { "Started" } dd { (moment(state.started_at)) " by " (text::shown(&view.by)) }
             dt { @if state.ended.is_some() { "Ended" } @else { "Last event" } }
             dd {

@@ -8,6 +8,7 @@ use windlass_runner::report::schedule::RunSchedule;
 
 use super::header;
 use super::sections::Sections;
+use crate::page::watch;
 
 pub(in crate::page) fn report(
     cluster: &str,
@@ -26,6 +27,7 @@ pub(in crate::page) fn report(
         (header::facts(cluster, view, &history, records))
         (header::clusters(view, records))
         (header::decisions(view, records))
+        (watch::report(&history.watch))
         @if !history.is_empty() { (sections.draw()) }
     }
 }

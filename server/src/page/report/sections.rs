@@ -85,6 +85,7 @@ impl Sections<'_> {
         let chart = Chart {
             rows,
             calendar: self.calendar,
+            unseen: &self.history.watch.gaps,
             whole_windows,
         };
         html! {
@@ -98,6 +99,7 @@ impl Sections<'_> {
             ul.legend {
                 @for (class, word) in keys { li class=(class) { (word) } }
                 li.red { "held up" }
+                @if !self.history.watch.gaps.is_empty() { li.unseen { "not seen" } }
                 @if self.calendar.is_some() { li.window { "window" } }
             }
         }

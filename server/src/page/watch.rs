@@ -1,0 +1,87 @@
+//! The parts of a page that only a watch has.
+
+use maud::{Markup, html};
+use windlass_activities::watch::WatchLog;
+use windlass_runner::report::watch::{PartProgress, PartState, WatchStatus, latest_unseen, unseen};
+
+use super::text;
+use super::times::moment;
+use super::widgets::NAME_WIDTH;
+
+/// The headline, the warnings and the other findings.
+pub(super) fn situation(watch: &WatchStatus<'_>) -> Markup {
+    html! {
+        p.headline { (text::shown(&watch.summary())) }
+        @for warning in &watch.log.warnings { p.obstacle.warning { (text::shown(&watch.warning(warning))) } }
+        ul.evidence { @for line in watch.findings() { li { (text::shown(&line)) } } }
+    }
+}
+
+/// The control plane and the pools, then the nodes that are being updated.
+pub(super) fn progress(watch: &WatchStatus<'_>) -> Markup {
+    let parts = watch.parts();
+    let nodes: Vec<String> = watch
+        .node_tables(None)
+        .iter()
+        .map(|line| text::shown(line))
+        .collect();
+    html! {
+        @if !parts.is_empty() {
+            section #progress {
+                h2 { "Progress" }
+                @if let Some(hop) = watch.hop() { p.caption { (text::shown(&hop)) } }
+                div.card.fleet { table { tbody { @for part in &parts { (row(part)) } } } }
+            }
+        }
+        @if !nodes.is_empty() {
+            section #nodes { h2 { "Nodes" } div.card { pre { (nodes.join("\n")) } } }
+        }
+    }
+}
+
+fn row(part: &PartProgress) -> Markup {
+    let colour = match part.state {
+        PartState::Pending => "grey",
+        PartState::Updating => "blue",
+        PartState::Paused => "violet",
+        PartState::Updated => "green",
+    };
+    html! {
+        tr {
+            th scope="row" { (text::line(&part.name(), NAME_WIDTH)) }
+            td { span class={ "state " (colour) } { (part.state.as_str()) } }
+            td { (part.tally()) }
+            td { progress value=(part.updated) max=(part.total.max(1)) aria-label="Progress" {} }
+            td.reason { (text::shown(&part.note)) }
+        }
+    }
+}
+
+pub(super) fn latest_gaps(log: &WatchLog) -> Markup {
+    let lines = latest_unseen(log);
+    html! {
+        @if !lines.is_empty() {
+            section #unseen { h2 { "Not seen" } ul.changes { @for line in lines { li { (line) } } } }
+        }
+    }
+}
+
+/// Every warning that was given, and every gap.
+pub(super) fn report(log: &WatchLog) -> Markup {
+    let gaps = unseen(log);
+    html! {
+        @if !log.warned.is_empty() {
+            section {
+                h2 { "Warnings" }
+                dl.card.facts {
+                    @for (at, warning) in &log.warned {
+                        dt { (moment(*at)) } dd { (text::shown(&warning.text)) }
+                    }
+                }
+            }
+        }
+        @if !gaps.is_empty() {
+            section { h2 { "Not seen" } div.card { @for line in gaps { p { (line) } } } }
+        }
+    }
+}

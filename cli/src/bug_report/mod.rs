@@ -1,0 +1,15 @@
+//! Bug reports: a run and its cluster's layout, without private names. See docs/bug-report.md.
+
+mod compose;
+mod file;
+mod order;
+mod phrases;
+mod pseudonyms;
+mod strings;
+#[cfg(test)]
+mod tests;
+pub(crate) mod unexpected;
+mod words;
+
+pub(crate) use compose::{ReportSource, compose};
+pub(crate) use file::{BugReport, ReplayCheck};

@@ -1,0 +1,20 @@
+//! A plan, or the rest of an open run, as commands for a person: Markdown whose `sh` blocks are one
+//! bash script.
+//!
+//! The steps are those of a dry run, and the writes are their requests. `shell/` has the checks.
+
+mod call;
+mod document;
+mod known;
+mod network;
+mod nodes;
+mod ovn;
+mod rest;
+mod steps;
+#[cfg(test)]
+mod tests;
+mod text;
+mod update;
+
+pub use document::Runbook;
+pub(crate) use steps::of_plan;

@@ -1,0 +1,90 @@
+DEFINITIONS+='
+  def mco($key): .metadata.annotations["machineconfiguration.openshift.io/" + $key] // "";
+  def at_rest: mco("currentConfig") == mco("desiredConfig") and mco("currentImage") == mco("desiredImage")
+    and (mco("state") | IN("Done", "")) and mco("desiredDrain") == mco("lastAppliedDrain")
+    and (mco("desiredDrain") | startswith("drain-") | not) and is("Ready");
+  def selects($labels): . != null and all(.matchLabels // {} | to_entries[]; $labels[.key] == .value)
+    and all(.matchExpressions[]?; $labels[.key] as $value | any(.values[]?; . == $value) as $in
+      | {In: $in, NotIn: ($in | not), Exists: ($value != null), DoesNotExist: ($value == null)}[.operator]);
+  def pools: kind("MachineConfigPool");
+  def pool($name): first(pools | select(.metadata.name == $name)) // error("no pool \($name)");
+  def of_control_plane: .metadata.name == "master"
+    or .metadata.labels["operator.machineconfiguration.openshift.io/required-for-upgrade"] != null;
+  def members($name): [pools] as $pools | kind("Node") | .metadata.labels as $labels
+    | select($labels["kubernetes.io/os"] != "windows")
+    | select($name == ($pools | map(select(.spec.nodeSelector | selects($labels)).metadata.name)
+      | min_by({master: 0, worker: 2}[.] // 1)));
+  def behind($name): pool($name) as $pool | $pool.spec.configuration.name as $target
+    | ($pool | need(observed; "the status of pool \($name) is stale")),
+      (members($name) | need(mco("currentConfig") == $target and at_rest;
+        "node \(.metadata.name) is not back with \($target)"));
+  def unfinished($name): behind($name), (pool($name)
+    | need(.spec.paused | not; "pool \($name) is paused"),
+      need(.status.configuration.name == .spec.configuration.name and is("Updated");
+        "pool \($name) is not updated"));'
+
+target_of() { get "machineconfigpools/$1" | query .spec.configuration.name; }
+pool_updated() { get machineconfigpools,nodes | query 'unfinished($pool)' --arg pool "$1"; }
+
+# Once the controller has seen the pause, it chooses no further node.
+pool_paused() {
+  get "machineconfigpools/$1" | query 'need(.spec.paused and observed; "the pause is not in force")'
+}
+
+healthy() {
+  get clusterversions,clusteroperators,machineconfigpools,nodes | query '
+    (kind("ClusterVersion") | need(is("Failing") or is("Progressing") | not;
+      "the cluster version is failing or progressing")),
+    (kind("ClusterOperator") | need(is("Available") and (is("Degraded") or is("Progressing") | not);
+      "operator \(.metadata.name) is unavailable, degraded or progressing")),
+    (kind("Node") | need(at_rest; "node \(.metadata.name) is updating or not ready")),
+    (pools | need(is("Degraded") | not; "pool \(.metadata.name) is degraded")),
+    unfinished(pools | select(.spec.paused | not).metadata.name)'
+}
+
+# Operators flap after a rollout, so it takes three good looks in a row.
+await_healthy() {
+  until await healthy && pause && holds healthy && pause && holds healthy; do :; done
+}
+
+# The machine health checks that windlass or a runbook has paused.
+our_checks() {
+  get machinehealthchecks.machine.openshift.io -n openshift-machine-api | query '.items[].metadata
+    | select(.annotations["cluster.x-k8s.io/paused"] // "" | startswith("windlass/")).name'
+}
+check_resumed() { our_checks | jq -Rr --arg name "$1" 'select(. == $name) + " is paused"'; }
+check_paused() {
+  get "machinehealthchecks.machine.openshift.io/$1" -n openshift-machine-api --ignore-not-found |
+    query 'need(.metadata.annotations["cluster.x-k8s.io/paused"]; "it is not paused")'
+}
+mark_checks() {
+  local name
+  while read -r name; do
+    oc annotate "machinehealthchecks.machine.openshift.io/$name" -n openshift-machine-api --overwrite "$1"
+  done <"$FILES/checks-to-pause"
+}
+
+# node_check_pauses NAME JSON: replaces our pause requests, and keeps those of others.
+node_check_pauses() {
+  local patch
+  patch=$(get "nodehealthchecks/$1" | query '{metadata: (.metadata | {resourceVersion}), spec:
+    {pauseRequests: ([.spec.pauseRequests[]? | select(startswith("windlass/") | not)] + $ours)}}
+  ' --argjson ours "$2")
+  oc patch "nodehealthchecks/$1" --type merge -p "$patch"
+}
+
+# await_clearance NIGHT SECONDS: a healthy cluster in a window. Health checks work between nights.
+await_clearance() {
+  local missing
+  until await healthy && missing=$(window "$@") && [ -z "$missing" ]; do
+    if ! holds our_checks; then
+      keep checks-to-pause our_checks
+      mark_checks cluster.x-k8s.io/paused-
+    fi
+    await_window "$@"
+  done
+  if [ -e "$FILES/checks-to-pause" ]; then
+    mark_checks cluster.x-k8s.io/paused=windlass/runbook
+    rm "$FILES/checks-to-pause"
+  fi
+}

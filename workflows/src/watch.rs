@@ -1,0 +1,45 @@
+//! Follows one update that someone else drives, until every pool has the new release. Its only step
+//! reads. It has no plan, because it decides nothing.
+
+use serde::{Deserialize, Serialize};
+use windlass_activities::watch::{FollowUpdate, Sighting, Stage};
+use windlass_engine::WorkflowResult;
+
+use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::options::Options;
+use crate::run::Run;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct UpdateWatch {
+    /// The cluster when the watch began.
+    pub first: Sighting,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct WatchedUpdate {
+    pub version: String,
+    pub summary: String,
+}
+
+pub(crate) const WATCH: Declaration = Declaration {
+    name: "watch",
+    revision: 1,
+    summary: "follow an update that someone else drives",
+    activities: &[ACTIVITIES],
+    scope: RoleScope::Cluster,
+    options: |_| Ok(Options::default()),
+    register: |declaration, registry| declaration.bind(registry, watch),
+};
+
+const ACTIVITIES: &[Activities] = &[Activities::Always(cards! { watch::{FollowUpdate} })];
+
+async fn watch(run: Run, input: UpdateWatch) -> WorkflowResult<WatchedUpdate> {
+    let mut last = input.first;
+    loop {
+        if let Stage::Complete { version } = last.stage {
+            let summary = format!("the control plane and all pools are at {version}");
+            return Ok(WatchedUpdate { version, summary });
+        }
+        last = run.step(FollowUpdate { last }).await?;
+    }
+}

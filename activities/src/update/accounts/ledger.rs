@@ -56,6 +56,8 @@ enum Deed {
     Updated,
     Rebooted,
     Cordoned,
+    /// It has no mark, and has its pool's target. It may have been installed with that.
+    Appeared,
 }
 
 impl NodeLedger {
@@ -86,12 +88,19 @@ impl NodeLedger {
     }
 
     pub fn unasked(&self, survey: &NodeSurvey) -> Option<Unasked> {
+        // The first survey has nothing to be compared with.
+        if self.marks.is_empty() {
+            return None;
+        }
         let mut sentences = Vec::new();
         let mut marks = BTreeMap::new();
-        let mut has_updated = false;
+        // Autoscalers add and remove nodes all day, so that alone is not news.
+        let was_open = self.was_pause_undone(survey) || self.has_any_updated(survey);
         for (name, pool) in &survey.0 {
             for (deed, nodes) in self.deeds(name, pool) {
-                has_updated |= matches!(deed, Deed::Updated | Deed::JoinedRound);
+                if deed == Deed::Appeared && !was_open {
+                    continue;
+                }
                 sentences.push(self.sentence(deed, &nodes, name, pool));
                 marks.extend(
                     nodes
@@ -100,9 +109,8 @@ impl NodeLedger {
                 );
             }
         }
-        // Autoscalers remove nodes all day, so that alone is not news.
         let mut gone = Vec::new();
-        if has_updated || self.was_pause_undone(survey) {
+        if was_open {
             gone = self.gone(survey);
         }
         for node in &gone {
@@ -114,6 +122,13 @@ impl NodeLedger {
             what: sentences.join("; "),
             marks,
             gone,
+        })
+    }
+
+    fn has_any_updated(&self, survey: &NodeSurvey) -> bool {
+        survey.0.iter().any(|(name, pool)| {
+            let deeds = self.deeds(name, pool);
+            deeds.contains_key(&Deed::Updated) || deeds.contains_key(&Deed::JoinedRound)
         })
     }
 
@@ -160,7 +175,10 @@ impl NodeLedger {
             | Opened::Round { .. } => {}
         }
         for (node, now) in &pool.nodes {
-            if let Some(deed) = self.deed(node, now, round) {
+            let is_known = self.marks.contains_key(node) || self.sent.contains_key(node);
+            if !is_known && now.config == pool.target {
+                deeds.entry(Deed::Appeared).or_default().push(node);
+            } else if let Some(deed) = self.deed(node, now, round) {
                 deeds.entry(deed).or_default().push(node);
             }
         }
@@ -221,6 +239,9 @@ impl NodeLedger {
                 "{subject} rebooted unasked, without a new configuration (likely cause: a crash, a \
                  person or another operator)"
             ),
+            Deed::Appeared => {
+                format!("{subject} joined pool {name}, and may have rebooted unasked since")
+            }
             Deed::Cordoned => format!(
                 "{subject} {was} cordoned, and may be drained (likely cause: a person or another \
                  operator)"
@@ -255,6 +276,7 @@ mod tests {
         let names = ["a", "b", "c"].map(NodeName::new);
         let pool = PoolSurvey {
             slots: 1,
+            target: "new".to_owned(),
             is_required: false,
             unpaused_by: None,
             nodes: names.into_iter().zip(nodes.map(mark)).collect(),
@@ -310,6 +332,24 @@ mod tests {
         assert!(unasked.what.starts_with("node a is gone"));
         ledger.note_reported(unasked);
         assert_eq!(ledger.unasked(&now), None);
+    }
+
+    #[test]
+    fn a_new_node_at_the_target_is_named_only_if_a_pool_was_open() {
+        let mut ledger = ledger(Opened::Nothing);
+        ledger.marks.remove(&NodeName::new("a"));
+        assert_eq!(ledger.unasked(&survey([NEW, OLD, OLD])), None);
+        ledger.suspects.insert("worker".into(), "unpaused".into());
+        assert_eq!(ledger.unasked(&survey([OLD; 3])), None);
+        assert_reports(&mut ledger, [MOVING, OLD, OLD], "node a joined pool worker");
+        assert_eq!(ledger.unasked(&survey([NEW, OLD, OLD])), None);
+    }
+
+    #[test]
+    fn the_first_survey_of_an_unpaused_pool_is_not_news() {
+        let mut first = survey([NEW; 3]);
+        first.0.get_mut(&"worker".into()).unwrap().unpaused_by = Some("installer".to_owned());
+        assert_eq!(NodeLedger::default().unasked(&first), None);
     }
 
     #[test]

@@ -19,6 +19,9 @@ pub struct NodeSurvey(pub(super) BTreeMap<PoolName, PoolSurvey>);
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct PoolSurvey {
     pub(super) slots: usize,
+    /// The [content](content_of) of the configuration that it sends its nodes to.
+    #[serde(default)]
+    pub(super) target: String,
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) is_required: bool,
     /// `None` if it is paused, or is one that no run pauses.
@@ -91,6 +94,7 @@ impl PoolSurvey {
         let configured = nodes.iter().filter(|it| !it.desired_config().is_empty());
         Self {
             slots: pool.at_once(nodes.len()),
+            target: content_of(pool.spec.configuration.name.as_str()).to_owned(),
             is_required,
             unpaused_by,
             nodes: configured

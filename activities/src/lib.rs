@@ -13,6 +13,7 @@ pub mod drain;
 pub mod fleet;
 pub mod hooks;
 pub mod hosted;
+pub mod in_force;
 pub mod kuryr;
 mod local;
 pub mod mirror;
@@ -33,6 +34,7 @@ mod undone;
 pub mod update;
 pub mod vsphere;
 mod wait;
+pub mod watch;
 pub mod windows;
 
 pub use wait::{API_LOST, OUTAGE_BUDGET, WaitOptions, WaitOutcome, wait_for};

@@ -39,6 +39,11 @@ impl Permission {
             && (self.name.is_none() || self.name == other.name)
     }
 
+    /// Whether it only reads. A `get` on a subresource such as `pods/exec` can do anything.
+    pub fn is_read(&self) -> bool {
+        matches!(self.verb, "get" | "list" | "watch") && !self.resource.contains('/')
+    }
+
     /// Whether it gives access to Secrets. RBAC can't limit that to their metadata, so no activity
     /// depends on one.
     pub fn is_on_secrets(&self) -> bool {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{
-    ClusterOperator, Condition, Conditions as _, HistoryState, Node, Status, View,
+    ClusterOperator, Condition, Conditions as _, HistoryEntry, HistoryState, Node, Status, View,
 };
 use windlass_cluster::{Objects, Snapshot, membership};
 use windlass_engine::{Observer, Timestamp};
@@ -57,6 +57,22 @@ pub struct HopState {
     pub version: String,
     pub started_at: Option<Timestamp>,
     pub completed_at: Option<Timestamp>,
+}
+
+impl HopState {
+    /// The first of these entries.
+    pub(crate) fn of(history: &[HistoryEntry]) -> Option<Self> {
+        let entry = history.first()?;
+        Some(Self {
+            from: history.get(1).map(|before| before.version.clone()),
+            version: entry.version.clone(),
+            started_at: entry.started_time.map(Timestamp::from),
+            completed_at: match entry.state {
+                HistoryState::Completed => entry.completion_time.map(Timestamp::from),
+                HistoryState::Partial => None,
+            },
+        })
+    }
 }
 
 /// An operator that has started on the hop's version, or has reached it.
@@ -200,15 +216,7 @@ impl Recorder {
     }
 
     fn new_hop(&mut self, snapshot: &Snapshot) -> Option<HopState> {
-        let history = &snapshot.version()?.status.history;
-        let entry = history.first()?;
-        let is_completed = entry.state == HistoryState::Completed;
-        let hop = HopState {
-            from: history.get(1).map(|before| before.version.clone()),
-            version: entry.version.clone(),
-            started_at: entry.started_time.map(Timestamp::from),
-            completed_at: (entry.completion_time.filter(|_| is_completed)).map(Timestamp::from),
-        };
+        let hop = HopState::of(&snapshot.version()?.status.history)?;
         let known = self.hop.replace(hop.clone());
         if known.as_ref().map(|known| known.started_at) != Some(hop.started_at) {
             self.operators.clear();

@@ -67,7 +67,7 @@ impl App {
     ) -> Result<(Planner, Option<BlockingRun>), Failure> {
         let input = workflow.input()?;
         let access = self.cluster_access().for_input(&input);
-        let planner = self.runner.planner(&access).await?;
+        let planner = self.runner.planner(&access).await?.advisory();
         let blocking = planner.blocking_run(&input).cloned();
         if let Some(run) = &blocking {
             self.ui.info(&run.summary);

@@ -131,7 +131,7 @@ fn refuse_mirror_of_etcd(runner: &Runner, options: &ArgMatches) -> Result<(), Fa
     let is_required = matches!(options.try_get_one("mirror_required"), Ok(Some(&true)));
     if is_named || is_required {
         runner.require_folder(
-            "a mirror",
+            "a replica",
             "leave it out: each member of etcd has every record",
         )?;
     }

@@ -3,6 +3,7 @@
 mod app;
 mod apply;
 mod args;
+mod bug_report;
 mod clock;
 mod commands;
 mod elsewhere;

@@ -135,6 +135,11 @@ impl Cluster {
         Self { plain_http, ..self }
     }
 
+    /// From now on it sends only reads: no write, no dry run and no access review.
+    pub fn forbid_writes(&self) {
+        self.transport.forbid_writes();
+    }
+
     /// The hosts that may get credentials unencrypted.
     pub fn plain_http(&self) -> &PlainHttp {
         &self.plain_http

@@ -79,6 +79,15 @@ impl DryRunWrite {
         self.method == Method::DELETE
     }
 
+    /// The type of a patch as `oc patch` names it, and its body.
+    pub fn patch(&self) -> Option<(&'static str, &Value)> {
+        match self.content_type {
+            MERGE_PATCH => Some(("merge", &self.body)),
+            JSON_PATCH => Some(("json", &self.body)),
+            _ => None,
+        }
+    }
+
     /// The path of the object's collection: `/api/v1/nodes`.
     pub fn collection(&self) -> &str {
         &self.collection

@@ -53,6 +53,7 @@ pub(crate) struct ApiTransport {
     parent: Option<Arc<Self>>,
     /// See [`Cluster::set_resting`](crate::Cluster::set_resting).
     is_resting: AtomicBool,
+    is_read_only: AtomicBool,
 }
 
 /// The server no longer accepts the login.
@@ -88,6 +89,7 @@ impl ApiTransport {
             claim: OnceLock::new(),
             parent: None,
             is_resting: AtomicBool::new(false),
+            is_read_only: AtomicBool::new(false),
         }
     }
 
@@ -118,6 +120,17 @@ impl ApiTransport {
 
     pub(crate) fn set_resting(&self, is_resting: bool) {
         self.is_resting.store(is_resting, Ordering::SeqCst);
+    }
+
+    pub(crate) fn forbid_writes(&self) {
+        self.is_read_only.store(true, Ordering::SeqCst);
+    }
+
+    fn check_writable(&self) -> Result<(), CallFailure> {
+        if self.is_read_only.load(Ordering::SeqCst) {
+            return Err(CallFailure::Fenced("this connection only reads".to_owned()));
+        }
+        self.parent.as_deref().map_or(Ok(()), Self::check_writable)
     }
 
     /// The current client, for watches. The receiver signals replacements.
@@ -255,6 +268,10 @@ impl ApiTransport {
         call: &'a ApiCall,
     ) -> BoxFuture<'a, Result<Option<WritePermit>, CallError>> {
         Box::pin(async move {
+            self.check_writable().map_err(|failure| CallError {
+                call: call.clone().into(),
+                failure,
+            })?;
             let mut inherited = None;
             if let Some(parent) = &self.parent {
                 let client = parent.client.borrow().clone();
@@ -371,6 +388,9 @@ impl ApiTransport {
         client: Client,
         mut request: Request<Vec<u8>>,
     ) -> Result<Vec<u8>, CallFailure> {
+        if request.method() != Method::GET {
+            self.check_writable()?;
+        }
         // A renewal of the lease is a read and a write, and they share one connection.
         if self.is_resting() && request.method() != Method::GET {
             let close = HeaderValue::from_static("close");

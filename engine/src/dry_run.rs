@@ -144,12 +144,31 @@ pub async fn dry_run<O: Oracle>(
         cluster: None,
         by: String::new(),
     };
+    let first = Record {
+        global: 1,
+        run: RunId::from_bytes([0; 16]),
+        seq: 1,
+        at: begins,
+        event: started,
+    };
+    dry_run_from(registry, vec![first], begins, oracle).await
+}
+
+/// Dry-runs the rest of a run. Its open commands are the first steps.
+///
+/// # Errors
+/// When the oracle fails, or the history does not replay.
+pub async fn dry_run_from<O: Oracle>(
+    registry: &Registry,
+    history: Vec<Record>,
+    now: Timestamp,
+    oracle: &mut O,
+) -> Result<DryRun, DryRunError<O::Error>> {
     let mut runner = DryRunner {
-        now: begins,
-        history: Vec::new(),
+        now,
+        history,
         steps: Vec::new(),
     };
-    runner.record(started);
     loop {
         let step = replay(runner.history.clone(), registry).map_err(DryRunError::Broken)?;
         let asked_nothing = step.asked.is_empty();
@@ -183,7 +202,9 @@ impl DryRunner {
         reason = "only temporary changes are worth a note of their own"
     )]
     fn record(&mut self, event: Event) {
-        let seq = self.history.len() as u64 + 1;
+        let last = self.history.last();
+        let run = last.map_or(RunId::from_bytes([0; 16]), |it| it.run);
+        let seq = last.map_or(1, |it| it.seq + 1);
         match &event {
             Event::ChangeHeld { key, text, .. } => self.note(
                 DryRunStep::Hold {
@@ -199,7 +220,7 @@ impl DryRunner {
         }
         self.history.push(Record {
             global: seq,
-            run: RunId::from_bytes([0; 16]),
+            run,
             seq,
             at: self.now,
             event,

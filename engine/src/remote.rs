@@ -100,19 +100,19 @@ pub use self::WorkerEvent as Heard;
 #[derive(Debug, thiserror::Error)]
 pub enum RemoteError {
     /// No worker is listening.
-    #[error("no worker is running on this journal")]
+    #[error("this journal has no runner")]
     NoWorker,
     /// The worker works on another cluster.
-    #[error("the worker on this journal drives cluster {worker}")]
+    #[error("the runner on this journal drives cluster {worker}")]
     OtherCluster {
         /// The cluster that the worker drives.
         worker: String,
     },
     /// The peer uses an incompatible protocol.
-    #[error("the worker runs an incompatible windlass: {0}")]
+    #[error("the runner is an incompatible version of windlass: {0}")]
     Protocol(String),
     /// The connection broke.
-    #[error("can't talk to the worker: {0}")]
+    #[error("can't talk to the runner: {0}")]
     Io(#[from] io::Error),
 }
 

@@ -101,7 +101,7 @@ impl SessionHoldings {
 
     pub(crate) fn open_lease(&self) -> EtcdResult<i64> {
         match self.lease.load(Ordering::SeqCst) {
-            0 => Err(EtcdError::Rejected("this worker has stopped".to_owned())),
+            0 => Err(EtcdError::Rejected("this runner has stopped".to_owned())),
             lease => Ok(lease),
         }
     }
@@ -124,7 +124,7 @@ impl SessionHoldings {
     }
 
     fn replace_lease(&self, expired: i64) -> EtcdResult<()> {
-        tracing::warn!("this worker's lease in etcd has expired, and its claims with it");
+        tracing::warn!("this runner's lease in etcd has expired, and its claims with it");
         let new = self.store.api().grant(self.store.options().lease)?;
         let order = Ordering::SeqCst;
         let replaced = self.lease.compare_exchange(expired, new, order, order);

@@ -102,7 +102,7 @@ impl EtcdStore {
         }
         if value.len() > MAX_TRANSACTION_BYTES {
             return Err(EtcdError::Rejected(format!(
-                "the request has {} bytes, and a worker elsewhere accepts {MAX_TRANSACTION_BYTES}",
+                "the request has {} bytes, and a runner elsewhere accepts {MAX_TRANSACTION_BYTES}",
                 value.len()
             )));
         }
@@ -132,8 +132,8 @@ impl EtcdStore {
         }
         outcome.ok_or_else(|| {
             EtcdError::Rejected(format!(
-                "the worker that has claimed {unit} did not take the request, and nothing was \
-                 recorded; check that worker, then try again"
+                "the runner that has claimed {unit} did not take the request, and nothing was \
+                 recorded; check that runner, then try again"
             ))
         })
     }
@@ -161,7 +161,7 @@ impl EtcdStore {
             match entry.parse::<StoredRequest>()?.stage {
                 RequestStage::Refused(why) => return Ok(Some(InboxOutcome::Answered(Err(why)))),
                 RequestStage::Taken(by) if Some(by) == fence && is_late => {
-                    return unsettled("a worker has taken the request and not answered");
+                    return unsettled("a runner has taken the request and not answered");
                 }
                 RequestStage::Taken(_) | RequestStage::Waiting if fence.is_none() || is_late => {
                     if self.withdraw(posted, &entry)? {

@@ -57,7 +57,7 @@ impl EtcdStore {
         let revoked = self.api().revoke(lease);
         if !verdict? {
             return Err(EtcdError::Refused(
-                "it does not evaluate comparisons as etcd 3.4 does, so workers could overwrite \
+                "it does not evaluate comparisons as etcd 3.4 does, so runners could overwrite \
                  each other; connect to the members directly, not through a proxy"
                     .to_owned(),
             ));

@@ -136,7 +136,7 @@ impl EtcdStore {
             if is_newer && self.get(&claim)?.is_some() {
                 return Err(EtcdError::Rejected(format!(
                     "a newer windlass may be driving run {run:#}; upgrade this one, or stop that \
-                     worker first"
+                     runner first"
                 )));
             }
             deletions.push(KvOperation::Delete(KvRange::key(&claim)));

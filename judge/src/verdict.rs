@@ -42,7 +42,7 @@ impl fmt::Display for Excuse {
         f.write_str(match self {
             Self::ScriptedFault => "a scripted fault caused it",
             Self::Outage => "its pool was open during an outage",
-            Self::LateAcceptance => "no worker could withdraw its request",
+            Self::LateAcceptance => "no runner could withdraw its request",
             Self::Reported => "the run reported that its pause was gone",
             Self::Automatic => "the cluster does that by itself",
             Self::Earlier => "its rollout began before the run",

@@ -36,6 +36,33 @@ tests:
               summary: "prod: eus-update is parked"
               description: "Run `windlass explain r1`."
 
+  - name: a watched update is stuck, then out of sight
+    interval: 1m
+    input_series:
+      - series: windlass_watch_stuck{run="r1", cluster="prod"}
+        values: 1x4 0x20
+      - series: windlass_watch_warnings{run="r1", cluster="prod"}
+        values: 0x25
+      - series: windlass_watch_sees_cluster{run="r1", cluster="prod"}
+        values: 1x4 0x20
+    alert_rule_test:
+      - {alertname: WindlassWatchedUpdate, eval_time: 6m, exp_alerts: []}
+      - {alertname: WindlassWatchSeesNothing, eval_time: 18m, exp_alerts: []}
+      - alertname: WindlassWatchedUpdate
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: warning, run: r1, cluster: prod}
+            exp_annotations:
+              summary: "prod: the update is stuck, or has a warning"
+              description: "Run `windlass explain r1`."
+      - alertname: WindlassWatchSeesNothing
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {severity: warning, run: r1, cluster: prod}
+            exp_annotations:
+              summary: "prod: the watch can't read the cluster"
+              description: "Run `windlass explain r1`."
+
   - name: a step passes one and a half times its P90
     interval: 1m
     input_series:
@@ -95,7 +122,7 @@ tests:
               summary: "prod: a deadline is less than two days away"
               description: "Run `windlass status r1`."
 
-  - name: no worker drives prod; another worker drives lab
+  - name: no runner drives prod; another runner drives lab
     interval: 1m
     input_series:
       - series: windlass_cluster_claimed{cluster="prod", instance="a"}
@@ -169,7 +196,7 @@ tests:
               summary: "The journal's etcd has used three quarters of its quota"
               description: "Run `windlass journal prune`, `etcdctl compact` and `etcdctl defrag`."
 
-  - name: the mirror stays behind
+  - name: the replica stays behind
     interval: 1m
     input_series:
       - series: windlass_mirror_behind_events{cluster="prod"}
@@ -181,7 +208,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: prod}
             exp_annotations:
-              summary: "prod: the mirror lags behind the journal"
+              summary: "prod: the replica lags behind the journal"
               description: "Run `windlass status RUN` for the cause."
 
   - name: messages wait; those for mail get through on a retry

@@ -51,6 +51,22 @@ groups:
           summary: "{{ $labels.cluster }} is unreachable or taken, so its runs can't continue"
           description: "Run `windlass list`, then `windlass explain RUN`."
 
+      - alert: WindlassWatchedUpdate
+        expr: windlass_watch_stuck + windlass_watch_warnings > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the update is stuck, or has a warning"
+          description: "Run `windlass explain {{ $labels.run }}`."
+
+      # The delay outlasts the reboot of a control-plane node.
+      - alert: WindlassWatchSeesNothing
+        expr: windlass_watch_sees_cluster == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the watch can't read the cluster"
+          description: "Run `windlass explain {{ $labels.run }}`."
+
       - alert: WindlassJournalAway
         expr: windlass_journal_writable == 0
         for: 2m
@@ -81,7 +97,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: the mirror lags behind the journal"
+          summary: "{{ $labels.cluster }}: the replica lags behind the journal"
           description: "Run `windlass status RUN` for the cause."
 
       - alert: WindlassNotificationsFailing

@@ -35,9 +35,9 @@ impl Runner {
             let taken = |worker: &LockOwner| {
                 Failure::new(
                     FailureClass::Busy,
-                    format!("run {run:#} can't be abandoned while a worker has it: {worker}"),
+                    format!("run {run:#} can't be abandoned while a runner has it: {worker}"),
                     format!(
-                        "stop that worker (`kill {}` on {}) and retry; no run loses progress",
+                        "stop that runner (`kill {}` on {}) and retry; no run loses progress",
                         worker.pid, worker.host
                     ),
                 )

@@ -81,7 +81,7 @@ impl Runner {
         Box::pin(async move {
             self.require_folder(
                 "`windlass adopt`",
-                "`windlass resume` continues the runs of a lost worker from any machine",
+                "`windlass resume` continues the runs of a lost runner from any machine",
             )?;
             let source = if options.from == IN_CLUSTER {
                 ReplicaSource::Cluster(self.connect(access).await?)
@@ -139,7 +139,7 @@ impl RunAdoption<'_> {
         // Replicas are not signed: anyone with write access decides what a run does.
         let allowed = local_uses(&found, &runs);
         approver
-            .approve(&format!("A run from mirror {replica}"), &allowed)
+            .approve(&format!("A run from replica {replica}"), &allowed)
             .await?;
         let pools = open_pools(&found, &runs);
         self.take_over(cluster, runs, &allowed, &pools).await
@@ -166,7 +166,7 @@ impl RunAdoption<'_> {
             if (ours.at, &ours.event) != (theirs.at, &theirs.event) {
                 let seq = ours.seq;
                 let mut refused = import_refused(run, &ImportError::Differs { run, seq });
-                refused.next += "; to go on with this one: `windlass resume --mirror none`";
+                refused.next += "; to go on with this one: `windlass resume --replica none`";
                 return Err(refused);
             }
         }
@@ -188,7 +188,7 @@ impl RunAdoption<'_> {
         }
         if runs.is_empty() {
             return Err(wrong_cluster(format!(
-                "no open run in mirror {} belongs to cluster {}",
+                "no open run in replica {} belongs to cluster {}",
                 self.options.from,
                 cluster.id()
             )));
@@ -216,7 +216,7 @@ impl RunAdoption<'_> {
         let reason = self
             .options
             .reason()
-            .unwrap_or_else(|| format!("adopted from mirror {from}"));
+            .unwrap_or_else(|| format!("adopted from replica {from}"));
         let mode = AcquireMode::TakeOver {
             reason,
             force: self.options.force,
@@ -231,12 +231,12 @@ impl RunAdoption<'_> {
         {
             ownership.release(self.runner).await;
             let message = format!(
-                "a run in mirror {from} was rewritten while it was being adopted; nothing was run"
+                "a run in replica {from} was rewritten while it was being adopted; nothing was run"
             );
             return Err(Failure::new(
                 FailureClass::Damaged,
                 message,
-                "find out who can write to the mirror",
+                "find out who can write to the replica",
             ));
         }
         for pool in open_pools(&found, &runs) {
@@ -344,6 +344,7 @@ impl RunAdoption<'_> {
 
         let mut events = Vec::new();
         if !already_ours {
+            // Every release tells an adoption from a move by this first word.
             let from = format!("mirror {} of journal {origin}", self.options.from);
             events.push(Event::RunAdopted {
                 from,
@@ -382,7 +383,10 @@ impl RunAdoption<'_> {
 
 /// The pause reason for a run that may be ahead of its replica.
 pub(crate) const PAUSE_REASON: &str =
-    "adopted from a mirror that may lack the last steps: check the cluster for changes they made";
+    "adopted from a replica that may lack the last steps: check the cluster for changes they made";
+
+/// How release 0.2 and earlier began [`PAUSE_REASON`]. Their journals still have it.
+pub(crate) const FORMER_PAUSE_REASON: &str = "adopted from a mirror that may lack the last steps";
 
 fn pause_reason(lacked: Option<&str>, earlier: Option<&Pause>) -> String {
     let lacked = lacked.map(|it| format!("; the cluster's lease says that the run {it}"));
@@ -412,7 +416,7 @@ fn select_runs(
         1 => Ok(found),
         0 => {
             let message = format!(
-                "mirror {from} has no open run {text}; its open runs: {}",
+                "replica {from} has no open run {text}; its open runs: {}",
                 available.join(", ")
             );
             Err(Failure::not_found(

@@ -229,7 +229,7 @@ pub(crate) async fn claim_unit(
 pub(crate) fn claimed_by(unit: &str, holder: &LockOwner) -> Failure {
     Failure::new(
         FailureClass::Busy,
-        format!("another worker of this journal drives {unit}: {holder}"),
+        format!("another runner of this journal drives {unit}: {holder}"),
         "`windlass list` shows its runs",
     )
 }

@@ -201,7 +201,9 @@ impl Runner {
     }
 }
 
-async fn within_limit<T>(lookup: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+pub(crate) async fn within_limit<T>(
+    lookup: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
     let found = tokio::time::timeout(LOOKUP_LIMIT, lookup).await;
     found.unwrap_or_else(|_| {
         Err(Failure::new(

@@ -140,7 +140,7 @@ impl From<JournalError> for Failure {
             JournalError::Locked { owner } => (
                 FailureClass::Busy,
                 format!(
-                    "see `windlass list`, or stop that worker (`kill {}` on {}) and retry",
+                    "see `windlass list`, or stop that runner (`kill {}` on {}) and retry",
                     owner.pid, owner.host
                 ),
             ),
@@ -282,7 +282,7 @@ fn advice_for(refusal: &Refusal) -> String {
         }
         Refusal::UnderWay { run, .. } => format!(
             "wait until it ends (`windlass history {run:#} --follow`), or stop the \
-             worker, then retry"
+             runner, then retry"
         ),
         Refusal::NothingToRetry { run, .. } => {
             format!("windlass resume {run:#}")
@@ -296,7 +296,7 @@ fn advice_for(refusal: &Refusal) -> String {
         Refusal::TooLong { .. } => "put the long part into a file and refer to it".to_owned(),
         Refusal::BadTimeout { .. } => "use a duration such as 90m or 2h".to_owned(),
         Refusal::NoSuchWorkflow { .. } | Refusal::NoSuchActivity { .. } => {
-            "the worker runs another version: stop it, then `windlass resume` with this one"
+            "the runner is another version: stop it, then `windlass resume` with this one"
                 .to_owned()
         }
     }
@@ -331,14 +331,14 @@ impl From<RemoteError> for Failure {
     fn from(error: RemoteError) -> Self {
         let next = match &error {
             RemoteError::OtherCluster { .. } => {
-                "wait until that worker is done, or use another journal with --journal DIR"
+                "wait until that runner is done, or use another journal with --journal DIR"
             }
             RemoteError::Protocol(_) => {
-                "use the worker's version of windlass, or stop the worker and `windlass resume` \
+                "use the runner's version of windlass, or stop the runner and `windlass resume` \
                  with this one"
             }
             RemoteError::NoWorker | RemoteError::Io(_) => {
-                "check with `windlass list` that the worker is still running, then retry"
+                "check with `windlass list` that the runner is still alive, then retry"
             }
         };
         Self::new(FailureClass::Busy, error.to_string(), next)

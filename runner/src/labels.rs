@@ -57,6 +57,25 @@ impl RunLabels {
             .with(REASON, reason)
     }
 
+    pub(crate) fn of_watch(
+        cluster: Option<&str>,
+        version: Option<&str>,
+        reason: Option<&str>,
+    ) -> Self {
+        Self::default()
+            .with(CLUSTER, cluster)
+            .with(VERSION, version)
+            .with(REASON, reason)
+    }
+
+    /// Gives them to a run that gets no plan.
+    pub(crate) fn signal(&self) -> Action {
+        Action::Signal {
+            signal: REASON_SIGNAL.to_owned(),
+            payload: Json::of(self).expect("texts can be written as JSON"),
+        }
+    }
+
     /// A cluster that is reached without a kubeconfig has no name from people.
     pub(crate) fn on(mut self, known: Option<&KnownContext>) -> Self {
         let Some(known) = known else {
@@ -103,11 +122,7 @@ pub(crate) fn name_in_fleet(name: &str, known: Option<&KnownContext>) -> String 
 }
 
 pub(crate) fn reason_signal(reason: &str) -> Action {
-    let labels = RunLabels::default().with(REASON, Some(reason));
-    Action::Signal {
-        signal: REASON_SIGNAL.to_owned(),
-        payload: Json::of(&labels).expect("texts can be written as JSON"),
-    }
+    RunLabels::default().with(REASON, Some(reason)).signal()
 }
 
 pub(crate) fn reason_in(payload: &Json) -> Option<String> {

@@ -41,7 +41,7 @@ impl Runner {
             let Resumed::Ready(mut session) = self.resume(access, &options).await? else {
                 return Ok(None);
             };
-            let reason = "no worker stays until the window closes".to_owned();
+            let reason = "no runner stays until the window closes".to_owned();
             let skip = Action::Skip {
                 step: timer.to_string(),
             };

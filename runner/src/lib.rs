@@ -21,6 +21,7 @@
 //! | plan or check a workflow | [`Runner::planner`] |
 //! | start a run | [`Runner::starter`], show the plan, then [`Starter::start`] |
 //! | rehearse it | [`Runner::rehearsal_starter`], then the same |
+//! | follow an update without writing | [`Runner::watch`] |
 //! | continue open runs | [`Runner::resume`] |
 //! | drive all runs until stopped | [`Runner::serve`] |
 //! | take over the runs of a lost machine | [`Runner::adopt`] |
@@ -58,6 +59,7 @@ mod import;
 mod journal;
 pub mod labels;
 mod leave_window;
+mod leftovers;
 pub mod local_time;
 mod locate;
 mod network_outage;
@@ -76,6 +78,7 @@ mod reschedule;
 mod restore;
 mod resume;
 pub mod rollout;
+mod runbook;
 mod runner;
 mod select;
 mod session;
@@ -85,6 +88,7 @@ mod start;
 mod stopped_vm;
 mod supervisor;
 mod transfer;
+mod watch;
 mod worker;
 mod workers;
 
@@ -99,14 +103,16 @@ pub use fleet::{EarlierFleet, FleetStart, MemberStanding};
 pub use identity::current_user;
 pub use journal::{
     EtcdLocation, JournalLocation, JournalRecords, JournalView, JournalWorkers, LATEST,
-    PLAN_SIGNAL, ReadRun, ReadRuns, RunLog, find_worker, is_damage, is_imposed_end, is_interrupted,
-    is_of_one_run, no_such_run, plan_in, short_ids, start_reason,
+    PLAN_SIGNAL, ReadRun, ReadRuns, RevertedChanges, RunLog, find_worker, has_leftovers, is_damage,
+    is_imposed_end, is_interrupted, is_of_one_run, no_such_run, plan_in, retain_leftovers,
+    short_ids, start_reason,
 };
+pub use leftovers::ChangeSurvey;
 pub use network_outage::network_outage_warning;
 pub use open_pool::open_pool_warning;
 pub use plan::{
-    BlockingRun, ClusterStanding, Inheritance, PlanFile, PlanFileError, Planner, PreparedRun,
-    WorkflowInput, has_goal, refuse_missing_programs,
+    BlockingRun, ClusterStanding, DumpSource, Inheritance, PlanFile, PlanFileError, Planner,
+    PreparedRun, WorkflowInput, has_goal, refuse_missing_programs,
 };
 pub use replica::{
     GIVE_UP_REPLICA, IN_CLUSTER, ReplicaOptions, ReplicaStatus, WITHOUT_REPLICA, has_replica,
@@ -118,6 +124,7 @@ pub use reschedule::{
 };
 pub use restore::{LeaseStop, RunFate, RunReview, can_only_end, recovery_needed};
 pub use resume::{ResumeOptions, Resumed};
+pub use runbook::Runbook;
 pub use runner::{Runner, RunnerFuture};
 pub use select::{hosted_name, is_named, or_by_name, run_named};
 pub use session::Session;
@@ -129,5 +136,6 @@ pub use start::{StartOptions, Started, Starter};
 pub use stopped_vm::stopped_vm_warning;
 pub use supervisor::{DrivenRun, MetricSink};
 pub use transfer::{CopyOutcome, PrunePlan, RunArchiver};
+pub use watch::is_watch;
 pub use worker::{ActiveWorker, GatePolicy, ServeOptions};
 pub use workers::offline_registry;

@@ -10,6 +10,7 @@ use crate::contexts::{self, KnownContext};
 use crate::failure::{Failure, FailureClass};
 use crate::labels;
 use crate::runner::Runner;
+use crate::watch::watch_context;
 
 /// A connection, and how it was made.
 pub(crate) struct ReachedCluster {
@@ -66,8 +67,10 @@ impl Runner {
 
     /// What was last used on this machine, or else on any that shares the journal.
     pub(crate) fn known_context(&self, cluster: &str) -> Option<KnownContext> {
-        KnownContext::read(self.unchecked_dir().ok()?, cluster)
+        let dir = self.unchecked_dir().ok()?;
+        KnownContext::read(dir, cluster)
             .or_else(|| self.shared_context(cluster))
+            .or_else(|| KnownContext::read(dir, &watch_context(cluster)))
     }
 
     /// Saves [`known_context`](Self::known_context) a request to etcd for each of these clusters.

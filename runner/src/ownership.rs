@@ -167,13 +167,20 @@ impl Ownership {
     /// The error for a run adopted by another journal; `None` if it is ours to drive.
     pub(crate) fn refusal_to_drive(&self, run: RunId) -> Option<Failure> {
         let adopter = self.held.adopted_elsewhere(run)?;
+        if adopter.is_runbook() {
+            return Some(Failure::new(
+                FailureClass::Busy,
+                format!("run {run:#} was taken over by hand, with its runbook"),
+                format!("finish that, then: windlass cancel {run:#} --abandon --reason by-hand"),
+            ));
+        }
         let message = format!(
             "run {run:#} was adopted by {} into journal {} and continues there",
             adopter.who, adopter.journal
         );
         let next = format!(
             "if that machine is lost, take the run back with `windlass adopt --from cluster`, or \
-             from the directory given to --mirror; to end only this journal's copy: `windlass \
+             from the directory given to --replica; to end only this journal's copy: `windlass \
              cancel {run:#} --abandon --reason '…'`"
         );
         Some(Failure::new(FailureClass::Busy, message, next))
@@ -224,18 +231,18 @@ impl Ownership {
 pub(crate) fn claim_lost() -> Failure {
     Failure::new(
         FailureClass::Busy,
-        "this worker has lost its claim in etcd; it has stopped and changed nothing since",
-        "`windlass list` shows whether another worker has taken over; if not, `windlass resume`",
+        "this runner has lost its claim in etcd; it has stopped and changed nothing since",
+        "`windlass list` shows whether another runner has taken over; if not, `windlass resume`",
     )
 }
 
 /// The error for losing the lease to another worker.
 pub(crate) fn lease_lost(lost: &Lost) -> Failure {
-    let message = format!("{lost}; this worker has stopped and changed nothing since");
+    let message = format!("{lost}; this runner has stopped and changed nothing since");
     Failure::new(
         FailureClass::Busy,
         message,
-        "wait until that worker is done, then `windlass resume`; runs that continued elsewhere \
+        "wait until that runner is done, then `windlass resume`; runs that continued elsewhere \
          are skipped",
     )
 }
@@ -245,8 +252,8 @@ impl From<LeaseError> for Failure {
         let (kind, next) = match &error {
             LeaseError::Driven { .. } => (
                 FailureClass::Busy,
-                "wait until that worker is done; if its machine is lost, take over its runs with \
-                 `windlass adopt --from cluster`, or from the directory given to --mirror",
+                "wait until that runner is done; if its machine is lost, take over its runs with \
+                 `windlass adopt --from cluster`, or from the directory given to --replica",
             ),
             LeaseError::Lost(lost) => return lease_lost(lost),
             LeaseError::Forbidden { .. } => (

@@ -196,7 +196,7 @@ async fn send_to_worker(dir: &Path, request: &Request) -> Result<Option<Delivery
 fn no_answer() -> Failure {
     Failure::new(
         FailureClass::Busy,
-        "the worker on this journal has just stopped",
+        "the runner on this journal has just stopped",
         "retry",
     )
 }

@@ -28,6 +28,7 @@ use crate::restore::recovery_needed;
 use crate::runner::{Runner, RunnerFuture};
 use crate::session::Session;
 use crate::stopped_vm;
+use crate::watch::is_watch;
 
 #[derive(Clone, Debug, Default)]
 pub struct ResumeOptions {
@@ -136,6 +137,7 @@ impl Resumption<'_> {
         let mut open = open_runs(&self.journal, self.only)?;
         // A fleet would go on to other clusters.
         open.retain(|run| run.workflow != FLEET || self.access.named_context().is_none());
+        self.leave_watches(&mut open);
         let Some(first) = open.first() else {
             let last = self.journal.runs().runs.pop();
             let unreverted = last
@@ -190,6 +192,39 @@ impl Resumption<'_> {
             }
             request => self.hand_over(first, request).await,
         }
+    }
+
+    /// Beside other runs, a watch would keep the command from returning for weeks.
+    fn leave_watches(&self, open: &mut Vec<OpenRun>) {
+        if open.iter().all(is_watch) {
+            return;
+        }
+        for OpenRun { run, .. } in open.extract_if(.., |run| is_watch(run)) {
+            self.runner.report(RunnerEvent::RunSkipped(&Failure::usage(
+                format!("run {run:#} skipped: it is a watch, and other runs are open"),
+                "`windlass serve` continues them all",
+            )));
+        }
+    }
+
+    /// The watches that are meant. A named context becomes the login of its cluster's watch.
+    async fn select_watches(&self, open: &[OpenRun]) -> Result<Vec<OpenRun>, Failure> {
+        if self.access.named_context().is_none() || open.iter().all(|run| run.cancelling) {
+            return Ok(open.to_vec());
+        }
+        let cluster = self.runner.connect(self.access).await?;
+        let watches = self.runs_of(&cluster, open)?;
+        self.runner.remember_watch(&cluster, self.access)?;
+        Ok(watches)
+    }
+
+    async fn claim_watches(&self, open: &[OpenRun]) -> Result<Resumed, Failure> {
+        let watches = self.select_watches(open).await?;
+        let clusters = watches
+            .iter()
+            .filter_map(|run| run.cluster.as_deref())
+            .collect();
+        self.claim_journal(&watches, &clusters).await
     }
 
     /// Asks the rules before anything is claimed. Where more people must approve, each of this
@@ -268,7 +303,9 @@ impl Resumption<'_> {
         window_override: Option<Request>,
     ) -> Result<Resumed, Failure> {
         let mut clock = self.access.settings.clock.clone();
-        if run.workflow != FLEET {
+        if is_watch(run) {
+            self.select_watches(std::slice::from_ref(run)).await?;
+        } else if run.workflow != FLEET {
             let ReachedCluster { cluster, access } = self.reach(run.cluster.as_deref()).await?;
             self.runs_of(&cluster, std::slice::from_ref(run))?;
             self.runner
@@ -316,6 +353,9 @@ impl Resumption<'_> {
     ) -> Result<Resumed, Failure> {
         if open.is_empty() {
             return Ok(Resumed::AdoptedElsewhere);
+        }
+        if open.iter().all(is_watch) {
+            return self.claim_watches(open).await;
         }
         let can_continue = |run: &&OpenRun| self.only.is_some() || !run.is_suspended();
         let bound = open

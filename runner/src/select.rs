@@ -10,6 +10,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::journal::{LATEST, short_ids};
 use crate::labels;
 use crate::report::list::subject;
+use crate::watch::is_watch;
 
 /// No name is taken for a part of an id that is as long as those that we print.
 const SHORT_ID: usize = 8;
@@ -88,6 +89,12 @@ pub fn run_named<R: Borrow<OpenRun>>(name: &str, runs: &[R]) -> Result<Option<Ru
             first_of_each.len()
         );
         return Err(ambiguous(&problem, &first_of_each));
+    }
+    if named
+        .iter()
+        .any(|run| run.ended.is_none() && !is_watch(run))
+    {
+        named.retain(|run| !is_watch(run));
     }
     let first = named.first().map(|run| run.run);
     named.retain(|run| run.ended.is_none());

@@ -59,7 +59,7 @@ impl Started {
             Self::Here(session) => Ok(*session),
             Self::HandedOver | Self::Recorded => Err(Failure::new(
                 FailureClass::Busy,
-                "the run was handed to the worker that holds the journal",
+                "the run was handed to the runner that holds the journal",
                 "`windlass list` shows it",
             )),
         }
@@ -146,6 +146,8 @@ impl Runner {
                     clock,
                     open: Vec::new(),
                     learns_from: None,
+                    dump: None,
+                    is_advisory: false,
                     name: None,
                 },
                 mode: StartMode::Rehearsal(seed),
@@ -215,8 +217,8 @@ impl Starter {
             let replica = &options.replica;
             if cluster.is_none() && replica.required && replica.named(dir) == Some(IN_CLUSTER) {
                 return Err(Failure::usage(
-                    "this run has no cluster that could keep the required mirror of its journal",
-                    "add --mirror DIR, or leave out --mirror-required",
+                    "this run has no cluster that could keep the required replica of its journal",
+                    "add --replica DIR, or leave out --replica-required",
                 ));
             }
             let session = match self.runner.worker().await {
@@ -358,8 +360,8 @@ impl Starter {
 pub(crate) fn mirror_is_taken() -> Failure {
     Failure::new(
         FailureClass::Busy,
-        "the mirror can't be changed while a worker is using this journal",
-        "leave out the mirror options, or stop that worker (`windlass list` names it) and retry",
+        "the replica can't be changed while a runner is using this journal",
+        "leave out the replica options, or stop that runner (`windlass list` names it) and retry",
     )
 }
 

@@ -10,6 +10,7 @@ mod holding;
 mod lingering;
 mod obstacles;
 mod restored;
+mod watches;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::resume_unwind;
@@ -30,6 +31,7 @@ use crate::fleet::{OpenFleets, awaits_plan, fleet_key};
 use crate::replica::Replicas;
 use crate::runner::Runner;
 use crate::shared::JournalMember;
+use crate::watch::is_watch;
 
 /// Receives the engine's measurements, on the worker's thread. It must not block.
 pub type MetricSink = Arc<dyn Fn(Metric<'_>) + Send + Sync>;
@@ -74,6 +76,8 @@ pub(crate) struct Supervisor {
     report_wait: mpsc::UnboundedSender<(String, Option<String>)>,
     lingering: lingering::Lingering,
     is_stopping: bool,
+    /// Whether this process is a server, or began with a watch.
+    stays_for_watches: bool,
 }
 
 struct WantedRun {
@@ -116,6 +120,7 @@ impl Supervisor {
         let (report_wait, waits) = mpsc::unbounded_channel();
         Self {
             fleets: OpenFleets::of(&setup.runner),
+            stays_for_watches: setup.until == Until::Stopped,
             setup,
             group,
             runs: BTreeMap::new(),
@@ -142,6 +147,7 @@ impl Supervisor {
         let mut clusters = Vec::new();
         for run in runs {
             if let Some(state) = self.group.state(*run)? {
+                self.stays_for_watches |= is_watch(&state);
                 clusters.push(self.want(state, claimed.as_deref()));
             }
         }
@@ -159,6 +165,7 @@ impl Supervisor {
         while !self.is_done() {
             self.stop_waiting_fleets();
             self.dismiss_if_all_linger();
+            self.stop_if_only_watches();
             tokio::select! {
                 biased;
                 Some(ended) = self.tasks.join_next() => match ended {
@@ -179,6 +186,9 @@ impl Supervisor {
             }
         }
         self.group.close()?;
+        if !self.stays_for_watches {
+            self.runs.retain(|_, wanted| !is_watch(&wanted.run.state));
+        }
         Ok(self.runs.into_values().map(|wanted| wanted.run).collect())
     }
 
@@ -323,7 +333,9 @@ impl Supervisor {
             .get(&state.run)
             .map(|wanted| wanted.cluster.as_str());
         let cluster = state.cluster.as_deref().or(known).or(unbound_to);
-        let cluster = fleet_key(&state).unwrap_or_else(|| cluster.unwrap_or_default().to_owned());
+        let cluster = fleet_key(&state)
+            .or_else(|| watches::watch_key(&state))
+            .unwrap_or_else(|| cluster.unwrap_or_default().to_owned());
         let wanted = WantedRun {
             cluster: cluster.clone(),
             is_due: true,

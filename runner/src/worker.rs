@@ -192,7 +192,7 @@ fn crashed(error: &tokio::task::JoinError) -> Failure {
         "`windlass resume`; no progress was lost. This is a bug in windlass, please report it";
     Failure::new(
         FailureClass::Failed,
-        format!("the worker crashed: {error}"),
+        format!("the runner crashed: {error}"),
         next,
     )
 }

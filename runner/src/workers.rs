@@ -23,7 +23,7 @@ use crate::runner::Runner;
 use crate::shared::{JournalBoard, JournalRelay, RequestRules, unblocked};
 
 /// Starts the obstacle of a run whose worker does not answer.
-pub(crate) const SILENT_WORKER: &str = "the worker with pid ";
+pub(crate) const SILENT_WORKER: &str = "the runner with pid ";
 
 /// A worker answers between two commits. Without its answer, the journal's view is shown.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
@@ -181,7 +181,7 @@ impl Runner {
                 let why = why.as_deref().unwrap_or("no server has taken it yet");
                 return Err(Failure::with_advice(
                     FailureClass::NeedsPerson,
-                    &format!("run {run:#} is recorded, but no worker has its cluster: {why}")
+                    &format!("run {run:#} is recorded, but no runner has its cluster: {why}")
                         .replace(" RUN ", &format!(" {run:#} ")),
                     &format!("the servers keep trying: windlass status {run:#}"),
                 ));
@@ -238,11 +238,11 @@ impl Runner {
         }
         let (message, next) = if self.is_shared() {
             (
-                "the worker that has claimed the cluster leaves this run alone",
+                "the runner that has claimed the cluster leaves this run alone",
                 "retry when it is done",
             )
         } else {
-            ("the worker on this journal is stopping", "retry")
+            ("the runner on this journal is stopping", "retry")
         };
         Err(Failure::new(FailureClass::Busy, message, next))
     }

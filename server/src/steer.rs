@@ -280,7 +280,7 @@ async fn within_limit(
     delivered.unwrap_or_else(|_| {
         Err(Failure::new(
             FailureClass::Unavailable,
-            format!("the worker did not answer within {WORKER_LIMIT:?}"),
+            format!("the runner did not answer within {WORKER_LIMIT:?}"),
             "the request may still be recorded; check the run's history before you retry",
         ))
     })

@@ -36,7 +36,7 @@ pub use audit::{Audit, AuditRecord};
 pub use clock::SimClock;
 pub use controllers::ledger;
 pub use faults::FaultScript;
-pub use frozen::{FrozenCluster, FrozenError};
+pub use frozen::{DUMP, DUMP_FILES, DUMP_KEPT_BYTES, FrozenCluster, FrozenError};
 pub use machine_daemon::BACKUP_SECRET;
 pub use rng::Rng;
 pub use scenario::Scenario;

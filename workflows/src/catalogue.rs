@@ -38,8 +38,8 @@ pub static CATALOGUE: &[&Declaration] = &[
     &crate::vsphere::VSPHERE_HARDWARE,
 ];
 
-/// No command starts these. They stay registered for recorded runs and tests.
-static UNLISTED: &[&Declaration] = &[&canary::CANARY_DRILL];
+/// These have no plan. A watch has its own command, and the drill is for recorded runs and tests.
+static UNLISTED: &[&Declaration] = &[&canary::CANARY_DRILL, &crate::watch::WATCH];
 
 /// Registers every workflow and the activities they use, which work on `cluster`. A fleet only
 /// replays in this registry; see [`fleet::register`].

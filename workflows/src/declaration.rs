@@ -245,7 +245,7 @@ impl Purpose {
 
             Self::Mirror => (
                 "-mirror",
-                "For --mirror cluster: reads and rewrites the histories of all runs mirrored \
+                "For --replica cluster: reads and rewrites the histories of all runs copied \
                  there.",
             ),
         }

@@ -26,6 +26,7 @@ mod run;
 mod settings;
 mod steps;
 pub mod vsphere;
+pub mod watch;
 
 pub use catalogue::{CATALOGUE, cards, register};
 pub use declaration::Declaration;
@@ -65,3 +66,4 @@ pub const OVN_TO_SDN: &str = network_migration::OVN_TO_SDN.name;
 pub const RELEASE_MIRROR: &str = release_mirror::RELEASE_MIRROR.name;
 pub const SDN_TO_OVN: &str = network_migration::SDN_TO_OVN.name;
 pub const VSPHERE_HARDWARE: &str = vsphere::VSPHERE_HARDWARE.name;
+pub const WATCH: &str = watch::WATCH.name;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use windlass_activities::card::Card;
+use windlass_activities::card::{Card, ClusterActivity as _};
 use windlass_activities::hosted::checks::HostedCheck;
 use windlass_activities::hosted::interference::{FindChangingMachines, FindHostedInterference};
 use windlass_activities::hosted::rbac::{OPTIONAL, beyond_control_plane, for_hosted};
@@ -13,6 +13,7 @@ use windlass_activities::network::{beyond_old_namespace, narrowed};
 use windlass_activities::ovn::{OvnNamespace, in_namespace};
 use windlass_activities::preflight::{Check, CheckFindings};
 use windlass_activities::rbac::{LEASE, MIRROR, Permission, lacking, on};
+use windlass_activities::watch::FollowUpdate;
 use windlass_cluster::{CallError, Cluster, HostedName};
 use windlass_engine::{Activity as _, ActivityError};
 
@@ -20,6 +21,7 @@ use crate::catalogue::CATALOGUE;
 pub use crate::declaration::Purpose;
 use crate::declaration::RoleScope;
 use crate::hosted::HostedInput;
+use crate::{CLUSTER_UPDATE, EUS_UPDATE, OVN_TO_SDN, SDN_TO_OVN};
 
 /// Every command first identifies the cluster.
 const CONNECT: Permission = on("get", "config.openshift.io", "clusterversions").named("version");
@@ -74,6 +76,34 @@ pub fn of(workflow: &str, kube_ovn: &OvnNamespace, hosted: Option<&HostedName>) 
 /// The roles of a command that needs these permissions and takes no lease.
 pub fn of_command(permissions: BTreeSet<Permission>) -> Roles {
     complete(permissions, Roles::new())
+}
+
+/// The read-only role: what a watch and the plans of updates and migrations read, and the reads
+/// among `more`. It has no Secrets, and needs no namespace that a cluster may lack.
+pub fn of_watch(more: BTreeSet<Permission>) -> Roles {
+    let mut all = more;
+    all.extend(FollowUpdate::permissions());
+    for workflow in [EUS_UPDATE, CLUSTER_UPDATE, SDN_TO_OVN, OVN_TO_SDN] {
+        let mut roles = of(workflow, &OvnNamespace::default(), None).unwrap_or_default();
+        for purpose in [
+            Purpose::Always,
+            Purpose::Canary,
+            Purpose::Disconnected,
+            Purpose::Operators,
+        ] {
+            all.extend(roles.remove(&purpose).unwrap_or_default());
+        }
+    }
+    let mut reads = BTreeSet::new();
+    for mut one in all {
+        if one.resource != "configmaps" {
+            one.namespace = None;
+        }
+        if one.is_read() && !one.is_on_secrets() {
+            reads.insert(one);
+        }
+    }
+    Roles::from([(Purpose::Always, reads)])
 }
 
 fn scoped(

@@ -154,6 +154,6 @@ impl FleetPort for NoFleet {
 }
 
 fn unavailable<'a, T>() -> PortFuture<'a, T> {
-    let message = "this worker drives no fleet";
+    let message = "this runner drives no fleet";
     Box::pin(async move { Err(ActivityError::transient("no-fleet", message)) })
 }

@@ -175,13 +175,13 @@ impl<'a> Execution<'a> {
             }
             if waited >= limit {
                 let message = format!(
-                    "the command that an earlier worker started is still running; end it (`fuser \
+                    "the command that an earlier runner started is still running; end it (`fuser \
                      -v {}` names it)",
                     shell::quote(path.display().to_string())
                 );
                 return Err(ActivityError::permanent("hook-still-running", message));
             }
-            cx.progress("waiting for the command that an earlier worker started");
+            cx.progress("waiting for the command that an earlier runner started");
             within(LOCK_INTERVAL, std::future::pending::<()>()).await;
             waited += LOCK_INTERVAL;
         }

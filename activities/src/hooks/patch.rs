@@ -99,6 +99,16 @@ impl HookPatch {
         Ok(HookOutput::default())
     }
 
+    /// Whether a revert would still change the object.
+    pub async fn is_in_force(
+        &self,
+        cluster: &Cluster,
+        prior: &PriorValues,
+    ) -> Result<bool, ActivityError> {
+        let object = self.object().get(cluster).await?;
+        Ok(object.is_some_and(|object| self.undoing(prior, &object).0.is_some()))
+    }
+
     /// The object, if the old values are back. A third value is a person's choice, or a default.
     pub(super) async fn if_undone(
         &self,

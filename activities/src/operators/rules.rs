@@ -249,11 +249,15 @@ pub fn rule_permissions() -> Vec<Permission> {
         .collect()
 }
 
+pub(super) fn shipped_holds() -> impl Iterator<Item = &'static HeldSetting> {
+    SHIPPED.operators.values().filter_map(|it| it.hold.as_ref())
+}
+
 /// For the settings that the shipped rules hold.
 pub fn hold_permissions() -> Vec<Permission> {
-    let held = SHIPPED.operators.values().filter_map(|it| it.hold.as_ref());
-    held.flat_map(|it| {
-        ["list", "patch"].map(|verb| permission(verb, &it.api_version, &it.resource))
-    })
-    .collect()
+    shipped_holds()
+        .flat_map(|it| {
+            ["list", "patch"].map(|verb| permission(verb, &it.api_version, &it.resource))
+        })
+        .collect()
 }

@@ -13,4 +13,5 @@ mod sweep;
 pub use aside::{DirectoryMoved, MoveDirectoryAside};
 pub use inspect::{DirectoryFound, LookAtDirectory};
 pub use path::DatabaseDirectory;
+pub use pod::host_pod;
 pub use sweep::{HostPodsSwept, SweepHostPods};

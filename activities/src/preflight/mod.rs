@@ -32,6 +32,7 @@ pub use facts::{ComponentReplicas, Facts, OptionalRead, OwnImage};
 pub use family::{CheckFamily, CheckIds};
 pub use findings::PlanFindings;
 pub use input::{LongestStep, Preflight};
+pub use platform::OLDEST;
 pub use rbac::RunActivities;
 pub use report::{CheckFindings, PreflightReport};
 

@@ -62,12 +62,12 @@ pub(super) fn lock(facts: &Facts, _: &Preflight) -> Check {
         }
     }
     found.unread("the lease windlass/windlass", &facts.lock);
-    found.fine("no other worker holds the cluster's lease");
+    found.fine("no other runner holds the cluster's lease");
     found.judge(
         "lock",
-        "no other worker is changing this cluster",
+        "no other runner is changing this cluster",
         "let the other run finish, or cancel it on its machine; if that machine is lost, \
-         `windlass adopt --from cluster` takes over its runs; if they have no mirror, `windlass \
+         `windlass adopt --from cluster` takes over its runs; if they have no replica, `windlass \
          start` takes over what they left paused",
     )
 }

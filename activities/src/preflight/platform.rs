@@ -14,7 +14,7 @@ use crate::update::release::Minor;
 const SKEW_LIMIT: Duration = Duration::from_secs(60);
 
 /// The oldest release whose behaviour windlass knows.
-const OLDEST: Minor = Minor::new(4, 12);
+pub const OLDEST: Minor = Minor::new(4, 12);
 
 /// Removed network plugins, each with the first minor release without it.
 const GONE_PLUGINS: [(&str, Minor); 2] = [

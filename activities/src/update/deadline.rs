@@ -245,7 +245,7 @@ fn rotations(signer: &TlsSecret, paused: &[PausedPool]) -> Vec<Deadline> {
     std::iter::once(next).chain(missed).collect()
 }
 
-fn pause_limit(paused: &PausedPool) -> Deadline {
+pub(crate) fn pause_limit(paused: &PausedPool) -> Deadline {
     Deadline {
         what: format!("pool {} has been paused for 60 days", paused.pool),
         at: paused.since.plus(PAUSE_LIMIT),

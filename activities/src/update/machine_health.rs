@@ -14,7 +14,7 @@ use crate::undone;
 
 pub(crate) const NAMESPACE: &str = "openshift-machine-api";
 /// Pauses a health check, whatever its value; ours names the run.
-const PAUSED: &str = "cluster.x-k8s.io/paused";
+pub(crate) const PAUSED: &str = "cluster.x-k8s.io/paused";
 /// The platform's check for machines that the cloud terminates; it must stay active.
 const TERMINATION_HANDLER: &str = "machine-api-termination-handler";
 

@@ -33,6 +33,11 @@ impl Mark {
     }
 }
 
+/// Whether a pool has a run's value instead of its own.
+pub(crate) fn is_changed(pool: &MachineConfigPool) -> bool {
+    Mark::prior(pool) != pool.spec.max_unavailable
+}
+
 /// A number or a percentage, as a pool has it.
 pub fn as_written(value: &str) -> IntOrString {
     (value.parse()).map_or_else(|_| IntOrString::String(value.to_owned()), IntOrString::Int)

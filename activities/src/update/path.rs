@@ -403,8 +403,7 @@ impl Activity for ResolveHop {
 }
 
 impl ClusterActivity for ResolveHop {
-    const PLANNING: Planning<Self> =
-        Planning::Predict(|hop, plan| (plan.hops_done > 0).then(|| unknown_release(hop.minor)));
+    const PLANNING: Planning<Self> = Planning::Predict(|hop, _| Some(unknown_release(hop.minor)));
     card!();
 
     fn permissions() -> Vec<Permission> {
@@ -418,7 +417,7 @@ fn unknown_release(minor: Minor) -> Release {
     version.pre = semver::Prerelease::new("newest").unwrap_or_default();
     Release {
         version,
-        image: "pinned right before its hop".to_owned(),
+        image: super::release::PINNED_LATER.to_owned(),
     }
 }
 

@@ -23,6 +23,9 @@ const SHORT_DIGEST: usize = "sha256:".len() + 12;
 /// Placeholder for an unknown version; no release has it.
 const UNNAMED: Version = Version::new(0, 0, 0);
 
+/// In a plan, the image of a release that is chosen during the run.
+pub(super) const PINNED_LATER: &str = "pinned right before its hop";
+
 impl Release {
     /// A release known only by image. Its version is `0.0.0` until the cluster reports it.
     pub fn unnamed(image: impl Into<String>) -> Self {
@@ -30,6 +33,10 @@ impl Release {
             version: UNNAMED,
             image: image.into(),
         }
+    }
+
+    pub fn is_pinned_later(&self) -> bool {
+        self.image == PINNED_LATER
     }
 
     /// Whether the version is known.

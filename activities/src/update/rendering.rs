@@ -37,7 +37,7 @@ pub(crate) const LIST_SETTINGS: [Permission; 2] = [
 ];
 
 const NOT_RENDERED: &str = "not-rendered";
-const LOG: &str =
+pub(crate) const LOG: &str =
     "oc -n openshift-machine-config-operator logs deployment/machine-config-controller";
 
 /// A KubeletConfig or ContainerRuntimeConfig that has failed, or was not processed.
@@ -65,7 +65,7 @@ impl FailedSettings {
     }
 
     /// For the steps of a run. Its preflight has said "not checked" if the login may not list them.
-    async fn list_if_allowed(cluster: &Cluster) -> Result<Vec<Self>, CallError> {
+    pub(crate) async fn list_if_allowed(cluster: &Cluster) -> Result<Vec<Self>, CallError> {
         match Self::list(cluster).await {
             Err(error) if error.is_forbidden() => Ok(Vec::new()),
             listed => listed,

@@ -100,7 +100,7 @@ async fn wait_loop(
     let mut snapshots = cx.world().snapshots();
     let mut samples = Samples::default();
     let mut reporter = Reporter::new(cx);
-    let stale = STALE.max(STALL.mul_f64(cx.world().clock_speed()));
+    let stale = stale_after(cx.world());
     let mut looked_at = snapshots.borrow().watches.heard_at();
     loop {
         let now = cx.world().time();
@@ -172,6 +172,11 @@ async fn wait_loop(
             () = cx.sleep(pause) => reporter.beat(),
         }
     }
+}
+
+/// The longest time between two looks of a wait that sees its cluster.
+pub(crate) fn stale_after(cluster: &Cluster) -> Duration {
+    STALE.max(STALL.mul_f64(cluster.clock_speed()))
 }
 
 /// A longer API outage is more than a host reboot.

@@ -30,7 +30,7 @@ const ETCD_LIMIT: Duration = Duration::from_secs(2);
 const NAME_WIDTH: usize = 40;
 
 /// Commands that accept any run; the others need an open one.
-const ABOUT_ANY_RUN: [&str; 4] = ["status", "history", "explain", "export"];
+const ABOUT_ANY_RUN: [&str; 5] = ["status", "history", "explain", "export", "bug-report"];
 
 /// Prints completions and exits, if a shell requested them.
 pub(crate) fn answer() {

@@ -39,6 +39,9 @@ pub(crate) struct Setting {
 const NOTIFY: &str = "notify";
 pub(crate) const NOTIFY_COMMAND: &str = "notify.command";
 const BELL: &str = "notify.bell";
+const REPLICA: &str = "replica";
+/// The former key of [`REPLICA`], which still works.
+const FORMER_REPLICA: &str = "mirror";
 
 pub(crate) static SETTINGS: [Setting; 12] = [
     Setting {
@@ -92,10 +95,10 @@ pub(crate) static SETTINGS: [Setting; 12] = [
         example: "hooks.yaml",
     },
     Setting {
-        key: "mirror",
-        option: Some("mirror"),
-        unless: &["mirror"],
-        about: "Mirror for journals that have none yet: a directory, or `cluster`.",
+        key: REPLICA,
+        option: Some("replica"),
+        unless: &["replica"],
+        about: "Replica for journals that have none yet: a directory, or `cluster`.",
         example: "/mnt/share/windlass",
     },
     Setting {
@@ -132,6 +135,8 @@ pub(crate) static SETTINGS: [Setting; 12] = [
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ConfigEntry {
     pub(crate) setting: &'static Setting,
+    /// As the file spells it.
+    pub(crate) key: String,
     pub(crate) values: Vec<String>,
     pub(crate) line: usize,
 }
@@ -183,7 +188,7 @@ impl Config {
                 targets = notify_targets::parse(path, &value, |name| line_of(text, name))?;
                 continue;
             }
-            let Some(setting) = SETTINGS.iter().find(|setting| setting.key == key) else {
+            let Some(setting) = Setting::named(&key) else {
                 let keys = SETTINGS
                     .iter()
                     .map(|setting| setting.key)
@@ -204,6 +209,7 @@ impl Config {
             })?;
             entries.push(ConfigEntry {
                 setting,
+                key,
                 values,
                 line,
             });
@@ -229,12 +235,22 @@ impl Config {
             .unwrap_or_default()
     }
 
+    /// Two keys that exclude each other: the line of the second, and why.
+    fn conflict(&self) -> Option<(usize, &'static str)> {
+        let written = |key: &str| self.entries.iter().find(|entry| entry.key == key);
+        if let Some((_, file)) = written("window").zip(written("windows")) {
+            let fault = "window and windows both say when work is allowed";
+            return Some((file.line, fault));
+        }
+        let (_, former) = written(REPLICA).zip(written(FORMER_REPLICA))?;
+        Some((former.line, "mirror is the former name of replica"))
+    }
+
     /// Validates every value now, not mid-maintenance. The error holds the line, the mistake and
     /// the correct form.
     fn check(&self) -> Result<(), (usize, String, String)> {
-        if let Some((_, file)) = self.entry("window").zip(self.entry("windows")) {
-            let fault = "window and windows both say when work is allowed";
-            return Err((file.line, fault.to_owned(), "keep one of them".to_owned()));
+        if let Some((line, fault)) = self.conflict() {
+            return Err((line, fault.to_owned(), "keep one of them".to_owned()));
         }
         if let Err(error) = Calendar::from_flags(
             self.values("window"),
@@ -336,7 +352,7 @@ impl Config {
                 return false;
             };
             let open = has(option).is_some() && !entry.setting.unless.iter().any(is_typed);
-            open && !(option == "mirror" && has_replica())
+            open && !(option == "replica" && has_replica())
         };
         self.entries.iter().filter(applies).collect()
     }
@@ -372,6 +388,11 @@ impl Config {
 }
 
 impl Setting {
+    fn named(key: &str) -> Option<&'static Self> {
+        let key = if key == FORMER_REPLICA { REPLICA } else { key };
+        SETTINGS.iter().find(|setting| setting.key == key)
+    }
+
     /// Whether it affects the run, and so is shown with the plan.
     pub(crate) fn is_about_the_run(&self) -> bool {
         !matches!(self.key, "allow-http" | "output" | NOTIFY_COMMAND)

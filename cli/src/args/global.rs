@@ -25,7 +25,7 @@ pub(crate) struct Global {
     /// WINDLASS_ALLOW_HTTP]
     #[arg(long, value_name = "HOST", env = "WINDLASS_ALLOW_HTTP", hide_env = true, value_delimiter = ',', global = true, help_heading = GLOBAL)]
     pub(crate) allow_http: Vec<String>,
-    /// Output format: table, json, yaml; for plan, markdown
+    /// Output format: table, json, yaml, markdown or runbook
     #[arg(short, long, value_name = "FORMAT", value_enum, ignore_case = true, default_value_t, hide_possible_values = true, global = true, help_heading = GLOBAL)]
     output: OutputOption,
     /// Show details; -vv also logs each request to stderr
@@ -39,7 +39,7 @@ pub(crate) struct Global {
     no_color: bool,
 }
 
-/// A [`Format`], or what only `plan` prints.
+/// A [`Format`], or what only `plan` and `status` print.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
 enum OutputOption {
     /// For people.
@@ -52,6 +52,8 @@ enum OutputOption {
     /// A plan, for a pull request.
     #[value(alias = "md")]
     Markdown,
+    /// The steps as `oc` commands, for a change ticket.
+    Runbook,
 }
 
 /// The heading of the options that every command takes.
@@ -60,6 +62,10 @@ const GLOBAL: &str = "Global options";
 impl Global {
     pub(crate) fn is_markdown(&self) -> bool {
         self.output == OutputOption::Markdown
+    }
+
+    pub(crate) fn is_runbook(&self) -> bool {
+        self.output == OutputOption::Runbook
     }
 
     pub(crate) fn ui(&self) -> Ui {
@@ -75,7 +81,7 @@ impl Global {
             with_run: false,
         };
         let format = match self.output {
-            OutputOption::Table | OutputOption::Markdown => Format::Table,
+            OutputOption::Table | OutputOption::Markdown | OutputOption::Runbook => Format::Table,
             OutputOption::Json => Format::Json,
             OutputOption::Yaml => Format::Yaml,
         };

@@ -80,8 +80,8 @@ const HEADINGS: [(&str, &[&str]); 16] = [
         &["proxy-listen", "proxy-header", "proxy-groups-header"],
     ),
     (
-        "Mirror of the journal",
-        &["mirror", "mirror-required", "mirror-lost"],
+        "Replica of the journal",
+        &["replica", "replica-required", "replica-lost"],
     ),
     ("Notifications", &["notify"]),
 ];

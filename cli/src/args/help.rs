@@ -15,6 +15,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "rehearse",
             "preflight",
             "plan",
+            "watch",
             "start",
             "apply",
             "serve",
@@ -47,7 +48,15 @@ const GROUPS: [(&str, &[&str]); 7] = [
     (
         "Journal",
         &[
-            "check", "verify", "repair", "recover", "export", "replay", "import", "journal",
+            "check",
+            "verify",
+            "repair",
+            "recover",
+            "export",
+            "bug-report",
+            "replay",
+            "import",
+            "journal",
         ],
     ),
     (
@@ -69,7 +78,7 @@ const EVERYDAY_WORKFLOWS: [&str; 5] = [
 const EVERYDAY_GLOBALS: [&str; 4] = ["journal", "context", "output", "verbose"];
 
 const EXIT_CODES: &str = "Exit codes: 0 done; 1 the run failed or the cluster did not answer; 2 \
-     usage; 3 a person must decide, or interrupted and resumable; 4 not found; 5 another worker \
+     usage; 3 a person must decide, or interrupted and resumable; 4 not found; 5 another runner \
      holds the journal or the cluster; 6 the journal is damaged.";
 
 /// Heading for ungrouped commands.
@@ -81,7 +90,11 @@ const HELP_ABOUT: &str = "Show the help of a command: windlass help plan eus-upd
 
 /// Shown at the end of each command's page.
 const EXAMPLES: &[(&str, &str)] = &[
-    ("preflight", "windlass preflight eus-update --to 4.18"),
+    (
+        "preflight",
+        "windlass preflight eus-update --to 4.18\nwindlass preflight eus-update --to 4.18 --from \
+         must-gather.tar.gz",
+    ),
     (
         "plan",
         "windlass plan eus-update --to 4.18 --out plan.json\nwindlass plan -f update.yaml -o \
@@ -108,6 +121,7 @@ const EXAMPLES: &[(&str, &str)] = &[
         "windlass serve\nwindlass serve --listen 0.0.0.0:8642 --tls-cert tls.crt --tls-key tls.key",
     ),
     ("adopt", "windlass adopt --from /mnt/share/windlass"),
+    ("watch", "windlass watch --context prod --reason CHG-4711"),
     ("list", "windlass list --open"),
     (
         "status",
@@ -172,6 +186,10 @@ const EXAMPLES: &[(&str, &str)] = &[
         "windlass recover\nwindlass recover 708192a3 --end --reason 'INC-12'",
     ),
     ("export", "windlass export 708192a3 run.jsonl"),
+    (
+        "bug-report",
+        "windlass bug-report 708192a3 --out report.json",
+    ),
     ("replay", "windlass replay run.jsonl"),
     ("import", "windlass import run.jsonl --signer KEY"),
     (

@@ -23,7 +23,8 @@ pub(crate) struct Cli {
 }
 
 /// The commands that drive runs, and so send notifications.
-pub(super) const DRIVING: [&str; 6] = [
+pub(super) const DRIVING: [&str; 7] = [
+    "watch",
     "apply",
     "start",
     "resume",

@@ -43,7 +43,7 @@ const MEANT: [(&[&str], &str); 9] = [
     (&["continue", "go", "unpark"], "resume --help"),
     (&["stop", "abort", "kill", "delete"], "cancel --help"),
     (&["log", "logs", "events"], "history"),
-    (&["show", "describe", "get", "info", "watch"], "status"),
+    (&["show", "describe", "get", "info"], "status"),
     (&["why", "diagnose", "debug"], "explain"),
     (&["diff", "dry-run"], "plan --help"),
     (&["doctor", "precheck", "validate"], "preflight --help"),

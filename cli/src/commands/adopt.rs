@@ -12,21 +12,21 @@ use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
 use crate::live::drive::drive;
 
-/// Take over the open runs of a lost machine from the mirror of its journal, and continue them.
+/// Take over the open runs of a lost machine from the replica of its journal, and continue them.
 ///
-/// A required mirror has every step, so its runs continue at once. Any other may lack the last
+/// A required replica has every step, so its runs continue at once. Any other may lack the last
 /// steps, which may have changed the cluster: its runs are taken over paused, so that you can check
 /// first.
 ///
 /// For a migration that was started by hand, without a run, use `windlass adopt-procedure`.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The mirror: the directory that was given to --mirror, or `cluster`
+    /// The replica: the directory that was given to --replica, or `cluster`
     #[arg(long, value_name = "PLACE")]
     from: String,
     /// The run: its id, a part of it, or its cluster's or fleet's name [default: all open runs]
     run: Option<String>,
-    /// Take over the cluster even if another worker is running; needs --reason
+    /// Take over the cluster even if another runner is active; needs --reason
     #[arg(long, requires = "reason")]
     force: bool,
     /// Only take the runs over; `windlass resume` continues them

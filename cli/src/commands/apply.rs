@@ -47,7 +47,7 @@ pub(crate) struct Args {
     /// Why, for the record [default: the file's reason]
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
-    /// Leave the run to the running worker and return at once
+    /// Leave the run to the active runner and return at once
     #[arg(long)]
     detach: bool,
     #[command(flatten)]

@@ -13,7 +13,7 @@ use crate::args::target::RequestTarget;
 use crate::exit::{Exit, Outcome};
 use crate::steer;
 
-/// Approve an open gate. The run continues at once if a worker drives it.
+/// Approve an open gate. The run continues at once if a runner drives it.
 ///
 /// The approval is recorded with the digest of the text that was shown, and is valid only for that
 /// text. With --ahead it is for a gate of the plan that has not opened yet.

@@ -1,7 +1,9 @@
 //! `windlass cancel`
 
+use windlass_engine::RunId;
 use windlass_engine::control::Action;
 use windlass_runner::report::change;
+use windlass_runner::{Failure, JournalView, is_named, is_watch};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -22,7 +24,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let run = app.runs().await?.resolve_or_open(args.run.as_deref())?;
+    let run = select(&app.runs().await?, args.run.as_deref())?;
     if let Some(reason) = args.reason.as_deref().filter(|_| args.abandon) {
         let state = app.runner.abandon(run, reason).await?;
         steer::print_done(app, run, "abandoned");
@@ -40,4 +42,18 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         "cancellation recorded",
     )
     .await
+}
+
+/// Other commands prefer a run to a watch. Here that guess could end an update by mistake.
+fn select(journal: &JournalView, text: Option<&str>) -> Result<RunId, Failure> {
+    let run = journal.resolve_or_open(text)?;
+    for other in journal.named(journal.open_runs()).runs {
+        if is_watch(&other) && other.run != run && text.is_none_or(|name| is_named(&other, name)) {
+            return Err(Failure::usage(
+                format!("both run {run:#} and the watch {:#} are open", other.run),
+                "name the one to cancel by its id",
+            ));
+        }
+    }
+    Ok(run)
 }

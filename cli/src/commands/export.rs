@@ -185,7 +185,7 @@ impl ExportSource {
 }
 
 /// Creates an owner-only temporary file in the directory of `path`.
-fn temp_file_beside(path: &Path) -> Result<NamedTempFile, Failure> {
+pub(super) fn temp_file_beside(path: &Path) -> Result<NamedTempFile, Failure> {
     if path.exists() {
         return Err(exists(path));
     }
@@ -197,7 +197,7 @@ fn temp_file_beside(path: &Path) -> Result<NamedTempFile, Failure> {
 }
 
 /// Syncs the file and renames it into place. Never overwrites.
-fn publish(file: NamedTempFile, path: &Path) -> Result<(), Failure> {
+pub(super) fn publish(file: NamedTempFile, path: &Path) -> Result<(), Failure> {
     file.as_file()
         .sync_all()
         .map_err(|e| Failure::io("writing", path, &e))?;

@@ -78,7 +78,7 @@ fn refuse(app: &App, args: &Args, archive: &Archive) -> Result<(), Failure> {
         );
         return Err(Failure::usage(
             message,
-            "to take over an open run, use `windlass adopt --from MIRROR`",
+            "to take over an open run, use `windlass adopt --from REPLICA`",
         ));
     }
     Ok(())

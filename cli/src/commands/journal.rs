@@ -28,7 +28,7 @@ pub(crate) struct Args {
 enum JournalAction {
     /// Copy ended runs between a directory and etcd, and move paused ones
     ///
-    /// A run that moves is ended in FROM, and stays paused in TO. Stop its worker first. After an
+    /// A run that moves is ended in FROM, and stays paused in TO. Stop its runner first. After an
     /// interruption, run the same command again.
     Copy {
         /// A directory, or an address in etcd

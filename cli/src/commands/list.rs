@@ -154,7 +154,7 @@ impl RunList {
         }
         let open = self.read.runs.iter().any(|run| run.ended.is_none());
         for owner in self.workers.all().into_iter().filter(|_| open) {
-            notes.push(format!("worker: pid {} on {}", owner.pid, owner.host));
+            notes.push(format!("runner: pid {} on {}", owner.pid, owner.host));
         }
         let mut obstacles = BTreeSet::new();
         for run in &self.read.runs {

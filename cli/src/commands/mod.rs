@@ -5,6 +5,7 @@ mod adopt;
 mod adopt_procedure;
 mod apply;
 mod approve;
+mod bug_report;
 mod cancel;
 mod check;
 mod completion;
@@ -39,6 +40,7 @@ mod status;
 mod unpause;
 mod verify;
 mod version;
+mod watch;
 
 use clap::Subcommand;
 use windlass_runner::Failure;
@@ -57,6 +59,8 @@ pub(crate) enum CliCommand {
     Plan(plan::Args),
     /// Print the minimum RBAC that a workflow needs
     Rbac(rbac::Args),
+    /// Follow an update that someone else drives; write nothing
+    Watch(watch::Args),
     /// Bring clusters to the goal in a file; safe to repeat
     Apply(apply::Args),
     /// Plan, ask, and run a workflow; Ctrl-C leaves it resumable
@@ -65,7 +69,7 @@ pub(crate) enum CliCommand {
     Resume(resume::Args),
     /// Drive all runs until stopped, with a web page and an API
     Serve(serve::Args),
-    /// Continue the runs of a lost machine from their mirror
+    /// Continue the runs of a lost machine from their replica
     Adopt(adopt::Args),
     /// Continue a network migration that was started by hand
     AdoptProcedure(adopt_procedure::Args),
@@ -120,6 +124,8 @@ pub(crate) enum CliCommand {
     Recover(recover::Args),
     /// Export the history of a run to a signed file
     Export(export::Args),
+    /// Write a run to one file without private names
+    BugReport(bug_report::Args),
     /// Replay an exported history with this version
     Replay(replay::Args),
     /// Import the exported history of a finished run
@@ -146,12 +152,17 @@ impl CliCommand {
                 | Self::Apply(_)
                 | Self::Start(_)
                 | Self::Serve(_)
+                | Self::Watch(_)
                 | Self::AdoptProcedure(_)
                 | Self::Rehearse(_)
         )
     }
 
     pub(crate) async fn run(self, app: &App) -> Outcome {
+        if app.global.is_runbook() && !matches!(self, Self::Plan(_) | Self::Status(_)) {
+            let message = "only `windlass plan` and `windlass status` print a runbook";
+            return Err(Failure::usage(message, "use -o table, json or yaml"));
+        }
         if app.global.is_markdown() && !matches!(self, Self::Plan(_)) {
             let message = "only `windlass plan` prints Markdown";
             return Err(Failure::usage(message, "use -o table, json or yaml"));
@@ -162,6 +173,7 @@ impl CliCommand {
             Self::Preflight(args) => preflight::run(app, &args).await,
             Self::Apply(args) => Box::pin(apply::run(app, &args)).await,
             Self::Start(args) => start::run(app, &args).await,
+            Self::Watch(args) => watch::run(app, &args).await,
             Self::Resume(args) => resume::run(app, &args).await,
             Self::Serve(args) => serve::run(app, &args).await,
             Self::Adopt(args) => adopt::run(app, &args).await,
@@ -187,6 +199,7 @@ impl CliCommand {
             Self::Repair(args) => repair::run(app, &args).await,
             Self::Recover(args) => recover::run(app, args).await,
             Self::Export(args) => export::run(app, &args).await,
+            Self::BugReport(args) => bug_report::run(app, &args).await,
             Self::Replay(args) => replay::run(app, &args),
             Self::Import(args) => import::run(app, &args),
             Self::Journal(args) => journal::run(app, &args),

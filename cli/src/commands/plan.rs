@@ -10,6 +10,7 @@ use windlass_runner::{BlockingRun, Failure, FailureClass, PreparedRun, current_u
 
 use crate::app::App;
 use crate::apply::{Application, ProposedWork};
+use crate::args::dump::DumpArgs;
 use crate::args::inherit::InheritArgs;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
@@ -34,6 +35,8 @@ pub(crate) struct Args {
     subject: Option<CommandTarget<FileArgs>>,
     #[command(flatten)]
     file: FileArgs,
+    #[command(flatten)]
+    dump: DumpArgs,
     /// Sign the plan and write it to this file, for `windlass start --plan FILE`
     #[arg(long, value_name = "FILE", global = true)]
     out: Option<PathBuf>,
@@ -61,6 +64,7 @@ impl Args {
     fn layout(&self, app: &App) -> Layout {
         Layout {
             width: app.ui.out_width(),
+            is_short: !self.requests && !app.ui.verbose(),
             in_full: self.requests || app.ui.verbose(),
             requests: self.requests,
             open_run: None,
@@ -75,10 +79,22 @@ impl Args {
             };
             Failure::usage(message, "windlass plan --help")
         })?;
+        if app.global.is_runbook() {
+            return Err(Failure::usage(
+                "a runbook is for one workflow on one cluster, not for a fleet or a file",
+                "windlass plan WORKFLOW --context NAME -o runbook",
+            ));
+        }
         if self.out.is_some() {
             return Err(Failure::usage(
                 "a fleet or a file has no plan file",
                 "leave out --out; --digest DIGEST starts exactly the plan that was shown",
+            ));
+        }
+        if self.dump.path(None).is_some() {
+            return Err(Failure::usage(
+                "a fleet or a file names its own clusters, so it can't be planned from a dump",
+                "leave out --from, or name the workflow and its options",
             ));
         }
         FleetFile::read(path, app.global.kubeconfig.as_deref())
@@ -165,10 +181,16 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
     let valid = format::parse_duration(&args.valid)
         .map_err(|e| Failure::usage(e, "write it as in: --valid 7d"))?;
     if args.out.is_some() {
+        if args.dump.path(Some(workflow)).is_some() {
+            return Err(Failure::usage(
+                "a plan from a dump can't be started, so it has no plan file",
+                "leave out --out, or plan on the cluster itself",
+            ));
+        }
         // The signing key is stored with the journal.
         refuse_newer(&app.journal()?)?;
     }
-    let (planner, open) = app.planner(workflow).await?;
+    let (planner, open) = args.dump.planner(app, workflow).await?;
     let explained = |failure| match &open {
         Some(open) => open.with_next_step(failure),
         None => failure,
@@ -177,6 +199,7 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
     let prepared = prepared.map_err(explained)?;
     let PreparedRun { plan, outline, .. } = &prepared;
     match app.ui.format {
+        Format::Table if app.global.is_runbook() => app.ui.exact(&prepared.runbook.markdown())?,
         Format::Table if app.global.is_markdown() => {
             app.ui
                 .data(&PlanReview::of_cluster(&prepared, &[]).markdown())?;

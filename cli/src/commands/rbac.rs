@@ -12,8 +12,8 @@ use windlass_cluster::{HostedName, lease};
 use windlass_runner::report::wrap::wrap;
 use windlass_runner::{Failure, IN_CLUSTER};
 use windlass_snapshot::{CaptureScope, CapturedKind, KINDS};
-use windlass_workflows::EUS_UPDATE;
 use windlass_workflows::roles::{self, Purpose};
+use windlass_workflows::{EUS_UPDATE, WATCH};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -23,7 +23,8 @@ use crate::procedure::read_hooks;
 /// Print the minimum RBAC that a workflow needs, ready for `oc apply`.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The workflow, or `snapshot` for what `windlass snapshot` reads
+    /// The workflow; `watch` for a read-only role that also serves preflight, plan and snapshot;
+    /// `snapshot` for only that
     #[arg(default_value = EUS_UPDATE)]
     workflow: String,
     /// Options that the run will use; may be repeated
@@ -32,9 +33,15 @@ pub(crate) struct Args {
     /// Add what the Jobs, patches and waits of these hooks need
     #[arg(long, value_name = "FILE")]
     hooks: Option<PathBuf>,
-    /// Add what `--mirror cluster` and `adopt --from cluster` need; other mirrors need no
+    /// Add what `--replica cluster` and `adopt --from cluster` need; other replicas need no
     /// permissions
-    #[arg(long, value_name = "cluster", value_parser = [IN_CLUSTER], hide_possible_values = true)]
+    #[arg(
+        long = "replica",
+        alias = "mirror",
+        value_name = "cluster",
+        value_parser = [IN_CLUSTER],
+        hide_possible_values = true
+    )]
     mirror: Option<String>,
     /// Where Kube-OVN is installed, for the ovn-central workflows
     #[arg(long, value_name = "NAMESPACE", default_value_t)]
@@ -164,6 +171,13 @@ impl Args {
         }
     }
 
+    fn description(&self, purpose: Purpose) -> &'static str {
+        if self.workflow == WATCH {
+            return "For watch, preflight, plan and snapshot. It only reads, and reads no Secret.";
+        }
+        purpose.described().1
+    }
+
     fn grantees(&self) -> Vec<Grantee> {
         let users = self.to_user.iter().cloned().map(Grantee::User);
         let groups = self.to_group.iter().cloned().map(Grantee::Group);
@@ -182,7 +196,9 @@ const DESCRIPTION: &str = "kubernetes.io/description";
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let workflow = &args.workflow;
-    let roles = if workflow == SNAPSHOT {
+    let roles = if workflow == WATCH {
+        Some(read_only_role(args)?)
+    } else if workflow == SNAPSHOT {
         Some(roles::of_command(KINDS.iter().flat_map(reads).collect()))
     } else {
         roles::of(workflow, &args.kube_ovn_namespace, args.cluster.as_ref())
@@ -193,7 +209,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
             .map(|known| known.name)
             .collect::<Vec<_>>();
         let message = format!(
-            "there is no workflow {workflow}; choose one of {}, {SNAPSHOT}",
+            "there is no workflow {workflow}; choose one of {}, {SNAPSHOT}, {WATCH}",
             known.join(", ")
         );
         Failure::usage(
@@ -206,7 +222,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     }
     let mut objects: Vec<Value> = Vec::new();
     for (purpose, permissions) in roles.iter().filter(|(purpose, _)| args.wants(**purpose)) {
-        let (_, gives) = purpose.described();
+        let gives = args.description(*purpose);
         for mut role in roles_granting(&args.role_name(*purpose, permissions), permissions) {
             role["metadata"]["annotations"] = json!({DESCRIPTION: gives});
             objects.push(role);
@@ -248,7 +264,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     }
     if args.mirror.is_none() && roles.contains_key(&Purpose::Mirror) {
         app.ui
-            .info("not included: --mirror cluster, which lets a run survive its machine");
+            .info("not included: --replica cluster, which lets a run survive its machine");
     }
     if args.cluster.is_some() && roles::outlast_control_plane(workflow) {
         app.ui.notice(
@@ -263,6 +279,20 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         );
     }
     Ok(Exit::Done)
+}
+
+fn read_only_role(args: &Args) -> Result<roles::Roles, Failure> {
+    if !args.with.is_empty()
+        || args.hooks.is_some()
+        || args.wants(Purpose::Mirror)
+        || args.cluster.is_some()
+    {
+        return Err(Failure::usage(
+            "the read-only role takes no --with, --hooks, --replica or --cluster",
+            "windlass rbac watch --to-user USER",
+        ));
+    }
+    Ok(roles::of_watch(KINDS.iter().flat_map(reads).collect()))
 }
 
 /// Prints input for `oc apply -f -`.

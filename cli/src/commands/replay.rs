@@ -10,6 +10,7 @@ use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::{Failure, FailureClass, is_imposed_end, offline_registry};
 
 use crate::app::App;
+use crate::bug_report::BugReport;
 use crate::exit::{Exit, Outcome};
 use crate::files::archive_file;
 use crate::output::ui::Format;
@@ -20,12 +21,15 @@ use crate::output::ui::Format;
 /// Needs neither a journal nor a cluster, and changes nothing.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// A file that `windlass export` has written
+    /// A file that `windlass export` or `windlass bug-report` has written
     file: PathBuf,
 }
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
-    let (archive, mut records) = archive_file::read_all(&args.file)?;
+    let (archive, mut records) = match BugReport::read(&args.file)? {
+        Some(report) => report.to_export()?,
+        None => archive_file::read_all(&args.file)?,
+    };
     let Some(view) = RunView::fold(&records) else {
         let message = format!("{}: event 1 does not start a run", args.file.display());
         return Err(Failure::new(

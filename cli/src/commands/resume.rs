@@ -11,7 +11,7 @@ use crate::{elsewhere, steer};
 
 /// Continue open runs from where they stopped: one, or those of all known clusters.
 ///
-/// With --context, only the runs of that cluster continue. If a worker is running, a named run is
+/// With --context, only the runs of that cluster continue. If a runner is active, a named run is
 /// handed to it.
 ///
 /// A parked run continues only if it is named, a paused one only after `windlass unpause`.
@@ -28,7 +28,7 @@ pub(crate) struct Args {
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
-    /// If the run is handed to a running worker, return at once
+    /// If the run is handed to an active runner, return at once
     #[arg(long)]
     detach: bool,
     #[command(flatten)]

@@ -1,5 +1,7 @@
 //! `windlass serve`
 
+mod watches;
+
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,6 +15,7 @@ use windlass_server::{
     RunningServer, ServedWorker, TlsFiles, WorkerMetrics,
 };
 
+use self::watches::WatchedContext;
 use crate::app::App;
 use crate::apply::FilesOnDisk;
 use crate::args::config::Config;
@@ -31,6 +34,9 @@ pub(crate) struct Args {
     /// through the API
     #[arg(long, value_name = "PATH", num_args = 1..)]
     files: Vec<PathBuf>,
+    /// Follow each update of this kubeconfig context's cluster, read-only; may be repeated
+    #[arg(long, value_name = "CONTEXT")]
+    watch: Vec<String>,
     /// The IP address and port to listen on; beyond loopback only with TLS
     #[arg(long, value_name = "ADDRESS", default_value = DEFAULT_ADDRESS)]
     listen: SocketAddr,
@@ -121,6 +127,7 @@ async fn serve(
     signals: &mut ServerSignals,
 ) -> Result<Outcome, Failure> {
     let targets = notify_targets(app)?;
+    let watched = WatchedContext::all(app, &args.watch)?;
     let bound = BoundServer::bind(http, &app.journal()?)?;
     let bound = bound.with_files(maintenance_files(app, &args.files)?);
     http.listen = bound.address();
@@ -140,6 +147,7 @@ async fn serve(
             return Err(failure);
         }
     };
+    let watching = WatchedContext::spawn(watched, worker.handle());
     let is_requested = loop {
         tokio::select! {
             order = signals.next() => match order {
@@ -150,6 +158,7 @@ async fn serve(
             () = server.stopped() => break false,
         }
     };
+    drop(watching);
     app.ui.info("stopping");
     worker.handle().stop();
     let stopped = tokio::select! {
@@ -162,7 +171,7 @@ async fn serve(
     };
     if !is_requested {
         stopped?;
-        return Err(failed("the worker stopped by itself"));
+        return Err(failed("the runner stopped by itself"));
     }
     Ok(stopped.map(|()| {
         app.ui
@@ -189,7 +198,7 @@ async fn start_server(
     let server = bound.start(ServedWorker {
         runner: app.runner.clone(),
         handle: worker.handle().clone(),
-        owner: owner.ok_or_else(|| failed("the worker does not answer on its socket"))?,
+        owner: owner.ok_or_else(|| failed("the runner does not answer on its socket"))?,
         member: worker.member().cloned(),
         metrics,
         targets,

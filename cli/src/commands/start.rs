@@ -58,7 +58,7 @@ pub(crate) struct Consent {
     /// Why, for the record
     #[arg(long, value_name = "TEXT", global = true)]
     reason: Option<String>,
-    /// Hand the run to the running worker and return at once
+    /// Hand the run to the active runner and return at once
     #[arg(long, global = true)]
     detach: bool,
     #[command(flatten)]

@@ -1,6 +1,7 @@
 //! `windlass status`
 
 use windlass_activities::alerts::AlertNote;
+use windlass_activities::watch::WatchLog;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{Progress, Registry, RunId, Timestamp};
 use windlass_runner::approval::FirstApproval;
@@ -10,7 +11,7 @@ use windlass_runner::report::hints::Hints;
 use windlass_runner::report::interference::Interference;
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::{Failure, LATEST, ReadRun, ReplicaStatus, offline_registry};
-use windlass_workflows::PlannedStep;
+use windlass_workflows::Plan;
 
 use crate::app::App;
 use crate::elsewhere;
@@ -25,7 +26,7 @@ pub(crate) struct Args {
     /// The run: its id, a part of it, its cluster's or fleet's name, or `latest`
     #[arg(default_value = LATEST)]
     run: String,
-    /// Watch the run live until Ctrl-C, while a worker drives it
+    /// Watch the run live until Ctrl-C, while a runner drives it
     #[arg(long, short)]
     watch: bool,
 }
@@ -35,6 +36,14 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         Ok(run) => run,
         Err(failure) => return Err(elsewhere::explain(app, failure).await),
     };
+    if app.global.is_runbook() {
+        if args.watch {
+            let message = "a runbook can't be watched";
+            return Err(Failure::usage(message, "leave out --watch or -o runbook"));
+        }
+        app.ui.exact(&app.runner.runbook(run).await?.markdown())?;
+        return Ok(Exit::Done);
+    }
     if args.watch && drive::watch(app, run).await? {
         return Ok(Exit::Done);
     }
@@ -73,19 +82,21 @@ pub(crate) struct StatusSources {
     worker: Option<LockOwner>,
     obstacle: Option<String>,
     progress: Vec<Progress>,
-    planned: Vec<PlannedStep>,
+    plan: Plan,
     interference: Vec<Interference>,
     alerts: Vec<AlertNote>,
     first_approvals: Vec<FirstApproval>,
     registry: Registry,
     replica: Option<ReplicaStatus>,
     fleet: Option<FleetTable>,
+    watch: WatchLog,
+    last_look: Option<Timestamp>,
     hints: Hints,
     now: Timestamp,
 }
 
 impl StatusSources {
-    /// Reads the run and queries its worker, if any.
+    /// Reads the run and queries its runner, if any.
     pub(crate) async fn load(app: &App, run: RunId) -> Result<Self, Failure> {
         let journal = app.runner.view()?;
         let read = journal.run(run)?;
@@ -97,27 +108,31 @@ impl StatusSources {
         let now = app.runner.clock_of_run(&read.view.state).now();
         let fleet = app.runner.fleet_table(run)?;
         progress.retain(|progress| worker.is_some() && progress.run == run);
-        let planned = journal
-            .plan_of(run)
-            .map(|plan| plan.steps)
-            .unwrap_or_default();
+        let plan = journal.plan_of(run).unwrap_or_default();
         let mut interference = Vec::new();
         let mut alerts = Vec::new();
+        let mut watch = WatchLog::default();
         let mut first_approvals = Vec::new();
         // `read` has the damage, if there is any.
         for record in journal.records_of(run).map_while(Result::ok) {
             Interference::collect(&mut interference, &record);
             AlertNote::collect(&mut alerts, &record.event);
+            watch.apply(&record);
             FirstApproval::collect(&mut first_approvals, &record.event, &read.view.state);
         }
         let registry = offline_registry();
-        let replica = ReplicaStatus::read(&journal, read.view.state.cluster.as_deref())?;
+        let replica = match watch.stage {
+            Some(_) => None,
+            None => ReplicaStatus::read(&journal, read.view.state.cluster.as_deref())?,
+        };
         Ok(Self {
             hints: app.runner.hints(&read.view.state),
+            last_look: app.runner.last_look(&read.view.state),
+            watch,
             read,
             worker,
             progress,
-            planned,
+            plan,
             interference,
             alerts,
             first_approvals,
@@ -135,13 +150,16 @@ impl StatusSources {
             worker: self.worker.as_ref(),
             obstacle: self.obstacle.as_deref(),
             progress: &self.progress,
-            planned: &self.planned,
+            planned: &self.plan.steps,
+            placements: &self.plan.placements,
             interference: &self.interference,
             alerts: &self.alerts,
             first_approvals: &self.first_approvals,
             registry: &self.registry,
             replica: self.replica.as_ref(),
             fleet: self.fleet.clone(),
+            watch: &self.watch,
+            last_look: self.last_look,
             hints: &self.hints,
             now: self.now,
         }

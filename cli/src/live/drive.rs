@@ -45,7 +45,7 @@ impl DriveOutcome {
             run.ended.is_none() && run.held.keys().any(|key| key.ends_with("/paused"))
         };
         if runs.iter().any(is_exposed) {
-            let text = "until a worker drives the run again, nothing restores a pause that another \
+            let text = "until a runner drives the run again, nothing restores a pause that another \
                  actor undoes; `windlass serve` stays at work";
             app.ui.notice(text);
         }
@@ -76,7 +76,7 @@ fn warn_of_hooks_in_force(app: &App, run: &OpenRun) {
     let keys = run.held.keys().filter(|key| hook_of_run(key).is_none());
     for (hook, stage) in keys.filter_map(|key| hook_and_stage(key)) {
         app.ui.notice(&format!(
-            "hook {hook} of {stage} stays in force until a worker drives run {:#} again, also after \
+            "hook {hook} of {stage} stays in force until a runner drives run {:#} again, also after \
              a window closes; `windlass leftovers` says how to undo it",
             run.run
         ));
@@ -215,7 +215,7 @@ pub(crate) async fn require_worker(app: &App) -> Result<(), Failure> {
         Err(failure) if failure.kind != FailureClass::NotFound => Err(failure),
         Ok(_) | Err(_) if app.runner.worker().await.is_some() => Ok(()),
         Ok(_) | Err(_) => Err(Failure::usage(
-            "--detach needs a running worker, and this journal has none",
+            "--detach needs a runner, and this journal has none",
             "start `windlass serve` first, or leave out --detach",
         )),
     }
@@ -241,7 +241,7 @@ pub(crate) async fn follow_started(
         Started::HandedOver if starts_held(run) => Exit::NeedsPerson,
         Started::HandedOver => follow_handed_over(app, run, detach).await?,
         Started::Recorded => {
-            app.ui.notice("the worker stopped before it took the run");
+            app.ui.notice("the runner stopped before it took the run");
             app.ui.notice(&format!("next: windlass resume {run:#}"));
             Exit::NeedsPerson
         }
@@ -262,9 +262,9 @@ pub(crate) async fn follow_handed_over(app: &App, run: RunId, detach: bool) -> O
     };
     let pid = owner.pid;
     app.ui.info(&if app.runner.is_shared() {
-        format!("run {run:#} is handed to the running workers")
+        format!("run {run:#} is handed to the active runners")
     } else {
-        format!("run {run:#} is driven by the running worker, pid {pid}")
+        format!("run {run:#} is driven by the runner with pid {pid}")
     });
     if detach {
         let next = format!("next: windlass status --watch {run:#}");
@@ -292,7 +292,7 @@ async fn conclude_watched(app: &App, run: Option<OpenRun>, ending: WatchEnd) -> 
     let is_open = ending == WatchEnd::Interrupted && run.ended.is_none();
     if is_open && app.runner.driver_of(&run).await.is_some() {
         app.ui
-            .info(&format!("run {:#} continues in its worker", run.run));
+            .info(&format!("run {:#} continues in its runner", run.run));
         let next = format!("next: windlass status --watch {:#}", run.run);
         app.ui.info(&app.runner.hints(&run).complete(&next));
         return Exit::NeedsPerson;

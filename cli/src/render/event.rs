@@ -71,7 +71,7 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
         } => replica_unavailable(replica, cause, required),
         RunnerEvent::NoDefaultReplica { cause } => format!(
             "warning: the journal is not copied to the cluster, so its runs are lost with this \
-             machine: {cause}. Or use --mirror DIR, or --mirror none"
+             machine: {cause}. Or use --replica DIR, or --replica none"
         ),
         RunnerEvent::PoolClosed(pool) => pool_closed(pool),
         RunnerEvent::VmStarted(node) => {
@@ -87,11 +87,11 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
         RunnerEvent::DefaultReplicaKept { journal, cause } => default_replica_kept(journal, cause),
         RunnerEvent::ClusterTakenAsGone { cause } => format!("the cluster counts as gone: {cause}"),
         RunnerEvent::AwaitingClaim { holder, limit } => format!(
-            "waiting up to {} s for the claim of {holder} to expire, in case that worker is gone",
+            "waiting up to {} s for the claim of {holder} to expire, in case that runner is gone",
             limit.as_secs()
         ),
         RunnerEvent::ReplicaIncomplete { replica } => {
-            format!("mirror {replica}: the last records are missing; the next worker adds them")
+            format!("replica {replica}: the last records are missing; the next runner adds them")
         }
         RunnerEvent::RunSkipped(failure) => format!("{}: {}", failure.message, failure.next),
         RunnerEvent::RunOnOtherCluster {
@@ -112,11 +112,11 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             now,
         } => return adoptable(replica, found, now),
         RunnerEvent::ReplicaSuperseded { run, journal } => format!(
-            "run {run:#} has since been adopted into journal {journal}, which this mirror does \
+            "run {run:#} has since been adopted into journal {journal}, which this replica does \
              not cover: later steps may have changed the cluster"
         ),
         RunnerEvent::ReplicaLacks { run, position } => format!(
-            "the mirror lacks what the cluster's lease knows: run {run:#} {position}. Repeat any \
+            "the replica lacks what the cluster's lease knows: run {run:#} {position}. Repeat any \
              decision among that before you unpause the run"
         ),
         RunnerEvent::RunAdopted {
@@ -163,7 +163,7 @@ fn adopted(run: RunId, events: usize, journal: &str) -> String {
 const SERVER_UNVERIFIED: &str =
     "warning: the kubeconfig does not verify the API server (insecure-skip-tls-verify, or http://)";
 const WORKER_NEEDS_HTTP: &str =
-    "warning: the run parks at its first probe unless the worker has the same --allow-http";
+    "warning: the run parks at its first probe unless the runner has the same --allow-http";
 const STARTER_UNVERIFIED: &str = "warning: without a token, any approver could be this run's \
     starter, so each approval takes one more person. To avoid that, cancel it, and start it with \
     your token in WINDLASS_TOKEN, or in the file that WINDLASS_TOKEN_FILE names";
@@ -265,7 +265,7 @@ fn replica_unavailable(replica: &str, cause: &str, required: bool) -> String {
     } else {
         "it will be updated later".to_owned()
     };
-    format!("mirror {replica}: {cause}; {effect}")
+    format!("replica {replica}: {cause}; {effect}")
 }
 
 fn adoptable(replica: &str, found: &Adoptable, now: Timestamp) -> Vec<String> {
@@ -276,7 +276,7 @@ fn adoptable(replica: &str, found: &Adoptable, now: Timestamp) -> Vec<String> {
         .map(|step| format!(", at: {step}"))
         .unwrap_or_default();
     let summary = format!(
-        "run {:#} ({}) in mirror {replica} of journal {}: {}, the last {}{at}",
+        "run {:#} ({}) in replica {replica} of journal {}: {}, the last {}{at}",
         found.run,
         state.workflow,
         found.journal,
@@ -284,9 +284,9 @@ fn adoptable(replica: &str, found: &Adoptable, now: Timestamp) -> Vec<String> {
         ago(last.at, now),
     );
     let coverage = if found.required {
-        "  the mirror was required: it has every change that was made to the cluster"
+        "  the replica was required: it has every change that was made to the cluster"
     } else {
-        "  the mirror was not required: later steps, unknown here, may have changed the cluster"
+        "  the replica was not required: later steps, unknown here, may have changed the cluster"
     };
     vec![summary, coverage.to_owned()]
 }

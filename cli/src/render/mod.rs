@@ -7,4 +7,5 @@ pub(crate) mod leftovers;
 pub(crate) mod markdown;
 pub(crate) mod plan;
 pub(crate) mod preflight;
+pub(crate) mod step_table;
 pub(crate) mod unasked;

@@ -1,5 +1,6 @@
-//! `windlass sim` and `windlass rehearse` in a build without the feature `sim`.
+//! `windlass sim`, `windlass rehearse` and `--from` in a build without the feature `sim`.
 
+pub(crate) use refusal as dump;
 pub(crate) use refusal as rehearse;
 pub(crate) use refusal as serve;
 
@@ -7,10 +8,13 @@ pub(crate) use refusal as serve;
 pub(crate) const IS_BUILT: bool = false;
 
 pub(crate) mod refusal {
-    use windlass_runner::Failure;
+    use std::path::Path;
+
+    use windlass_runner::{Failure, Planner};
 
     use crate::app::App;
     use crate::exit::Outcome;
+    use crate::procedure::Procedure;
 
     const CAUSE: &str = "this build of windlass has no simulator";
     const NEXT: &str = "use a build that has it: `cargo install --locked --path cli` in the source \
@@ -22,6 +26,15 @@ pub(crate) mod refusal {
     pub(crate) struct Args {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<std::ffi::OsString>,
+    }
+
+    pub(crate) fn planner(
+        _: &App,
+        _: &Path,
+        _: &Procedure,
+    ) -> impl Future<Output = Result<Planner, Failure>> {
+        let cause = format!("{CAUSE}, which --from needs");
+        std::future::ready(Err(Failure::usage(cause, NEXT)))
     }
 
     pub(crate) fn run<A>(_: &App, _: A) -> impl Future<Output = Outcome> {

@@ -21,7 +21,9 @@ use windlass_sim::shape::{NetworkPlugin, PoolShape};
 use windlass_sim::snapshot::SnapshotFile;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
+use crate::bug_report::BugReport;
 use crate::output::ui::Ui;
+use crate::sim::reported;
 
 /// The heading of all but the everyday options.
 const CLUSTER: &str = "Simulated cluster";
@@ -50,8 +52,8 @@ pub(crate) struct ShapeArgs {
     /// hosted, second-management, operators, virtualization, odf, sr-iov, multicluster-engine
     #[arg(long, value_name = "NAME,…", conflicts_with_all = ["kube_ovn", "from"], global = true, help_heading = CLUSTER)]
     with: Option<String>,
-    /// Simulate this snapshot of a real cluster
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "pools", "version", "kube_ovn"], global = true)]
+    /// Simulate the cluster of this must-gather, dump or snapshot
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["nodes", "pools", "version", "kube_ovn"], global = true)]
     pub(crate) from: Option<PathBuf>,
     /// Random seed [default: 1; `windlass sim` also gives each cluster a new id]
     #[arg(long, value_name = "NUMBER", global = true, help_heading = CLUSTER)]
@@ -113,23 +115,32 @@ impl ShapeArgs {
     pub(crate) fn plan(&self, adapt: impl Fn(&mut ClusterShape)) -> Result<PlannedSim, Failure> {
         let faults = Faults::read(self.faults.as_deref().unwrap_or_default())
             .map_err(|e| usage_failure(&e.to_string()))?;
-        let copied = self
-            .from
-            .as_deref()
-            .map(SnapshotFile::load)
-            .transpose()
-            .map_err(|e| usage_failure(&e.to_string()))?;
+        let from = self.from.as_deref();
+        let report = from.map(BugReport::read).transpose()?.flatten();
+        let mut notes = Vec::new();
+        let copied = if let Some(report) = &report {
+            let (cluster, origin) = reported::cluster_at_start(report)?;
+            notes.push(origin.to_owned());
+            cluster
+        } else {
+            from.map(SnapshotFile::load)
+                .transpose()
+                .map_err(|e| usage_failure(&e.to_string()))?
+        };
         let epoch = copied.as_ref().map_or_else(epoch, |copied| copied.taken);
-        let notes = copied.as_ref().map(SnapshotFile::notes).unwrap_or_default();
+        notes.extend(copied.iter().flat_map(SnapshotFile::notes));
         let mut shape = match copied {
             Some(copied) => copied.shape(self.seed()),
             None => self.shape()?,
         };
         adapt(&mut shape);
         faults.apply(&mut shape);
-        let scenario = faults
+        let mut scenario = faults
             .scenario(&shape)
             .map_err(|e| usage_failure(&e.to_string()))?;
+        if let Some(report) = &report {
+            notes.extend(reported::add_faults(report, &shape, &mut scenario));
+        }
         Ok(PlannedSim {
             shape,
             scenario,

@@ -7,12 +7,14 @@
 mod absent;
 mod cluster;
 mod comparison;
+pub(crate) mod dump;
 mod fleet;
 mod hosted_report;
 mod kubeconfig;
 mod person;
 pub(crate) mod rehearse;
 mod report;
+mod reported;
 mod rule;
 #[cfg(test)]
 pub(crate) mod search;

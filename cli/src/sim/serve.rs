@@ -38,8 +38,7 @@ pub(crate) struct Args {
     /// real time
     #[arg(long, value_name = "KIND", value_enum, default_value_t = RaftMode::Modelled, requires = "kube_ovn")]
     raft: RaftMode,
-    /// Run no controllers: serve exactly the objects of --from FILE (`oc get … -o yaml` or
-    /// `windlass snapshot`), or none
+    /// Run no controllers: serve only the objects of --from PATH, or none
     #[arg(long, conflicts_with_all = ["raft", "nodes", "pools", "version", "kube_ovn", "network", "seed", "faults", "with"])]
     frozen: bool,
     /// Delay of each API response, for instance 20ms
@@ -203,6 +202,9 @@ async fn serve_frozen(app: &App, args: &Args, clock: SimClock) -> Outcome {
         .map(load)
         .transpose()?
         .unwrap_or_default();
+    if let Some(skipped) = frozen.skipped_summary() {
+        app.ui.info(&format!("note: {skipped}"));
+    }
     for (kind, count) in frozen.left_out() {
         app.ui.info(&format!(
             "note: {kind} left out ({count}): the simulated API server has no such type"

@@ -2,7 +2,6 @@
 
 use windlass_activities::hosted::update::HostedTarget;
 use windlass_activities::mirror::MirrorTarget;
-use windlass_activities::parse;
 use windlass_activities::update::release::Minor;
 use windlass_cluster::HostedName;
 use windlass_runner::{Failure, Planner, PreparedRun};
@@ -70,7 +69,10 @@ impl Procedure {
 
     /// Fills in the options that were left out, and prevents requests outside the simulated cluster.
     pub(super) fn fill_in(&mut self, shape: &ClusterShape) {
-        let next_eus = parse::minor(&shape.version).ok().map(Minor::next_eus);
+        // The default target of an unfinished update is its own.
+        let unfinished = shape.copied.as_ref().and_then(|it| it.unfinished_since());
+        let from = unfinished.as_ref().unwrap_or(&shape.version);
+        let next_eus = from.parse().ok().map(|from| Minor::of(&from).next_eus());
         let by_digest = (shape.add_ons.mirror.as_ref()).is_some_and(|it| !it.update_service);
         match self {
             Self::EusUpdate(args) => {
@@ -88,6 +90,9 @@ impl Procedure {
                     args.to_image = newest_patch(shape).as_ref().map(Release::image);
                 }
                 if args.to_image.is_none() {
+                    if unfinished.is_some() {
+                        args.to.get_or_insert_with(|| shape.version.clone());
+                    }
                     default(&mut args.to, LATEST);
                 }
             }

@@ -23,7 +23,7 @@ fn holders(path: &Path) -> Vec<String> {
 fn a_rehearsal_uploads_nothing_and_only_its_copies_hold_the_backups() {
     let cli = CliHarness::new();
     let [dir, export] = ["backups", "export"].map(|name| cli.path(name).display().to_string());
-    let line = "rehearse cluster-update --version 4.20.8 --nodes 3+2 --prepull \
+    let line = "rehearse -v cluster-update --version 4.20.8 --nodes 3+2 --prepull \
          --etcd-backup-upload false --etcd-backup";
     let rehearsal = cli.windlass(&line.split(' ').chain([dir.as_str()]).collect::<Vec<_>>());
     for text in [

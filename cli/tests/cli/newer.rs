@@ -92,7 +92,7 @@ fn state_of(dir: &Path) -> Vec<(PathBuf, Vec<u8>, std::time::SystemTime)> {
 fn arguments(command: &str) -> (Vec<String>, bool) {
     let run = id(2).to_string();
     let (words, reads): (&[&str], bool) = match command {
-        "list" | "check" | "verify" | "resume" => (&[], true),
+        "list" | "check" | "verify" | "resume" | "watch" => (&[], true),
         "serve" => (&["--listen", "127.0.0.1:0"], true),
         "repair" | "recover" => (&["--yes"], true),
         "status" | "history" | "explain" | "export" | "cancel" | "unpause" => (&[&run], true),
@@ -113,6 +113,7 @@ fn arguments(command: &str) -> (Vec<String>, bool) {
             &["prune", "--older-than", "1s", "--export-to", "/nowhere"],
             true,
         ),
+        "bug-report" => (&[&run, "--out", "/nowhere/report.json"], false),
         "rbac" => (&["eus-update"], false),
         "completion" => (&["bash"], false),
         // These use no journal, and `sim` serves until stopped.

@@ -20,7 +20,7 @@ fn a_large_pool_is_spread_over_nights_and_the_plan_says_how_to_save_some() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &["--nodes", "3+59"]);
     let plan = |options: &str, window: &str| {
-        let line = format!("plan eus-update --to 4.18 --expect-node 40m{options}");
+        let line = format!("plan -v eus-update --to 4.18 --expect-node 40m{options}");
         windlass(&cli, &sim, &line, &["--window", window])
     };
     let slow = plan("", NIGHTS);
@@ -45,7 +45,7 @@ fn a_large_pool_is_spread_over_nights_and_the_plan_says_how_to_save_some() {
 fn a_plan_learns_from_the_nodes_of_an_earlier_run() {
     let cli = CliHarness::new();
     let sim = Served::at_speed(&cli, "3000", &[]);
-    let plan = || windlass(&cli, &sim, "plan eus-update --to 4.18", &[]);
+    let plan = || windlass(&cli, &sim, "plan -v eus-update --to 4.18", &[]);
     expect(&plan(), 0, "measured elsewhere");
     let update = windlass(&cli, &sim, "start cluster-update --to latest --yes", &[]);
     expect(&update, 0, "completed");

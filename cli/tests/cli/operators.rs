@@ -56,7 +56,7 @@ fn a_dead_end_in_the_second_hop_blocks_the_plan_before_any_write() {
 
     // Without an option nothing blocks, and the plan says what it does not know.
     expect(
-        &run("plan", &[]),
+        &run("plan", &["-v"]),
         0,
         "? is not known without that release's catalog",
     );

@@ -62,7 +62,7 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     let cluster = plan["cluster"].as_str().unwrap();
     write_run(&cli, cluster, &path("rolling.yaml/backups"));
     run("pause latest --reason lost");
-    expect(&run("resume --mirror cluster"), 3, "paused");
+    expect(&run("resume --replica cluster"), 3, "paused");
 
     let other = |line: &str| run(&format!("--journal {} {line}", path("laptop-2")));
     let status = other("status");

@@ -219,9 +219,9 @@ fn a_run_is_interrupted_while_the_worker_drives_another() {
     let other = Running::start(&cli, "other", &["rehearse", "eus-update", "--speed", "20"]);
     let listed = (0..2000)
         .map(|_| cli.windlass(&["list"]))
-        .find(|output| output.err.contains("worker: pid"));
+        .find(|output| output.err.contains("runner: pid"));
     other.terminate();
-    let listed = listed.expect("the worker answers").out;
+    let listed = listed.expect("the runner answers").out;
     assert!(
         listed
             .lines()

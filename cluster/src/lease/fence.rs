@@ -104,7 +104,7 @@ impl Fence {
                 Err(error) if error.is_unauthorized() => return Err(error),
                 Err(error) => {
                     return Err(refused(CallFailure::NotSent(format!(
-                        "can't tell whether this worker still holds the cluster's lease: {error}"
+                        "can't tell whether this runner still holds the cluster's lease: {error}"
                     ))));
                 }
             };

@@ -20,6 +20,9 @@ const RUN: &str = "windlass.dev/run-";
 /// Prefix for the ID of a run that has a position.
 pub(super) const POSITION: &str = "windlass.dev/position-";
 
+/// Stands for the journal in the mark of a run that a person finishes.
+const RUNBOOK: &str = "runbook";
+
 /// Precedes the previous adopter in an adoption mark.
 const AFTER: &str = " after ";
 
@@ -66,6 +69,12 @@ pub struct Adopter {
     pub who: String,
     /// The previous adopter, if any.
     pub after: Option<String>,
+}
+
+impl Adopter {
+    pub fn is_runbook(&self) -> bool {
+        self.journal == RUNBOOK
+    }
 }
 
 /// The cluster's lease is no longer ours.
@@ -124,6 +133,23 @@ impl LeaseRecord {
 }
 
 impl LeaseRecord {
+    pub fn version(&self) -> &str {
+        &self.version
+    }
+
+    pub fn adopter(&self, run: RunId) -> Option<&Adopter> {
+        self.adopted.get(&run)
+    }
+
+    /// The merge patch that frees it, and marks a run as adopted by a person with a runbook.
+    pub fn given_to_runbook(&self, run: RunId) -> Value {
+        let parts = json!({
+            "metadata": {"annotations": {format!("{RUN}{run}"): format!("{RUNBOOK} a runbook")}},
+            "spec": {"holderIdentity": "", "leaseTransitions": self.epoch + 1},
+        });
+        guarded(parts, &self.version)
+    }
+
     pub fn is_free(&self) -> bool {
         self.holder.is_empty()
     }

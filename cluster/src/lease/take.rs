@@ -113,7 +113,7 @@ pub async fn take(
 ) -> Result<LeaseGuard, LeaseError> {
     let refusal = || LeaseError::Driven {
         cluster: cluster.id().to_string(),
-        owner: "another run of this worker".to_owned(),
+        owner: "another run of this runner".to_owned(),
     };
     let reservation = claim
         .held
@@ -297,7 +297,7 @@ impl<'a> Acquirer<'a> {
         let term = current.term.as_secs();
         (self.on_progress)(&format!(
             "the cluster's lease is held by {owner}; watching for up to {term} s whether that \
-             worker is still alive"
+             runner is still alive"
         ));
     }
 }

@@ -30,7 +30,7 @@ fn describe(error: &CallError) -> ReplicaError {
     if error.is_forbidden() {
         let permission = error.call.permission();
         return ReplicaError::trouble(format!(
-            "{PERMISSION_MISSING}: {permission}; `windlass rbac WORKFLOW --mirror cluster` prints \
+            "{PERMISSION_MISSING}: {permission}; `windlass rbac WORKFLOW --replica cluster` prints \
              the roles that this login needs"
         ));
     }

@@ -119,7 +119,7 @@ pub enum Refusal {
         step: String,
     },
     /// The attempt was interrupted, and there is no delay for a retry to skip.
-    #[error("step {step} of run {run:#} was interrupted; the next worker checks how it ended")]
+    #[error("step {step} of run {run:#} was interrupted; the next runner checks how it ended")]
     NothingToRetry {
         /// The target run.
         run: RunId,

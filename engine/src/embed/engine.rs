@@ -264,7 +264,7 @@ impl EngineBuilder {
             let report = match AssertUnwindSafe(worker.run()).catch_unwind().await {
                 Ok(report) => report.map_err(|WorkerError::Journal(error)| error.into()),
                 Err(panic) => Err(EngineError::NoAnswer(format!(
-                    "the worker panicked: {}",
+                    "the runner panicked: {}",
                     panic_text(panic.as_ref())
                 ))),
             };

@@ -327,7 +327,7 @@ impl Journal for DiskJournal {
     }
 
     fn prune(&mut self, ended_before: Timestamp) -> Result<Pruned, JournalError> {
-        self.delete_ended(ended_before)
+        self.prune_reverted(ended_before, &[])
     }
 
     fn close(mut self: Box<Self>) -> Result<(), JournalError> {

@@ -279,7 +279,7 @@ pub enum JournalError {
         source: std::io::Error,
     },
     /// Another worker holds the journal lock.
-    #[error("another worker is using this journal: {owner}")]
+    #[error("another runner is using this journal: {owner}")]
     Locked {
         /// The lock's holder.
         owner: LockOwner,

@@ -73,7 +73,7 @@ impl Follower {
     #[must_use]
     pub fn without_workflow(mut self, workflow: &'static str) -> Self {
         if let Some(tail) = &mut self.tail {
-            tail.left_out = Some(workflow);
+            tail.left_out.push(workflow);
         }
         self
     }

@@ -27,7 +27,7 @@ pub enum Selection {
 pub(super) struct SelectedTail {
     pub(super) log: LogTail,
     selection: Selection,
-    pub(super) left_out: Option<&'static str>,
+    pub(super) left_out: Vec<&'static str>,
     /// The runs that the replica had, or had let go, when it was opened.
     held: BTreeSet<RunId>,
     wanted: HashSet<RunId>,
@@ -38,7 +38,7 @@ impl SelectedTail {
         Self {
             log,
             selection,
-            left_out: None,
+            left_out: Vec::new(),
             held: BTreeSet::new(),
             wanted: HashSet::new(),
         }
@@ -70,7 +70,7 @@ impl SelectedTail {
             }
             let record = decode()?;
             // A copy that stopped half-way would look like the run's latest state.
-            let left_out = left_out.filter(|_| !is_held);
+            let left_out: &[&str] = if is_held { &[] } else { left_out.as_slice() };
             if seq == 1 && record.iter().any(|it| selection.takes(it, left_out)) {
                 wanted.insert(run);
             }
@@ -80,7 +80,7 @@ impl SelectedTail {
 }
 
 impl Selection {
-    fn takes(&self, first: &Record, left_out: Option<&str>) -> bool {
+    fn takes(&self, first: &Record, left_out: &[&str]) -> bool {
         let Event::RunStarted {
             cluster, workflow, ..
         } = &first.event
@@ -89,6 +89,6 @@ impl Selection {
         };
         let is_foreign =
             matches!((self, cluster), (Self::OfCluster(ours), Some(bound)) if ours != bound);
-        !is_foreign && left_out != Some(workflow)
+        !is_foreign && !left_out.contains(&workflow.as_str())
     }
 }

@@ -186,9 +186,9 @@ impl Barrier {
     /// Describes the wait and its cause.
     pub(crate) fn why(&self) -> String {
         let what = match self.demand {
-            BarrierCondition::Holds => "waiting for the mirror to catch up",
+            BarrierCondition::Holds => "waiting for the replica to catch up",
             BarrierCondition::KnowsItIsNotRequired => {
-                "waiting for the mirror to record that it is no longer required"
+                "waiting for the replica to record that it is no longer required"
             }
         };
         let error = self

@@ -189,7 +189,7 @@ impl Inquiry {
         // If the worker is gone, there is no decision.
         let _ = self.worker.send(Message::Inquiry(Box::new(answered)));
         let decision = decision.await;
-        decision.unwrap_or_else(|_| Err(postponed("the worker has stopped")))
+        decision.unwrap_or_else(|_| Err(postponed("the runner has stopped")))
     }
 
     async fn ask_permits(&self) -> Permission {

@@ -118,7 +118,7 @@ impl Worker {
                 (driven.machine, driven.bare) = (Some(machine), None);
             }
             (Some(_) | None, Some(_) | None) => {
-                tracing::warn!(%run, "its history is not as this worker left it; letting it go");
+                tracing::warn!(%run, "its history is not as this runner left it; letting it go");
                 self.runs.remove(&run);
                 self.deadlines.forget(run, |_| true);
             }

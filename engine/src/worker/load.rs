@@ -221,7 +221,7 @@ impl Worker {
                 _ if in_flight || !is_open => {}
                 Phase::Began if observes => self.after.push(PostCommit::Attempt { run, command }),
                 Phase::Began if needs_outcome_check => {
-                    let reason = "the worker stopped during the attempt".to_owned();
+                    let reason = "the runner stopped during the attempt".to_owned();
                     self.record(
                         run,
                         Event::ActivityInDoubt {

@@ -93,7 +93,7 @@ pub struct WorkerHandle {
 
 /// The worker is gone; the request was not recorded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the worker has stopped")]
+#[error("the runner has stopped")]
 pub struct WorkerGone;
 
 impl WorkerHandle {

@@ -34,6 +34,7 @@ pub fn needs_approver(pause: &Pause) -> bool {
     holds_start(pause)
         || pause.by.starts_with(OWN_PREFIX)
         || pause.reason.starts_with(adopt::PAUSE_REASON)
+        || pause.reason.starts_with(adopt::FORMER_PAUSE_REASON)
 }
 
 /// Whether the run starts with a hold. Its id says so, because its pause is a second request.
@@ -111,5 +112,30 @@ impl Runner {
         }
         let run = self.view()?.run(request.run)?.view.state;
         Ok(awaits_hold(&run).then_some(hold))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_engine::Timestamp;
+
+    use super::*;
+
+    /// Catches: anyone may lift the pause of a run that an earlier release adopted.
+    #[test]
+    fn an_adoption_of_any_release_needs_an_approver() {
+        let check = |reason: &str| {
+            needs_approver(&Pause {
+                by: "ana".to_owned(),
+                reason: reason.to_owned(),
+                since: Timestamp::from_micros(0),
+            })
+        };
+        assert!(check(adopt::PAUSE_REASON));
+        assert!(check(
+            "adopted from a mirror that may lack the last steps: check the cluster for changes \
+             they made"
+        ));
+        assert!(!check("lunch"));
     }
 }

@@ -17,6 +17,7 @@ use crate::report::fleet::FleetTable;
 use crate::report::parent::fleet_of;
 use crate::rollout::WorkProfile;
 use crate::runner::{Runner, RunnerFuture};
+use crate::watch::is_watch;
 
 /// What a new fleet takes from those that had its name.
 pub struct EarlierFleet {
@@ -208,6 +209,7 @@ impl Runner {
             ..Outline::default()
         };
         Ok(Box::new(PreparedRun {
+            runbook: crate::runbook::Runbook::default(),
             plan,
             outline,
             input,
@@ -219,7 +221,8 @@ impl Runner {
     /// a fleet of its name still works on one of its clusters, or has left a run on another one.
     pub(super) fn adopt_open_runs(&self, fleet: &mut FleetInput) -> Result<(), Failure> {
         let journal = self.view_if_present()?;
-        let open = journal.map(|it| it.open_runs().runs).unwrap_or_default();
+        let mut open = journal.map(|it| it.open_runs().runs).unwrap_or_default();
+        open.retain(|run| !is_watch(run));
         let FleetInput {
             name,
             workflow,

@@ -326,10 +326,12 @@ impl WorkerPort {
         };
         if child.follows.is_none() && !any_matters {
             return Ok(Planner {
+                is_advisory: false,
                 cluster: reached.cluster.clone(),
                 clock: reached.access.settings.clock.clone(),
                 open: Vec::new(),
                 learns_from: Some(self.runner.clone()),
+                dump: None,
                 name: None,
             });
         }

@@ -10,6 +10,7 @@ mod moved;
 mod node_times;
 mod open;
 mod plan_signal;
+mod reverted;
 mod scope;
 mod selection;
 mod start_lock;
@@ -29,6 +30,7 @@ pub(crate) use open::open_for_writing;
 pub(crate) use plan_signal::{FILE_SIGNAL, file_in};
 pub use plan_signal::{PLAN_SIGNAL, plan_in, start_reason};
 pub(crate) use plan_signal::{PlanApproval, approval_in};
+pub use reverted::{RevertedChanges, has_leftovers, retain_leftovers};
 pub(crate) use start_lock::StartLock;
 pub use view::{
     JournalRecords, JournalView, LATEST, ReadRun, ReadRuns, RunLog, find_worker, is_interrupted,

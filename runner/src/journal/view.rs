@@ -32,6 +32,7 @@ use crate::report::consent::PlanConsent;
 use crate::runner::Runner;
 use crate::select::{is_named, or_by_name};
 use crate::shared::JournalBoard;
+use crate::watch::is_watch;
 
 /// A journal that exists, open for reading.
 pub struct JournalView {
@@ -111,6 +112,13 @@ impl JournalView {
         }
     }
 
+    pub(super) fn etcd(&self) -> Option<&EtcdStore> {
+        match &self.source {
+            RecordSource::Folder(_) => None,
+            RecordSource::Etcd(store) => Some(store),
+        }
+    }
+
     /// ` on east` if it is limited to that context, for messages.
     pub fn on_context(&self) -> String {
         let on = |scope: &ContextScope| format!(" on {}", scope.context);
@@ -173,6 +181,7 @@ impl JournalView {
         runs.retain(is_wanted);
         runs.retain(|run| self.scope.as_ref().is_none_or(|scope| scope.covers(run)));
         runs.sort_by_key(|run| (run.started_at, run.run));
+        self.drop_reverted(&mut runs);
         ReadRuns { runs, damage }
     }
 
@@ -233,7 +242,11 @@ impl JournalView {
             runner.add_names([&mut view.state]);
         }
         match (view, damage) {
-            (Some(view), damage) => Ok(ReadRun { view, damage }),
+            (Some(mut view), damage) => {
+                self.drop_reverted(std::slice::from_mut(&mut view.state));
+                self.drop_taken_over(&mut view.state);
+                Ok(ReadRun { view, damage })
+            }
             (None, Some(error)) => Err(error.into()),
             (None, None) => Err(no_such_run(&format!("{run:#}"))),
         }
@@ -248,7 +261,9 @@ impl JournalView {
         }
         let is_other = |run: &OpenRun| {
             let bound = run.cluster.as_deref();
-            run.workflow == windlass_workflows::FLEET || bound.is_some_and(|it| Some(it) != of)
+            run.workflow == windlass_workflows::FLEET
+                || is_watch(run)
+                || bound.is_some_and(|it| Some(it) != of)
         };
         let others: BTreeSet<RunId> = match of {
             Some(_) => self
@@ -343,10 +358,17 @@ impl JournalView {
         runs.iter().zip(short_ids(runs)).map(named).collect()
     }
 
-    /// The default run: the only open one.
+    /// The default run: the only open one. Watches don't count beside another run.
     pub fn only_open(&self) -> Result<RunId, Failure> {
         let readable = self.open_heads();
-        let open: Vec<RunId> = readable.runs.iter().map(|head| head.run).collect();
+        let mut open: Vec<RunId> = readable.runs.iter().map(|head| head.run).collect();
+        if open.len() > 1 {
+            let mut watches = self.open_runs().runs;
+            watches.retain(is_watch);
+            if watches.len() < open.len() {
+                open.retain(|run| watches.iter().all(|watch| watch.run != *run));
+            }
+        }
         match (open.as_slice(), readable.damage) {
             (_, Some(damage)) => Err(damage.into()),
             ([run], None) => Ok(*run),

@@ -28,6 +28,7 @@ use crate::failure::Failure;
 use crate::journal::{JournalView, left_behind};
 use crate::reschedule::calendar_standing;
 use crate::runner::{Runner, RunnerFuture};
+use crate::watch::is_watch;
 
 pub struct Inheritance {
     pub from: RunId,
@@ -67,6 +68,9 @@ impl Runner {
         input: &'a mut WorkflowInput,
     ) -> RunnerFuture<'a, Option<Inheritance>> {
         Box::pin(async move {
+            if planner.dump.is_some() {
+                return Ok(None);
+            }
             // No journal means no earlier run. Damage is reported when it is opened for writing.
             let Ok(journal) = self.view() else {
                 return Ok(None);
@@ -135,7 +139,8 @@ async fn continued_run(
             })
         }
         WorkflowInput::Eus(_) | WorkflowInput::Cluster(_) => {
-            let last = journal.runs_on(cluster.id().as_str()).runs.pop();
+            let runs = journal.runs_on(cluster.id().as_str()).runs;
+            let last = runs.into_iter().rfind(|run| !is_watch(run));
             let Some(last) = last.filter(may_have_left_rhel_nodes) else {
                 return Ok(None);
             };

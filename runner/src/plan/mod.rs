@@ -1,5 +1,6 @@
 //! From a workflow's input to its plan. Nothing here changes a cluster.
 
+mod dump;
 mod file;
 mod inherit;
 mod input;
@@ -8,9 +9,11 @@ mod open_run;
 mod planner;
 mod preflight;
 mod prepared;
+mod read_only;
 mod standing;
 mod survey;
 
+pub use dump::DumpSource;
 pub use file::{PlanFile, PlanFileError};
 pub use inherit::Inheritance;
 pub use input::{WorkflowInput, refuse_missing_programs};
@@ -18,4 +21,4 @@ pub use open_run::BlockingRun;
 pub use planner::Planner;
 pub use prepared::PreparedRun;
 pub use standing::{ClusterStanding, has_goal};
-pub(crate) use survey::Survey;
+pub(crate) use survey::{Survey, draft_failure};

@@ -20,6 +20,7 @@ use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::left_paused;
 use crate::runner::Runner;
+use crate::watch::is_watch;
 use crate::{local_time, ownership};
 
 /// A run of this journal that is open on the cluster at hand.
@@ -136,7 +137,10 @@ impl Runner {
 /// report.
 fn open_runs(runner: &Runner) -> Vec<OpenRun> {
     let runs = runner.view().map(|journal| journal.open_runs().runs);
-    runs.unwrap_or_default()
+    let mut runs = runs.unwrap_or_default();
+    // A watch changes nothing, so it is in the way of no run.
+    runs.retain(|run| !is_watch(run));
+    runs
 }
 
 /// An etcd that does not answer is no proof that the cluster is free.

@@ -13,9 +13,10 @@ use windlass_activities::update::target::check_address;
 use windlass_cluster::{Cluster, cluster_name};
 use windlass_engine::dry_run::DryRunError;
 use windlass_engine::{ActivityError, Clock, Registry, Timestamp};
-use windlass_workflows::plan::{Outline, PlanSources, draft, outline, plan};
+use windlass_workflows::plan::{Draft, Outline, PlanSources, draft_along, outline, plan};
 use windlass_workflows::{Options, roles};
 
+use super::dump::DumpSource;
 use super::input::WorkflowInput;
 use super::left_patches::left_patches;
 use super::open_run::BlockingRun;
@@ -24,6 +25,7 @@ use super::survey::{Survey, draft_failure};
 use crate::access::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::node_times;
+use crate::runbook::{self, Runbook};
 use crate::runner::{Runner, RunnerFuture};
 
 /// Plans and checks workflows on one cluster.
@@ -36,6 +38,10 @@ pub struct Planner {
     pub(crate) learns_from: Option<Runner>,
     /// What people call the cluster. Without it, a plan shows the cluster's own name.
     pub(crate) name: Option<String>,
+    /// Set if the cluster is only a dump.
+    pub(crate) dump: Option<Box<DumpSource>>,
+    /// Whether its plans are only shown.
+    pub(crate) is_advisory: bool,
 }
 
 impl Runner {
@@ -50,6 +56,8 @@ impl Runner {
                 clock: access.settings.clock.clone(),
                 open,
                 learns_from: Some(self.clone()),
+                dump: None,
+                is_advisory: false,
             })
         })
     }
@@ -86,7 +94,10 @@ impl Planner {
     ) -> RunnerFuture<'_, PreparedRun> {
         Box::pin(async move {
             let (input, inventory) = self.resolve(input, detect_layered).await?;
-            Box::pin(plan_for(input, &inventory, self)).await
+            match Box::pin(plan_for(input, &inventory, self)).await {
+                Err(failure) if self.dump.is_some() => Err(self.with_old_release(failure).await?),
+                planned => planned,
+            }
         })
     }
 
@@ -218,11 +229,9 @@ pub(super) async fn plan_with_checks(
         }
         None => Estimates::default(),
     };
-    let draft = draft(cluster, clock, workflow, &asked.json()?, &estimates).await;
-    let mut draft = draft.map_err(|error| {
-        upstream_failure(&asked, &error).unwrap_or_else(|| draft_failure(error))
-    })?;
-    draft.ask_server(cluster).await;
+    let mut draft = Box::pin(checked_draft(&asked, &estimates, planner)).await?;
+    let checks = &mut draft.preflight;
+    let is_read_only = planner.excuse_read_only(workflow, checks).await;
     let input = asked.clone().pinned(&draft).json()?;
     let registry = windlass_workflows::register(Registry::new(), cluster);
     let id = cluster.id().to_string();
@@ -249,6 +258,7 @@ pub(super) async fn plan_with_checks(
             .map(CentralReport::namespace)
             .unwrap_or_default();
         match roles::missing(cluster, workflow, role, &kube_ovn).await {
+            Ok(blocker) if is_read_only => plan.warnings.extend(blocker),
             Ok(blocker) => plan.blockers.extend(blocker),
             Err(error) => plan
                 .warnings
@@ -260,13 +270,46 @@ pub(super) async fn plan_with_checks(
         cluster_name: planner.cluster_name().await,
         ..outline(&found, &plan)
     };
-    let prepared = PreparedRun {
+    let mut prepared = PreparedRun {
+        runbook: Runbook::default(),
         plan,
         outline,
         input,
         revision: registry.revision(workflow).unwrap_or(1),
     };
+    if let Some(dump) = &planner.dump {
+        dump.mark(&mut prepared, &draft.preflight);
+    }
+    prepared.runbook = runbook::of_plan(&prepared.plan, &draft, cluster, &registry);
+    if planner.dump.is_some() {
+        prepared.runbook.mark_as_of_dump();
+    }
     Ok((prepared, draft.preflight))
+}
+
+/// The dry run, with what the API server says to its writes, or with what a dump can't say.
+async fn checked_draft(
+    asked: &WorkflowInput,
+    estimates: &Estimates,
+    planner: &Planner,
+) -> Result<Draft, Failure> {
+    let Planner { cluster, clock, .. } = planner;
+    if let Some(failure) = planner.dump.as_ref().and_then(|it| it.why_no_plan.clone()) {
+        return Err(failure);
+    }
+    let path = planner.assumed_path(asked).await?;
+    let input = asked.json()?;
+    let draft = draft_along(cluster, clock, asked.workflow(), &input, estimates, path).await;
+    let mut draft = draft.map_err(|error| {
+        let known = planner.unlisted_target(&error);
+        let known = known.or_else(|| upstream_failure(asked, &error));
+        known.unwrap_or_else(|| draft_failure(error))
+    })?;
+    match &planner.dump {
+        Some(dump) => (dump.review)(&mut draft.preflight),
+        None => draft.ask_server(cluster).await,
+    }
+    Ok(draft)
 }
 
 /// An address that the cluster would refuse only once the run has started.

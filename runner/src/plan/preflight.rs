@@ -19,6 +19,9 @@ impl Planner {
         Box::pin(async move {
             let (input, inventory) = self.resolve(input, false).await?;
             let planned = Box::pin(plan_with_checks(input.clone(), &inventory, self)).await;
+            if let (Err(failure), Some(dump)) = (&planned, &self.dump) {
+                return Box::pin(self.check_unplanned_dump(dump, &input, failure.clone())).await;
+            }
             match (planned, &input) {
                 (Ok((prepared, mut report)), _) => {
                     let mut others = prepared.plan.blockers;
@@ -74,7 +77,7 @@ impl Planner {
     }
 }
 
-fn refused_plan(evidence: Vec<String>, remedy: Option<String>) -> Check {
+pub(super) fn refused_plan(evidence: Vec<String>, remedy: Option<String>) -> Check {
     Check {
         number: String::new(),
         id: PLAN_CHECK.to_owned(),

@@ -5,11 +5,13 @@ use windlass_workflows::Plan;
 use windlass_workflows::plan::Outline;
 
 use crate::failure::{Failure, FailureClass};
+use crate::runbook::Runbook;
 
 /// A plan, and the input of the run that carries it out.
 pub struct PreparedRun {
     pub plan: Plan,
     pub outline: Outline,
+    pub runbook: Runbook,
     pub input: Json,
     pub revision: u32,
 }

@@ -54,7 +54,7 @@ impl Survey<'_> {
     }
 }
 
-pub(super) fn draft_failure(error: DryRunError<ActivityError>) -> Failure {
+pub(crate) fn draft_failure(error: DryRunError<ActivityError>) -> Failure {
     match error {
         DryRunError::Oracle(error) => survey_failure(&error),
         other @ (DryRunError::Broken(_) | DryRunError::Signal(_) | DryRunError::Endless(_)) => {

@@ -14,7 +14,7 @@ use windlass_engine::journal::LogTail;
 use windlass_engine::replica::{
     Barrier, BarrierCondition, Follower, ReplicaState, ReplicaWatch, Selection,
 };
-use windlass_workflows::fleet::FLEET;
+use windlass_workflows::{FLEET, WATCH};
 
 use super::configure::{RESPONSE_TIMEOUT, ReplicaSetup, sleep_real_time};
 use super::lost::GIVE_UP_REPLICA;
@@ -124,7 +124,7 @@ impl StateRecorder {
         });
         // This state is for display only; decisions query the replica itself.
         if let Ok(Err(error)) = written.await {
-            tracing::warn!(%error, "could not save the state of the mirror");
+            tracing::warn!(%error, "could not save the state of the replica");
         }
     }
 }
@@ -150,6 +150,8 @@ impl AttachedReplica {
         if saved.cluster.is_some() {
             // A fleet's run describes all its clusters, and none of them drives it.
             follower = follower.without_workflow(FLEET);
+            // Nothing of a watch is written to its cluster.
+            follower = follower.without_workflow(WATCH);
         }
         let recorder = StateRecorder {
             dir: setup.dir.to_owned(),
@@ -210,13 +212,13 @@ impl AttachedReplica {
         let why = state
             .error
             .unwrap_or_else(|| "it does not answer".to_owned());
-        let message = format!("mirror {target}: {why}");
+        let message = format!("replica {target}: {why}");
         let is_default = self.recorder.saved.is_default;
         if state.refused {
             let otherwise = if is_default {
-                "do without it: --mirror none"
+                "do without it: --replica none"
             } else {
-                "use another mirror with --mirror"
+                "use another replica with --replica"
             };
             let next = format!(
                 "take over its runs with `windlass adopt --from {}`, or {otherwise}",
@@ -225,7 +227,8 @@ impl AttachedReplica {
             return Err(Failure::new(FailureClass::Failed, message, next));
         }
         if options.target.is_some() {
-            let mut next = format!("make {target} available, or use another mirror with --mirror");
+            let mut next =
+                format!("make {target} available, or use another replica with --replica");
             if self.recorder.saved.vouches {
                 next = format!("{next}; if it is lost: {GIVE_UP_REPLICA}");
             }

@@ -156,11 +156,11 @@ impl ReplicaSetup<'_> {
             () = sleep_real_time(self.clock, RESPONSE_TIMEOUT) => "it does not answer".to_owned(),
         };
         if is_lost {
-            tracing::warn!(mirror = from, %why, "the lost mirror stays marked as required");
+            tracing::warn!(replica = from, %why, "the lost replica stays marked as required");
             return Ok(());
         }
         let message = format!(
-            "the mirror {from} is still marked as required, and that can't be changed: {why}"
+            "the replica {from} is still marked as required, and that can't be changed: {why}"
         );
         Err(Failure::new(
             FailureClass::Failed,
@@ -172,8 +172,8 @@ impl ReplicaSetup<'_> {
 
 fn nothing_to_require() -> Failure {
     Failure::usage(
-        "--mirror-required needs a mirror",
-        "name one with --mirror DIR, or --mirror cluster",
+        "--replica-required needs a replica",
+        "name one with --replica DIR, or --replica cluster",
     )
 }
 

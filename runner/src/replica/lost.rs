@@ -10,7 +10,7 @@ use crate::request::user_request;
 use crate::session::Session;
 
 /// The way out, for every message about a required replica that does not work.
-pub const GIVE_UP_REPLICA: &str = "windlass resume --mirror none --mirror-lost '…'";
+pub const GIVE_UP_REPLICA: &str = "windlass resume --replica none --replica-lost '…'";
 
 /// Adds that way out to some advice, if the journal's replica is required and has failed.
 pub(crate) fn or_give_up_replica(next: String, dir: &Path, cluster: Option<&str>) -> String {
@@ -22,7 +22,7 @@ pub(crate) fn or_give_up_replica(next: String, dir: &Path, cluster: Option<&str>
     if !last_known.vouches || last_known.state.error.is_none() {
         return next;
     }
-    format!("{next}; if its required mirror is lost: {GIVE_UP_REPLICA}")
+    format!("{next}; if its required replica is lost: {GIVE_UP_REPLICA}")
 }
 
 impl Session {
@@ -36,7 +36,7 @@ impl Session {
             return Ok(());
         };
         let text = format!(
-            "gave up the required mirror {} as lost; it lacks what follows, so adopt nothing from \
+            "gave up the required replica {} as lost; it lacks what follows, so adopt nothing from \
              it: {reason}",
             saved.target
         );

@@ -74,7 +74,7 @@ impl SavedReplica {
         };
         serde_json::from_slice(&text).map(Some).map_err(|error| {
             let next = format!(
-                "remove {} and name the mirror again with --mirror",
+                "remove {} and name the replica again with --replica",
                 path.display()
             );
             Failure::new(

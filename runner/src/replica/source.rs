@@ -12,7 +12,7 @@ use super::saved::IN_CLUSTER;
 use crate::failure::{Failure, FailureClass};
 
 /// What is left to do for a run that is lost with its machine.
-pub const WITHOUT_REPLICA: &str = "If a lost run has no mirror, repeat its `windlass start`: the \
+pub const WITHOUT_REPLICA: &str = "If a lost run has no replica, repeat its `windlass start`: the \
      new run takes over what it left paused";
 
 /// The location of a lost journal's replica.
@@ -60,7 +60,7 @@ impl ReplicaSource {
                 read.map_err(|error| {
                     Failure::new(
                         FailureClass::Failed,
-                        format!("reading the mirror crashed: {error}"),
+                        format!("reading the replica crashed: {error}"),
                         "retry",
                     )
                 })?
@@ -76,12 +76,12 @@ impl ReplicaSource {
         match (self, error) {
             (Self::Directory(_), ReplicaError::Trouble(why)) => Failure::new(
                 FailureClass::Failed,
-                format!("mirror {name}: {why}"),
+                format!("replica {name}: {why}"),
                 format!("check that {name} exists and is mounted, then retry"),
             ),
             (Self::Directory(_), ReplicaError::Refused(why)) => Failure::new(
                 FailureClass::Damaged,
-                format!("mirror {name}: {why}"),
+                format!("replica {name}: {why}"),
                 format!(
                     "`windlass --journal {name}/JOURNAL verify` shows the damage; or adopt from \
                      another copy"
@@ -89,12 +89,12 @@ impl ReplicaSource {
             ),
             (Self::Cluster(_), ReplicaError::Trouble(why)) => Failure::with_advice(
                 FailureClass::Failed,
-                &format!("mirror {name}: {why}"),
+                &format!("replica {name}: {why}"),
                 "fix this, then retry",
             ),
             (Self::Cluster(_), ReplicaError::Refused(why)) => Failure::new(
                 FailureClass::Damaged,
-                format!("mirror {name}: {why}"),
+                format!("replica {name}: {why}"),
                 "`oc get secret -n windlass -l windlass.dev/journal` shows what is there; restore \
                  it, or adopt from another copy",
             ),
@@ -104,14 +104,14 @@ impl ReplicaSource {
     /// The error for an empty replica.
     pub(crate) fn no_open_run(&self) -> Failure {
         let next = match self {
-            Self::Directory(_) => "use the directory that was given to --mirror",
+            Self::Directory(_) => "use the directory that was given to --replica",
             Self::Cluster(_) => {
                 "choose the cluster with --context or --kubeconfig; or use the directory that was \
-                 given to --mirror"
+                 given to --replica"
             }
         };
         Failure::not_found(
-            format!("mirror {} has no open run", self.name()),
+            format!("replica {} has no open run", self.name()),
             format!("{next}. {WITHOUT_REPLICA}"),
         )
     }

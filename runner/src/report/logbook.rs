@@ -30,6 +30,7 @@ use crate::report::format;
 use crate::report::hints::Hints;
 use crate::report::observation;
 use crate::report::printable::{Printable, TextStyle};
+use crate::report::replica;
 use crate::report::result::result;
 use crate::report::wrap::wrap;
 
@@ -220,8 +221,7 @@ impl Logbook {
             return Some((Tone::Plain, format!("alerts: {}", note.replace('\n', " "))));
         }
         if record.event.is_observation() {
-            let seen = self.detailed.then(|| Observation::of(&record.event))??;
-            return Some((Tone::Dim, observation::describe(&seen)));
+            return self.observed(&Observation::of(&record.event)?);
         }
         let about_plan = self.about_plan(record);
         if about_plan.is_some() && !matches!(record.event, Event::RunStarted { .. }) {
@@ -259,7 +259,7 @@ impl Logbook {
                     .map(|epoch| format!(", lease epoch {epoch}"))
                     .unwrap_or_default();
                 let worker =
-                    self.detail(|| format!(" (worker {incarnation}, windlass {build}{epoch})"));
+                    self.detail(|| format!(" (runner {incarnation}, windlass {build}{epoch})"));
                 let what = if std::mem::take(&mut self.fresh) {
                     "running"
                 } else {
@@ -275,7 +275,8 @@ impl Logbook {
             } => (
                 Tone::Person,
                 format!(
-                    "{by} adopted the run on {host}, from {from}{}",
+                    "{by} adopted the run on {host}, from {}{}",
+                    replica::origin(from),
                     because(reason.as_ref())
                 ),
             ),
@@ -603,6 +604,15 @@ impl Logbook {
                 format!("{by} cancelled the run{}", because(reason.as_ref())),
             ),
         })
+    }
+
+    fn observed(&self, seen: &Observation) -> Option<(Tone, String)> {
+        match observation::of_watch(seen) {
+            Some(line) => Some((Tone::Bad, line)),
+            None => self
+                .detailed
+                .then(|| (Tone::Dim, observation::describe(seen))),
+        }
     }
 
     /// Tracks a started step, labelled from then on by number and summary.

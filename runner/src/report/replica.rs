@@ -36,6 +36,14 @@ pub fn text(status: &ReplicaStatus, now: Timestamp) -> String {
     format!("{target}{required}: {lag}{error}")
 }
 
+/// Where an adopted run came from. Its record calls a replica by its former name.
+pub fn origin(recorded: &str) -> String {
+    match recorded.strip_prefix("mirror ") {
+        Some(place) => format!("replica {place}"),
+        None => recorded.to_owned(),
+    }
+}
+
 pub fn object(status: &ReplicaStatus) -> Value {
     let ReplicaStatus {
         target,
@@ -52,4 +60,15 @@ pub fn object(status: &ReplicaStatus) -> Value {
         "error": state.error,
         "refused": state.refused,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_recorded_origin_is_called_a_replica_and_keeps_its_path() {
+        assert_eq!(origin("mirror /mnt/mirror"), "replica /mnt/mirror");
+        assert_eq!(origin("journal /mnt/mirror 2"), "journal /mnt/mirror 2");
+    }
 }

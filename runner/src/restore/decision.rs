@@ -44,7 +44,7 @@ impl Runner {
         };
         if let Err(Failure { message, .. }) = outcome {
             self.report(RunnerEvent::JournalWarning(&format!(
-                "run {run:#}: {state} the decision, until a worker reaches the cluster: \
+                "run {run:#}: {state} the decision, until a runner reaches the cluster: \
                  {message}. If the journal is lost or restored before that, repeat the command"
             )));
         }
@@ -77,7 +77,7 @@ impl Runner {
         cluster: &str,
         decision: RunPosition,
     ) -> Result<bool, Failure> {
-        let cluster = self.reach_witness(cluster).await?;
+        let cluster = self.connect_to(cluster).await?;
         loop {
             let positions = read_positions(&cluster).await?;
             if positions.get(&run.run).is_some_and(|it| it.has(&decision)) {

@@ -49,7 +49,7 @@ impl Runner {
             .as_deref()
             .filter(|_| run.workflow == VSPHERE_HARDWARE)
         {
-            let cluster = answered(self.reach_witness(id)).await?;
+            let cluster = answered(self.connect_to(id)).await?;
             if self
                 .other_driver(&cluster, &self.clock_of_run(run))
                 .await?

@@ -14,6 +14,7 @@ use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::replace_file::replace_file;
 use crate::runner::{Runner, RunnerFuture};
+use crate::watch::is_watch;
 
 const FILE: &str = "restored.json";
 
@@ -40,7 +41,11 @@ impl RestoreNotice {
         };
         let next = Self {
             sign: sign.to_owned(),
-            runs: open.iter().filter_map(entry).collect(),
+            runs: open
+                .iter()
+                .filter(|run| !is_watch(run))
+                .filter_map(entry)
+                .collect(),
         };
         serde_json::to_string(&next).map_err(|error| unusable(&error))
     }

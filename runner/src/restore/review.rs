@@ -368,7 +368,7 @@ impl Runner {
     }
 
     async fn ask_cluster(&self, id: &str) -> ClusterReport {
-        match answered(self.reach_witness(id)).await {
+        match answered(self.connect_to(id)).await {
             Ok(cluster) => ClusterReport {
                 positions: answered(read_positions(&cluster)).await,
                 state: (answered(describe(&cluster)).await)

@@ -24,6 +24,7 @@ use crate::identity::hostname;
 use crate::journal::is_of_one_run;
 use crate::locate::{ReachedCluster, no_context};
 use crate::runner::{Runner, RunnerFuture};
+use crate::watch::is_watch;
 
 /// How long a cluster that is not being driven gets to answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
@@ -256,7 +257,7 @@ impl Runner {
             let runner = self.clone();
             let call = call.clone();
             calls.spawn(within(WRITE_LIMIT, async move {
-                let cluster = runner.reach_witness(&id).await?;
+                let cluster = runner.connect_to(&id).await?;
                 call(cluster).await
             }));
         }
@@ -270,7 +271,8 @@ impl Runner {
         answers
     }
 
-    pub(super) async fn reach_witness(&self, id: &str) -> Result<Arc<Cluster>, Failure> {
+    /// Connects for reading to the cluster with this id, and to no other.
+    pub async fn connect_to(&self, id: &str) -> Result<Arc<Cluster>, Failure> {
         let quiet = self.reporting_to(|_| {});
         let ReachedCluster { cluster, .. } = quiet.reach(Some(id), self.candidates(id)).await?;
         cluster.check_identity(id).map_err(|_| no_context(id))?;
@@ -293,6 +295,9 @@ impl Runner {
 
 /// The clusters whose leases have a run's position, if they have a lease.
 pub(super) fn witnesses_of(run: &OpenRun) -> Vec<String> {
+    if is_watch(run) {
+        return Vec::new();
+    }
     let Some(input) = fleet_input(run) else {
         return Vec::from_iter(run.cluster.clone().filter(|id| id != Cluster::NONE));
     };

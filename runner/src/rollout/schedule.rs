@@ -62,16 +62,10 @@ impl WorkProfile {
                 part.rest += step.p50_seconds.max(gap.unwrap_or_default().as_secs());
             }
         }
-        let end_of = |last: &PlannedStep| {
-            Some(
-                last.expected_at?
-                    .plus(Duration::from_secs(last.p50_seconds)),
-            )
-        };
         Self {
             calendar: plan.calendar.clone(),
             parts,
-            ends: plan.steps.last().and_then(end_of),
+            ends: plan.ends(),
         }
     }
 

@@ -56,7 +56,7 @@ pub(crate) async fn deliver(
                 if answer.is_none() && group.undriven().await.is_err() {
                     return Err(Failure::new(
                         FailureClass::Unavailable,
-                        format!("the worker stopped before it answered a request for run {run:#}"),
+                        format!("the runner stopped before it answered a request for run {run:#}"),
                         format!("`windlass history {run:#}` shows whether it was recorded"),
                     ));
                 }

@@ -62,7 +62,7 @@ impl WorkerNotice {
 
     fn text(&self) -> Result<String, Failure> {
         serde_json::to_string(self).map_err(|error| {
-            let message = format!("the worker's progress can't be written as JSON: {error}");
+            let message = format!("the runner's progress can't be written as JSON: {error}");
             Failure::new(FailureClass::Failed, message, "please report this bug")
         })
     }

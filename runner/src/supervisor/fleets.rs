@@ -85,7 +85,7 @@ impl Supervisor {
 
     /// A wait for a child keeps a fleet's worker busy, also if only a person can move that child.
     pub(super) fn stop_waiting_fleets(&mut self) {
-        if self.setup.until != Until::Settled || self.is_stopping {
+        if self.setup.until != Until::Settled || self.is_stopping || self.is_watching() {
             return;
         }
         let own = self.lingering.busy(&self.clusters).into_iter();

@@ -14,6 +14,7 @@ use crate::identity::{BUILD, hostname};
 use crate::ownership::Ownership;
 use crate::restore::WitnessedJournal;
 use crate::shared::UnitClaim;
+use crate::watch::is_watch;
 
 /// After an outage, another server may reach the cluster first: a renewal can hang for 30 seconds.
 const YIELD_AFTER: Duration = Duration::from_secs(45);
@@ -27,6 +28,9 @@ impl Supervisor {
             .collect();
         if let Some(fleet) = open.iter().find(|run| fleet_key(run).is_some()) {
             return self.claim_fleet(cluster, fleet.clone());
+        }
+        if let Some(watch) = open.iter().find(|run| is_watch(run)) {
+            return self.claim_watch(cluster, watch.clone());
         }
         let runner = self.reporting_waits(cluster);
         let journal = self.setup.journal;
@@ -52,7 +56,7 @@ impl Supervisor {
             metrics,
             ..
         } = &self.setup;
-        runner.set_clock(cluster, &claim.clock);
+        runner.set_clock(self.cluster_id(cluster), &claim.clock);
         for wanted in self.open_on(cluster).filter(|_| claim.fleet.is_none()) {
             runner.warn_of_plain_http(&wanted.run.state, &claim.cluster);
         }
@@ -64,7 +68,7 @@ impl Supervisor {
             } else {
                 Until::Ended
             },
-            cluster: Some(cluster.to_owned()),
+            cluster: Some(self.cluster_id(cluster).to_owned()),
             epoch: claim.ownership.as_ref().map(Ownership::epoch),
             barrier: claim.replication.barrier.clone(),
             ..WorkerOptions::default()
@@ -167,7 +171,7 @@ impl Supervisor {
 fn fenced() -> Failure {
     Failure::new(
         FailureClass::Busy,
-        "a lease that the run needs was lost; this worker has stopped and changed nothing since",
+        "a lease that the run needs was lost; this runner has stopped and changed nothing since",
         "wait until its new holder is done, then `windlass resume`",
     )
 }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::watch;
 use windlass_engine::Worker;
 
+use super::watches::is_watch_key;
 use super::{ClusterPhase, Supervisor};
 
 pub(super) struct Lingering {
@@ -55,6 +56,7 @@ impl Lingering {
     ) -> Vec<&'a ClusterPhase> {
         let lingering = self.clusters.borrow();
         let busy = phases.iter().filter(|(cluster, phase)| match phase {
+            _ if is_watch_key(cluster) => false,
             ClusterPhase::Driving(..) => !lingering.contains(*cluster),
             ClusterPhase::StandingBy(_) => false,
             ClusterPhase::Claiming(_) | ClusterPhase::Releasing | ClusterPhase::Resting(_) => true,
@@ -66,7 +68,7 @@ impl Lingering {
 impl Supervisor {
     pub(super) fn dismiss_if_all_linger(&self) {
         if !self.is_server() {
-            let is_busy = !self.lingering.busy(&self.clusters).is_empty();
+            let is_busy = self.is_watching() || !self.lingering.busy(&self.clusters).is_empty();
             (self.lingering.is_wanted)
                 .send_if_modified(|it| std::mem::replace(it, is_busy) != is_busy);
         }

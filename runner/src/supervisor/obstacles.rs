@@ -6,10 +6,11 @@ use tokio::task::AbortHandle;
 use windlass_engine::RunId;
 use windlass_engine::journal::LockOwner;
 
+use super::watches::is_watch_key;
 use super::{ClusterNews, ClusterPhase, Supervisor};
 use crate::claim::{ClusterClaim, claimed_by};
 use crate::event::RunnerEvent;
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureClass};
 use crate::locate::{no_context, unlocated};
 use crate::ownership::claim_lost;
 use crate::runner::Runner;
@@ -90,13 +91,13 @@ impl Supervisor {
         }
     }
 
-    /// A server tries again later; any other worker leaves the cluster's runs.
+    /// A server or a watch tries again later; any other worker leaves the cluster's runs.
     pub(super) fn give_up(&mut self, cluster: &str, failure: &Failure) {
         let runs = self.open_ids(cluster);
         let why = failure.with_next();
         if runs.is_empty() {
             // Losing the lease after the last step does no harm.
-        } else if self.is_server() {
+        } else if self.is_server() || is_watch_key(cluster) && failure.kind != FailureClass::Usage {
             self.set_obstacle(cluster, why);
             self.pause(cluster, ClusterPhase::Resting);
         } else if *failure == no_context(cluster) {
@@ -130,7 +131,10 @@ impl Supervisor {
     pub(super) fn set_obstacle(&mut self, cluster: &str, why: String) {
         if self.obstacles.get(cluster) != Some(&why) {
             self.setup.runner.report(RunnerEvent::ClusterNotDriven {
-                cluster: &self.setup.runner.cluster_label(Some(cluster)),
+                cluster: &self
+                    .setup
+                    .runner
+                    .cluster_label(Some(self.cluster_id(cluster))),
                 cause: &why,
             });
             self.obstacles.insert(cluster.to_owned(), why);

@@ -22,6 +22,7 @@ use crate::journal::{
 };
 use crate::replica::has_replica;
 use crate::runner::Runner;
+use crate::watch::is_watch;
 
 /// What became of one run.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -159,14 +160,19 @@ impl JournalCopy<'_> {
             fleet.workflow == FLEET && fleet.ended.is_none() && run.cluster.iter().all(names)
         };
         let is_rival = |other: &OpenRun| {
-            other.run != run.run && other.ended.is_none() && other.cluster == run.cluster
+            other.run != run.run
+                && other.ended.is_none()
+                && other.cluster == run.cluster
+                && !is_watch(other)
         };
-        if self.runs.iter().any(is_its_fleet) {
+        if is_watch(run) {
+            Some("an open watch does not move; end it with `windlass cancel`")
+        } else if self.runs.iter().any(is_its_fleet) {
             Some("a fleet and the runs on its clusters don't move; let the fleet end first")
         } else if run.paused.is_none() {
-            Some("it is open and not paused; pause it with `windlass pause`, then stop its worker")
+            Some("it is open and not paused; pause it with `windlass pause`, then stop its runner")
         } else if has_replica(&self.source.dir) {
-            Some("its mirror could revive it; end that with `windlass resume --mirror none`")
+            Some("its replica could revive it; end that with `windlass resume --replica none`")
         } else if history.iter().any(is_from_mirror) {
             Some("it was adopted, so its cluster's lease names this journal; finish it here")
         } else if self.present.iter().any(is_rival) {

@@ -31,8 +31,8 @@ impl Runner {
         let journal = self.view()?;
         if has_replica(&journal.dir) {
             return Err(Failure::usage(
-                "a journal with a mirror can't be pruned: the mirror would no longer match it",
-                "end the mirror with `windlass resume --mirror none`",
+                "a journal with a replica can't be pruned: the replica would no longer match it",
+                "end the replica with `windlass resume --replica none`",
             ));
         }
         let runs = all_runs(&journal)?;
@@ -44,12 +44,8 @@ impl Runner {
             let keys = run.held.keys();
             keys.map(|key| holder(key).unwrap_or(run.run)).collect()
         };
-        // A directory keeps every run that ended with a change, even one that a later run reverted.
-        let is_holding = |run: &OpenRun| {
-            let is_own = |owner| owner == run.run && moved_to(run).is_none();
-            let mut owners = holders_of(run).into_iter();
-            owners.any(|owner| is_own(owner) || !self.is_shared())
-        };
+        let is_holding =
+            |run: &OpenRun| moved_to(run).is_none() && holders_of(run).contains(&run.run);
         for left in runs
             .iter()
             .filter(|run| run.ended.is_some() && is_holding(run))
@@ -112,6 +108,7 @@ impl Runner {
                 store.delete_value(&arrival_key(run))?;
                 plan.removed.push(run);
             }
+            view.forget_reverted(&plan.removed)?;
             return Ok(plan);
         }
         // The lock comes first, so that no run is added between the exports and the removal.
@@ -121,7 +118,8 @@ impl Runner {
             archive(&view, *run)?;
         }
         self.keep_stops(&plan)?;
-        journal.prune(plan.cutoff)?;
+        journal.prune_reverted(plan.cutoff, &plan.removed)?;
+        view.forget_reverted(&plan.removed)?;
         Box::new(journal).close()?;
         Ok(plan)
     }

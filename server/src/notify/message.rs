@@ -8,7 +8,7 @@ use windlass_activities::fleet::StartChild;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{Activity as _, Event, Record, Timestamp};
 use windlass_runner::report::explain::explain;
-use windlass_runner::report::format;
+use windlass_runner::report::{format, replica};
 use windlass_workflows::fleet::child_id;
 
 use super::notice::{Need, Notice, NotifyEvent, explain_command, needs, safe_line};
@@ -100,6 +100,7 @@ pub(super) fn announcement(run: &TrackedRun, record: &Record) -> Option<Need> {
         return needs(&run.watched, run.now()).pop();
     };
     let state = run.state();
+    let from = replica::origin(from);
     let text = format!("{by} took the run over on {host}, from {from}");
     Some(Need {
         key: format!("{}/taken-over/{}", record.run, record.seq),

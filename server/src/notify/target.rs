@@ -107,11 +107,12 @@ const fn type_and_title(event: NotifyEvent) -> (&'static str, &'static str) {
         NotifyEvent::WindowEnding => ("windlass.window.ending", "Window ends soon"),
         NotifyEvent::Ended => ("windlass.run.ended", "Run ended"),
         NotifyEvent::ClusterFailed => ("windlass.fleet.cluster_failed", "Cluster failed"),
+        NotifyEvent::Warning => ("windlass.watch.warning", "Warning"),
         NotifyEvent::TakenOver => ("windlass.run.taken_over", "Run taken over"),
         NotifyEvent::Wave => ("windlass.wave.started", "Wave started"),
         NotifyEvent::Interference => ("windlass.run.interference", "Interference"),
         NotifyEvent::WindowMissed => ("windlass.window.missed", "Window missed"),
-        NotifyEvent::Stopped => ("windlass.run.stopped", "Worker stopped"),
+        NotifyEvent::Stopped => ("windlass.run.stopped", "Runner stopped"),
     }
 }
 

@@ -13,7 +13,8 @@ use serde_json::{Value, json};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
-use tokio_tungstenite::tungstenite::protocol::Role;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role};
 
 use super::body::ResponseBody;
 use super::query::QueryParams;
@@ -237,7 +238,12 @@ where
     socket
         .feed(message(STATUS, status(output.code).to_string().as_bytes()))
         .await?;
-    socket.close(None).await?;
+    // `oc exec` takes any other end for a failure.
+    let normal = CloseFrame {
+        code: CloseCode::Normal,
+        reason: "".into(),
+    };
+    socket.close(Some(normal)).await?;
     // Discard messages until the peer closes too.
     while let Some(Ok(_)) = socket.next().await {}
     Ok(())

@@ -657,8 +657,9 @@ impl ApiService {
         {
             return prometheus::answer_probe(monitoring, parts, body, self.store().clock().now());
         }
-        if let Some(answer) = discovery::answer(&self.inner.store.served(), path, &accept)
-            .or_else(|| openapi::answer(path, &accept))
+        let served = crate::store::policies::discoverable(self.store());
+        if let Some(answer) =
+            discovery::answer(&served, path, &accept).or_else(|| openapi::answer(path, &accept))
         {
             return Ok(answer);
         }
@@ -677,7 +678,7 @@ impl ApiService {
             .inner
             .updates
             .get()
-            .ok_or_else(ApiError::no_such_path)?;
+            .ok_or_else(|| ApiError::new(404, "NotFound", "a dump has no update service"))?;
         let unreachable = || {
             ApiError::new(
                 503,

@@ -131,7 +131,8 @@ impl Containers for MachineDaemons {
         let words: Vec<&str> = command.iter().map(String::as_str).collect();
         let output = match words.as_slice() {
             ["chroot", "/rootfs", words @ ..]
-                if label(&pod, "app") == Some(DAEMON) && container == DAEMON =>
+                if label(&pod, "app").or(label(&pod, "k8s-app")) == Some(DAEMON)
+                    && container == DAEMON =>
             {
                 Some(self.run(text(&pod, "/spec/nodeName"), words))
             }

@@ -36,3 +36,14 @@ pub const WEBHOOKS: ResourceType = builtin(
     ],
     &[],
 );
+/// Served only from a dump.
+pub const MUTATINGWEBHOOKS: ResourceType = builtin(
+    GROUP,
+    "v1",
+    [
+        "mutatingwebhookconfigurations",
+        "mutatingwebhookconfiguration",
+        "MutatingWebhookConfiguration",
+    ],
+    &[],
+);

@@ -34,6 +34,17 @@ pub(crate) fn is_served(store: &Store, r: &ResourceType) -> bool {
                 })
 }
 
+/// The resources that discovery lists. `oc` finds the policies only there.
+pub(crate) fn discoverable(store: &Store) -> Vec<&'static ResourceType> {
+    let mut all = store.served().to_vec();
+    for resource in [&POLICIES, &BINDINGS] {
+        if !all.contains(&resource) && is_served(store, resource) {
+            all.push(resource);
+        }
+    }
+    all
+}
+
 /// Denies a write that unpauses a held pool. `exists` tells whether an object is stored.
 pub(super) fn admit(
     r: &ResourceType,

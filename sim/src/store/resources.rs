@@ -86,14 +86,18 @@ pub fn every() -> impl Iterator<Item = &'static ResourceType> {
     ALL.iter().chain(HOSTED).chain(LAYERED).copied()
 }
 
+/// The resources whose objects may come from a file.
+pub(crate) fn loadable() -> impl Iterator<Item = &'static ResourceType> {
+    every().chain([&MUTATINGWEBHOOKS, &WEBHOOKS])
+}
+
 /// Finds a resource by its path.
 pub fn find(group: &str, version: &str, plural: &str) -> Option<&'static ResourceType> {
-    let mut all = every().chain([
+    let mut all = loadable().chain([
         &PINNEDIMAGESETS,
         &CONTROLPLANEMACHINESETS,
         &POLICIES,
         &BINDINGS,
-        &WEBHOOKS,
     ]);
     all.find(|r| r.plural == plural && r.group == group && r.version == version)
 }

@@ -38,5 +38,5 @@ pub(crate) fn apply(store: &Store, object: &Value) -> Result<(), ApiError> {
 /// The resource under which a kind is served.
 pub(crate) fn served_as(api_version: &str, kind: &str) -> Option<&'static ResourceType> {
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-    resources::every().find(|r| r.kind == kind && r.group == group && r.version == version)
+    resources::loadable().find(|r| r.kind == kind && r.group == group && r.version == version)
 }

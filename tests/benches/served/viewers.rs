@@ -54,7 +54,7 @@ pub(crate) fn cost_to_commits(served: &Served) {
     };
     let cost = 100.0 * (1.0 - median((0..PAIRS).map(pair).collect()));
     report(
-        "50 viewers cost a saturated worker, in commits/s",
+        "50 viewers cost a saturated runner, in commits/s",
         cost,
         "%",
         5.0,
@@ -88,7 +88,7 @@ fn commits_per_second(served: &Served) -> f64 {
         {
             let text = format!("note {commits}");
             let request = user_request(*run, None, Action::Note { text });
-            let answer = worker.send(request).await.expect("the worker answers");
+            let answer = worker.send(request).await.expect("the runner answers");
             answer.expect("the note is accepted");
             commits += 1;
         }

@@ -167,7 +167,7 @@ fn what_etcd_lacks_is_refused_with_its_address() {
     for args in [
         &["repair"][..],
         &["adopt", "--from", "mirror"],
-        &["resume", "--mirror", "mirror"],
+        &["resume", "--replica", "mirror"],
         &["rehearse", "eus-update", "--journal", &both.shared],
     ] {
         refused(&both.user, args, 2, &both.shared);

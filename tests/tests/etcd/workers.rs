@@ -377,7 +377,7 @@ fn of_three_starts_at_once_a_server_gets_one() {
     };
     let _server = site.server();
     let said = start_three_at_once(&site);
-    assert!(said.contains("handed to the running workers"), "{said}");
+    assert!(said.contains("handed to the active runners"), "{said}");
 }
 
 #[test]

@@ -232,7 +232,7 @@ fn a_closed_terminal_and_the_window_that_is_then_missed_are_reported() {
     worker.signal(Signal::HUP);
     await_exit(&mut worker);
     let stopped = format!(
-        "stopped: no worker drives this run; resume before {}\n",
+        "stopped: no runner drives this run; resume before {}\n",
         shown(opens)
     );
     assert_eq!(site.notified(), stopped, "{}", worker.log());
@@ -293,7 +293,7 @@ fn the_printed_command_keeps_a_run_going_without_a_terminal() {
     kill_process(pid, Signal::TERM).unwrap();
     await_text("continues the open runs", log);
     let stopped = format!(
-        "stopped: no worker drives this run; resume before {}\n",
+        "stopped: no runner drives this run; resume before {}\n",
         shown(opens)
     );
     // The command can outlive the server.
@@ -429,7 +429,7 @@ fn another_machine_finds_a_lost_run_and_takes_it_over() {
 fn without_a_replica_a_new_run_takes_over_what_the_lost_one_marked() {
     let site = Site::new(6000.0);
     let options = [
-        "--mirror",
+        "--replica",
         "none",
         "--enforce-pause",
         "--canary",
@@ -493,7 +493,7 @@ fn a_default_replica_that_is_left_is_removed() {
             &["is open on this cluster", REMOVAL],
         );
 
-        site.resume_briefly(run, &["--mirror", place]);
+        site.resume_briefly(run, &["--replica", place]);
         expect(
             &other,
             &["adopt", "--from", "cluster"],
@@ -502,7 +502,7 @@ fn a_default_replica_that_is_left_is_removed() {
         );
 
         // It was not marked as ended.
-        site.resume_briefly(run, &["--mirror", "cluster"]);
+        site.resume_briefly(run, &["--replica", "cluster"]);
         expect(&other, &["status"], 4, &["is open on this cluster"]);
     }
 }
@@ -513,7 +513,7 @@ fn the_config_file_does_not_override_a_remembered_none() {
     let config = site.laptop.path("config.yaml");
     fs::write(&config, "mirror: cluster\n").unwrap();
     site.laptop.env("WINDLASS_CONFIG", config);
-    let (worker, run, _) = site.start_before_window(&["--mirror", "none"]);
+    let (worker, run, _) = site.start_before_window(&["--replica", "none"]);
     worker.terminate();
     site.resume_briefly(run, &[]);
     let adopt = ["adopt", "--from", "cluster"];
@@ -523,7 +523,7 @@ fn the_config_file_does_not_override_a_remembered_none() {
 #[test]
 fn the_default_replica_can_be_required() {
     let site = Site::new(600.0);
-    let _started = site.start_before_window(&["--mirror-required"]);
+    let _started = site.start_before_window(&["--replica-required"]);
     let status = site.laptop.succeed(&["status", "-o", "json"]);
     let status: Value = serde_json::from_str(&status).unwrap();
     assert_eq!(status["mirror"]["required"], true, "{status}");

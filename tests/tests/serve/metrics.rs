@@ -250,7 +250,7 @@ fn a_simulated_update_is_measured() {
     // At this speed the first hop takes over a minute, so a scrape is certain to see it.
     served.simulate(1, &["--speed", "60"]);
     fs::create_dir(served.path("mirror")).unwrap();
-    served.serve(&["--mirror", served.path("mirror").to_str().unwrap()]);
+    served.serve(&["--replica", served.path("mirror").to_str().unwrap()]);
     let run = served.start_gated(0);
     let scrape = await_sample(
         &served,

@@ -293,6 +293,15 @@ fn a_wait_for_a_window_has_countdowns_and_the_steps_to_come() {
     assert_says(&first, &[&opens, "Latest safe start in", "Window ends in"]);
     // The days until the window are not work.
     assert_says(&first, &["· about 3 h"]);
+    let records = served.records(run);
+    let plan = records
+        .iter()
+        .find_map(|it| windlass_runner::plan_in(&it.event));
+    let ends = plan.unwrap().ends().unwrap().to_datetime();
+    let ends = ends.format("ends about %Y-%m-%d %H:%M UTC").to_string();
+    assert_says(&first, &[&ends]);
+    let status = served.succeed(&["status"]);
+    assert!(status.contains(&ends), "{status}");
     assert!(between(&first, "Window opens", "</time>").contains("data-speed=\"60"));
     let timeline = page(&served, &format!("/runs/{run}/timeline"));
     let expected = format!("Still to come · {day} UTC 10:00");

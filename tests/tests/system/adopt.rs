@@ -99,7 +99,7 @@ impl Harness {
                 read_cluster(&cluster).await
             }
         };
-        adoptable(&copies.expect("the mirror is readable")).expect("one history")
+        adoptable(&copies.expect("the replica is readable")).expect("one history")
     }
 
     fn command(&self, laptop: &str, args: &[&str]) -> Command {
@@ -136,7 +136,7 @@ impl Harness {
                 "--to",
                 "4.18",
                 "--yes",
-                "--mirror",
+                "--replica",
                 &mirror,
             ],
             flags,
@@ -227,7 +227,7 @@ impl Harness {
         let known = events(&mirrored.records);
         assert!(
             ours.starts_with(&known),
-            "seed {seed}: the history goes on from what the mirror had"
+            "seed {seed}: the history goes on from what the replica had"
         );
         let adoptions = ours
             .iter()
@@ -267,7 +267,7 @@ async fn adoption_from_required_replica_resumes_without_repeating_steps() {
         ]
     }) {
         let harness = Harness::new(seed, mirror).await;
-        let run = harness.first_laptop(&["--mirror-required"]).await;
+        let run = harness.first_laptop(&["--replica-required"]).await;
         assert!(run.required, "seed {seed}");
         let status = harness.run("a", &["status", &run.run.to_string()]).await;
         assert!(
@@ -293,7 +293,7 @@ async fn adoption_from_required_replica_resumes_without_repeating_steps() {
             output_text(&adopted)
         );
         assert!(
-            output_text(&adopted).contains("the mirror was required: it has every change"),
+            output_text(&adopted).contains("the replica was required: it has every change"),
             "seed {seed}: {}",
             output_text(&adopted)
         );
@@ -358,7 +358,7 @@ async fn adoption_from_optional_replica_needs_manual_review() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replica_is_not_authoritative_after_another_adoption() {
     let harness = Harness::new(1, ReplicaLocation::Cluster).await;
-    let run = harness.first_laptop(&["--mirror-required"]).await;
+    let run = harness.first_laptop(&["--replica-required"]).await;
     let adopted = harness
         .run(
             "b",
@@ -367,7 +367,7 @@ async fn replica_is_not_authoritative_after_another_adoption() {
                 "--from",
                 "cluster",
                 "--no-drive",
-                "--mirror",
+                "--replica",
                 "none",
             ],
         )
@@ -379,7 +379,7 @@ async fn replica_is_not_authoritative_after_another_adoption() {
         journal(&harness.path("b"))
     );
     for _ in 0..2 {
-        let adopt = ["adopt", "--from", "cluster", "--mirror", "none"];
+        let adopt = ["adopt", "--from", "cluster", "--replica", "none"];
         let adopted = harness.run("c", &adopt).await;
         assert_eq!(adopted.status.code(), Some(3), "{}", output_text(&adopted));
         assert!(
@@ -396,9 +396,9 @@ async fn replica_is_not_authoritative_after_another_adoption() {
                 "adopt",
                 "--from",
                 "cluster",
-                "--mirror",
+                "--replica",
                 "cluster",
-                "--mirror-required",
+                "--replica-required",
             ],
         )
         .await;
@@ -476,7 +476,7 @@ fn assert_exit(output: &Output, code: i32, message: &str) {
 async fn repaired_journal_behind_its_replica_must_adopt() {
     for mirror in [ReplicaLocation::Share, ReplicaLocation::Cluster] {
         let harness = Harness::new(1, mirror).await;
-        let run = harness.first_laptop(&["--mirror-required"]).await;
+        let run = harness.first_laptop(&["--replica-required"]).await;
         let id = run.run.to_string();
         let done = harness.writes();
         damage(&harness.path("a"));
@@ -487,7 +487,10 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
             .await;
         assert!(unpaused.status.success(), "{}", output_text(&unpaused));
         let assert_suggests_adopt = |refused: &Output| {
-            let next = format!(" adopt --from {}`, or use another mirror", harness.mirror());
+            let next = format!(
+                " adopt --from {}`, or use another replica",
+                harness.mirror()
+            );
             assert_exit(refused, 1, &next);
         };
         for args in [&["resume", &id, "--yes"][..], &["resume", "--yes"]] {
@@ -507,13 +510,13 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
         assert_eq!(
             harness.writes(),
             done,
-            "nothing is changed beside the mirror"
+            "nothing is changed beside the replica"
         );
         assert_only_run(&harness.path("a"), &run);
         assert_eq!(
             harness.adoptable().await,
             std::slice::from_ref(&run),
-            "the mirror is as it was"
+            "the replica is as it was"
         );
         // The repair's record conflicts with the replica's.
         let again = harness
@@ -548,9 +551,9 @@ async fn two_live_laptops_never_drive_the_same_run() {
         "--to",
         "4.18",
         "--yes",
-        "--mirror",
+        "--replica",
         &share,
-        "--mirror-required",
+        "--replica-required",
     ];
     let mut first = harness.command("a", &start).spawn().expect("it starts");
     let started = async {
@@ -579,7 +582,7 @@ async fn two_live_laptops_never_drive_the_same_run() {
     let ends = tokio::time::timeout(TIMEOUT, first.wait_with_output());
     let (ousted, adopted) = tokio::join!(ends, harness.run("b", &by_force));
     let ousted = ousted.expect("it stops by itself").expect("it ends");
-    assert_exit(&ousted, 5, "this worker has stopped");
+    assert_exit(&ousted, 5, "this runner has stopped");
     assert!(adopted.status.success(), "{}", output_text(&adopted));
     let done = harness.writes();
     for (args, code) in [

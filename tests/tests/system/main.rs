@@ -73,6 +73,7 @@ mod reboot_ssh;
 mod release_mirror;
 mod released_runs;
 mod rhel;
+mod runbook;
 mod runner;
 mod shim;
 mod single_node;

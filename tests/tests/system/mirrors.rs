@@ -107,7 +107,7 @@ impl Harness {
         let table = self.expect(0, &["status"]).await;
         let row = table
             .lines()
-            .find_map(|line| line.strip_prefix("mirror "))
+            .find_map(|line| line.strip_prefix("replica "))
             .unwrap_or_default()
             .trim()
             .to_owned();
@@ -162,7 +162,7 @@ fn moved(from: &Path, to: &Path) {
 /// lease is kept after a refusal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_replica_is_not_authoritative_after_a_switch() {
-    let harness = Harness::new(&["--mirror", "one", "--mirror-required"]).await;
+    let harness = Harness::new(&["--replica", "one", "--replica-required"]).await;
     assert_eq!(harness.share("one"), (true, 1));
     let one = harness.path("one").display().to_string();
     let (row, object) = harness.mirror().await;
@@ -178,7 +178,7 @@ async fn old_replica_is_not_authoritative_after_a_switch() {
     });
     assert_eq!(object, expect);
     harness
-        .expect(3, &["resume", "--mirror", "two", "--mirror-required"])
+        .expect(3, &["resume", "--replica", "two", "--replica-required"])
         .await;
     assert_eq!(
         (harness.share("one"), harness.share("two")),
@@ -186,10 +186,10 @@ async fn old_replica_is_not_authoritative_after_a_switch() {
     );
     moved(&harness.path("two"), &harness.path("away"));
     for place in ["cluster", "one", "none"] {
-        let output = harness.expect(1, &["resume", "--mirror", place]).await;
+        let output = harness.expect(1, &["resume", "--replica", place]).await;
         let two = harness.path("two").display().to_string();
         let expect = format!(
-            "the mirror {two} is still marked as required, and that can't be changed: there is no \
+            "the replica {two} is still marked as required, and that can't be changed: there is no \
              such directory"
         );
         assert!(
@@ -200,14 +200,14 @@ async fn old_replica_is_not_authoritative_after_a_switch() {
         assert_eq!(
             harness.mirror().await.1["target"],
             two,
-            "{place}: it is still the mirror"
+            "{place}: it is still the replica"
         );
         assert!(harness.is_free(), "{place}");
     }
     assert_eq!(harness.in_cluster().await, (false, 0));
     moved(&harness.path("away"), &harness.path("two"));
     harness
-        .expect(3, &["resume", "--mirror", "cluster", "--mirror-required"])
+        .expect(3, &["resume", "--replica", "cluster", "--replica-required"])
         .await;
     assert_eq!(
         (harness.share("two"), harness.in_cluster().await),
@@ -218,7 +218,7 @@ async fn old_replica_is_not_authoritative_after_a_switch() {
     harness.expect(3, &["resume"]).await;
     assert_eq!(harness.in_cluster().await, (true, 1));
     harness
-        .expect(1, &["resume", "--mirror", "./cluster"])
+        .expect(1, &["resume", "--replica", "./cluster"])
         .await;
     assert_eq!(
         harness.in_cluster().await,
@@ -230,18 +230,18 @@ async fn old_replica_is_not_authoritative_after_a_switch() {
 /// Catches: no command gets the run past a share that is gone; the override leaves no record.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_required_replica_is_given_up_with_a_reason() {
-    let harness = Harness::new(&["--mirror", "one", "--mirror-required"]).await;
+    let harness = Harness::new(&["--replica", "one", "--replica-required"]).await;
     moved(&harness.path("one"), &harness.path("away"));
     for (code, args) in [
         (3, &["resume"][..]),
-        (1, &["resume", "--mirror", "two"]),
+        (1, &["resume", "--replica", "two"]),
         (2, &["cancel", "--abandon", "--reason", "gone"]),
     ] {
         let output = harness.expect(code, args).await;
-        assert!(output.contains("--mirror-lost"), "{args:?}: {output}");
+        assert!(output.contains("--replica-lost"), "{args:?}: {output}");
     }
-    let replace = ["resume", "--mirror", "two", "--mirror-required"];
-    let lost = |why| [&replace[..], &["--mirror-lost", why]].concat();
+    let replace = ["resume", "--replica", "two", "--replica-required"];
+    let lost = |why| [&replace[..], &["--replica-lost", why]].concat();
     harness.expect(2, &lost(" ")).await;
     harness.expect(3, &lost("the filer burned")).await;
     assert_eq!(harness.share("two"), (true, 1));
@@ -252,11 +252,11 @@ async fn a_lost_required_replica_is_given_up_with_a_reason() {
 /// Catches: `explain` says "in progress"; the step that waits keeps the cancelled run open.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_run_that_waits_for_a_lost_replica_says_so_and_can_be_cancelled() {
-    let harness = Harness::new(&["--mirror", "one", "--mirror-required"]).await;
+    let harness = Harness::new(&["--replica", "one", "--replica-required"]).await;
     moved(&harness.path("one"), &harness.path("away"));
     harness.expect(0, &["approve", "latest", "ack-hop-2"]).await;
     let cancel_when_held_up = async {
-        let held_up = "Held up: no change begins until the required mirror works";
+        let held_up = "Held up: no change begins until the required replica works";
         while !harness.expect(0, &["explain"]).await.contains(held_up) {}
         harness.expect(0, &["cancel", "--reason", "gone"]).await;
     };
@@ -270,15 +270,15 @@ async fn a_run_that_waits_for_a_lost_replica_says_so_and_can_be_cancelled() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn none_disables_the_replica() {
     for place in ["one", "cluster"] {
-        let harness = Harness::new(&["--mirror", place, "--mirror-required"]).await;
+        let harness = Harness::new(&["--replica", place, "--replica-required"]).await;
         let output = harness
-            .expect(2, &["resume", "--mirror", "none", "--mirror-required"])
+            .expect(2, &["resume", "--replica", "none", "--replica-required"])
             .await;
         assert!(
-            output.contains("--mirror-required needs a mirror"),
+            output.contains("--replica-required needs a replica"),
             "{output}"
         );
-        harness.expect(3, &["resume", "--mirror", "none"]).await;
+        harness.expect(3, &["resume", "--replica", "none"]).await;
         let vouches = if place == "one" {
             harness.share("one").0
         } else {
@@ -303,7 +303,7 @@ async fn none_disables_the_replica() {
 /// Catches: the error is not saved.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_reports_replica_lag_and_its_cause() {
-    let harness = Harness::new(&["--mirror", "one"]).await;
+    let harness = Harness::new(&["--replica", "one"]).await;
     harness
         .expect(0, &["note", "latest", "not replicated yet"])
         .await;
@@ -346,7 +346,7 @@ async fn status_reports_replica_lag_and_its_cause() {
 /// Catches: the missing permission is treated as a refusal; the lease is kept.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn in_cluster_replica_without_permission_is_refused_or_lags() {
-    let harness = Harness::new(&["--mirror", "cluster"]).await;
+    let harness = Harness::new(&["--replica", "cluster"]).await;
     let on = Match {
         resource: Some("secrets".to_owned()),
         namespace: Some("windlass".to_owned()),
@@ -360,9 +360,9 @@ async fn in_cluster_replica_without_permission_is_refused_or_lags() {
         }],
     });
     let missing = "permission missing: list secrets in namespace windlass";
-    let output = harness.expect(1, &["resume", "--mirror", "cluster"]).await;
+    let output = harness.expect(1, &["resume", "--replica", "cluster"]).await;
     let next =
-        "next: `windlass rbac WORKFLOW --mirror cluster` prints the roles that this login needs";
+        "next: `windlass rbac WORKFLOW --replica cluster` prints the roles that this login needs";
     assert!(
         output.contains(missing) && output.contains(next) && harness.is_free(),
         "{output}"
@@ -390,7 +390,7 @@ async fn in_cluster_replica_without_permission_is_refused_or_lags() {
     harness.expect(3, &["resume"]).await;
     assert_eq!(harness.mirror().await.0, "cluster: up to date");
     let output = harness
-        .expect(0, &["rbac", "eus-update", "--mirror", "cluster"])
+        .expect(0, &["rbac", "eus-update", "--replica", "cluster"])
         .await;
     assert!(output.contains("- secrets"), "{output}");
 }
@@ -400,7 +400,7 @@ async fn in_cluster_replica_without_permission_is_refused_or_lags() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn journal_restored_from_backup_catches_up_from_its_replica() {
     for place in ["one", "cluster"] {
-        let harness = Harness::new(&["--mirror", place]).await;
+        let harness = Harness::new(&["--replica", place]).await;
         let journal = harness.path("journal");
         let old = harness.path("old");
         let copied = std::process::Command::new("cp")
@@ -443,7 +443,7 @@ async fn journal_restored_from_backup_catches_up_from_its_replica() {
 /// Catches: `adopt` finds no open run, and the only way on, `--mirror none`, goes on with the run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_journal_gets_the_end_of_a_cancelled_run_from_its_replica() {
-    let harness = Harness::new(&["--mirror", "one"]).await;
+    let harness = Harness::new(&["--replica", "one"]).await;
     let journal = harness.path("journal");
     let old = harness.path("old");
     let mut copy = Command::new("cp");
@@ -463,7 +463,7 @@ async fn a_restored_journal_gets_the_end_of_a_cancelled_run_from_its_replica() {
 /// replicas are forgotten, or mistaken for this cluster's.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_cluster_replicates_only_its_own_runs() {
-    let harness = Harness::new(&["--mirror", "cluster", "--mirror-required"]).await;
+    let harness = Harness::new(&["--replica", "cluster", "--replica-required"]).await;
     let shape = ClusterShape {
         seed: 2,
         ..ClusterShape::default()
@@ -495,7 +495,7 @@ async fn each_cluster_replicates_only_its_own_runs() {
         assert!(status.contains("cluster, required: up to date"), "{status}");
     }
     // Switch replicas here. The other cluster's stays authoritative until a worker connects there.
-    on_other(3, &["resume", "--mirror", "one"]).await;
+    on_other(3, &["resume", "--replica", "one"]).await;
     assert_eq!(
         (
             harness.in_cluster().await,
@@ -503,7 +503,7 @@ async fn each_cluster_replicates_only_its_own_runs() {
         ),
         ((true, 1), (false, 1))
     );
-    on_other(3, &["resume", "--mirror", "none"]).await;
+    on_other(3, &["resume", "--replica", "none"]).await;
     harness.expect(3, &["resume"]).await;
     assert_eq!(
         harness.in_cluster().await,

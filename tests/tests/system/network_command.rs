@@ -67,7 +67,7 @@ fn mirrored_in_the_cluster() -> Migration {
     let mut migration = from_sdn();
     migration
         .start
-        .extend(["--mirror", "cluster", "--mirror-required"]);
+        .extend(["--replica", "cluster", "--replica-required"]);
     migration
 }
 

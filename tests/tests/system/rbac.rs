@@ -582,7 +582,7 @@ async fn command_roles_match_usage() {
             .iter()
             .all(|one| one.verb == "get" || one.verb == "list")
     );
-    let used = used_by_command("start cluster-update --to latest --yes --mirror none").await;
+    let used = used_by_command("start cluster-update --to latest --yes --replica none").await;
     compare("cluster-update --with alerts,secrets", &used);
     assert!(
         granted("cluster-update")

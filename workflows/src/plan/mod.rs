@@ -20,6 +20,7 @@ mod waits;
 mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::operators::ForecastRow;
@@ -30,10 +31,11 @@ pub use admission::DRY_RUN_CHECK;
 pub use commitments::Commitment;
 pub use describe::plan;
 pub use methods::MigrationMethod;
-pub use oracle::{Draft, DraftError, draft};
+pub use nights::PoolRounds;
+pub use oracle::{Draft, DraftError, draft, draft_along, draft_rest};
 pub use outline::{Canary, Outline, PlanSection, outline};
 pub use scope::{PlanScope, digest_of_options, has_goal};
-pub use sources::PlanSources;
+pub use sources::{PlanSources, is_step};
 
 /// A run's steps in order, with the information needed to approve it.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -156,6 +158,11 @@ impl Plan {
         (self.steps.iter()).filter(|step| !hooks::is_hook(&step.summary))
     }
 
+    /// When the run ends if it keeps to the plan.
+    pub fn ends(&self) -> Option<Timestamp> {
+        self.steps.last()?.expected_end()
+    }
+
     /// The gates that the plan names, in order; `--yes` approves these and no others.
     pub fn gates(&self) -> Vec<String> {
         let mut gates: Vec<String> = Vec::new();
@@ -226,6 +233,21 @@ impl PlannedStep {
     /// Whether the step stands for all rounds of a pool, which may take several windows.
     pub fn is_in_rounds(&self) -> bool {
         self.summary.ends_with(", round by round")
+    }
+
+    /// Its expected start plus its median time.
+    pub fn expected_end(&self) -> Option<Timestamp> {
+        let median = Duration::from_secs(self.p50_seconds);
+        Some(self.expected_at?.plus(median))
+    }
+
+    /// What to call `p90_seconds`. For a hop it is capped, far below the measured P90.
+    pub fn p90_label(&self) -> &'static str {
+        if self.summary.starts_with("wait until the control plane is ") {
+            "planned with"
+        } else {
+            "P90"
+        }
     }
 
     fn describe(&self) -> String {

@@ -2,10 +2,11 @@
 //! results of its steps.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
-use windlass_activities::card::{Card, PlanState, PlannedResult, Spread};
+use windlass_activities::card::{Card, ClusterActivity as _, PlanState, PlannedResult, Spread};
 use windlass_activities::kuryr::KuryrInventory;
 use windlass_activities::kuryr::capture::CaptureKuryr;
 use windlass_activities::network::check::{CheckMigration, MigrationReport};
@@ -15,15 +16,21 @@ use windlass_activities::preflight::{PlanFindings, PreflightReport};
 use windlass_activities::update::canary::{ChooseWaves, Waves};
 use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::estimate::{Estimates, at_once};
+use windlass_activities::update::machine_health::{HealthCheck, ListHealthChecks};
+use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::rhel::{FindRhelNodes, RhelNode};
 use windlass_activities::update::round::{AwaitRound, PoolProgress, RoundGoal};
-use windlass_activities::windows::{FindWindow, MissedWindow};
+use windlass_activities::windows::{FindWindow, MissedWindow, Placement};
 use windlass_cluster::{Cluster, PoolName};
 use windlass_engine::dry_run::{
     ActivityRequest, DryRun, DryRunError, DryRunStep, Oracle, PredictedResult, TimedStep, dry_run,
+    dry_run_from,
 };
-use windlass_engine::{ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
+use windlass_engine::{
+    Activity as _, ActivityError, Clock, FailureKind, Json, OpenRun, Record, Registry, RunId,
+    Timestamp,
+};
 
 use super::nights::Nights;
 use super::predicted::{is, results};
@@ -64,6 +71,26 @@ impl Draft {
     pub fn steps(&self) -> &[TimedStep] {
         &self.dry_run.deeds
     }
+
+    /// The windows of a pool that rolls in rounds, and how many nodes each has.
+    pub fn nights_of(&self, pool: &PoolName) -> &[(Placement, u32)] {
+        self.rounds_of(pool).map_or(&[], |it| &it.windows)
+    }
+
+    /// How much of its window a round of this pool needs.
+    pub fn round_needs(&self, pool: &PoolName) -> Duration {
+        let nodes = self.rounds_of(pool).map_or(0, |it| it.pool.nodes);
+        self.options.settings.round_needs(nodes, &[])
+    }
+
+    /// The same for a hop.
+    pub fn hop_needs(&self) -> Duration {
+        Duration::from_secs(self.options.settings.estimates().hop.p90_seconds)
+    }
+
+    fn rounds_of(&self, pool: &PoolName) -> Option<&Nights> {
+        self.nights.iter().find(|it| it.pool.name == *pool)
+    }
 }
 
 /// Why planning failed.
@@ -80,12 +107,70 @@ pub async fn draft(
     input: &Json,
     estimates: &Estimates,
 ) -> Result<Draft, DraftError> {
+    draft_along(cluster, clock, workflow, input, estimates, None).await
+}
+
+/// Like [`draft`], with a path to assume if no update graph can be read.
+pub async fn draft_along(
+    cluster: &Arc<Cluster>,
+    clock: &Arc<dyn Clock>,
+    workflow: &str,
+    input: &Json,
+    estimates: &Estimates,
+    assumed_path: Option<UpdatePath>,
+) -> Result<Draft, DraftError> {
+    draft_after(
+        Vec::new(),
+        cluster,
+        clock,
+        workflow,
+        input,
+        estimates,
+        assumed_path,
+    )
+    .await
+}
+
+/// Dry-runs the rest of an open run, in its newest calendar.
+///
+/// # Errors
+/// If a cluster read fails, or the history does not replay.
+pub async fn draft_rest(
+    cluster: &Arc<Cluster>,
+    clock: &Arc<dyn Clock>,
+    run: &OpenRun,
+    history: Vec<Record>,
+) -> Result<Draft, DraftError> {
+    let OpenRun {
+        workflow, input, ..
+    } = run;
+    let estimates = Options::of(workflow, input)
+        .unwrap_or_default()
+        .settings
+        .estimates();
+    draft_after(history, cluster, clock, workflow, input, &estimates, None).await
+}
+
+async fn draft_after(
+    history: Vec<Record>,
+    cluster: &Arc<Cluster>,
+    clock: &Arc<dyn Clock>,
+    workflow: &str,
+    input: &Json,
+    estimates: &Estimates,
+    assumed_path: Option<UpdatePath>,
+) -> Result<Draft, DraftError> {
     let registry = catalogue::register(Registry::new(), cluster);
     // The dry run reports an unreadable input.
-    let options = Options::of(workflow, input).unwrap_or_default();
+    let mut options = Options::of(workflow, input).unwrap_or_default();
+    if let Some((_, newest)) = crate::calendar::changes(&history).last() {
+        options.windows = Some(newest.clone());
+        options.settings.windows = Some(newest);
+    }
     let migration = options.migration.as_ref();
     let mut oracle = PlanOracle {
         registry: &registry,
+        continues: history.first().map(|record| record.run),
         clock,
         estimates: estimates.clone(),
         cards: catalogue::cards(),
@@ -100,6 +185,7 @@ pub async fn draft(
                 .unwrap_or(0),
         },
         settings: &options.settings,
+        assumed_path,
         pools: Vec::new(),
         nights: Vec::new(),
         windows: WindowFinder::default(),
@@ -109,7 +195,16 @@ pub async fn draft(
         findings: PlanFindings::default(),
         spreads: Vec::new(),
     };
-    let dry_run = dry_run(&registry, workflow, input, clock.now(), &mut oracle).await?;
+    let dry_run = if history.is_empty() {
+        dry_run(&registry, workflow, input, clock.now(), &mut oracle).await?
+    } else {
+        if cluster.check_openshift().is_ok() {
+            Box::pin(oracle.learn_pools())
+                .await
+                .map_err(DryRunError::Oracle)?;
+        }
+        Box::pin(dry_run_from(&registry, history, clock.now(), &mut oracle)).await?
+    };
     let mut spreads = std::mem::take(&mut oracle.spreads).into_iter();
     let of_step = |step: &DryRunStep| match step {
         DryRunStep::Activity { .. } => spreads.next().unwrap_or(Spread::REQUEST),
@@ -158,6 +253,8 @@ pub async fn draft(
 
 struct PlanOracle<'a> {
     registry: &'a Registry,
+    /// The open run whose rest is predicted.
+    continues: Option<RunId>,
     clock: &'a Arc<dyn Clock>,
     estimates: Estimates,
     cards: BTreeMap<&'static str, Card>,
@@ -165,6 +262,7 @@ struct PlanOracle<'a> {
     asked: BTreeMap<&'static str, Card>,
     state: PlanState,
     settings: &'a UpdateSettings,
+    assumed_path: Option<UpdatePath>,
     pools: Vec<PoolState>,
     windows: WindowFinder,
     nights: Vec<Nights>,
@@ -211,6 +309,7 @@ impl Oracle for PlanOracle<'_> {
             PlannedResult::Run => self
                 .read_with_retries(asked, now)
                 .await
+                .or_else(|error| self.assume_path(asked, error))
                 .and_then(|output| self.learn(asked, &card, output)),
             PlannedResult::Predicted(output) => Ok(output),
         };
@@ -235,6 +334,20 @@ impl Oracle for PlanOracle<'_> {
 }
 
 impl PlanOracle<'_> {
+    /// An open run may have listed them long ago.
+    async fn learn_pools(&mut self) -> Result<(), ActivityError> {
+        let list = ListPools {};
+        let asked = ActivityRequest {
+            activity: ListPools::NAME.as_str().to_owned(),
+            class: ListPools::EFFECT,
+            input: to_json(&list)?,
+            summary: list.summary(),
+            approval: None,
+        };
+        let output = self.read_with_retries(&asked, self.clock.now()).await?;
+        self.learn(&asked, &ListPools::card(), output).map(drop)
+    }
+
     /// Lets a pool's first round stand for all. So the steps of a plan, and its digest, are the same
     /// however the rounds fall into windows.
     fn roll_in_rounds(
@@ -244,10 +357,14 @@ impl PlanOracle<'_> {
     ) -> Option<PredictedResult> {
         let wait: AwaitRound = is::<AwaitRound>(asked).then(|| asked.input.to().ok())??;
         let mut pools = self.pools.iter().filter(|_| wait.goal == RoundGoal::Room);
-        let pool = pools.find(|pool| pool.name == wait.seen.pool)?;
+        let mut pool = pools.find(|pool| pool.name == wait.seen.pool)?.clone();
+        // Only an open run has seen the rollout.
+        if !wait.seen.target.as_str().is_empty() {
+            pool.updated = NonZeroU32::new(pool.nodes.saturating_sub(wait.seen.waiting));
+        }
         let waves = self.waves.as_ref().map_or(&[][..], |it| &it.waves);
         let has_rhel = (self.rhel.iter()).any(|it| *it.pool_among(waves) == pool.name);
-        let nights = Nights::of(self.settings, pool.clone(), now, has_rhel);
+        let nights = Nights::of(self.settings, pool, now, has_rhel);
         let takes = nights.ends.since(now);
         self.nights.push(nights);
         let result = to_json(&PoolProgress {
@@ -255,6 +372,17 @@ impl PlanOracle<'_> {
             ..wait.seen
         });
         Some(PredictedResult { result, takes })
+    }
+
+    fn assume_path(
+        &self,
+        asked: &ActivityRequest,
+        error: ActivityError,
+    ) -> Result<Json, ActivityError> {
+        match &self.assumed_path {
+            Some(path) if is::<ResolvePath>(asked) && error.code == "no-graph" => to_json(path),
+            _ => Err(error),
+        }
     }
 
     /// Retries a read for as long as an API server restart takes.
@@ -316,6 +444,15 @@ impl PlanOracle<'_> {
                 cluster: inventory.cluster.clone(),
                 ..KuryrInventory::default()
             })?;
+        } else if let Some(run) = self.continues
+            && is::<ListHealthChecks>(asked)
+        {
+            // The run's own pause may be over by then. It knows which it still keeps.
+            let mut checks: Vec<HealthCheck> = from_json(&output)?;
+            for check in &mut checks {
+                check.paused.take_if(|by| by.ends_with(&run.to_string()));
+            }
+            output = to_json(&checks)?;
         } else if is::<FindRhelNodes>(asked) {
             self.rhel = from_json(&output)?;
         } else if is::<ChooseWaves>(asked) {

@@ -85,6 +85,9 @@ pub struct Outline {
     /// What begins once the gates before it are approved.
     #[serde(skip)]
     pub commitments: Vec<Commitment>,
+    /// The activity of each step of the plan; empty for a gate or a wait for a window.
+    #[serde(skip)]
+    pub activities: Vec<String>,
 }
 
 #[expect(
@@ -150,7 +153,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
         approvals: plan.gates().len(),
         p50_seconds,
         p90_seconds,
-        ends: sources.draft.steps().last().map(|timed| timed.ends),
+        ends: plan.ends(),
         canaries,
         facts: [
             facts(sources, path.as_ref(), target.as_ref()),
@@ -163,6 +166,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
         ways,
         parts: parts(sources, &plan.steps),
         commitments: commitments(sources, &plan.steps),
+        activities: activity_names(sources, &plan.steps),
     };
     let is_plain = |known: &&Declaration| known.name == sources.workflow && known.is_plain();
     let mut outline = if outline.hosted_cluster.is_some() || CATALOGUE.iter().any(is_plain) {
@@ -175,6 +179,15 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
     outline.facts.extend(answer);
     outline.facts.extend(on_failure(sources.draft));
     outline
+}
+
+fn activity_names(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<String> {
+    let name = |step: &PlannedStep| {
+        let mut all = predicted(&sources.draft.dry_run).map(|(asked, _)| asked);
+        let asked = all.find(|asked| asked.summary == step.summary);
+        asked.map(|it| it.activity.clone()).unwrap_or_default()
+    };
+    steps.iter().map(name).collect()
 }
 
 /// For the workflows whose checks report what they will do.

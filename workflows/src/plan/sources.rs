@@ -56,7 +56,8 @@ pub(super) fn outage(sources: &PlanSources<'_>) -> Option<(u64, u64)> {
     ))
 }
 
-pub(super) fn is_step(asked: &ActivityRequest) -> bool {
+/// Whether a plan lists it.
+pub fn is_step(asked: &ActivityRequest) -> bool {
     let short_read = ["read-", "list-", "find-"]
         .iter()
         .any(|prefix| asked.activity.starts_with(prefix));

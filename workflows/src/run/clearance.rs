@@ -359,7 +359,7 @@ async fn judge_undone(run: &Run) -> WorkflowResult<()> {
     let name = format!("undone-{}", run.state().undone_gates);
     let question = format!(
         "Go on although another actor keeps undoing a change that this run relies on?\nThe last \
-         time, {}.\nA running worker restores it each time, but a node may reboot or be replaced \
+         time, {}.\nAn active runner restores it each time, but a node may reboot or be replaced \
          in between. Stop that actor, then approve. Rejecting ends the run.",
         all[last].what
     );

@@ -183,7 +183,7 @@ impl NodeUpgrade<'_> {
         let run = self.run;
         let name = self.name();
         run.status(format!(
-            "node {name} is slow to shut down; without a worker its VM stays off until `windlass \
+            "node {name} is slow to shut down; without a runner its VM stays off until `windlass \
              resume`"
         ));
         loop {
@@ -206,7 +206,7 @@ impl NodeUpgrade<'_> {
                 "Power off the VM of node {name}? Its guest has not shut down.{refusal}\nThat is \
                  like pulling the plug, and may damage its file systems. If the VM stops by \
                  itself, or you stop it, the run goes on without an answer. While the run \
-                 has no worker, the VM stays off until `windlass resume`.\nRejecting ends the \
+                 has no runner, the VM stays off until `windlass resume`.\nRejecting ends the \
                  run after another 30 minutes; if the guest still runs then, the node stays \
                  cordoned."
             );

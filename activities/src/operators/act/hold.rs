@@ -14,6 +14,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::{LIST_EXTENSIONS, LIST_SUBSCRIPTIONS, PATCH_EXTENSIONS, PATCH_SUBSCRIPTIONS};
 use crate::card::{ClusterActivity, Planning, card, minutes};
+use crate::operators::rules::shipped_holds;
 use crate::operators::{HeldSetting, OperatorId, hold_permissions};
 use crate::rbac::{Permission, READ_VERSION};
 use crate::text::requests::patch_line;
@@ -66,6 +67,31 @@ impl OperatorHold {
             Self::Extension(id) => format!("extension/{}/held", id.name),
             Self::Setting(it) => format!("setting/{}/{}/held", it.resource, it.field),
         }
+    }
+
+    /// Enough of a hold to find its objects. Of the settings, it knows those of the shipped rules.
+    pub(crate) fn of_key(key: &str) -> Option<Self> {
+        let id = |namespace: &str, name: &str| OperatorId {
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            package: String::new(),
+        };
+        match key.split('/').collect::<Vec<_>>()[..] {
+            ["subscription", namespace, name, "held"] => {
+                Some(Self::Subscription(id(namespace, name)))
+            }
+            ["extension", name, "held"] => Some(Self::Extension(id("", name))),
+            _ => shipped_holds()
+                .cloned()
+                .map(Self::Setting)
+                .find(|hold| hold.key() == key),
+        }
+    }
+
+    /// Whether an object still has the value that a run gave it.
+    pub(crate) async fn is_in_force(&self, cluster: &Cluster) -> Result<bool, ActivityError> {
+        let objects = self.objects(cluster).await?;
+        Ok(objects.iter().any(|object| self.mark(object).is_some()))
     }
 
     /// The change, and how to revert it by hand.

@@ -93,7 +93,7 @@ impl DatabaseDirectory {
             .unwrap_or("/")
     }
 
-    pub(super) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         self.0.rsplit('/').next().unwrap_or_default()
     }
 }

@@ -9,10 +9,12 @@ use windlass_cluster::command::CommandOutput;
 use windlass_cluster::exec::{CommandEffect, Exec};
 use windlass_cluster::text::hex;
 use windlass_cluster::views::{Pod, View as _};
-use windlass_cluster::{CallError, Cluster};
+use windlass_cluster::{CallError, Cluster, NodeName};
 use windlass_engine::{ActivityContext, ActivityError};
 
 use super::location::DiskLocation;
+use super::path::DatabaseDirectory;
+use crate::ovn::OvnNamespace;
 use crate::ovn::rollout::troubles;
 
 /// The image is usually present, but may need a slow pull. Shorter than the attempt timeout and pod
@@ -250,51 +252,68 @@ impl<'a> HostPod<'a> {
         (attempt.run.to_string(), attempt.command.0.to_string())
     }
 
-    /// The minimum needed to move another user's directory under SELinux: root, one capability and
-    /// no pod network. No grace period, so deletion is immediate.
     fn manifest(&self) -> Value {
         let (run, step) = self.owner();
-        json!({
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {
-                "name": self.name,
-                "namespace": self.place.namespace,
-                "labels": {OURS.0: OURS.1},
-                "annotations": {RUN: run, STEP: step},
-            },
-            "spec": {
-                "nodeName": self.place.node,
-                "hostNetwork": true,
-                "tolerations": [{"operator": "Exists"}],
-                "restartPolicy": "Never",
-                "activeDeadlineSeconds": LIFE_SECONDS,
-                "terminationGracePeriodSeconds": 0,
-                "automountServiceAccountToken": false,
-                "enableServiceLinks": false,
-                "containers": [{
-                    "name": CONTAINER,
-                    "image": self.image,
-                    "imagePullPolicy": "IfNotPresent",
-                    "command": ["sleep", LIFE_SECONDS.to_string()],
-                    "volumeMounts": [{"name": "origin", "mountPath": Self::MOUNTED}],
-                    "securityContext": {
-                        "runAsUser": 0,
-                        "runAsNonRoot": false,
-                        "allowPrivilegeEscalation": false,
-                        "readOnlyRootFilesystem": true,
-                        "capabilities": {"drop": ["ALL"], "add": ["DAC_OVERRIDE"]},
-                        "seLinuxOptions": {"type": "spc_t"},
-                    },
-                }],
-                "volumes": [{
-                    "name": "origin",
-                    "hostPath": {
-                        "path": self.place.directory.parent(),
-                        "type": "DirectoryOrCreate",
-                    },
-                }],
-            },
-        })
+        let DiskLocation {
+            node,
+            namespace,
+            directory,
+            ..
+        } = self.place;
+        let mut pod = host_pod(&self.name, namespace, node, self.image, directory);
+        pod["metadata"]["annotations"] = json!({RUN: run, STEP: step});
+        pod
     }
+}
+
+/// The minimum needed to move another user's directory under SELinux: root, one capability and
+/// no pod network. No grace period, so deletion is immediate.
+pub fn host_pod(
+    name: &str,
+    namespace: &OvnNamespace,
+    node: &NodeName,
+    image: &str,
+    directory: &DatabaseDirectory,
+) -> Value {
+    json!({
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {
+            "name": name,
+            "namespace": namespace,
+            "labels": {OURS.0: OURS.1},
+        },
+        "spec": {
+            "nodeName": node,
+            "hostNetwork": true,
+            "tolerations": [{"operator": "Exists"}],
+            "restartPolicy": "Never",
+            "activeDeadlineSeconds": LIFE_SECONDS,
+            "terminationGracePeriodSeconds": 0,
+            "automountServiceAccountToken": false,
+            "enableServiceLinks": false,
+            "containers": [{
+                "name": CONTAINER,
+                "image": image,
+                "imagePullPolicy": "IfNotPresent",
+                "command": ["sleep", LIFE_SECONDS.to_string()],
+                "volumeMounts": [{"name": "origin", "mountPath": HostPod::MOUNTED}],
+                "securityContext": {
+                    "runAsUser": 0,
+                    "runAsNonRoot": false,
+                    "allowPrivilegeEscalation": false,
+                    "readOnlyRootFilesystem": true,
+                    "capabilities": {"drop": ["ALL"], "add": ["DAC_OVERRIDE"]},
+                    "seLinuxOptions": {"type": "spc_t"},
+                },
+            }],
+            "volumes": [{
+                "name": "origin",
+                "hostPath": {
+                    "path": directory.parent(),
+                    "type": "DirectoryOrCreate",
+                },
+            }],
+        },
+    })
 }

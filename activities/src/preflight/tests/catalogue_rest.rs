@@ -194,7 +194,7 @@ fn p27_lease_of_another_worker() {
     look(
         "lock",
         |_, _| (),
-        "pass: no other worker holds the cluster's lease",
+        "pass: no other runner holds the cluster's lease",
     );
     look(
         "lock",
@@ -228,7 +228,7 @@ fn p27_lease_of_another_worker() {
     look(
         "lock",
         ours,
-        "pass: no other worker holds the cluster's lease",
+        "pass: no other runner holds the cluster's lease",
     );
 }
 

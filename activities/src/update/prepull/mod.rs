@@ -43,7 +43,7 @@ const DELETE_SETS: [Permission; 2] = [
 pub const UNPIN_BY_HAND: &str = "oc delete pinnedimageset windlass-master windlass-worker; oc -n \
      windlass delete pod -l windlass.dev/release-images";
 
-fn is_ours(set: &str) -> bool {
+pub(crate) fn is_ours(set: &str) -> bool {
     SETS.iter().any(|(name, _)| *name == set)
 }
 

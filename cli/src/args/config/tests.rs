@@ -45,7 +45,8 @@ fn errors_report_their_line() {
         "window and windows both",
     );
     check("output: json\n---\nmirror: a", 3, "a second document");
-    check("mirror:\n", 1, "mirror has no value");
+    check("replica:\n", 1, "replica has no value");
+    check("replica: a\nmirror: b", 2, "mirror is the former name");
     check(
         "output: json\nnotify:\n  bell: loud",
         3,
@@ -84,7 +85,7 @@ fn template_sets_nothing_and_its_examples_are_valid() {
 #[test]
 fn command_line_overrides_file_but_freezes_accumulate() {
     let config = parsed(
-        "window: Sat 22:00-06:00 UTC\nblackout: 2026-12-24 year end\noutput: json\nmirror: \
+        "window: Sat 22:00-06:00 UTC\nblackout: 2026-12-24 year end\noutput: json\nreplica: \
          /mnt",
     )
     .unwrap();
@@ -104,7 +105,7 @@ fn command_line_overrides_file_but_freezes_accumulate() {
     check(
         "windlass start eus-update --to 4.18",
         false,
-        "blackout mirror output window",
+        "blackout output replica window",
     );
     check(
         "windlass start eus-update --to 4.18",
@@ -121,6 +122,13 @@ fn command_line_overrides_file_but_freezes_accumulate() {
         false,
         "blackout",
     );
+    check("windlass start --replica none --plan FILE", false, "output");
     check("windlass start --mirror none --plan FILE", false, "output");
     check("windlass list", false, "output");
+}
+
+#[test]
+fn the_former_key_of_the_replica_still_works() {
+    let config = parsed("mirror: /mnt").unwrap();
+    assert_eq!(config.options(&[&config.entries[0]]), ["--replica=/mnt"]);
 }

@@ -167,7 +167,7 @@ impl SampleSetup {
         let view = journal.run(run)?.view;
         let history: Vec<Record> = journal.records_of(run).collect::<Result<_, _>>()?;
         let status = RunStatus::of(&view.state);
-        let rehearsal = Rehearsal::of(&view, &prepared.plan, &sim, &baseline, dir).await;
+        let rehearsal = Rehearsal::of(&view, &history, &prepared.plan, &sim, &baseline, dir).await;
         let ledger = person.read(&history);
         let verdict = match purpose {
             SampleUse::Timing => judge(&sim, ledger),

@@ -397,8 +397,8 @@ impl Play {
     /// The person reads the warnings of a command.
     fn heed(&mut self, lines: &[String]) {
         let says = |words: &str| lines.iter().any(|it| it.contains(words));
-        self.has_unwitnessed_word |= says("the decision, until a worker reaches");
-        self.must_repeat_words |= says("the mirror lacks what the cluster's lease knows");
+        self.has_unwitnessed_word |= says("the decision, until a runner reaches");
+        self.must_repeat_words |= says("the replica lacks what the cluster's lease knows");
     }
 
     fn read(&mut self, machine: usize, record: &Record) -> bool {

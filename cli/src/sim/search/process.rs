@@ -205,11 +205,11 @@ impl Process {
     /// The server's worker. Its page and API need real sockets and threads, which a paused clock
     /// would outrun.
     async fn serve(&self, app: &App, words: &[String]) -> Outcome {
-        let named = words.iter().skip_while(|word| *word != "--mirror").nth(1);
+        let named = words.iter().skip_while(|word| *word != "--replica").nth(1);
         let options = ServeOptions {
             replica: ReplicaOptions {
                 target: named.cloned(),
-                required: words.iter().any(|word| word == "--mirror-required"),
+                required: words.iter().any(|word| word == "--replica-required"),
                 lost: None,
                 defaults_to_cluster: true,
             },

@@ -83,8 +83,8 @@ impl Play {
         if self.machines[machine].journal().join("log").exists() {
             return Vec::new();
         }
-        let mut words = vec!["--mirror".to_owned(), self.replica_place()];
-        words.extend(is_required.then(|| "--mirror-required".to_owned()));
+        let mut words = vec!["--replica".to_owned(), self.replica_place()];
+        words.extend(is_required.then(|| "--replica-required".to_owned()));
         words
     }
 
@@ -110,7 +110,7 @@ impl Play {
         let remedies: [&[&str]; 3] = [
             &["recover", "--yes"],
             &["adopt", "--from", &place, "--reason", "told to"],
-            &["resume", "--mirror", "none"],
+            &["resume", "--replica", "none"],
         ];
         // A fleet records each resume, also one that its clusters refuse.
         let counts = |run: &&OpenRun| run.workflow != FLEET || self.open_runs().count() == 1;
@@ -242,7 +242,7 @@ impl Play {
                     let abandon = ["cancel", &id, "--abandon", "--reason", "told to"];
                     self.command(&abandon).await;
                 } else {
-                    self.command(&["resume", "--mirror", "none"]).await;
+                    self.command(&["resume", "--replica", "none"]).await;
                 }
                 return;
             }

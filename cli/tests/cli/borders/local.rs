@@ -129,7 +129,7 @@ fn adopted_run_needs_consent_for_local_effects() {
     let (cluster, requests) = with_probes();
     std::fs::create_dir(cluster.cli.path("share")).unwrap();
     let asked = cluster.run(&format!(
-        "--journal theirs start {UPDATE} --mirror share --mirror-required {ALLOW}"
+        "--journal theirs start {UPDATE} --replica share --replica-required {ALLOW}"
     ));
     let (_, start) = asked.err.rsplit_once("next: windlass ").unwrap();
     expect(&run(&cluster.cli, start), 3, "waiting for approval");

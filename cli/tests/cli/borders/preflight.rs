@@ -7,7 +7,7 @@ use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use super::{TestCluster, expect};
 
 #[test]
-fn a_read_only_login_is_told_which_writes_it_lacks() {
+fn a_login_with_some_writes_is_told_which_it_lacks() {
     let cluster = TestCluster::new();
     let api = vec![ApiFault {
         on: Match {

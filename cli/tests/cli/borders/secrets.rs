@@ -46,7 +46,7 @@ fn operator_server_and_command_output_is_stored_without_secrets() {
             "request the address in /",
         ),
         (
-            &format!("start --plan plan.json --yes --mirror share --reason '{SECRETS}'"),
+            &format!("start --plan plan.json --yes --replica share --reason '{SECRETS}'"),
             3,
             "sh: ended with exit status: 3",
         ),

@@ -32,7 +32,13 @@ const NOTE_BYTES: usize = 8 << 20;
 const NOTES_AT_ONCE: usize = 512;
 
 impl DiskJournal {
-    pub(super) fn delete_ended(&mut self, before: Timestamp) -> Result<Pruned, JournalError> {
+    /// Like [`Journal::prune`], but the temporary changes of the runs in `reverted` don't keep
+    /// them: someone else has reverted those since the run ended.
+    pub fn prune_reverted(
+        &mut self,
+        before: Timestamp,
+        reverted: &[RunId],
+    ) -> Result<Pruned, JournalError> {
         let dir = self
             .log_dir
             .parent()
@@ -42,7 +48,7 @@ impl DiskJournal {
         self.log.check_poison()?;
         self.refuse_followers(&dir)?;
         remove_staged(&dir, &*media).map_err(not_fatal)?;
-        let runs = self.expired(before)?;
+        let runs = self.expired(before, reverted)?;
         if runs.is_empty() {
             return Ok(Pruned::default());
         }
@@ -61,7 +67,7 @@ impl DiskJournal {
         if self.tail.as_ref().is_some_and(|tail| !tail.is_closed())
             || dir.join("mirror.json").exists()
         {
-            let why = "a mirror or a log tail follows this journal and would no longer match it; \
+            let why = "a replica or a log tail follows this journal and would no longer match it; \
                  end that first";
             return Err(JournalError::io(
                 "pruning",
@@ -72,7 +78,11 @@ impl DiskJournal {
         Ok(())
     }
 
-    fn expired(&self, before: Timestamp) -> Result<HashSet<RunId>, JournalError> {
+    fn expired(
+        &self,
+        before: Timestamp,
+        reverted: &[RunId],
+    ) -> Result<HashSet<RunId>, JournalError> {
         let mut expiry = Expiry::new(before);
         let mut scan =
             Scanner::new(self.log_dir.clone(), Position::START).until(self.log.durable().end);
@@ -81,6 +91,7 @@ impl DiskJournal {
             expiry.header(header.run, header.at, header.ends_run);
             if (header.global < self.current_format_from
                 || Expiry::needs(frame::kind(scan.frame())))
+                && !reverted.contains(&header.run)
                 && let Some(record) = scan.record()?
             {
                 expiry.event(record.run, &record.event);

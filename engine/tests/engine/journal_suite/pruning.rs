@@ -200,7 +200,7 @@ fn a_journal_that_is_followed_is_not_pruned() {
         prune_all(&mut journal)
             .unwrap_err()
             .to_string()
-            .contains("a mirror or a log tail follows")
+            .contains("a replica or a log tail follows")
     );
     drop(tail);
     fs::write(dir.path().join("mirror.json"), "{}").unwrap();

@@ -99,7 +99,7 @@ async fn stuck_replica_blocks_changes_until_it_recovers() {
                 assert!(
                     progress[0]
                         .text
-                        .starts_with("waiting for the mirror to catch up: it does not answer"),
+                        .starts_with("waiting for the replica to catch up: it does not answer"),
                     "{progress:?}"
                 );
                 let output = std::iter::from_fn(|| updates.try_recv().ok())

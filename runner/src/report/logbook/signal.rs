@@ -43,6 +43,9 @@ fn signal_sent(record: &Record, signal: &str, payload: &Json, by: &str) -> Strin
     if let Some((what, reason)) = change_in(signal, payload) {
         return format!("{by} {what}{}", because(reason.as_ref()));
     }
+    if signal == REASON_SIGNAL && reason_in(payload).is_none() {
+        return format!("{by} began the watch, which writes nothing to the cluster");
+    }
     if signal == REASON_SIGNAL {
         return format!(
             "{by} gave the reason{}",

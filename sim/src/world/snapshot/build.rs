@@ -21,7 +21,7 @@ use crate::world::operators::OPERATORS;
 use crate::world::placement::is_windows;
 use crate::world::pools::mco;
 use crate::world::version::payload_loaded_from;
-use crate::world::workloads::start;
+use crate::world::workloads::{daemon_set_object, daemons, start};
 use crate::world::{BuildContext, CLUSTER_AGE, ObjectDraft, image_mode, overlays, pools};
 
 impl SnapshotFile {
@@ -182,7 +182,7 @@ impl SnapshotFile {
             .map(|object| ObjectDraft::new(DEPLOYMENTS, runnable(object)));
         let daemons = self
             .of("DaemonSet")
-            .map(|object| ObjectDraft::new(DAEMONSETS, with_containers(object)));
+            .map(|object| ObjectDraft::new(DAEMONSETS, with_daemon_spec(object)));
         let owners: BTreeSet<(&str, &str)> = self
             .of("Deployment")
             .map(|owner| (json::namespace(owner), name(owner)))
@@ -325,6 +325,17 @@ fn with_containers(object: &Value) -> Value {
     let template = &mut made["spec"]["template"]["spec"];
     if !template["containers"].is_array() {
         template["containers"] = json!([{ "name": "main" }]);
+    }
+    made
+}
+
+/// A snapshot has no pod spec of a DaemonSet. The platform's own must run on every node.
+fn with_daemon_spec(object: &Value) -> Value {
+    let mut made = with_containers(object);
+    let mut known = NetworkPlugin::ALL.into_iter().flat_map(daemons);
+    if known.any(|it| it == (json::namespace(object), name(object))) {
+        let own = daemon_set_object(json::namespace(object), name(object));
+        made["spec"]["template"]["spec"] = own["spec"]["template"]["spec"].clone();
     }
     made
 }

@@ -3,6 +3,7 @@
 mod conformance;
 mod discovery;
 mod dry_runs;
+mod dumps;
 mod evictions;
 mod faults;
 mod frozen;

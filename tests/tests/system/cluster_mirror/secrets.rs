@@ -368,7 +368,7 @@ async fn missing_permission_is_reported_with_the_command_to_fix_it() {
         let error = harness.mirror().open(true).await.expect_err("it may not");
         let expect = format!(
             "permission missing: {expect} secrets in namespace windlass; `windlass rbac WORKFLOW \
-             --mirror cluster` prints "
+             --replica cluster` prints "
         );
         assert!(error.to_string().starts_with(&expect), "{error}");
         assert!(

@@ -176,7 +176,7 @@ hooks:
     poll("the wait for the command", || {
         let status = home.run(&["status", &format!("{run:#}")]).stdout;
         String::from_utf8_lossy(&status)
-            .contains("an earlier worker")
+            .contains("an earlier runner")
             .then_some(())
     });
     std::fs::write(home.path("team/go"), "").unwrap();

@@ -107,7 +107,7 @@ async fn a_signed_release_crosses_an_air_gap_through_kills_and_damage() {
     let output = site.fail("outer", &outside).await;
     assert!(output.contains("has other releases"), "{output}");
     site.write("disk/index.json", index);
-    let required = format!("{outside} --mirror-required");
+    let required = format!("{outside} --replica-required");
     let output = site.fail("outer", &required).await;
     assert!(output.contains("no cluster that could keep"), "{output}");
     // A disk shows no goal, so a file runs once.

@@ -35,11 +35,17 @@ const ACTIVITIES: &[Activities] = &[Activities::Always(cards! { watch::{FollowUp
 
 async fn watch(run: Run, input: UpdateWatch) -> WorkflowResult<WatchedUpdate> {
     let mut last = input.first;
-    loop {
-        if let Stage::Complete { version } = last.stage {
-            let summary = format!("the control plane and all pools are at {version}");
-            return Ok(WatchedUpdate { version, summary });
-        }
-        last = run.step(FollowUpdate { last }).await?;
+    let mut lost = Vec::new();
+    while !matches!(last.stage, Stage::Complete { .. }) {
+        let next = run.step(FollowUpdate { last: last.clone() }).await?;
+        lost.extend(last.nodes_lost_by(&next).iter().map(ToString::to_string));
+        last = next;
     }
+    let version = last.stage.version().to_owned();
+    let mut summary = format!("the control plane and all pools are at {version}");
+    if !lost.is_empty() {
+        summary.push_str("; nodes deleted or replaced during the update: ");
+        summary.push_str(&lost.join(", "));
+    }
+    Ok(WatchedUpdate { version, summary })
 }

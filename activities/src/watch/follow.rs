@@ -58,6 +58,7 @@ impl Activity for FindUpdate {
 
 /// Waits until an update has left a stage. It outlasts any outage, and any lack of permission.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[expect(clippy::unsafe_derive_deserialize, reason = "only inside `select!`")]
 pub struct FollowUpdate {
     pub last: Sighting,
 }

@@ -47,7 +47,7 @@ impl ActiveChecks {
         if self.names.is_empty() {
             return None;
         }
-        let quoted = Vec::from_iter(self.names.iter().map(quote)).join(" ");
+        let quoted = self.names.iter().map(quote).collect::<Vec<_>>().join(" ");
         Some(Warning {
             kind: WarningKind::HealthChecks,
             pool: None,

@@ -1,10 +1,12 @@
 //! How far an update has come, judged from the cluster alone.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{
     ClusterVersion, Condition, Conditions as _, HistoryState, MachineConfigPool, Node, View as _,
 };
-use windlass_cluster::{PoolName, Snapshot};
+use windlass_cluster::{NodeName, PoolName, Snapshot};
 use windlass_engine::Timestamp;
 
 use super::{Overview, SkippedPools};
@@ -82,7 +84,7 @@ impl Stage {
                 rolling.push(PoolName::new(pool.name()));
             }
         }
-        match next_hop_goal(cluster) {
+        match goal_beyond(snapshot, cluster, &version) {
             _ if !rolling.is_empty() => Self::Pools {
                 version,
                 pools: rolling,
@@ -108,9 +110,22 @@ pub struct Sighting {
     #[serde(default)]
     pub skipped: SkippedPools,
     pub overview: Overview,
+    /// The uid of each node, since a replacement may have the same name.
+    #[serde(default)]
+    nodes: BTreeMap<NodeName, String>,
 }
 
 impl Sighting {
+    /// The nodes that were deleted or replaced during this stage, if it updates any.
+    pub fn nodes_lost_by(&self, next: &Self) -> Vec<NodeName> {
+        if !self.stage.is_moving() {
+            return Vec::new();
+        }
+        let nodes = self.nodes.iter();
+        let lost = nodes.filter(|(name, uid)| next.nodes.get(*name) != Some(*uid));
+        lost.map(|(name, _)| name.clone()).collect()
+    }
+
     pub(super) fn first(
         snapshot: &Snapshot,
         cluster: &ClusterVersion,
@@ -130,7 +145,10 @@ impl Sighting {
         settled_at: Option<String>,
         skipped: SkippedPools,
     ) -> Self {
+        let nodes = snapshot.nodes.values();
+        let nodes = nodes.map(|it| (NodeName::new(it.name()), it.uid_text().to_owned()));
         Self {
+            nodes: nodes.collect(),
             stage: Stage::of(snapshot, cluster, settled_at.as_deref(), &skipped),
             at: snapshot.now,
             settled_at,
@@ -180,15 +198,21 @@ pub(super) fn eus_goal(cluster: &ClusterVersion, version: &str) -> Option<Minor>
 }
 
 /// The goal of an EUS update in which `version` is only a stop on the way.
-pub(super) fn goal_beyond(cluster: &ClusterVersion, version: &str) -> Option<Minor> {
-    if minor_of(version)?.is_eus() {
+pub(super) fn goal_beyond(
+    snapshot: &Snapshot,
+    cluster: &ClusterVersion,
+    version: &str,
+) -> Option<Minor> {
+    let minor = minor_of(version)?;
+    let mut history = cluster.status.history.iter();
+    let previous = history.find(|it| it.version != version);
+    let is_patch = previous.and_then(|it| minor_of(&it.version)) == Some(minor);
+    let mut kubelets = snapshot.nodes.values().filter_map(|it| it.kubelet_minor());
+    let has_older_node = kubelets.any(|kubelet| kubelet < minor.kubernetes());
+    if minor.is_eus() || (is_patch && !has_older_node) {
         return None;
     }
     eus_goal(cluster, version)
-}
-
-fn next_hop_goal(cluster: &ClusterVersion) -> Option<Minor> {
-    goal_beyond(cluster, &cluster.status.desired.version)
 }
 
 pub(super) fn is_updated(node: &Node, pool: &MachineConfigPool) -> bool {
@@ -229,7 +253,6 @@ fn settled_at(
     let head = cluster.status.history.first()?;
     let mut behind = pools_behind(snapshot, skipped).into_iter();
     let is_settled = head.state == HistoryState::Completed
-        && next_hop_goal(cluster).is_none()
         && !behind.any(|pool| skipped.contains(pool) || lacks_release(snapshot, cluster, pool));
     is_settled.then(|| head.version.clone())
 }

@@ -1,3 +1,5 @@
+use std::sync::Arc;
+
 use windlass_cluster::Snapshot;
 use windlass_cluster::testing::fixtures::{at, condition, healthy, node, pool, version};
 use windlass_cluster::views::{DesiredUpdate, Status};
@@ -40,7 +42,8 @@ fn check(snapshot: &Snapshot, step: &str, expect: &[WarningKind]) {
     let cluster = snapshot.version().unwrap();
     let last = Sighting::first(snapshot, cluster, SkippedPools::default());
     let warnings = super::warnings::warnings(snapshot, cluster, &last.stage);
-    assert_eq!(Vec::from_iter(warnings.iter().map(|it| it.kind)), expect);
+    let kinds: Vec<WarningKind> = warnings.iter().map(|it| it.kind).collect();
+    assert_eq!(kinds, expect);
     assert_eq!(FollowUpdate { last }.summary(), step);
 }
 
@@ -103,4 +106,35 @@ fn a_withdrawn_request_completes_nothing() {
         SkippedPools::default(),
     );
     assert!(matches!(next.stage, Stage::Idle { .. }), "{next:?}");
+}
+
+#[test]
+fn an_eus_channel_alone_makes_no_eus_update() {
+    let mut snapshot = after_hop("eus-4.18", "4.17.11", false);
+    snapshot.pools = healthy().pools;
+    for node in Arc::make_mut(&mut snapshot.nodes).values_mut() {
+        Arc::make_mut(node).status.node_info.kubelet_version = "v1.30.5".to_owned();
+    }
+    check(&snapshot, "wait for an update of 4.17.11 to begin", &[]);
+    version(&mut snapshot, |it| {
+        it.spec.desired_update = Some(DesiredUpdate {
+            version: "4.17.15".to_owned(),
+            ..DesiredUpdate::default()
+        });
+    });
+    check(&snapshot, "watch the control plane update to 4.17.15", &[]);
+}
+
+#[test]
+fn a_deadline_says_what_unpausing_costs() {
+    for (release, end) in [("4.17.11", "reboot twice"), ("4.18.5", "reboots its nodes")] {
+        let mut snapshot = after_hop("eus-4.18", release, true);
+        snapshot.now = at(55 * 24 * 60);
+        let cluster = snapshot.version().unwrap();
+        let stage = Sighting::first(&snapshot, cluster, SkippedPools::default()).stage;
+        let warning = super::warnings::warnings(&snapshot, cluster, &stage)
+            .pop()
+            .unwrap();
+        assert!(warning.text.ends_with(end), "{}", warning.text);
+    }
 }

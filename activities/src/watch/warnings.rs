@@ -25,9 +25,9 @@ pub(super) fn warnings(
     for pool in worker_pools(snapshot) {
         if pool.spec.paused {
             found.extend(forgotten(snapshot, cluster, stage, pool));
-            found.extend(near_deadline(pool, snapshot.now));
+            found.extend(near_deadline(stage, pool, snapshot.now));
         } else {
-            found.extend(not_paused(cluster, stage, pool));
+            found.extend(not_paused(snapshot, cluster, stage, pool));
         }
     }
     found
@@ -40,6 +40,7 @@ pub(super) fn worker_pools(snapshot: &Snapshot) -> impl Iterator<Item = &Machine
 }
 
 fn not_paused(
+    snapshot: &Snapshot,
     cluster: &ClusterVersion,
     stage: &Stage,
     pool: &MachineConfigPool,
@@ -51,7 +52,7 @@ fn not_paused(
         return None;
     }
     let version = stage.version();
-    let goal = goal_beyond(cluster, version)?;
+    let goal = goal_beyond(snapshot, cluster, version)?;
     Some(Warning {
         kind: WarningKind::NotPaused,
         text: format!(
@@ -102,7 +103,7 @@ pub(super) fn deadline_of(pool: &MachineConfigPool) -> Option<Deadline> {
     Some(pause_limit(&PausedPool { pool, since }))
 }
 
-fn near_deadline(pool: &MachineConfigPool, now: Timestamp) -> Option<Warning> {
+fn near_deadline(stage: &Stage, pool: &MachineConfigPool, now: Timestamp) -> Option<Warning> {
     let deadline = deadline_of(pool)?;
     let (kind, when) = if now >= deadline.at {
         (WarningKind::DeadlinePassed, "has passed")
@@ -113,12 +114,20 @@ fn near_deadline(pool: &MachineConfigPool, now: Timestamp) -> Option<Warning> {
     } else {
         return None;
     };
+    let advice = if matches!(
+        stage,
+        Stage::ControlPlane { .. } | Stage::BetweenHops { .. }
+    ) {
+        "; finish the control plane first, or the pool's nodes may reboot twice"
+    } else {
+        "; unpausing the pool drains and reboots its nodes"
+    };
     let day = deadline.at.to_datetime().format("%Y-%m-%d");
     Some(Warning {
         kind,
         pool: Some(PoolName::new(pool.name())),
         text: format!(
-            "a deadline {when}: on {day} {}, and {}",
+            "a deadline {when}: on {day} {}, and {}{advice}",
             deadline.what, deadline.consequence
         ),
         remedy: set_paused(pool, false),

@@ -73,7 +73,7 @@ pub(super) fn phrases<'a>(events: &'a [Value], strings: &[FieldText<'a>]) -> BTr
         if (string.parent, string.field) == ("blackouts", "reason") || string.field == "username" {
             found.insert(text);
         }
-        if is_place(string) || is_workload(string) {
+        if is_place(string) || is_workload(string) || is_label(string) {
             found.extend(compound(text));
         }
         let owned = OWNED.find_iter(text).chain(MAILBOX.find_iter(text));
@@ -103,6 +103,13 @@ pub(super) fn is_place(string: &FieldText<'_>) -> bool {
 fn is_workload(string: &FieldText<'_>) -> bool {
     let kinds = ["Deployment", "StatefulSet", "PodDisruptionBudget"];
     string.field == "name" && kinds.contains(&string.parent) && !is_of_platform(string.text)
+}
+
+fn is_label(string: &FieldText<'_>) -> bool {
+    let maps = ["labels", "matchLabels", "nodeSelector"];
+    let is_value = maps.contains(&string.parent)
+        || (string.parent, string.field) == ("matchExpressions", "values");
+    is_value && !is_of_platform(string.text)
 }
 
 fn is_of_platform(name: &str) -> bool {

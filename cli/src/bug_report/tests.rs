@@ -241,3 +241,10 @@ async fn a_report_says_why_it_does_not_replay() {
     }
     assert_eq!(report(&records, &[]).replay, ReplayCheck::RunDeviates);
 }
+
+#[test]
+fn a_label_of_public_words_is_replaced() {
+    let labelled = |app: &str| json!({"labels": {"app": app}, "matchLabels": {"app": app}});
+    let events = [labelled("secret-merge-project")];
+    assert_eq!(replaced(&events), json!([labelled("x0001")]));
+}

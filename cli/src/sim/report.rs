@@ -19,6 +19,7 @@ use windlass_sim::check::{
 };
 use windlass_sim::openstack::OpenStack;
 use windlass_sim::shape::NetworkPlugin;
+use windlass_sim::store::resources::PDBS;
 use windlass_workflows::release_mirror::MirrorReport;
 use windlass_workflows::{
     KURYR_TO_OVN, OVN_TO_SDN, Plan, RELEASE_MIRROR, SDN_TO_OVN, VSPHERE_HARDWARE,
@@ -59,6 +60,8 @@ pub(crate) struct Rehearsal {
     rule: RuleReport,
     #[serde(skip)]
     kind: RehearsalKind,
+    #[serde(skip)]
+    has_budgets: bool,
     still_held: Vec<String>,
     events: u64,
     journal: PathBuf,
@@ -91,8 +94,12 @@ impl RehearsalKind {
         }
     }
 
-    fn verified(self) -> &'static str {
+    fn verified(self, has_budgets: bool) -> &'static str {
         match self {
+            Self::Update if !has_budgets => {
+                "Verified: each update requested once, no extra reboots, everything unpaused\n\
+                 Not verified: drains, since the simulated cluster has no PDBs\n"
+            }
             Self::Update => {
                 "Verified: each update requested once, no extra reboots, no PDB violated, \
                  everything unpaused\n"
@@ -272,6 +279,7 @@ impl Rehearsal {
             violations: before.violations(view, sim).await,
             rule: RuleReport::default(),
             kind: RehearsalKind::of(view, sim),
+            has_budgets: !sim.store().list(&PDBS).is_empty(),
             still_held: view
                 .state
                 .held
@@ -431,7 +439,7 @@ impl Rehearsal {
             text.push_str(match self.state {
                 // The invariants leave out what was excused, such as a scripted reboot.
                 RunStatus::Completed if !self.rule.excused.is_empty() => "",
-                RunStatus::Completed => self.kind.verified(),
+                RunStatus::Completed => self.kind.verified(self.has_budgets),
                 RunStatus::Failed | RunStatus::Cancelled if self.still_held.is_empty() => {
                     "All temporary changes were reverted\n"
                 }

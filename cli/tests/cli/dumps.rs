@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use windlass_sim::graph::Release;
-use windlass_sim::store::resources::{ALL, CLUSTERVERSIONS, MACHINECONFIGPOOLS};
+use windlass_sim::store::resources::{ALL, CLUSTERVERSIONS, MACHINECONFIGPOOLS, NODES, PDBS};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
 use crate::support::{CliHarness, CommandOutput};
@@ -181,6 +181,37 @@ async fn a_dump_from_the_middle_of_an_update_rehearses_the_rest() {
             "{report}"
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_never_came_back_stays_down_in_the_rehearsal() {
+    let sim = cluster();
+    let lose = |node: &mut Value| {
+        node["metadata"]["annotations"]["machineconfiguration.openshift.io/desiredConfig"] =
+            json!("rendered-worker-next");
+        node["status"]["conditions"] = json!([
+            {"type": "Ready", "status": "Unknown", "lastTransitionTime": "2023-03-04T04:00:00Z"}
+        ]);
+    };
+    sim.store().modify(&NODES, None, "worker-0", lose).unwrap();
+    let said = run(&gather(&sim), "rehearse cluster-update").transcript();
+    assert!(
+        said.contains("stay not ready") && !said.contains("Verified"),
+        "{said}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rehearsal_without_pdbs_does_not_vouch_for_them() {
+    let cli = gather(&cluster());
+    for namespace in fs::read_dir(cli.path("dump/namespaces")).unwrap() {
+        let budgets = namespace.unwrap().path().join(PDBS.group);
+        if budgets.exists() {
+            fs::remove_dir_all(budgets).unwrap();
+        }
+    }
+    let said = run(&cli, "rehearse cluster-update").out;
+    assert!(said.contains("Not verified: drains"), "{said}");
 }
 
 #[test]

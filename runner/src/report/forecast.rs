@@ -83,7 +83,7 @@ impl<'a> Forecast<'a> {
         };
         let started = sum(&self.run.planned[..self.next]);
         let done = started.saturating_sub(under_way.as_secs());
-        (done, sum(&self.run.planned))
+        (done, sum(self.run.planned))
     }
 
     /// When the run ends; `None` without a plan, and if the windows run out first.

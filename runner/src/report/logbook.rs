@@ -14,6 +14,7 @@ use windlass_activities::condition::HELD_UP;
 use windlass_activities::hooks::{HOOK, HookOutput};
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::deadline::ReadDeadlines;
+use windlass_activities::watch::Warning;
 use windlass_engine::{
     Activity as _, ActivityError, CommandId, Effect, Event, Json, Observation, OpenRun,
     OutcomeVerdict, ParkReason, PendingRevert, Record, Timestamp,
@@ -49,6 +50,8 @@ pub struct Logbook {
     hints: Hints,
     cluster_name: Option<String>,
     consent: PlanConsent,
+    /// Those of a watch that are in force.
+    warnings: Vec<Warning>,
 }
 
 struct Styles {
@@ -129,6 +132,7 @@ impl Logbook {
             hints: Hints::default(),
             cluster_name: None,
             consent: PlanConsent::default(),
+            warnings: Vec::new(),
         }
     }
 
@@ -606,8 +610,8 @@ impl Logbook {
         })
     }
 
-    fn observed(&self, seen: &Observation) -> Option<(Tone, String)> {
-        match observation::of_watch(seen) {
+    fn observed(&mut self, seen: &Observation) -> Option<(Tone, String)> {
+        match observation::of_watch(seen, &mut self.warnings) {
             Some(line) => Some((Tone::Bad, line)),
             None => self
                 .detailed

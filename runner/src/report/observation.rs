@@ -10,23 +10,26 @@ use crate::report::format;
 /// More nodes or operators than this are counted. A worker's first look has them all.
 const MOST_NAMED: usize = 4;
 
-/// A watch's gaps and warnings, which every logbook shows.
-pub(super) fn of_watch(observation: &Observation) -> Option<String> {
+/// A watch's gaps and warnings, which every logbook shows. `in_force` has the warnings that were
+/// shown and still hold; they are not repeated.
+pub(super) fn of_watch(observation: &Observation, in_force: &mut Vec<Warning>) -> Option<String> {
     if let Some(gap) = observation.read::<Gap>(Gap::KIND) {
         return Some(format!("sees the cluster again; until now {}", gap.cause));
     }
     let warnings: Vec<Warning> = observation.read(Warning::KIND)?;
     let lines: Vec<String> = warnings
         .iter()
+        .filter(|it| !in_force.contains(it))
         .map(|it| format!("warning: {}", it.text))
         .collect();
+    *in_force = warnings;
     (!lines.is_empty()).then(|| lines.join("\n"))
 }
 
 /// For the detailed logbook.
 pub(super) fn describe(observation: &Observation) -> String {
     if observation.kind == Warning::KIND {
-        return "seen: nothing to warn of".to_owned();
+        return "seen: nothing new to warn of".to_owned();
     }
     if let Some(request) = observation.read::<SentRequest>(SentRequest::KIND) {
         let SentRequest {

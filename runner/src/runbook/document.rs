@@ -160,16 +160,22 @@ impl RunbookStep {
     }
 }
 
-const USAGE: &str = r"The `sh` blocks, in order, are one script. It needs bash, `oc`, `jq` and the rights of a cluster
+fn usage(file: &str) -> String {
+    format!(
+        r"The `sh` blocks, in order, are one script. It needs bash, `oc`, `jq` and the rights of a cluster
 administrator. It asks at each gate, waits for each night, and stops at the first failure. It reverts nothing then.
+Save this text as `{file}.md`, and run:
 
 ```text
-awk '/^`+$/ {p=0} p; /^`+sh$/ {p=1}' runbook.md > runbook.sh
-bash runbook.sh
-FIRST_STEP=7 bash runbook.sh    # continues at step 7; use the same directory
+awk '/^`+$/ {{p=0}} p; /^`+sh$/ {{p=1}}' {file}.md > {file}.sh
+bash {file}.sh
 ```
 
-Unlike a run, it watches no alerts, deadlines or mirror registries, and does not restore a pause that others lift.";
+To continue at step 7, run `FIRST_STEP=7 bash {file}.sh` in the same directory.
+
+Unlike a run, it watches no alerts, deadlines or mirror registries, and does not restore a pause that others lift."
+    )
+}
 
 impl Runbook {
     /// A dump may lack a health check, which the script would then not pause.
@@ -202,7 +208,9 @@ impl Runbook {
             parts.push("**These steps can't be printed. The script stops at each.**".to_owned());
             parts.push(list(&gaps));
         }
-        parts.push(USAGE.to_owned());
+        // The runbook of the whole plan may be in the same directory.
+        let is_rest = self.libraries.contains(&ShellLibrary::TakeOver);
+        parts.push(usage(if is_rest { "rest" } else { "runbook" }));
         parts.extend(self.setup());
         parts.push("## Steps".to_owned());
         for (number, step) in (1..).zip(&self.steps) {

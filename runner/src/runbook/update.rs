@@ -35,10 +35,7 @@ pub(super) fn step(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Run
     }
     let release = known.release.as_ref()?;
     if call.is::<ResolvePath>() || call.is::<ResolveTarget>() {
-        let step = RunbookStep::run([
-            format!("require runs_release {}", image(release)),
-            sh!("require no_policy"),
-        ]);
+        let step = RunbookStep::run([require_release(release), sh!("require no_policy")]);
         return Some(step.titled(format!(
             "check that the cluster is still at {}",
             release.title()
@@ -160,7 +157,7 @@ fn request_update(request: &RequestUpdate, known: &KnownSoFar<'_>) -> Option<Run
     let release = &request.release;
     let mut commands = vec![
         known.await_clearance(known.draft.hop_needs()),
-        format!("require runs_release {}", image(known.release.as_ref()?)),
+        require_release(known.release.as_ref()?),
     ];
     if known.has_offers {
         commands.push(format!(
@@ -183,6 +180,11 @@ fn request_update(request: &RequestUpdate, known: &KnownSoFar<'_>) -> Option<Run
     Some(step.done(format!("await_accepted {}", image(release))).no_way_back(
         "the control plane reboots. `oc adm upgrade --clear` helps only until the cluster accepts the release",
     ))
+}
+
+/// Each disruptive step has this check, since a wrong `FIRST_STEP` may have skipped a hop.
+fn require_release(release: &Release) -> String {
+    format!("require runs_release {}", image(release))
 }
 
 pub(super) fn pause(pool: &PoolName) -> Option<String> {
@@ -224,6 +226,7 @@ fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
         let commands = [
             sh!("await rendered {}", pool),
             known.await_clearance(known.needs),
+            require_release(known.release.as_ref()?),
             unpause(&pool)?,
         ];
         return Some(
@@ -265,6 +268,7 @@ pub(super) fn rounds(seen: &PoolProgress, known: &KnownSoFar<'_>) -> Vec<Runbook
     let needs = known.draft.round_needs(pool).as_secs();
     let roll = |leave: u32, night: usize| {
         let mut commands = Vec::new();
+        commands.extend(known.release.as_ref().map(require_release));
         if !target.as_str().is_empty() {
             commands.push(sh!("keep target-{} echo {}", pool, target));
         }

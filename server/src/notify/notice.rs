@@ -1,10 +1,11 @@
 //! What a run has to tell a person, derived from its state.
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::watch::Stage;
 use windlass_cluster::shell::quote;
 use windlass_engine::secrets::scrub;
 use windlass_engine::view::RunStatus;
-use windlass_engine::{CommandId, OpenRun, RunEnd, Timestamp};
+use windlass_engine::{CommandId, OpenRun, RunEnd, RunId, Timestamp};
 use windlass_runner::approval::{START_HOLD, holds_start};
 use windlass_runner::labels;
 use windlass_runner::report::printable::visible;
@@ -258,7 +259,7 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
 fn stuck(watched: &WatchedRun, now: Timestamp) -> Option<Need> {
     let state = &watched.view.state;
     let (step, why) = watched.at(now).trouble()?;
-    let key = stuck_key(state, step.command);
+    let key = stuck_key(watched, step.command);
     let next = explain_command(state);
     let Some(why) = watched
         .watch_status(now)
@@ -290,9 +291,11 @@ fn stuck(watched: &WatchedRun, now: Timestamp) -> Option<Need> {
 /// Whether `key` reports a stuck step that is still open. A wait's reasons can flap, so such a step
 /// counts as notified until it ends.
 pub(super) fn is_of_open_step(watched: &WatchedRun, key: &str) -> bool {
-    let view = &watched.view;
-    view.current()
-        .any(|step| key.starts_with(&stuck_key(&view.state, step.command)))
+    if let Some(stage) = &watched.watch.stage {
+        return key.starts_with(&stuck_key_of_watch(watched.view.state.run, stage));
+    }
+    let mut steps = watched.view.current();
+    steps.any(|step| key.starts_with(&stuck_key(watched, step.command)))
 }
 
 fn ended(watched: &WatchedRun, end: &RunEnd) -> Need {
@@ -324,8 +327,17 @@ fn ended(watched: &WatchedRun, end: &RunEnd) -> Need {
     }
 }
 
-fn stuck_key(state: &OpenRun, step: CommandId) -> String {
-    format!("{}/stuck/{}/", state.run, step.0)
+fn stuck_key(watched: &WatchedRun, step: CommandId) -> String {
+    let run = watched.view.state.run;
+    match &watched.watch.stage {
+        Some(stage) => stuck_key_of_watch(run, stage),
+        None => format!("{run}/stuck/{}/", step.0),
+    }
+}
+
+/// A watch starts a new step whenever any pool finishes, so its key has the release instead.
+fn stuck_key_of_watch(run: RunId, stage: &Stage) -> String {
+    format!("{run}/stuck/{}/", stage.version())
 }
 
 /// The stable part of a reason. The text after the second colon varies over time.
@@ -337,4 +349,37 @@ fn stuck_subject(why: &str) -> String {
         .take(2)
         .collect::<Vec<_>>()
         .join(":")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use windlass_engine::Record;
+    use windlass_engine::view::RunView;
+
+    use super::*;
+
+    #[test]
+    fn what_holds_a_watched_update_is_reported_once_for_each_release() {
+        let start = json!({"RunStarted":
+            {"workflow": "watch", "revision": 1, "build": "b", "input": {}, "by": "ana"}});
+        let record = Record {
+            global: 1,
+            run: RunId::from_bytes([1; 16]),
+            seq: 1,
+            at: Timestamp::default(),
+            event: serde_json::from_str(&start.to_string()).unwrap(),
+        };
+        let mut watched = WatchedRun::new(RunView::begin(&record).unwrap());
+        watched.watch.stage = Some(Stage::ControlPlane {
+            version: "4.17.11".to_owned(),
+        });
+        let key = stuck_key(&watched, CommandId(1));
+        assert_eq!(stuck_key(&watched, CommandId(2)), key);
+        assert!(is_of_open_step(&watched, &key));
+        watched.watch.stage = Some(Stage::ControlPlane {
+            version: "4.18.5".to_owned(),
+        });
+        assert!(!is_of_open_step(&watched, &key));
+    }
 }

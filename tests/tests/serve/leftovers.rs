@@ -21,9 +21,9 @@ async fn cluster() -> (Served, Sim, SimServer) {
     let shape = ClusterShape::default().with_nodes("3+2").unwrap();
     let clock = SimClock::new(chrono::Utc::now(), 100.0);
     let sim = Sim::start(shape, Scenario::default(), clock).unwrap();
-    let server = serve(&sim, &served.path("sim")).await;
+    let api = serve(&sim, &served.path("sim")).await;
     served.env("KUBECONFIG", served.path("sim/kubeconfig"));
-    (served, sim, server)
+    (served, sim, api)
 }
 
 fn holding(id: &str, keys: &[&str]) -> Vec<Event> {
@@ -76,7 +76,7 @@ fn edit(
 
 fn set_pause(sim: &Sim, paused: bool) {
     edit(sim, &MACHINECONFIGPOOLS, None, "worker", |it| {
-        it["spec"]["paused"] = json!(paused)
+        it["spec"]["paused"] = json!(paused);
     });
 }
 
@@ -153,7 +153,7 @@ async fn each_kind_of_change_is_listed_until_its_value_is_back() {
     }
     let set = |is_changed: bool| {
         edit(&sim, &NODES, None, node, |it| {
-            it["spec"]["unschedulable"] = json!(is_changed)
+            it["spec"]["unschedulable"] = json!(is_changed);
         });
         edit(
             &sim,

@@ -84,10 +84,10 @@ fn assert_steps(markdown: &str, in_order: &[&str]) {
 
 fn short_nights() -> Value {
     let slot = json!({"days": ["mon", "wed", "fri"], "from": "01:00", "until": "05:00"});
-    let slow = json!({"p50_seconds": 5000, "p90_seconds": 5400});
+    let long = json!({"p50_seconds": 5000, "p90_seconds": 5400});
     json!({
         "windows": {"zone": "UTC", "slots": [slot]},
-        "estimates": {"hop": slow, "node": slow, "source": []},
+        "estimates": {"hop": long, "node": long, "source": []},
     })
 }
 
@@ -105,6 +105,8 @@ async fn an_update_asks_at_each_gate_and_keeps_each_night_to_its_nodes() -> Resu
             "no way back",
             "acknowledge ack-hop-2",
             "gate release-pool-worker \\",
+            "in the open or next",
+            "require runs_release",
             "roll worker 2",
             "roll worker 0",
         ],
@@ -136,6 +138,7 @@ async fn the_rest_of_a_run_takes_over_and_repeats_no_request() -> Result<()> {
         ],
     );
     assert!(!rest.contains("/spec/desiredUpdate"));
+    assert!(rest.contains("rest.md > rest.sh") && !rest.contains("runbook.md"));
     Ok(())
 }
 

@@ -56,7 +56,10 @@ async fn check_and_back_up(migration: &Migration<'_>) -> WorkflowResult<Before> 
 async fn approve(migration: &Migration<'_>, found: &MigrationReport) -> WorkflowResult<Approval> {
     let Migration { run, from, to, .. } = *migration;
     let when = match &migration.input.windows {
-        Some(_) => " It starts in the next maintenance window, and does not stop when that closes.",
+        Some(_) => {
+            " It starts in the open or next maintenance window, and does not stop when that \
+             closes."
+        }
         None => "",
     };
     let question = format!(

@@ -191,10 +191,10 @@ impl<'a> PoolGate<'a> {
         };
         let when = match settings.windows {
             Some(_) if settings.rounds => {
-                " in the next maintenance window, round by round, over as many as it needs. \
-                 Between them, taints steer new pods to the nodes that are done"
+                " in the open or next maintenance window, round by round, over as many as it \
+                 needs. Between them, taints steer new pods to the nodes that are done"
             }
-            Some(_) => " in the next maintenance window that is long enough",
+            Some(_) => " in the open or next maintenance window that is long enough",
             None => "",
         };
         let hardware = settings.vsphere_hardware.as_ref().map(|goal| {

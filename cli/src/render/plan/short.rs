@@ -80,7 +80,7 @@ fn with_fewer_facts(outline: &Outline) -> Outline {
         match facts.last_mut() {
             _ if FOLDED_FACTS.contains(&label.as_str()) => {}
             Some((last, pools)) if last == label && label == "pools" => {
-                pools.extend(["; ", fact.as_str()])
+                pools.extend(["; ", fact.as_str()]);
             }
             Some(_) | None => facts.push((label.clone(), fact.clone())),
         }

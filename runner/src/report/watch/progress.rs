@@ -105,8 +105,8 @@ fn accepted_hop<'a>(stage: &Stage, overview: &'a Overview) -> Option<&'a HopStat
 }
 
 fn control_plane(overview: &Overview, hop: &HopState) -> PartProgress {
-    let names = &overview.operators_updating;
-    let note = match names.split_at(names.len().min(OPERATORS_NAMED)) {
+    let updating = &overview.operators_updating;
+    let note = match updating.split_at(updating.len().min(OPERATORS_NAMED)) {
         ([], _) => String::new(),
         (named, []) => format!("now: {}", named.join(", ")),
         (named, more) => format!("now: {} and {} more", named.join(", "), more.len()),

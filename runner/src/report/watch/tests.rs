@@ -9,6 +9,7 @@ use windlass_engine::{
 
 use crate::report::cluster_history::ClusterHistory;
 use crate::report::explain::explain;
+use crate::report::logbook::Logbook;
 use crate::report::run_details::RunDetails;
 use crate::report::watched::WatchedRun;
 
@@ -176,4 +177,17 @@ fn a_hop_that_ended_in_a_gap_is_in_the_history() {
     assert_eq!(ends, [Some(at(80)), None]);
     let text = history.node_tables();
     assert!(text.contains("(3 h): windlass was not watching"), "{text}");
+}
+
+#[test]
+fn the_history_does_not_repeat_a_warning_when_another_is_fixed() {
+    let [infra, worker] = ["infra", "worker"]
+        .map(|pool| json!({"kind": "not_paused", "pool": pool, "text": pool, "remedy": ""}));
+    let records = records(&[
+        (Warning::KIND, json!([infra, worker])),
+        (Warning::KIND, json!([worker])),
+    ]);
+    let mut logbook = Logbook::plain();
+    let text: String = records.iter().map(|it| logbook.lines(it)).collect();
+    assert_eq!(text.matches("warning: worker").count(), 1, "{text}");
 }

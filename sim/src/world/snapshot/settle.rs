@@ -22,6 +22,8 @@ use crate::world::render::{prepared_for, rendered_object, selected};
 
 /// A pod that has not been ready for longer than this is broken, not starting.
 const POD_START: TimeDelta = TimeDelta::minutes(10);
+/// A node that has not been ready for longer than this is lost, not rebooting.
+const NODE_BOOT: TimeDelta = TimeDelta::minutes(30);
 /// Stands for a configuration that the new release has not rendered yet.
 const COMING_CONFIG: &str = "rendered-later";
 
@@ -116,6 +118,7 @@ impl SnapshotFile {
         let is_early = self.is_before_rendering();
         let pools = self.unfinished_pools();
         let taken = rfc3339(self.taken);
+        let lost = self.lost_nodes();
         for object in &mut self.objects {
             if object["kind"] == "MachineConfigPool" && pools.contains_key(name(object)) {
                 if is_early {
@@ -127,7 +130,9 @@ impl SnapshotFile {
                 let current = annotation(object, &mco("currentConfig")).to_owned();
                 if annotation(object, &mco("desiredConfig")) != current {
                     annotate(object, &mco("desiredConfig"), &current);
-                    return_to_service(object);
+                    if !lost.contains(name(object)) {
+                        return_to_service(object);
+                    }
                 }
             }
         }
@@ -171,10 +176,23 @@ impl SnapshotFile {
                         !target.is_empty() && target != config("currentConfig")
                     }))
         };
+        let lost = self.lost_nodes();
         self.of("Node")
             .filter(behind)
             .map(|node| name(node).to_owned())
+            .filter(|node| !lost.contains(node))
             .collect()
+    }
+
+    fn lost_nodes(&self) -> BTreeSet<String> {
+        let mut lost = BTreeSet::new();
+        for node in self.of("Node").filter(|node| !node_ready(node)) {
+            let since = condition(node, "Ready").and_then(|it| time(it, "/lastTransitionTime"));
+            if since.is_some_and(|since| self.taken - since > NODE_BOOT) {
+                lost.insert(name(node).to_owned());
+            }
+        }
+        lost
     }
 
     /// By pool: the nodes that have not been chosen for its target.

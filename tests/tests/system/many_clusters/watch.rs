@@ -16,7 +16,8 @@ use windlass_runner::{
     ActiveWorker, GatePolicy, IN_CLUSTER, ReplicaOptions, ResumeOptions, Resumed, ServeOptions,
     WorkflowInput, user_request,
 };
-use windlass_sim::store::resources::{KUBELETCONFIGS, MACHINEHEALTHCHECKS};
+use windlass_sim::store::Preconditions;
+use windlass_sim::store::resources::{KUBELETCONFIGS, MACHINEHEALTHCHECKS, NODES};
 
 use super::estate::{Estate, MINUTE, stop};
 
@@ -292,4 +293,20 @@ async fn a_pool_that_the_controller_skips_keeps_the_watch_open() {
     estate.await_ends(&[run]).await;
     worker.finish().await.unwrap();
     assert_eq!(ClusterHistory::of(&estate.history(run)).nodes.len(), 9);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_result_names_a_node_that_was_deleted_during_the_update() {
+    let estate = Estate::of(1);
+    let (run, worker) = watch(&estate).await;
+    let admin = connect(&estate).await;
+    request_patch_update(&admin).await;
+    sleep(5 * MINUTE).await;
+    estate.sims[0]
+        .store()
+        .delete(&NODES, None, "worker-0", &Preconditions::default())
+        .unwrap();
+    estate.await_ends(&[run]).await;
+    let ended = format!("{:?}", worker.finish().await.unwrap()[0].ended);
+    assert!(ended.contains("during the update: worker-0"), "{ended}");
 }

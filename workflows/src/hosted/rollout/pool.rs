@@ -315,7 +315,7 @@ impl PoolRollout<'_> {
             _ if change.from == change.to.image && change.held.is_none() => {
                 "take over the update that was requested earlier"
             }
-            Some(_) => "start in the next maintenance window that is long enough",
+            Some(_) => "start in the open or next maintenance window that is long enough",
             None => "start",
         };
         lines.push(format!(

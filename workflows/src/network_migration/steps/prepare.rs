@@ -24,8 +24,8 @@ impl Migration<'_> {
         let pools = self.list_pools().await?;
         let when = match &self.input.windows {
             Some(_) => {
-                " This starts in the next maintenance window, and continues after it if the pools \
-                 need longer."
+                " This starts in the open or next maintenance window, and continues after it if \
+                 the pools need longer."
             }
             None => "",
         };

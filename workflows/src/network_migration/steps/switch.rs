@@ -22,7 +22,9 @@ const OUTAGE_P90: Duration = Duration::from_secs(90 * 60);
 impl Migration<'_> {
     pub(crate) async fn approve_switch(&self, if_rejected: &str) -> WorkflowResult<Approval> {
         let when = match &self.input.windows {
-            Some(_) => "Approve to switch in the next maintenance window that is long enough.",
+            Some(_) => {
+                "Approve to switch in the open or next maintenance window that is long enough."
+            }
             None => "Approve to switch now.",
         };
         let question = format!(

@@ -161,7 +161,10 @@ impl Operators<'_> {
             .filter(|_| slot.next.is_none());
         lines.extend(settings.map(|(_, hold)| format!("{hold} is put back at the end")));
         let when = match self.windows {
-            Some(_) => " in the next maintenance window, edge by edge, over as many as it needs",
+            Some(_) => {
+                " in the open or next maintenance window, edge by edge, over as many as it \
+                 needs"
+            }
             None => "",
         };
         format!(

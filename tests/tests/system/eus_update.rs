@@ -138,3 +138,11 @@ fn temporary_changes(cluster: &TestCluster) -> Vec<String> {
 fn the_judge_sees_hops_and_pools() {
     windlass_tests::assert_judge_sees(&proof(), &["the update to 4.", "the drain of worker"]);
 }
+
+#[test]
+fn the_plans_are_as_recorded() {
+    crate::recorded::assert_plan("eus_update", &proof());
+    crate::recorded::assert_plan("eus_update_canary", &proof_with_settings());
+    crate::recorded::assert_plan("cluster_update", &cluster_update());
+    crate::recorded::assert_plan("cluster_update_rounds", &cluster_update_in_rounds());
+}

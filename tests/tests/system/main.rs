@@ -70,6 +70,7 @@ mod rbac;
 mod real_mirror;
 mod reboot_openstack;
 mod reboot_ssh;
+mod recorded;
 mod release_mirror;
 mod released_runs;
 mod rhel;

@@ -221,3 +221,10 @@ fn assert_revert_pending_if_started(cluster: &TestCluster, what: &str) {
 fn the_judge_sees_the_kick() {
     windlass_tests::assert_judge_sees(&remove(), &["the kick of server"]);
 }
+
+#[test]
+fn the_plans_are_as_recorded() {
+    crate::recorded::assert_plan("ovn_central_add", &add());
+    crate::recorded::assert_plan("ovn_central_remove", &remove());
+    crate::recorded::assert_plan("ovn_central_replace", &replace());
+}

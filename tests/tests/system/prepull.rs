@@ -239,3 +239,8 @@ proofs!(
     fail_every_activity(assert_gone_or_on_record),
     cancel_at_every_append(assert_gone_or_on_record)
 );
+
+#[test]
+fn the_plan_is_as_recorded() {
+    crate::recorded::assert_plan("cluster_update_prepull", &with_backups());
+}

@@ -350,3 +350,8 @@ async fn a_pool_that_its_controller_skips_blocks_a_new_rule() {
         .unwrap();
     assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
 }
+
+#[test]
+fn the_plan_is_as_recorded() {
+    crate::recorded::assert_plan("release_mirror", &proof());
+}

@@ -294,3 +294,8 @@ async fn run_with_kills(harness: &CliHarness) -> usize {
     }
     kills
 }
+
+#[test]
+fn the_plan_is_as_recorded() {
+    crate::recorded::assert_plan("eus_update_whole", &proof());
+}

@@ -192,3 +192,8 @@ async fn f87_a_completed_backup_without_etcd_fails_the_run() {
         "clusters/shop: it has no copy of etcd's volume data-etcd-0",
     );
 }
+
+#[test]
+fn the_plan_is_as_recorded() {
+    crate::recorded::assert_plan("hosted_backup", &proof());
+}

@@ -375,3 +375,8 @@ async fn a_field_that_the_server_does_not_know_blocks_the_plan() {
         input["to"] = json!("4.16.25");
     }
 }
+
+#[test]
+fn the_plan_is_as_recorded() {
+    crate::recorded::assert_plan("hosted_config", &proof());
+}

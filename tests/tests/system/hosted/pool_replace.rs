@@ -272,3 +272,8 @@ fn the_new_pool_is_a_changed_copy_without_state() {
         ["a-2", "a-3", "eu-1a-2"]
     );
 }
+
+#[test]
+fn the_plan_is_as_recorded() {
+    crate::recorded::assert_plan("hosted_pool_replace", &proof());
+}

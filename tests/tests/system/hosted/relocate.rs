@@ -469,3 +469,8 @@ fn the_judge_sees_the_switch() {
         ],
     );
 }
+
+#[test]
+fn the_plan_is_as_recorded() {
+    crate::recorded::assert_plan("hosted_move", &proof());
+}

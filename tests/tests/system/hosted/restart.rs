@@ -125,3 +125,8 @@ async fn f108_an_operator_that_stays_degraded_is_reported_and_not_awaited() {
 fn the_judge_sees_the_restart() {
     windlass_tests::assert_judge_sees(&proof(), &["the restart of the hosted"]);
 }
+
+#[test]
+fn the_plan_is_as_recorded() {
+    crate::recorded::assert_plan("hosted_restart", &proof());
+}

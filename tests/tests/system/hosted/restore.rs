@@ -362,3 +362,8 @@ async fn the_pod_of_a_failed_etcd_repair_does_not_hold_up_the_removal() {
     run(&cluster, &input("shop", "nightly"), &["destroy-shop"]).await;
     assert_restored(&cluster, "shop");
 }
+
+#[test]
+fn the_plan_is_as_recorded() {
+    crate::recorded::assert_plan("hosted_restore", &proof());
+}

@@ -340,3 +340,8 @@ async fn single_replicas_need_agreement_and_a_snapshot_precedes_the_request() {
 fn the_judge_sees_the_hop_and_the_pools() {
     windlass_tests::assert_judge_sees(&proof(), &["the update to", "the deletion of the machine"]);
 }
+
+#[test]
+fn the_plan_is_as_recorded() {
+    crate::recorded::assert_plan("hosted_update", &proof());
+}

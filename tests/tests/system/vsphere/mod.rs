@@ -174,3 +174,8 @@ fn the_judge_sees_nodes_and_templates() {
         ],
     );
 }
+
+#[test]
+fn the_plan_is_as_recorded() {
+    crate::recorded::assert_plan("vsphere_hardware", &proof());
+}

@@ -124,3 +124,9 @@ fn the_judge_sees_the_outage_and_the_restored_data_going_live() {
 fn the_judge_sees_the_deletion_of_a_member() {
     windlass_tests::assert_judge_sees(&replace(), &["the deletion of the volume of etcd-2"]);
 }
+
+#[test]
+fn the_plans_are_as_recorded() {
+    crate::recorded::assert_plan("hosted_etcd_replace", &replace());
+    crate::recorded::assert_plan("hosted_etcd_restore", &restore());
+}

@@ -1,0 +1,64 @@
+//! Snapshots of each workflow's roles, plan and digests. People have installed these roles and
+//! approved these digests, so a change to one must be deliberate.
+
+use std::time::Duration;
+
+use windlass_activities::ovn::OvnNamespace;
+use windlass_sim::Scenario;
+use windlass_tests::migration::{from_kuryr, live, to_ovn, to_sdn};
+use windlass_tests::{Proof, TestCluster, on_paused_time};
+use windlass_workflows::{CATALOGUE, Plan, roles};
+
+/// Compares the plan of a proof's run with the snapshot `name`. Call it beside the proof.
+pub(crate) fn assert_plan(name: &str, proof: &Proof) {
+    on_paused_time(async {
+        let cluster = TestCluster::new(proof.workflow, proof.shape.clone(), Scenario::default());
+        (proof.hooks.before)(&cluster).await;
+        // The operators take a minute for their first reconcile.
+        tokio::time::sleep(Duration::from_secs(120)).await;
+        let plan = cluster.plan(&proof.input).await.expect("there is a plan");
+        insta::assert_snapshot!(name, describe(&plan));
+    });
+}
+
+/// The exact digest stands for the facts, the requests and the reverts.
+fn describe(plan: &Plan) -> String {
+    let mut lines = vec![
+        format!("digest {}", plan.digest),
+        format!("exact digest {}", plan.exact_digest()),
+        format!("options {}", plan.scope.options),
+        format!("gates [{}]", plan.gates().join(", ")),
+    ];
+    for blocker in &plan.blockers {
+        lines.push(format!("blocker: {blocker}"));
+    }
+    for step in &plan.steps {
+        lines.push(format!("{}: {}", step.class, step.summary));
+    }
+    lines.join("\n")
+}
+
+/// `windlass rbac WORKFLOW` prints the permissions behind a hash.
+#[test]
+fn the_roles_are_as_recorded() {
+    let mut lines = Vec::new();
+    for workflow in CATALOGUE {
+        let name = workflow.name;
+        let roles = roles::of(name, &OvnNamespace::default(), None).expect("it has roles");
+        for (purpose, permissions) in roles {
+            let (suffix, _) = purpose.described();
+            let count = permissions.len();
+            let hash = blake3::hash(format!("{permissions:?}").as_bytes()).to_string();
+            lines.push(format!("{name}{suffix}: {count} permissions, {hash:.16}"));
+        }
+    }
+    insta::assert_snapshot!("roles", lines.join("\n"));
+}
+
+#[test]
+fn the_plans_of_migrations_are_as_recorded() {
+    assert_plan("sdn_to_ovn", &to_ovn());
+    assert_plan("sdn_to_ovn_live", &live(to_ovn()));
+    assert_plan("ovn_to_sdn", &to_sdn());
+    assert_plan("kuryr_to_ovn", &from_kuryr());
+}

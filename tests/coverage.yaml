@@ -1,5 +1,7 @@
 # Why a workflow does not run a check. tests/system/coverage.rs compares this with the plans of all
 # workflows: each empty cell needs a reason, and a filled one must have none.
+# `scopes` stands for the rows of activities/src/preflight/table.rs with such a scope, so a new row
+# there needs no entry here.
 
 groups:
   updates: [cluster-update, eus-update]
@@ -14,8 +16,17 @@ groups:
 
 reasons:
 # The checks of the updates.
-- checks: [acknowledgements, credentials, freeze, images, installed-operators, kernel-modules,
-    os-images, path, platform, removed-apis, risks, upgradeable]
+- scopes: [own]
+  except: [access, reconcilers]
+  not_in: [migrations, central, hosted, vsphere-hardware]
+  because: Their rows say that only the updates need them. Entries below add the details.
+- scopes: [reboots]
+  except: [clock]
+  not_in: [central, hosted]
+  because: These workflows reboot no node of a machine config pool.
+- scopes: [releases]
+  checks: [acknowledgements, credentials, freeze, images, os-images, path, platform, risks,
+    upgradeable]
   not_in: [migrations, central, hosted-without-drains, hosted-config, hosted-pool-replace]
   because: They judge a new release, and these workflows request none.
 - checks: [acknowledgements, images, path, platform, risks, upgradeable]
@@ -70,8 +81,9 @@ reasons:
   not_in: [central]
   because: The check ovn-central judges the nodes that get a member. A broken node is often why the
     run is started.
-- checks: [budgets, capacity, evictable, health-checks, out-of-band, signing-requests,
-    single-replicas, storage]
+- scopes: [drains]
+  except: [webhooks]
+  checks: [budgets, capacity, evictable, health-checks, out-of-band]
   not_in: [central, hosted-without-drains]
   because: They drain and reboot no node. Pods that they delete or roll are not evicted, so no PDB
     applies. A restore that deletes machines says so at its gate.
@@ -110,14 +122,12 @@ reasons:
 - checks: [release-mirror]
   not_in: [updates, migrations, central, hosted, vsphere-hardware]
   because: They copy no image.
-- checks: [acknowledgements, alerts, backup, certificates, cordons, credentials, enforce-pause, freeze,
-    images, installed-operators, kernel-modules, leftovers, lock, mirror, nodes, operators, os-images,
-    path, platform, pools, release-signature, removed-apis, risks, upgradeable, window]
+- scopes: [own, releases]
+  except: [access, reconcilers]
   not_in: [release-mirror]
   because: It prepares an update, which runs them itself. The check release-mirror judges the
     releases and the pools.
-- checks: [budgets, capacity, clock, etcd, evictable, health-checks, hosted-clusters, out-of-band,
-    rendered-configs, signing-requests, single-replicas, storage, version, webhooks]
+- scopes: [drains, reboots]
   not_in: [release-mirror]
   because: They run only if a new mirror rule drains the nodes, and this test needs no rule.
 - checks: [reconcilers]
@@ -135,9 +145,9 @@ reasons:
 - checks: [vsphere]
   not_in: [updates, migrations, central, hosted]
   because: They change no virtual machine. An update runs it with --vsphere-hardware.
-- checks: [acknowledgements, certificates, credentials, enforce-pause, freeze, images,
-    installed-operators, kernel-modules, leftovers, mirror, os-images, path, platform,
-    release-signature, removed-apis, risks, upgradeable]
+- scopes: [releases]
+  checks: [acknowledgements, certificates, credentials, enforce-pause, freeze, images, leftovers,
+    mirror, os-images, path, platform, release-signature, risks, upgradeable]
   not_in: [vsphere-hardware]
   because: It requests no release and pauses no pool.
 - checks: [alerts, backup, lock, window]

@@ -16,11 +16,24 @@ pub use crate::spread::Spread;
 pub trait ClusterActivity: Activity<World = Cluster> {
     const PLANNING: Planning<Self>;
 
+    /// The summary as it was first released, if [`Activity::summary`] has been reworded since.
+    ///
+    /// Digests cover these words, so that approvals and plans of earlier releases still match.
+    const RELEASED_SUMMARY: Option<fn(&Self) -> String> = None;
+
     /// Write `card!();` to implement this.
     fn card() -> Card;
 
     /// Everything that it may request from the API server.
     fn permissions() -> Vec<Permission>;
+
+    /// The words that identify the step in digests and stored plans.
+    fn released_summary(&self) -> String {
+        match Self::RELEASED_SUMMARY {
+            Some(summary) => summary(self),
+            None => self.summary(),
+        }
+    }
 
     /// How long a plan expects it to take.
     fn duration(&self, _plan: &PlanState) -> Spread {
@@ -134,6 +147,7 @@ pub struct Card {
     register: fn(Registry, &Arc<Cluster>) -> Registry,
     plan: fn(&Json, &PlanState) -> serde_json::Result<(PlannedResult, Spread)>,
     take_findings: fn(&mut Json) -> serde_json::Result<Option<PlanFindings>>,
+    released_summary: fn(&Json) -> Option<String>,
 }
 
 impl Card {
@@ -152,6 +166,7 @@ impl Card {
             register: Registry::activity::<A>,
             plan: plan::<A>,
             take_findings: take_findings::<A>,
+            released_summary: released_summary::<A>,
         }
     }
 
@@ -184,6 +199,16 @@ impl Card {
     pub fn take_findings(&self, output: &mut Json) -> serde_json::Result<Option<PlanFindings>> {
         (self.take_findings)(output)
     }
+
+    /// [`ClusterActivity::RELEASED_SUMMARY`], applied to one input.
+    pub fn released_summary(&self, input: &Json) -> Option<String> {
+        (self.released_summary)(input)
+    }
+}
+
+fn released_summary<A: ClusterActivity>(input: &Json) -> Option<String> {
+    let summary = A::RELEASED_SUMMARY?;
+    Some(summary(&input.to().ok()?))
 }
 
 fn plan<A: ClusterActivity>(

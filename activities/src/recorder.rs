@@ -15,6 +15,7 @@ use windlass_cluster::views::{
 use windlass_cluster::{Objects, Snapshot, membership};
 use windlass_engine::{Observer, Timestamp};
 
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{Concern, Reason};
 
 /// A node takes five or six changes of stage for an update. One that has more is flapping.
@@ -220,7 +221,8 @@ impl Recorder {
         let known = self.hop.replace(hop.clone());
         if known.as_ref().map(|known| known.started_at) != Some(hop.started_at) {
             self.operators.clear();
-            self.holds.retain(|subject, _| subject.starts_with("node "));
+            self.holds
+                .retain(|subject, _| SubjectKind::Node.is_kind_of(subject));
         }
         (known.as_ref() != Some(&hop)).then_some(hop)
     }
@@ -281,18 +283,21 @@ impl Recorder {
         known.changes += 1;
         known.state = state.clone();
         if is_settled {
-            self.holds.remove(&format!("node {}", state.name));
+            self.holds.remove(&SubjectKind::Node.named(&state.name));
         }
         Some(state)
     }
 
     fn new_holds(&mut self, reasons: &[Reason], now: Timestamp) -> Vec<Hold> {
         let is_new = |reason: &&Reason| {
-            let is_of_one = ["node ", "operator "].map(|kind| reason.subject.starts_with(kind));
+            let is_of_one = matches!(
+                SubjectKind::read(&reason.subject),
+                Some((SubjectKind::Node | SubjectKind::Operator, _))
+            );
             let is_brief = reason
                 .since
                 .is_some_and(|since| now.since(since) < SHORTEST_HOLD);
-            if reason.concern >= Concern::Odd || is_brief || !is_of_one.contains(&true) {
+            if reason.concern >= Concern::Odd || is_brief || !is_of_one {
                 return false;
             }
             let known = self.holds.entry(reason.subject.clone()).or_default();

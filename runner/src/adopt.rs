@@ -25,6 +25,7 @@ use crate::journal::{ImportMarker, matches_id, short_ids};
 use crate::labels;
 use crate::open_pool::OpenPool;
 use crate::ownership::{self, Ownership};
+use crate::recorded::adopted_from;
 use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource};
 use crate::restore::lacked_position;
 use crate::runner::{Runner, RunnerFuture};
@@ -344,8 +345,7 @@ impl RunAdoption<'_> {
 
         let mut events = Vec::new();
         if !already_ours {
-            // Every release tells an adoption from a move by this first word.
-            let from = format!("mirror {} of journal {origin}", self.options.from);
+            let from = adopted_from(&self.options.from, &origin);
             events.push(Event::RunAdopted {
                 from,
                 host: hostname(),

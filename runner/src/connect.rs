@@ -82,10 +82,14 @@ impl Runner {
 
     /// Only a warning: an open run may have no probe left, or be about to be cancelled.
     pub(crate) fn warn_of_plain_http(&self, run: &OpenRun, cluster: &Cluster) {
-        if let Err(cause) =
-            LocalUse::of(&run.workflow, &run.input).check_transport(cluster.plain_http())
-        {
+        let uses = LocalUse::of(&run.workflow, &run.input);
+        if let Err(cause) = uses.check_probes(cluster.plain_http()) {
             self.report(RunnerEvent::ProbeNotAllowed {
+                run: run.run,
+                cause: &cause,
+            });
+        } else if let Err(cause) = uses.check_transport(cluster.plain_http()) {
+            self.report(RunnerEvent::HookNotAllowed {
                 run: run.run,
                 cause: &cause,
             });

@@ -119,6 +119,11 @@ pub enum RunnerEvent<'a> {
         run: RunId,
         cause: &'a str,
     },
+    /// A hook of the run would send credentials over plain HTTP, and will fail.
+    HookNotAllowed {
+        run: RunId,
+        cause: &'a str,
+    },
 
     RunFound {
         replica: &'a str,

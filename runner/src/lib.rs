@@ -70,6 +70,7 @@ mod ownership;
 mod permit;
 mod plan;
 mod reconnect;
+pub mod recorded;
 mod replace_file;
 mod replica;
 pub mod report;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use windlass_activities::update::goal::FindReached;
 use windlass_activities::watch::Stage;
 use windlass_activities::windows::{Calendar, Window};
 use windlass_engine::{Clock as _, Json, OpenRun, RunEnd, SystemClock, Timestamp};
@@ -13,7 +14,7 @@ use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::{FleetRow, FleetRowState};
 use windlass_runner::report::format::rfc3339;
 use windlass_runner::report::list::Item;
-use windlass_runner::report::result::result;
+use windlass_runner::report::result::release_reached;
 use windlass_runner::report::schedule::{RunSchedule, calendar_in};
 use windlass_runner::{hosted_name, is_watch, labels};
 use windlass_workflows::fleet::FleetInput;
@@ -151,8 +152,7 @@ fn learn<'a>(clusters: &'a mut KnownClusters, run: &OpenRun) -> Option<&'a mut K
         && run.workflow.ends_with("-update")
     {
         // Runs of earlier builds have no labels.
-        let reported = || Some(result(output)?.rsplit_once(" to ")?.1.to_owned());
-        if let Some(version) = cluster.target.take().or_else(reported) {
+        if let Some(version) = cluster.target.take().or_else(|| release_reached(output)) {
             cluster.saw(version, run.last_at);
         }
     }
@@ -175,8 +175,7 @@ fn add_members(clusters: &mut KnownClusters, fleet: &OpenRun, input: &FleetInput
     for done in done.filter(|_| !input.workflow.starts_with("hosted-")) {
         let cluster = entry(clusters, (done.id.clone(), None));
         cluster.name.get_or_insert_with(|| done.name.clone());
-        if let Some(release) = done.why.strip_prefix("it is at ") {
-            let version = release.split([' ', ',', ';']).next().unwrap_or_default();
+        if let Some(version) = FindReached::release_in(&done.why) {
             cluster.saw(version.to_owned(), fleet.started_at);
             cluster.target = None;
         }

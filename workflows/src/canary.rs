@@ -16,7 +16,8 @@ use windlass_activities::windows::Calendar;
 use windlass_cluster::NodeName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
-use crate::declaration::{Activities, Declaration, Purpose, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, Purpose, RoleScope, cards};
+use crate::patch::Patch;
 use crate::run::{Basis, Change, Rank, Reverted, Run};
 use crate::steps::nodes::{cordon_key, cordon_text};
 
@@ -48,7 +49,10 @@ pub(crate) const CANARY_DRILL: Declaration = Declaration {
     summary: "form, watch and dissolve canary waves without an update",
     activities: &[ACTIVITIES],
     scope: RoleScope::Cluster,
+    input: InputForm::Own,
     options: |input| Ok(input.to::<CanaryDrill>()?.into()),
+    goal: None,
+    inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, canary_drill),
 };
 
@@ -191,7 +195,8 @@ async fn drain(
             evicts_bare: false,
         };
         let start = run.disruption(format!("drain-{node}"), format!("drain node {node}"));
-        let windows = windows.filter(|_| run.patched_onward("waves-drain-in-windows"));
+        let keeps_windows = windows.is_some() && run.patched_onward(Patch::WavesDrainInWindows);
+        let windows = if keeps_windows { windows } else { None };
         let start = start.aside().within(windows, Duration::from_secs(5 * 60));
         let Some(opening) = start.open_window().await? else {
             notes.push(format!(
@@ -252,7 +257,7 @@ fn hold_wave(run: &Run, wave: &Wave) -> WorkflowResult<()> {
         let state = run.step(ReadWave { wave: wave.clone() }).await?;
         let why = match revert_wave(&run, state).await {
             Ok(None) => {
-                if run.patched("unused-configs-named") {
+                if run.patched(Patch::UnusedConfigsNamed) {
                     run.note(wave.unused_configs());
                 }
                 return Ok(Reverted::Done);

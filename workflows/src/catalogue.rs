@@ -41,6 +41,19 @@ pub static CATALOGUE: &[&Declaration] = &[
 /// These have no plan. A watch has its own command, and the drill is for recorded runs and tests.
 static UNLISTED: &[&Declaration] = &[&canary::CANARY_DRILL, &crate::watch::WATCH];
 
+/// The workflow of this name in the [`CATALOGUE`].
+pub fn declaration_of(workflow: &str) -> Option<&'static Declaration> {
+    CATALOGUE
+        .iter()
+        .copied()
+        .find(|known| known.name == workflow)
+}
+
+/// Whether a cluster shows by itself that the workflow has nothing to do there.
+pub fn has_goal(workflow: &str) -> bool {
+    declaration_of(workflow).is_some_and(|known| known.goal.is_some())
+}
+
 /// Registers every workflow and the activities they use, which work on `cluster`. A fleet only
 /// replays in this registry; see [`fleet::register`].
 pub fn register(mut registry: Registry, cluster: &Arc<Cluster>) -> Registry {

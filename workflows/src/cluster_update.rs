@@ -1,10 +1,9 @@
-//! A patch or single-minor cluster update, built on the steps of the EUS-to-EUS update.
-
-use std::sync::OnceLock;
+//! A patch or single-minor cluster update. This file pins the release; `update_procedure.rs` has
+//! the procedure.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::operators::Forecast;
 use windlass_activities::preflight::Preflight;
+use windlass_activities::update::goal::FindReached;
 use windlass_activities::update::graph::UNREAD;
 use windlass_activities::update::path::Hop;
 use windlass_activities::update::release::Minor;
@@ -14,19 +13,16 @@ use windlass_cluster::shell::quote;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::canary;
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::goal::Goal;
+use crate::inheritance::InheritsFrom;
+use crate::patch::Patch;
 use crate::run::Run;
 use crate::settings::UpdateSettings;
-use crate::steps::accounts::Accounts;
-use crate::steps::forecast::forecast_update;
 use crate::steps::gitops::keep_freeze_after_hops;
-use crate::steps::health_checks::{self, resume_health_checks};
-use crate::steps::new_pools::KnownPools;
-use crate::steps::operators::{self, Operators};
-use crate::steps::pools::UnplannedPools;
-use crate::steps::rhel::{self, RhelNodes};
-use crate::steps::update::{self, PreflightOutcome, Update, UpdateReport, continued_by, preflight};
-use crate::steps::{backup, prepull};
+use crate::steps::update::{self, Route, UpdateReport, preflight};
+use crate::steps::{backup, health_checks, operators, prepull, rhel};
+use crate::update_procedure::update_along;
 use crate::vsphere::ride;
 
 /// The workflow's input, as resolved by the plan.
@@ -69,7 +65,13 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
         )],
     ],
     scope: RoleScope::Cluster,
+    input: InputForm::Own,
     options: |input| Ok(input.to::<ClusterUpdate>()?.settings.into()),
+    goal: Some(|input| {
+        let target = input.to::<ClusterUpdate>()?.resolve_target();
+        Ok(Goal::Release(Box::new(FindReached::Release(target))))
+    }),
+    inherits_from: Some(InheritsFrom::Update),
     register: |declaration, registry| declaration.bind(registry, cluster_update),
 };
 
@@ -77,40 +79,20 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
 pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<UpdateReport> {
     keep_freeze_after_hops(&run, &input.settings, None);
     let target = resolve_target(&run, &input).await?;
-    let mut findings = preflight(&run, checks(&run, &input, &target)).await?;
+    let findings = preflight(&run, checks(&run, &input, &target)).await?;
     backup::check_backup(&run, input.settings.etcd_backup.as_ref()).await?;
     check_in_earlier_builds(&run, &target).await?;
     ride::check_ride(&run, &input.settings).await?;
     let hop = (target.release != target.from).then(|| hop_to(&target));
-    (findings.check_mirror(&run, &input.settings, hop.as_slice())).await?;
-    let forecast = forecast_update(&run, &input.settings, &target.from, hop.as_slice()).await?;
-    let update = input.update(&run, &target, findings, &forecast);
-    update.check_rhel_nodes(hop.as_ref()).await?;
-    let Some(hop) = hop else {
-        // An earlier run has updated the control plane.
-        return update.finish_paused_pools().await;
+    let route = Route {
+        from: &target.from,
+        hops: hop.as_slice(),
+        new_channel: input.channel.as_ref(),
+        offered_in: offering_channel(&target),
+        by_digest: target.is_unlisted,
+        continue_command: continue_command(&target),
     };
-
-    let slot = update.approve_first_slot().await?;
-    let mut approved = update.approve_first_hop_and_await_window(&hop).await?;
-    update.set_channel(input.channel.as_ref()).await?;
-    let waves = update.form_canary_waves().await?;
-    let pools = update.pause_health_checks_and_pools(&waves).await?;
-
-    let the_rest = async {
-        update.update_operators(slot, approved.as_mut()).await?;
-        let release = update.update_control_plane(1, &hop, approved).await?;
-        for pool in &pools {
-            update.approve_and_unpause_pool(pool, &waves).await?;
-            update.soak_if_canary(&pool.name, &waves).await?;
-        }
-        let others = Box::pin(update.unpause_other_pools(&waves)).await?;
-        canary::dissolve(&run, &waves).await?;
-        resume_health_checks(&run).await?;
-        let pools = [pools.as_slice(), &others].concat();
-        update.verify(vec![release], &pools, &waves).await
-    };
-    Box::pin(update.keeping_watch(&pools, the_rest)).await
+    update_along(&run, &input.settings, &route, &findings).await
 }
 
 impl ClusterUpdate {
@@ -124,34 +106,14 @@ impl ClusterUpdate {
             registry: self.settings.registry.clone(),
         }
     }
+}
 
-    fn update<'a>(
-        &'a self,
-        run: &'a Run,
-        target: &'a UpdateTarget,
-        findings: PreflightOutcome,
-        forecast: &'a Forecast,
-    ) -> Update<'a> {
-        keep_freeze_after_hops(run, &self.settings, Some(&target.from));
-        continued_by(run, &self.settings, &continue_command(target));
-        // A digest-only release is not in any update list.
-        let offered = target.release.is_named() && !target.disconnected && !target.is_unlisted;
-        Update {
-            run,
-            settings: &self.settings,
-            from: &target.from,
-            hops: &[],
-            channel: target.channel.as_ref().filter(|_| offered),
-            shown: findings.shown,
-            mirror: findings.mirror,
-            by_digest: target.is_unlisted,
-            operators: Operators::of_update(run, &self.settings, forecast),
-            hops_pause_checks: OnceLock::new(),
-            rhel: RhelNodes::default(),
-            known_pools: KnownPools::default(),
-            accounts: Accounts::new(run),
-            unplanned: UnplannedPools::default(),
-        }
+/// A digest-only release is not in any update list.
+fn offering_channel(target: &UpdateTarget) -> Option<&Channel> {
+    if target.release.is_named() && !target.disconnected && !target.is_unlisted {
+        target.channel.as_ref()
+    } else {
+        None
     }
 }
 
@@ -170,9 +132,9 @@ fn checks(run: &Run, input: &ClusterUpdate, target: &UpdateTarget) -> Preflight 
     checks.hops = vec![minor];
     checks.by_digest = target.is_unlisted;
     checks.releases = vec![target.release.clone()];
-    checks
-        .longest_step
-        .take_if(|_| target.release == target.from);
+    if target.release == target.from {
+        checks.longest_step = None;
+    }
     checks
 }
 
@@ -184,7 +146,7 @@ async fn resolve_target(run: &Run, input: &ClusterUpdate) -> WorkflowResult<Upda
         // The list was readable at plan time, and the cluster must still offer the release before
         // the hop.
         (Some(planned), Err(WorkflowError::Activity { error, .. }))
-            if UNREAD.contains(&error.code.as_str()) && run.patched("plan-without-graph") =>
+            if UNREAD.contains(&error.code.as_str()) && run.patched(Patch::PlanWithoutGraph) =>
         {
             planned.clone()
         }
@@ -212,7 +174,8 @@ async fn resolve_target(run: &Run, input: &ClusterUpdate) -> WorkflowResult<Upda
     Ok(target)
 }
 
-/// Their targets do not say that they are unlisted.
+/// Only for old runs on a disconnected cluster, whose recorded target lacks `is_unlisted`. Newer runs
+/// get this check with that of the mirror.
 async fn check_in_earlier_builds(run: &Run, target: &UpdateTarget) -> WorkflowResult<()> {
     if !target.disconnected || target.is_unlisted {
         return Ok(());

@@ -1,5 +1,5 @@
-//! What a workflow declares beside its function. The registry, the roles and the preflight derive
-//! from it.
+//! What a workflow declares beside its function. The registry, the roles, the preflight and the
+//! planner derive from it.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -7,8 +7,9 @@ use windlass_activities::card::Card;
 use windlass_activities::network::NetworkPlugin;
 use windlass_engine::{Json, Registry, WorkflowContext, WorkflowResult};
 
+use crate::goal::Goal;
+use crate::inheritance::InheritsFrom;
 use crate::options::Options;
-
 use crate::run::{self, Run};
 
 pub struct Declaration {
@@ -21,8 +22,13 @@ pub struct Declaration {
     /// share these lists.
     pub(crate) activities: &'static [&'static [Activities]],
     pub(crate) scope: RoleScope,
+    pub input: InputForm,
     /// Reads the options from a run's input.
     pub(crate) options: fn(&Json) -> serde_json::Result<Options>,
+    /// Reads the goal from a run's input. With one, a plan's digest covers releases, pools and steps;
+    /// without, it covers every fact and request. So a released workflow can't gain or lose its goal.
+    pub goal: Option<fn(&Json) -> serde_json::Result<Goal>>,
+    pub inherits_from: Option<InheritsFrom>,
     /// Calls [`Self::bind`] with the workflow's function.
     pub(crate) register: fn(&'static Self, Registry) -> Registry,
 }
@@ -61,12 +67,12 @@ impl Declaration {
 
     /// Whether it works on one hosted cluster. Its input is then a `HostedInput`.
     pub fn is_hosted(&self) -> bool {
-        matches!(self.scope, RoleScope::Hosted | RoleScope::HostedDeleted)
+        self.input == InputForm::Hosted
     }
 
     /// Whether its input is a `PlainInput`.
     pub fn is_plain(&self) -> bool {
-        matches!(self.scope, RoleScope::Plain)
+        self.input == InputForm::Plain
     }
 
     pub(crate) fn groups(&self) -> impl Iterator<Item = &Activities> {
@@ -90,6 +96,17 @@ impl Declaration {
             self.name
         ))
     }
+}
+
+/// The type as which the runner reads a workflow's input.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum InputForm {
+    /// A `PlainInput`: `RunSettings`, and options that the runner passes on.
+    Plain,
+    /// A `HostedInput`: `HostedSettings`, and options that the runner passes on.
+    Hosted,
+    /// The workflow's own type. To be planned, it needs a variant of the runner's `WorkflowInput`.
+    Own,
 }
 
 /// Activities, grouped by the role that grants their permissions.
@@ -135,8 +152,6 @@ pub(crate) use cards;
 pub(crate) enum RoleScope {
     /// Not narrowed.
     Cluster,
-    /// The same, for a workflow whose input is a `PlainInput`.
-    Plain,
     /// The namespace in which Kube-OVN is installed.
     KubeOvn,
     /// The namespaces of one hosted cluster.
@@ -270,7 +285,10 @@ mod tests {
         summary: "",
         activities: &[&[Activities::Always(cards! { update::pool::{ListPools} })]],
         scope: RoleScope::Cluster,
+        input: InputForm::Own,
         options: |_| Ok(Options::default()),
+        goal: None,
+        inherits_from: None,
         register: |declaration, registry| declaration.bind(registry, list_pools),
     };
     const INCOMPLETE: Declaration = Declaration {

@@ -1,12 +1,10 @@
 //! EUS-to-EUS update: takes the control plane through two minor versions with the other pools
-//! paused, so their nodes drain and reboot once instead of twice. Source: the vendor's "Updating
-//! clusters", chapter 6; docs/eus-update.md explains the deviations.
-
-use std::sync::OnceLock;
+//! paused, so their nodes drain and reboot once instead of twice. This file pins the releases;
+//! `update_procedure.rs` has the procedure.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::operators::Forecast;
 use windlass_activities::preflight::Preflight;
+use windlass_activities::update::goal::FindReached;
 use windlass_activities::update::graph::UNREAD;
 use windlass_activities::update::path::{Hop, ResolvePath, UpdatePath};
 use windlass_activities::update::release::Minor;
@@ -15,19 +13,16 @@ use windlass_cluster::shell::quote;
 use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 
 use crate::canary;
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::goal::Goal;
+use crate::inheritance::InheritsFrom;
+use crate::patch::Patch;
 use crate::run::Run;
 use crate::settings::UpdateSettings;
-use crate::steps::accounts::Accounts;
-use crate::steps::forecast::forecast_update;
 use crate::steps::gitops::keep_freeze_after_hops;
-use crate::steps::health_checks::{self, resume_health_checks};
-use crate::steps::new_pools::KnownPools;
-use crate::steps::operators::{self, Operators};
-use crate::steps::pools::UnplannedPools;
-use crate::steps::rhel::{self, RhelNodes};
-use crate::steps::update::{self, PreflightOutcome, Update, UpdateReport, continued_by, preflight};
-use crate::steps::{backup, prepull};
+use crate::steps::update::{self, Route, UpdateReport, preflight};
+use crate::steps::{backup, health_checks, operators, prepull, rhel};
+use crate::update_procedure::update_along;
 use crate::vsphere::ride;
 
 /// The workflow's input, as resolved by the plan.
@@ -94,93 +89,53 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
         &[Activities::Always(cards! { update::path::{ResolvePath} })],
     ],
     scope: RoleScope::Cluster,
+    input: InputForm::Own,
     options: |input| Ok(input.to::<EusUpdate>()?.settings.into()),
+    goal: Some(|input| {
+        let minor = input.to::<EusUpdate>()?.target;
+        Ok(Goal::Release(Box::new(FindReached::Minor(minor))))
+    }),
+    inherits_from: Some(InheritsFrom::Update),
     register: |declaration, registry| declaration.bind(registry, eus_update),
 };
 
 /// Updates from one EUS release to the next.
 pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateReport> {
     keep_freeze_after_hops(&run, &input.settings, None);
-    let mut findings = preflight(&run, checks(&run, &input)).await?;
+    let findings = preflight(&run, checks(&run, &input)).await?;
     backup::check_backup(&run, input.settings.etcd_backup.as_ref()).await?;
     ride::check_ride(&run, &input.settings).await?;
     let path = pin_releases(&run, &input).await?;
-    (findings.check_mirror(&run, &input.settings, &path.hops)).await?;
-    let forecast = forecast_update(&run, &input.settings, &path.from, &path.hops).await?;
-    let update = update_along(&run, &input, &path, findings, &forecast);
-    update.check_rhel_nodes(path.hops.last()).await?;
-    let Some(first) = path.hops.first() else {
-        // An earlier run has updated the control plane.
-        return update.finish_paused_pools().await;
+    let by_digest = !input.images.is_empty();
+    let channel = if by_digest {
+        None
+    } else {
+        Some(&input.channel)
     };
-    let slot = update.approve_first_slot().await?;
-    let mut first_hop = update.approve_first_hop_and_await_window(first).await?;
-    update.set_channel(update.channel).await?;
-    let waves = update.form_canary_waves().await?;
-    let pools = update.pause_health_checks_and_pools(&waves).await?;
-
-    let the_rest = async {
-        update.update_operators(slot, first_hop.as_mut()).await?;
-        // No way back. Each hop has its gates and its window, and reboots the control plane only.
-        // The operators follow it.
-        let mut releases = Vec::new();
-        for (number, hop) in (1..).zip(&path.hops) {
-            let hopping = update.update_control_plane(number, hop, first_hop.take());
-            releases.push(hopping.await?);
-        }
-        // The other nodes drain and reboot once, pool by pool, each pool in a window.
-        for pool in &pools {
-            update.approve_and_unpause_pool(pool, &waves).await?;
-            update.soak_if_canary(&pool.name, &waves).await?;
-        }
-        let others = Box::pin(update.unpause_other_pools(&waves)).await?;
-        canary::dissolve(&run, &waves).await?;
-        resume_health_checks(&run).await?;
-        let pools = [pools.as_slice(), &others].concat();
-        update.verify(releases, &pools, &waves).await
-    };
-    // Certificates expire while the pools are paused.
-    update.keeping_watch(&pools, the_rest).await
-}
-
-fn update_along<'a>(
-    run: &'a Run,
-    input: &'a EusUpdate,
-    path: &'a UpdatePath,
-    findings: PreflightOutcome,
-    forecast: &'a Forecast,
-) -> Update<'a> {
-    keep_freeze_after_hops(run, &input.settings, Some(&path.from));
-    let target = input.target;
-    let images = input.images.iter().map(quote);
-    let images: String = images.flat_map(|it| [" --to-image ".into(), it]).collect();
-    continued_by(
-        run,
-        &input.settings,
-        &format!("windlass start eus-update --to {target}{images}"),
-    );
-    Update {
-        run,
-        settings: &input.settings,
+    let route = Route {
         from: &path.from,
         hops: &path.hops,
-        channel: input.images.is_empty().then_some(&input.channel),
-        shown: findings.shown,
-        mirror: findings.mirror,
-        by_digest: !input.images.is_empty(),
-        operators: Operators::of_update(run, &input.settings, forecast),
-        hops_pause_checks: OnceLock::new(),
-        rhel: RhelNodes::default(),
-        known_pools: KnownPools::default(),
-        accounts: Accounts::new(run),
-        unplanned: UnplannedPools::default(),
+        new_channel: channel,
+        offered_in: channel,
+        by_digest,
+        continue_command: continue_command(&input),
+    };
+    update_along(&run, &input.settings, &route, &findings).await
+}
+
+fn continue_command(input: &EusUpdate) -> String {
+    let mut command = format!("windlass start eus-update --to {}", input.target);
+    for image in &input.images {
+        command.push_str(" --to-image ");
+        command.push_str(&quote(image));
     }
+    command
 }
 
 fn checks(run: &Run, input: &EusUpdate) -> Preflight {
     let mut preflight = input.preflight(run.now());
     if let Some(planned) = &input.planned
-        && run.patched("preflight-of-releases")
+        && run.patched(Patch::PreflightOfReleases)
     {
         preflight.releases = planned
             .hops
@@ -194,9 +149,9 @@ fn checks(run: &Run, input: &EusUpdate) -> Preflight {
 /// Pins the releases by digest, and stops if they differ from the plan's.
 async fn pin_releases(run: &Run, input: &EusUpdate) -> WorkflowResult<UpdatePath> {
     let mut resolve = input.resolve_path();
-    resolve
-        .upstream
-        .take_if(|_| !run.patched("path-from-upstream"));
+    if resolve.upstream.is_some() && !run.patched(Patch::PathFromUpstream) {
+        resolve.upstream = None;
+    }
     let found = run.step(resolve).await;
     match (&input.planned, found) {
         (None, found) => found,
@@ -204,7 +159,7 @@ async fn pin_releases(run: &Run, input: &EusUpdate) -> WorkflowResult<UpdatePath
         // The graph was readable at plan time, and the cluster must still offer each release before
         // its hop.
         (Some(planned), found)
-            if is_unread(planned, &found) && run.patched("plan-without-graph") =>
+            if is_unread(planned, &found) && run.patched(Patch::PlanWithoutGraph) =>
         {
             Ok(planned.clone())
         }

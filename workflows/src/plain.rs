@@ -27,7 +27,7 @@ pub struct RunSettings {
     pub without_cluster: bool,
 }
 
-/// The input of any workflow whose scope is `RoleScope::Plain`.
+/// The input of any workflow that declares `InputForm::Plain`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PlainInput {
     #[serde(rename = "terms")]

@@ -11,13 +11,14 @@ use windlass_activities::mirror::{
     RemovePullPods, RuleChange, SealDisk, SetGraphData, Transfer,
 };
 use windlass_activities::preflight::PlanFindings;
+use windlass_activities::preflight::table::STORAGE;
 use windlass_activities::registry::{Image, RegistryAccess};
 use windlass_activities::update::release::Minor;
 use windlass_cluster::Channel;
 use windlass_cluster::shell::{join, quote};
 use windlass_engine::{WorkflowError, WorkflowResult};
 
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
 use crate::options::Options;
 use crate::plain::RunSettings;
 use crate::run::{Basis, Change, Rank, Run};
@@ -60,8 +61,11 @@ pub(crate) const RELEASE_MIRROR: Declaration = Declaration {
         }),
         Activities::Conditional(cards! { mirror::{SetGraphData} }),
     ]],
-    scope: RoleScope::Plain,
+    scope: RoleScope::Cluster,
+    input: InputForm::Plain,
     options: |input| Ok(input.to::<ReleaseMirror>()?.into()),
+    goal: None,
+    inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, release_mirror),
 };
 
@@ -363,7 +367,10 @@ impl ReleaseMirror {
     }
 
     fn require(&self, findings: &PlanFindings) -> WorkflowResult<()> {
-        (self.settings).require(findings, |id| MIRROR_CHECKS.acceptable(id).is_ok())
+        // No new run can accept `storage`. A run of an earlier release may have, and must replay.
+        self.settings.require(findings, |id| {
+            id == STORAGE.id || MIRROR_CHECKS.acceptable(id).is_ok()
+        })
     }
 }
 

@@ -5,19 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use windlass_activities::card::{Card, ClusterActivity as _};
-use windlass_activities::hosted::checks::HostedCheck;
 use windlass_activities::hosted::interference::{FindChangingMachines, FindHostedInterference};
 use windlass_activities::hosted::rbac::{OPTIONAL, beyond_control_plane, for_hosted};
 use windlass_activities::hosted::restore::DeleteHosted;
 use windlass_activities::network::{beyond_old_namespace, narrowed};
 use windlass_activities::ovn::{OvnNamespace, in_namespace};
+use windlass_activities::preflight::table::ROLE_ACCESS;
 use windlass_activities::preflight::{Check, CheckFindings};
 use windlass_activities::rbac::{LEASE, MIRROR, Permission, lacking, on};
 use windlass_activities::watch::FollowUpdate;
 use windlass_cluster::{CallError, Cluster, HostedName};
 use windlass_engine::{Activity as _, ActivityError};
 
-use crate::catalogue::CATALOGUE;
+use crate::catalogue::{CATALOGUE, declaration_of};
 pub use crate::declaration::Purpose;
 use crate::declaration::RoleScope;
 use crate::hosted::HostedInput;
@@ -37,7 +37,7 @@ pub type Roles = BTreeMap<Purpose, BTreeSet<Permission>>;
 /// All roles that a workflow may need; none if there is no such workflow. Without `hosted`, the
 /// roles of a workflow on a hosted cluster cover all of them.
 pub fn of(workflow: &str, kube_ovn: &OvnNamespace, hosted: Option<&HostedName>) -> Option<Roles> {
-    let workflow = CATALOGUE.iter().find(|known| known.name == workflow)?;
+    let workflow = declaration_of(workflow)?;
     let mut roles = Roles::new();
     for group in workflow.groups() {
         let permissions = group.cards().flat_map(|card| card.permissions()).collect();
@@ -113,7 +113,7 @@ fn scoped(
     hosted: Option<&HostedName>,
 ) -> BTreeSet<Permission> {
     match scope {
-        RoleScope::Cluster | RoleScope::Plain => permissions,
+        RoleScope::Cluster => permissions,
         RoleScope::Hosted => for_hosted(permissions, hosted),
         RoleScope::HostedDeleted => for_hosted(beyond_control_plane(permissions), hosted),
         RoleScope::KubeOvn => in_namespace(permissions, kube_ovn),
@@ -224,7 +224,7 @@ pub(crate) async fn check_hosted_steps(
         "`windlass rbac {workflow} --cluster {hosted}` prints the roles{}",
         both.unwrap_or_default()
     );
-    HostedCheck::PERMISSIONS.judge(found, &remedy)
+    ROLE_ACCESS.judge(found, &remedy)
 }
 
 /// The same for the writes of a migration, or of a change of ovn-central; `None` for other
@@ -235,8 +235,9 @@ pub(crate) async fn check_writes(
     kube_ovn: &OvnNamespace,
     steps: &[Card],
 ) -> Option<Check> {
-    let scope = CATALOGUE.iter().find(|known| known.name == workflow)?.scope;
-    let is_plain = matches!(scope, RoleScope::Plain) && !cluster.is_none();
+    let declaration = declaration_of(workflow)?;
+    let scope = declaration.scope;
+    let is_plain = declaration.is_plain() && !cluster.is_none();
     if !is_plain && !matches!(scope, RoleScope::KubeOvn | RoleScope::Migration { .. }) {
         return None;
     }
@@ -251,7 +252,7 @@ pub(crate) async fn check_writes(
     }
     found.fine(format!("all {} that the writes need", needed.len()));
     let remedy = format!("{} prints the roles", rbac_command(workflow, "", kube_ovn));
-    Some(HostedCheck::PERMISSIONS.judge(found, &remedy))
+    Some(ROLE_ACCESS.judge(found, &remedy))
 }
 
 fn rbac_command(workflow: &str, with: &str, kube_ovn: &OvnNamespace) -> String {

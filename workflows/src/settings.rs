@@ -121,9 +121,103 @@ pub struct UpdateSettings {
     pub extras: Extras,
 }
 
+/// An option that a run has taken from the run that it continues.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum InheritedOption {
+    Windows,
+    Alerts,
+    Probes,
+    Waves,
+    EtcdBackup,
+    Rhel,
+    Prepull,
+    Operators,
+    Hooks,
+}
+
+impl InheritedOption {
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Windows => "windows",
+            Self::Alerts => "alert options",
+            Self::Probes => "probes",
+            Self::Waves => "waves",
+            Self::EtcdBackup => "etcd backups",
+            Self::Rhel => "RHEL inventory",
+            Self::Prepull => "pre-pull",
+            Self::Operators => "operators",
+            Self::Hooks => "hooks",
+        }
+    }
+}
+
 impl UpdateSettings {
     pub fn is_default(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Fills in what was left out from the update that this one continues. Returns what it took.
+    pub fn inherit(&mut self, earlier: &Self) -> Vec<InheritedOption> {
+        // Every field is named, so that a new option does not compile until this is decided for it.
+        let Self {
+            probes,
+            canary,
+            etcd_backup,
+            rhel,
+            prepull,
+            operators,
+            // The runner inherits these, in the same way for all workflows.
+            windows: _,
+            extras: _,
+            // These are given again, or found by the plan.
+            longest_window_seconds: _,
+            estimates: _,
+            credentials: _,
+            layered: _,
+            accepted_risks: _,
+            upstream: _,
+            graphs: _,
+            registry: _,
+            deadlines: _,
+            accepted_checks: _,
+            left_paused: _,
+            left_waves: _,
+            left_guard: _,
+            guards_cluster: _,
+            no_enforce_pause: _,
+            enforce_pause: _,
+            tickets: _,
+            rounds: _,
+            max_unavailable: _,
+            planned: _,
+            vsphere_hardware: _,
+        } = earlier;
+        let mut taken = Vec::new();
+        if self.probes.is_empty() && !probes.is_empty() {
+            self.probes.clone_from(probes);
+            taken.push(InheritedOption::Probes);
+        }
+        if self.canary.is_none() && canary.is_some() {
+            self.canary.clone_from(canary);
+            taken.push(InheritedOption::Waves);
+        }
+        if self.etcd_backup.is_none() && etcd_backup.is_some() {
+            self.etcd_backup.clone_from(etcd_backup);
+            taken.push(InheritedOption::EtcdBackup);
+        }
+        if self.rhel.is_none() && rhel.iter().any(|it| it.inventory.is_some()) {
+            self.rhel.clone_from(rhel);
+            taken.push(InheritedOption::Rhel);
+        }
+        if !self.prepull && *prepull {
+            self.prepull = true;
+            taken.push(InheritedOption::Prepull);
+        }
+        if self.operators.is_none() && operators.iter().any(is_chosen) {
+            self.operators.clone_from(operators);
+            taken.push(InheritedOption::Operators);
+        }
+        taken
     }
 
     pub fn updates_operators(&self) -> bool {
@@ -201,11 +295,35 @@ impl UpdateSettings {
     }
 }
 
+/// A plan fills in the default settings by itself, so only others are a person's choice.
+fn is_chosen(operators: &OperatorSettings) -> bool {
+    *operators != OperatorSettings::default()
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn an_update_inherits_only_what_it_leaves_out_and_no_acceptance() {
+        let earlier = json!({
+            "prepull": true,
+            "etcd_backup": {"dir": "old"},
+            "operators": {},
+            "accepted_risks": ["SlowDrains"],
+        });
+        let earlier: UpdateSettings = serde_json::from_value(earlier).unwrap();
+        let given = json!({"etcd_backup": {"dir": "new"}});
+        let mut settings: UpdateSettings = serde_json::from_value(given).unwrap();
+        let expected = UpdateSettings {
+            prepull: true,
+            ..settings.clone()
+        };
+        assert_eq!(settings.inherit(&earlier), [InheritedOption::Prepull]);
+        assert_eq!(settings, expected);
+    }
 
     #[test]
     fn preflight_includes_alerts_windows_and_blackout() {

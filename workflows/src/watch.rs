@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::watch::{FollowUpdate, Sighting, Stage};
 use windlass_engine::WorkflowResult;
 
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
 use crate::options::Options;
 use crate::run::Run;
 
@@ -27,7 +27,10 @@ pub(crate) const WATCH: Declaration = Declaration {
     summary: "follow an update that someone else drives",
     activities: &[ACTIVITIES],
     scope: RoleScope::Cluster,
+    input: InputForm::Own,
     options: |_| Ok(Options::default()),
+    goal: None,
+    inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, watch),
 };
 
@@ -35,17 +38,17 @@ const ACTIVITIES: &[Activities] = &[Activities::Always(cards! { watch::{FollowUp
 
 async fn watch(run: Run, input: UpdateWatch) -> WorkflowResult<WatchedUpdate> {
     let mut last = input.first;
-    let mut lost = Vec::new();
+    let mut deleted = Vec::new();
     while !matches!(last.stage, Stage::Complete { .. }) {
         let next = run.step(FollowUpdate { last: last.clone() }).await?;
-        lost.extend(last.nodes_lost_by(&next).iter().map(ToString::to_string));
+        deleted.extend(last.nodes_lost_by(&next).iter().map(ToString::to_string));
         last = next;
     }
     let version = last.stage.version().to_owned();
     let mut summary = format!("the control plane and all pools are at {version}");
-    if !lost.is_empty() {
+    if !deleted.is_empty() {
         summary.push_str("; nodes deleted or replaced during the update: ");
-        summary.push_str(&lost.join(", "));
+        summary.push_str(&deleted.join(", "));
     }
     Ok(WatchedUpdate { version, summary })
 }

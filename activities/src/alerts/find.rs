@@ -12,7 +12,7 @@ use super::route::{RouteClient, THANOS};
 use super::settings::{AlertNote, AlertSettings};
 use super::silence::can_silence;
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
-use crate::preflight::{Check, CheckFindings, PlanFindings};
+use crate::preflight::{Check, CheckFindings, PlanFindings, table};
 use crate::rbac::Permission;
 use crate::text::list;
 
@@ -98,8 +98,7 @@ pub(crate) async fn check(cluster: &Cluster, settings: &AlertSettings) -> Check 
     } else {
         "fix this, or accept an alert with --accept-alert"
     };
-    let check = found.judge("alerts", "no critical alert is firing", remedy);
-    check.numbered("P19")
+    table::ALERTS.judge(found, remedy)
 }
 
 /// The check before a run's first disruptive step, which its plan shows.

@@ -8,8 +8,10 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::BackupSettings;
 use super::host::{FindBackupHost, choose_host};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
-use crate::preflight::{Check, CheckVerdict, PlanFindings};
+use crate::preflight::{CheckRow, CheckVerdict, PlanFindings};
 use crate::rbac::{Permission, READ_VERSION};
+
+const CHECK: CheckRow = CheckRow::unnumbered("etcd-backup", "etcd can be backed up");
 
 /// The certificates of an installation expire after this time.
 const FIRST_CERTIFICATE_HOURS: i64 = 24;
@@ -31,12 +33,10 @@ impl Activity for FindBackupProblems {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PlanFindings, ActivityError> {
-        let line =
-            |verdict, text| Check::one_line("etcd-backup", "etcd can be backed up", verdict, text);
         let mut checks = Vec::new();
         if let Err(why) = self.settings.check() {
             let text = format!("{why}; correct that, then plan again");
-            checks.push(line(CheckVerdict::Block, text));
+            checks.push(CHECK.line(CheckVerdict::Block, text));
         }
         if let Err(error) = choose_host(cx.world(), &self.settings.access, &[]).await {
             // The check of the role covers the daemon, and nothing else covers ssh.
@@ -45,12 +45,12 @@ impl Activity for FindBackupProblems {
             } else {
                 CheckVerdict::Block
             };
-            checks.push(line(verdict, error.message));
+            checks.push(CHECK.line(verdict, error.message));
         }
         if is_new(&cx.world().must_get(None, "version").await?, cx.now()) {
             let text = "the cluster is less than a day old, so a backup may hold certificates \
                         that expire within hours; take another one after its first day";
-            checks.push(line(CheckVerdict::Warn, text.to_owned()));
+            checks.push(CHECK.line(CheckVerdict::Warn, text.to_owned()));
         }
         Ok(PlanFindings::of(checks))
     }

@@ -9,6 +9,7 @@ use windlass_cluster::Snapshot;
 use windlass_cluster::views::ClusterVersion;
 use windlass_engine::Timestamp;
 
+use super::recorded::UPDATE;
 use super::refusal::{RejectionOutlook, ReleaseRejection, refusal};
 use super::{Concern, Reason, Verdict};
 use crate::update::release::Release;
@@ -25,7 +26,6 @@ const PREPARATION_LIMIT: Duration = Duration::from_secs(60 * 60);
 
 /// Why a requested release is not the cluster's target yet.
 pub(super) fn not_accepted(version: &ClusterVersion, release: &Release) -> Option<Verdict> {
-    const SUBJECT: &str = "the update";
     if version.status.desired.image == release.image {
         return None;
     }
@@ -33,7 +33,7 @@ pub(super) fn not_accepted(version: &ClusterVersion, release: &Release) -> Optio
         let what = "is not accepted yet: the cluster fetches and verifies the release, and says \
                     nothing for up to four minutes";
         let look = "oc -n openshift-cluster-version get pods,events".to_owned();
-        return Some(Verdict::not_yet(Reason::waiting(SUBJECT, what).look(look)));
+        return Some(Verdict::not_yet(Reason::waiting(UPDATE, what).look(look)));
     };
     let ReleaseRejection { outlook, cause } = refusal(refused);
     let (what, concern) = match outlook {
@@ -44,7 +44,7 @@ pub(super) fn not_accepted(version: &ClusterVersion, release: &Release) -> Optio
         ),
         RejectionOutlook::Final => ("is refused so far", Concern::Broken),
     };
-    let reason = Reason::waiting(SUBJECT, format!("{what}: {cause}"));
+    let reason = Reason::waiting(UPDATE, format!("{what}: {cause}"));
     Some(Verdict::not_yet(
         reason.since(refused.since()).graded(concern),
     ))

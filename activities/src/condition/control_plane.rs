@@ -7,6 +7,7 @@ use windlass_cluster::{PoolName, Snapshot};
 use windlass_engine::Timestamp;
 
 use super::acceptance::not_accepted;
+use super::recorded::UPDATE;
 use super::{Concern, Reason, Verdict, operator_troubles, pool_rolled_out};
 use crate::update::release::Release;
 
@@ -113,7 +114,6 @@ fn wish(release: &Release) -> String {
 }
 
 fn progress_of(version: &ClusterVersion, release: &Release) -> Vec<Reason> {
-    const SUBJECT: &str = "the update";
     let mut reasons = Vec::new();
     let head = version
         .status
@@ -128,23 +128,22 @@ fn progress_of(version: &ClusterVersion, release: &Release) -> Vec<Reason> {
                 progressing.filter(|condition| condition.status != Status::False)
             {
                 let what = format!("is still settling: {}", condition.explanation());
-                reasons.push(Reason::waiting(SUBJECT, what).since(condition.since()));
+                reasons.push(Reason::waiting(UPDATE, what).since(condition.since()));
             }
         }
         Some(_) => {
             let explanation =
                 progressing.map_or("no progress reported", |condition| condition.explanation());
-            reasons.push(
-                Reason::waiting(SUBJECT, format!("is under way: {explanation}")).since(since),
-            );
+            reasons
+                .push(Reason::waiting(UPDATE, format!("is under way: {explanation}")).since(since));
         }
-        None => reasons.push(Reason::waiting(SUBJECT, "is accepted but has not started")),
+        None => reasons.push(Reason::waiting(UPDATE, "is accepted but has not started")),
     }
     let failing = version.condition("Failing");
     if let Some(failing) = failing.filter(|failing| failing.status == Status::True) {
         let what = format!("is failing: {}", failing.explanation());
         reasons.push(
-            Reason::waiting(SUBJECT, what)
+            Reason::waiting(UPDATE, what)
                 .since(failing.since())
                 .graded(Concern::Broken),
         );
@@ -154,7 +153,7 @@ fn progress_of(version: &ClusterVersion, release: &Release) -> Vec<Reason> {
     }) {
         let what = format!("waits for a slow operator: {}", slow.explanation());
         reasons.push(
-            Reason::waiting(SUBJECT, what)
+            Reason::waiting(UPDATE, what)
                 .since(slow.since())
                 .graded(Concern::Slow),
         );
@@ -165,7 +164,7 @@ fn progress_of(version: &ClusterVersion, release: &Release) -> Vec<Reason> {
     {
         let what = format!("is no longer accepted: {}", refused.explanation());
         reasons.push(
-            Reason::waiting(SUBJECT, what)
+            Reason::waiting(UPDATE, what)
                 .since(refused.since())
                 .graded(Concern::Broken),
         );

@@ -10,6 +10,7 @@ use windlass_cluster::shell::quote;
 use windlass_cluster::views::{Budget, Pod, View};
 use windlass_engine::Timestamp;
 
+use super::recorded::{SubjectKind, Symptom};
 use super::{Concern, Reason};
 pub use crate::drain::BlockedEvictions;
 use crate::drain::{blocked, full_name};
@@ -26,6 +27,27 @@ const STUCK: Duration = Duration::from_secs(5 * 60);
 
 /// Maximum pods listed per line.
 const MAX_LISTED: usize = 3;
+
+/// What keeps a node from draining.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DrainObstacle {
+    Budget,
+    TerminatingPod,
+}
+
+impl DrainObstacle {
+    /// Reads a reason of [`evictions`] back from a history, which holds only its text.
+    pub fn read(what: &str) -> Option<Self> {
+        let cause = Symptom::NoDrain.cause_in(what)?;
+        if cause.starts_with("PDB") {
+            Some(Self::Budget)
+        } else if cause.starts_with("pod") {
+            Some(Self::TerminatingPod)
+        } else {
+            None
+        }
+    }
+}
 
 /// Findings for one node.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -108,7 +130,7 @@ pub fn evictions(
     let lifting = held.iter().any(|held| held.is_lifted).then_some(lifted_by);
     held.retain(|held| !held.is_lifted || lifted_by <= now);
     let look_again_at = ending.chain(lifting).filter(|at| *at > now).min();
-    let subject = || format!("node {node}");
+    let subject = || SubjectKind::Node.named(node);
     let causes = held
         .iter()
         .map(|held| held.reason(subject(), "does"))
@@ -451,5 +473,23 @@ mod tests {
             namespaces_left(&NodeName::new("worker-0"), &pods),
             ["bank", "shop"]
         );
+    }
+
+    #[test]
+    fn the_obstacle_is_read_from_a_reason() {
+        let held = look(
+            &[pod("cart-1", "cart", "ReplicaSet")],
+            &[budget("cart", 0, 2)],
+            1,
+        );
+        let late = look(&[ending("cart-1", 6, &[])], &[], 10);
+        for (found, released, obstacle) in [
+            (held, "does not drain: PDB", DrainObstacle::Budget),
+            (late, "does not drain: pod", DrainObstacle::TerminatingPod),
+        ] {
+            let what = &found.reasons[0].what;
+            assert!(what.starts_with(released), "{what}");
+            assert_eq!(DrainObstacle::read(what), Some(obstacle));
+        }
     }
 }

@@ -12,6 +12,7 @@ mod nodes;
 mod operators;
 mod pods;
 mod pools;
+pub mod recorded;
 mod refusal;
 mod report;
 mod rounds;
@@ -21,15 +22,17 @@ mod verdict;
 pub(crate) use acceptance::UpdateAcceptance;
 pub use control_plane::control_plane_done;
 pub use diagnostics::{Diagnostics, merged};
-pub use evictions::{BlockedEvictions, Evictions, evictions, held_together, namespaces_left};
+pub use evictions::{
+    BlockedEvictions, DrainObstacle, Evictions, evictions, held_together, namespaces_left,
+};
 pub(crate) use nodes::{configuring, not_ready};
 pub use nodes::{drains_blocked, nodes_healthy};
-pub(crate) use operators::objections;
+pub(crate) use operators::{objections, operator_progress};
 pub use operators::{operator_troubles, operators_healthy};
 pub(crate) use pods::{pod_trouble, stays_unready, unschedulable};
 pub use pools::{pool_rolled_out, pool_troubles};
 pub use report::{
-    Finding, HELD_UP, NodePhase, NodeRollout, PoolRollout, READING, Severity, WaitReport, rollouts,
+    Finding, NodePhase, NodeRollout, PoolRollout, READING, Severity, WaitReport, rollouts,
 };
 pub(crate) use rounds::{Round, moves};
 pub use updates::{offers_minor, updates_retrieved};

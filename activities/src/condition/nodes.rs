@@ -6,6 +6,7 @@ use windlass_cluster::shell::quote;
 use windlass_cluster::views::{Conditions as _, Node, Status, View as _};
 use windlass_cluster::{NodeName, Snapshot};
 
+use super::recorded::{SubjectKind, Symptom};
 use super::{Concern, Reason, Verdict};
 
 /// Longer drains are investigated: most take two to four minutes, and the operator reports nothing
@@ -39,7 +40,8 @@ pub(super) fn not_settled(node: &Node) -> Option<Reason> {
         return not_ready(node);
     }
     not_ready(node).or_else(|| configuring(node)).or_else(|| {
-        let cordoned = Reason::waiting(subject(node), "is cordoned").since(node.cordoned_at());
+        let cordoned =
+            Reason::waiting(subject(node), Symptom::Cordoned.words()).since(node.cordoned_at());
         let foreign = held_by_cordon(node, "nothing starts until every node is schedulable");
         foreign.or_else(|| node.spec.unschedulable.then_some(cordoned))
     })
@@ -96,7 +98,7 @@ pub(crate) fn configuring(node: &Node) -> Option<Reason> {
     match node.config_state() {
         // After an hour the daemon reports a failure, but the operator keeps draining.
         "Degraded" if node.is_draining() && cause.contains("drain") => {
-            let blocked = Reason::waiting(subject(node), format!("does not drain: {cause}"))
+            let blocked = Reason::waiting(subject(node), Symptom::NoDrain.because(cause))
                 .since(node.cordoned_at());
             Some(blocked.graded(Concern::BlockedDrain(NodeName::new(node.name()))))
         }
@@ -106,7 +108,7 @@ pub(crate) fn configuring(node: &Node) -> Option<Reason> {
             } else {
                 cause
             };
-            let what = format!("cannot apply its configuration: {cause}");
+            let what = Symptom::ConfigFailed.because(cause);
             Some(Reason::waiting(subject(node), what).graded(Concern::Broken))
         }
         "Done" if current == desired => None,
@@ -146,7 +148,7 @@ pub fn drains_blocked(snapshot: &Snapshot) -> Vec<Reason> {
         .filter(|(_, since)| snapshot.now.since(**since) >= DRAIN_LIMIT);
     draining
         .map(|(name, since)| {
-            Reason::waiting(format!("node {name}"), "does not drain")
+            Reason::waiting(SubjectKind::Node.named(name), Symptom::NoDrain.words())
                 .since(Some(*since))
                 .graded(Concern::BlockedDrain(NodeName::new(name)))
         })
@@ -154,7 +156,7 @@ pub fn drains_blocked(snapshot: &Snapshot) -> Vec<Reason> {
 }
 
 pub(crate) fn subject(node: &Node) -> String {
-    format!("node {}", node.name())
+    SubjectKind::Node.named(node.name())
 }
 
 #[cfg(test)]
@@ -268,5 +270,10 @@ mod tests {
             11,
             &["!! node worker-0 does not drain (since 2026-03-01 11:49:00Z)"],
         );
+    }
+
+    #[test]
+    fn a_foreign_cordon_is_read_as_a_cordon() {
+        assert!(Symptom::Cordoned.is_in(CORDONED));
     }
 }

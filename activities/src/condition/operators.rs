@@ -6,6 +6,7 @@ use windlass_cluster::Snapshot;
 use windlass_cluster::views::{ClusterOperator, Condition, Conditions as _, Status, View as _};
 use windlass_engine::Timestamp;
 
+use super::recorded::{SubjectKind, Symptom};
 use super::{Concern, Reason, Verdict};
 
 /// `oc adm upgrade status` mentions an operator that is unavailable or degraded this long.
@@ -55,7 +56,7 @@ pub(crate) fn objections(snapshot: &Snapshot) -> Vec<Reason> {
         Some(reason.graded(Concern::Broken))
     };
     let operators = snapshot.operators.values().filter_map(|operator| {
-        let subject = format!("operator {}", operator.name());
+        let subject = SubjectKind::Operator.named(operator.name());
         objection(subject, operator.condition("Upgradeable"))
     });
     let sum = snapshot
@@ -66,13 +67,20 @@ pub(crate) fn objections(snapshot: &Snapshot) -> Vec<Reason> {
 
 /// An operator's health problems, graded by duration.
 pub fn operator_troubles(operator: &ClusterOperator, now: Timestamp) -> Vec<Reason> {
+    operator_faults(operator, now)
+        .chain(operator_progress(operator, now))
+        .collect()
+}
+
+/// Whether an operator is progressing, or does not report that condition.
+pub(crate) fn operator_progress(operator: &ClusterOperator, now: Timestamp) -> Option<Reason> {
     let rollout = if operator.name() == "machine-config" {
         MACHINE_CONFIG_LIMIT
     } else {
         ROLLOUT_LIMIT
     };
-    let what = "is progressing";
-    let progress = trouble(
+    let what = Symptom::Progressing.words();
+    trouble(
         operator,
         now,
         "Progressing",
@@ -80,8 +88,7 @@ pub fn operator_troubles(operator: &ClusterOperator, now: Timestamp) -> Vec<Reas
         what,
         rollout,
         Duration::MAX,
-    );
-    operator_faults(operator, now).chain(progress).collect()
+    )
 }
 
 /// Whether an operator is unavailable or degraded.
@@ -96,7 +103,12 @@ pub(super) fn operator_faults(
             "is not available",
             UNAVAILABLE_LIMIT,
         ),
-        ("Degraded", Status::False, "is degraded", DEGRADED_LIMIT),
+        (
+            "Degraded",
+            Status::False,
+            Symptom::Degraded.words(),
+            DEGRADED_LIMIT,
+        ),
     ];
     faults
         .into_iter()
@@ -114,7 +126,7 @@ fn trouble(
     slow: Duration,
     broken: Duration,
 ) -> Option<Reason> {
-    let subject = format!("operator {}", operator.name());
+    let subject = SubjectKind::Operator.named(operator.name());
     let Some(condition) = operator.condition(kind) else {
         return Some(Reason::waiting(subject, format!("does not report {kind}")));
     };

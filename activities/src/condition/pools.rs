@@ -7,6 +7,7 @@ use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, 
 use windlass_cluster::{PoolName, RenderedConfig, Snapshot};
 
 use super::nodes::{configuring, held_by_cordon, not_ready};
+use super::recorded::{SubjectKind, Symptom};
 use super::{Concern, Reason, Verdict, moves};
 
 /// Whether every node of a pool has the target config and is back up.
@@ -176,18 +177,18 @@ pub(super) fn waiting_for_their_turn(nodes: &[&Node], target: &str) -> Option<Re
     let at = first.desired_config();
     Some(match waiting.len() {
         1 => Reason::waiting(
-            format!("node {}", first.name()),
+            SubjectKind::Node.named(first.name()),
             format!("waits for its turn, at {at}"),
         ),
         count => Reason::waiting(
             format!("{count} nodes"),
-            format!("wait for their turn, among them {}, at {at}", first.name()),
+            format!("{}, among them {}, at {at}", Symptom::Queued, first.name()),
         ),
     })
 }
 
 fn subject(pool: &MachineConfigPool) -> String {
-    format!("pool {}", pool.name())
+    SubjectKind::Pool.named(pool.name())
 }
 
 fn target(pool: &MachineConfigPool) -> &str {

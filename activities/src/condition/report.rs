@@ -8,6 +8,9 @@ use windlass_cluster::views::{MachineConfigPool, Node, View as _};
 use windlass_engine::Timestamp;
 
 use super::nodes::not_ready;
+use super::recorded::{
+    API_SERVER, LOGIN, SIGNING_REQUEST, SubjectKind, Symptom, UPDATE, UPDATE_LIST,
+};
 use super::{Concern, Reason};
 
 /// Maximum findings listed; the rest are counted.
@@ -92,9 +95,6 @@ pub enum NodePhase {
     Updated,
 }
 
-/// Prefix of the evidence lines that explain a delay.
-pub const HELD_UP: &str = "held up for ";
-
 /// What a wait says until its view of the cluster is complete.
 pub const READING: &str = "reading the state of the cluster";
 
@@ -102,7 +102,8 @@ impl WaitReport {
     /// Why the wait has no present view of the cluster, if it has none.
     pub fn blindness(&self) -> Option<&str> {
         let mut texts = self.findings.iter().map(|finding| finding.text.as_str());
-        texts.find(|text| *text == READING || text.starts_with("the API server does not answer"))
+        let no_answer = format!("{API_SERVER} {}", Symptom::NoAnswer);
+        texts.find(|text| *text == READING || text.starts_with(&no_answer))
     }
 
     /// `reasons` must already be sorted.
@@ -116,16 +117,52 @@ impl WaitReport {
     }
 }
 
+impl Severity {
+    pub(super) fn of(concern: &Concern) -> Self {
+        match concern {
+            Concern::Broken | Concern::BlockedDrain(_) => Self::Problem,
+            Concern::Slow => Self::Slow,
+            Concern::Odd => Self::Note,
+            Concern::Draining(_) | Concern::Waiting => Self::Waiting,
+        }
+    }
+
+    /// What a finding's line starts with. Most activities report their progress only as such lines.
+    pub fn mark(self) -> &'static str {
+        match self {
+            Self::Problem => "!! ",
+            Self::Slow => "slow: ",
+            Self::Note => "note: ",
+            Self::Waiting => "",
+        }
+    }
+
+    /// A line's severity, and its text without the mark.
+    pub fn read(line: &str) -> (Self, &str) {
+        for severity in [Self::Problem, Self::Slow, Self::Note] {
+            if let Some(text) = line.strip_prefix(severity.mark()) {
+                return (severity, text);
+            }
+        }
+        (Self::Waiting, line)
+    }
+}
+
 impl Finding {
+    pub fn is_about_login(&self) -> bool {
+        self.text.starts_with(&format!("{LOGIN} "))
+    }
+
+    /// Whether it is about a node, a pool, or the nodes that have not started.
+    pub fn is_about_nodes(&self) -> bool {
+        SubjectKind::Node.is_kind_of(&self.text)
+            || SubjectKind::Pool.is_kind_of(&self.text)
+            || self.text.contains(&format!(" nodes {}", Symptom::Queued))
+    }
+
     fn of(reason: &Reason) -> Self {
-        let severity = match reason.concern {
-            Concern::Broken | Concern::BlockedDrain(_) => Severity::Problem,
-            Concern::Slow => Severity::Slow,
-            Concern::Odd => Severity::Note,
-            Concern::Draining(_) | Concern::Waiting => Severity::Waiting,
-        };
         Self {
-            severity,
+            severity: Severity::of(&reason.concern),
             text: format!("{} {}", reason.subject, reason.what),
             since: reason.since,
             look: reason.look.clone().or_else(|| usual_look(&reason.subject)),
@@ -136,18 +173,19 @@ impl Finding {
 
 /// The default diagnostic command for a subject.
 fn usual_look(subject: &str) -> Option<String> {
-    let (kind, name) = subject.split_once(' ')?;
-    Some(match (kind, name) {
-        ("the", "update" | "list of updates") => "oc adm upgrade".to_owned(),
-        ("node", name) => format!("oc describe node {}", quote(name)),
-        ("pool", name) => format!("oc describe mcp {}", quote(name)),
-        ("operator", name) => format!("oc describe co {}", quote(name)),
-        ("signing", _) => "oc get csr".to_owned(),
-        ("machine", name) => format!(
-            "oc -n openshift-machine-api get machine {} -o wide",
-            quote(name)
-        ),
-        _ => return None,
+    if subject == UPDATE || subject == UPDATE_LIST {
+        return Some("oc adm upgrade".to_owned());
+    }
+    if subject.starts_with(SIGNING_REQUEST) {
+        return Some("oc get csr".to_owned());
+    }
+    let (kind, name) = SubjectKind::read(subject)?;
+    let name = quote(name);
+    Some(match kind {
+        SubjectKind::Node => format!("oc describe node {name}"),
+        SubjectKind::Pool => format!("oc describe mcp {name}"),
+        SubjectKind::Operator => format!("oc describe co {name}"),
+        SubjectKind::Machine => format!("oc -n openshift-machine-api get machine {name} -o wide"),
     })
 }
 
@@ -175,7 +213,7 @@ fn rollout(snapshot: &Snapshot, pool: &MachineConfigPool, reasons: &[Reason]) ->
     let troubled: Vec<&str> = reasons
         .iter()
         .filter(is_trouble)
-        .filter_map(|reason| reason.subject.strip_prefix("node "))
+        .filter_map(|reason| SubjectKind::Node.name_in(&reason.subject))
         .collect();
     let mut total = 0;
     let mut updated = 0;
@@ -245,7 +283,7 @@ fn phase_of(snapshot: &Snapshot, node: &Node, target: &str) -> (NodePhase, Optio
 fn of_node(snapshot: &Snapshot, node: &Node, target: &str, reasons: &[Reason]) -> NodeRollout {
     let name = node.name();
     let (phase, since) = phase_of(snapshot, node, target);
-    let is_about = |reason: &&Reason| reason.subject.strip_prefix("node ") == Some(name);
+    let is_about = |reason: &&Reason| SubjectKind::Node.name_in(&reason.subject) == Some(name);
     let trouble = reasons
         .iter()
         .filter(is_about)
@@ -384,5 +422,21 @@ mod tests {
         assert_eq!(found[1].nodes[0].since, Some(at(-9)));
         pool(&mut snapshot, "worker", |pool| pool.spec.paused = true);
         assert_eq!(rollouts(&snapshot, &[]).len(), 1);
+    }
+
+    #[test]
+    fn marks_are_read_as_released() {
+        for (concern, released) in [
+            (Concern::Broken, "!! a b"),
+            (Concern::Slow, "slow: a b"),
+            (Concern::Odd, "note: a b"),
+            (Concern::Waiting, "a b"),
+        ] {
+            assert_eq!(Severity::read(released), (Severity::of(&concern), "a b"));
+            assert_eq!(
+                Reason::waiting("a", "b").graded(concern).to_string(),
+                released
+            );
+        }
     }
 }

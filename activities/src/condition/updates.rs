@@ -3,6 +3,7 @@
 use windlass_cluster::views::{ClusterVersion, Conditions as _, PublishedRelease, Status};
 use windlass_cluster::{Channel, Snapshot};
 
+use super::recorded::UPDATE_LIST;
 use super::{Concern, Reason, Verdict};
 use crate::update::release::{Minor, Release};
 
@@ -27,7 +28,6 @@ pub fn updates_retrieved(
     offers: Option<&Release>,
     accepted: &[String],
 ) -> Verdict {
-    const SUBJECT: &str = "the list of updates";
     let Some(version) = snapshot.version() else {
         return Verdict::not_yet(Reason::waiting("the cluster", "shows no ClusterVersion"));
     };
@@ -46,11 +46,11 @@ pub fn updates_retrieved(
         return verdict;
     }
     if !version.has_retrieved_updates() {
-        return Verdict::not_yet(Reason::waiting(SUBJECT, "has not been retrieved yet"));
+        return Verdict::not_yet(Reason::waiting(UPDATE_LIST, "has not been retrieved yet"));
     }
     if let Some(release) = version.update_of_other_channel() {
         return Verdict::not_yet(Reason::waiting(
-            SUBJECT,
+            UPDATE_LIST,
             format!("is still another channel's: it has {}", release.version),
         ));
     }
@@ -62,7 +62,7 @@ pub fn updates_retrieved(
                 .any(|release| release.image == wanted.image) =>
         {
             Verdict::not_yet(
-                Reason::waiting(SUBJECT, not_offered(version, wanted, accepted))
+                Reason::waiting(UPDATE_LIST, not_offered(version, wanted, accepted))
                     .graded(Concern::Slow),
             )
         }
@@ -95,7 +95,7 @@ pub fn offers_minor(
     };
     let reason = || {
         Reason::waiting(
-            "the list of updates",
+            UPDATE_LIST,
             format!("has no release of {minor} yet, or only with unaccepted risks"),
         )
     };
@@ -164,7 +164,7 @@ fn not_retrieved(version: &ClusterVersion) -> Option<Verdict> {
         retrieved.explanation()
     );
     Some(Verdict::not_yet(
-        Reason::waiting("the list of updates", what)
+        Reason::waiting(UPDATE_LIST, what)
             .since(retrieved.since())
             .graded(Concern::Slow),
     ))

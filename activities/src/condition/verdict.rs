@@ -3,6 +3,7 @@ use std::fmt;
 use windlass_cluster::NodeName;
 use windlass_engine::Timestamp;
 
+use super::Severity;
 use crate::text::list;
 
 /// The result of evaluating a condition on a snapshot.
@@ -105,12 +106,7 @@ impl Reason {
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mark = match self.concern {
-            Concern::Broken | Concern::BlockedDrain(_) => "!! ",
-            Concern::Slow => "slow: ",
-            Concern::Odd => "note: ",
-            Concern::Draining(_) | Concern::Waiting => "",
-        };
+        let mark = Severity::of(&self.concern).mark();
         write!(f, "{mark}{} {}", self.subject, self.what)?;
         self.since.iter().try_for_each(|since| {
             write!(

@@ -65,14 +65,24 @@ pub struct HookContext {
     pub number: u32,
 }
 
+fn summary_start(hook: &str) -> String {
+    format!("{HOOK}{hook}")
+}
+
+/// The hook whose step has this summary. A stored plan has nothing else to tell it by.
+pub fn hook_in_summary(summary: &str) -> Option<&str> {
+    summary.strip_prefix(HOOK)?.split(' ').next()
+}
+
 impl HookContext {
     /// `hook drain before pool-worker`.
     pub fn title(&self) -> String {
-        let Self { hook, step, .. } = self;
+        let start = summary_start(&self.hook);
+        let step = &self.step;
         match self.point {
-            HookPoint::Before | HookPoint::After => format!("{HOOK}{hook} {} {step}", self.point),
-            HookPoint::Undo => format!("{HOOK}{hook} undone after {step}"),
-            HookPoint::Failure => format!("{HOOK}{hook} on failure"),
+            HookPoint::Before | HookPoint::After => format!("{start} {} {step}", self.point),
+            HookPoint::Undo => format!("{start} undone after {step}"),
+            HookPoint::Failure => format!("{start} on failure"),
         }
     }
 
@@ -216,4 +226,17 @@ fn printable(text: &str) -> impl Iterator<Item = char> {
     let is_shown = |c: &char| !c.is_control() || matches!(c, '\n' | '\t');
     let text: String = text.chars().filter(is_shown).collect();
     scrub_output(&text).chars().collect::<Vec<_>>().into_iter()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_summary_names_its_hook_as_released() {
+        let summary = format!("{} on failure", summary_start("page"));
+        assert_eq!(summary, "hook page on failure");
+        assert_eq!(hook_in_summary(&summary), Some("page"));
+        assert_eq!(hook_in_summary("pause pool hook"), None);
+    }
 }

@@ -16,9 +16,12 @@ mod step;
 mod tests;
 mod wait;
 
-pub use context::{HOOK, HookContext, HookOutput, HookPoint, PriorValues};
+pub use context::{HOOK, HookContext, HookOutput, HookPoint, PriorValues, hook_in_summary};
 pub use job::HookJob;
 pub use keep::KeepHookPatch;
 pub use patch::HookPatch;
 pub use spec::{Hook, HookAction, Hooks, StageKind, TimedAction};
-pub use step::{DeclareHook, GuardedHook, HookStep, HookTask, ObserveHook, OnceHook, ReadForHook};
+pub use step::{
+    DeclareHook, GuardedHook, HookStep, HookTask, ObserveHook, OnceHook, ReadForHook,
+    is_hook_activity,
+};

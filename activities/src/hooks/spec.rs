@@ -13,8 +13,10 @@ use super::http::HookRequest;
 use super::job::HookJob;
 use super::patch::HookPatch;
 use super::wait::HookWait;
-use crate::preflight::{Check, CheckFindings};
+use crate::preflight::{Check, CheckFindings, CheckRow};
 use crate::rbac::{Permission, lacking};
+
+const CHECK: CheckRow = CheckRow::unnumbered("hooks", "the hooks can use the cluster");
 
 /// It is part of the names of Jobs.
 const LONGEST_NAME: usize = 30;
@@ -182,7 +184,7 @@ impl Hooks {
         let remedy = format!(
             "correct the file, or apply the roles of `windlass rbac {workflow} --hooks FILE`"
         );
-        let mut check = found.judge("hooks", "the hooks can use the cluster", &remedy);
+        let mut check = CHECK.judge(found, &remedy);
         // A plan shows only the evidence of a check without a number.
         check.evidence = vec![check.to_string()];
         Some(check)

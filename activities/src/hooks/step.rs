@@ -155,6 +155,18 @@ impl HookStep {
     }
 }
 
+/// Whether the activity with this name is a step of a hook.
+pub fn is_hook_activity(name: &str) -> bool {
+    let all = [
+        ReadForHook::NAME,
+        ObserveHook::NAME,
+        DeclareHook::NAME,
+        GuardedHook::NAME,
+        OnceHook::NAME,
+    ];
+    all.iter().any(|hook| hook.as_str() == name)
+}
+
 macro_rules! hook_activities {
     ($($activity:ident, $name:literal, $effect:ident;)+) => {$(
         #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::hosted::HostedCluster;
-use windlass_cluster::views::{ClusterOperator, Node, View as _};
+use windlass_cluster::views::{ClusterOperator, Conditions as _, Node, View as _};
 use windlass_cluster::{Cluster, HostedName, Query};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Timestamp,
@@ -14,7 +14,7 @@ use windlass_engine::{
 use super::rbac::{GET_HOSTED, HOSTED_API};
 use super::target::HostedRef;
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
-use crate::condition::{Reason, not_ready, operator_troubles};
+use crate::condition::{Reason, not_ready, operator_progress, operator_troubles};
 use crate::rbac::Permission;
 use crate::update::admin_ack::AcknowledgeGate;
 use crate::update::canary::{CordonNode, UncordonNode};
@@ -124,20 +124,33 @@ impl GuestObjects {
     }
 
     pub(crate) fn operator_troubles(&self, now: Timestamp) -> Vec<Reason> {
-        let oc = hosted_oc(&self.name);
         let mut reasons = Vec::new();
         for operator in &self.operators {
-            let name = operator.name();
-            reasons.extend(
-                operator_troubles(operator, now)
-                    .into_iter()
-                    .map(|reason| Reason {
-                        subject: format!("hosted operator {name}"),
-                        ..reason.look(format!("{oc} describe co {name}"))
-                    }),
-            );
+            for reason in operator_troubles(operator, now) {
+                reasons.push(self.about_operator(operator.name(), reason));
+            }
         }
         reasons
+    }
+
+    /// Those of [`Self::operator_troubles`] that pass when an operator finishes its rollout.
+    pub(crate) fn operator_rollouts(&self, now: Timestamp) -> Vec<Reason> {
+        let mut reasons = Vec::new();
+        for operator in &self.operators {
+            if operator.condition("Progressing").is_some()
+                && let Some(reason) = operator_progress(operator, now)
+            {
+                reasons.push(self.about_operator(operator.name(), reason));
+            }
+        }
+        reasons
+    }
+
+    fn about_operator(&self, name: &str, reason: Reason) -> Reason {
+        Reason {
+            subject: format!("hosted operator {name}"),
+            ..reason.look(format!("{} describe co {name}", self.oc()))
+        }
     }
 }
 
@@ -221,6 +234,7 @@ impl<A: HostedActivity> Activity for InHosted<A> {
 
 impl<A: HostedActivity> ClusterActivity for InHosted<A> {
     const PLANNING: Planning<Self> = Planning::Assume;
+    const RELEASED_SUMMARY: Option<fn(&Self) -> String> = Some(|it| it.step.released_summary());
     card!();
 
     fn permissions() -> Vec<Permission> {

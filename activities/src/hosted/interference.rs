@@ -9,7 +9,7 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind,
 };
 
-use super::checks::HostedCheck;
+use super::checks;
 use super::config::ConfigWork;
 use super::guest::connect;
 use super::limits;
@@ -19,7 +19,8 @@ use super::readiness::{management, pools};
 use super::state::{HostedObservation, READ_PLANE, RESTART_DATE, reconcile_failure};
 use super::target::HostedRef;
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
-use crate::preflight::reconcilers::{REMEDY, managed, owned, restorer, verdict};
+use crate::preflight::reconcilers::{REMEDY, managed, owned, restorer};
+use crate::preflight::table::RECONCILERS;
 use crate::preflight::{Check, CheckFindings, OptionalRead, PlanFindings, rbac, shared};
 use crate::rbac::{Permission, within};
 use crate::update::release::Minor;
@@ -145,7 +146,7 @@ impl FindHostedInterference {
         found.unread("the hosted cluster", &hosted);
         found.unread("the node pools", &pools);
         found.fine("no GitOps tool would undo what the run changes");
-        Ok(verdict(found, remedy))
+        Ok(RECONCILERS.judge(found, remedy))
     }
 }
 
@@ -312,7 +313,7 @@ impl Activity for FindChangingMachines {
                     "the machines",
                     &OptionalRead::<()>::Unreadable(error.message),
                 );
-                vec![HostedCheck::POOLS_STEADY.judge(found, "")]
+                vec![checks::POOLS_STEADY.judge(found, "")]
             }
             Err(error) => return Err(error),
         }))
@@ -372,7 +373,7 @@ mod tests {
             let mut found = CheckFindings::default();
             let pool = object("lab-a", fields);
             let remedy = change.judge(Some(&object("lab", fields)), &[&pool], &mut found);
-            let check = verdict(found, remedy);
+            let check = RECONCILERS.judge(found, remedy);
             let seen = format!("{} {}", check.verdict, check.evidence.len());
             assert_eq!(seen, expect, "{change:?} {fields}");
         }

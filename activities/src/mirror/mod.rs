@@ -30,29 +30,25 @@ pub use seal::{CreateDisk, HashDisk, SealDisk};
 pub use service::{AwaitEdges, SetGraphData};
 pub use signatures::InstallSignatures;
 
-use crate::preflight::CheckFamily;
+use crate::preflight::{CheckFamily, CheckRow, shared};
 use crate::registry::{Image, RegistryAccess, Repository};
 
 const PAUSED_POOLS: &str = "paused-pools";
 
 pub const MIRROR_CHECKS: CheckFamily = CheckFamily {
-    id: "release-mirror",
-    title: "the releases can be mirrored",
-    why_firm: "the cluster could not use the releases",
+    row: CheckRow::unnumbered("release-mirror", "the releases can be mirrored")
+        .firm("the cluster could not use the releases"),
+    shares: shared::BEFORE_REBOOTS,
     others: &[
         PAUSED_POOLS,
         check::FREE_SPACE,
         check::OTHER_RELEASES,
         rules::TAG_MIRRORS,
-        "budgets",
+        // These never block, but command lines that accept them must stay valid.
         "capacity",
-        "evictable",
-        "health-checks",
         "out-of-band",
         "signing-requests",
         "single-replicas",
-        "storage",
-        "webhooks",
     ],
 };
 

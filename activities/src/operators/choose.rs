@@ -23,6 +23,18 @@ pub struct Slot {
 }
 
 impl Slot {
+    const LABEL: &str = "operators ";
+
+    /// The label of its facts in a plan. Journals and digests hold it.
+    pub(super) fn label(self) -> String {
+        format!("{}{self}", Self::LABEL)
+    }
+
+    /// Whether a fact with this label is about a slot.
+    pub fn is_label(label: &str) -> bool {
+        label.starts_with(Self::LABEL)
+    }
+
     /// A cluster that leaves a release between two EUS releases may have just arrived there, in a
     /// run that ended before its operators had followed.
     pub(super) fn kind(self) -> SlotKind {
@@ -423,5 +435,21 @@ pub(super) fn shown(channel: &str) -> &str {
         "(default)"
     } else {
         channel
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_label_is_read_as_released() {
+        let slot = Slot {
+            number: 1,
+            at: Minor::new(4, 17),
+            next: None,
+        };
+        assert_eq!(slot.label(), "operators at 4.17");
+        assert!(Slot::is_label(&slot.label()) && !Slot::is_label("pools"));
     }
 }

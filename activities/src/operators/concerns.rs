@@ -12,11 +12,12 @@ use super::limit::Limit;
 use super::survey::OlmState;
 use super::{MULTICLUSTER_ENGINE, VIRTUALIZATION};
 use crate::preflight::reconcilers::managed;
-use crate::preflight::{Check, CheckVerdict};
+use crate::preflight::{Check, CheckRow, CheckVerdict, table};
 use crate::text::list::and_more;
 
 /// It is accepted together with the preflight's check of limits.
-const ID: &str = "installed-operators";
+const ID: &str = table::INSTALLED_OPERATORS.id;
+const CHECK: CheckRow = CheckRow::unnumbered(ID, "the operators can follow the update");
 
 const OPERATOR_POLICY: &str = "operatorpolicy.policy.open-cluster-management.io/managed";
 
@@ -33,15 +34,7 @@ pub(super) struct Concerns<'a> {
 }
 
 pub(super) fn line(verdict: CheckVerdict, text: &str) -> Check {
-    Check {
-        number: String::new(),
-        id: ID.to_owned(),
-        title: "the operators can follow the update".to_owned(),
-        verdict,
-        evidence: vec![format!("operators: {text}")],
-        remedy: None,
-        accepted: None,
-    }
+    CHECK.line(verdict, format!("operators: {text}"))
 }
 
 pub(super) fn unread(error: &ActivityError) -> Check {

@@ -5,12 +5,12 @@ use windlass_cluster::views::View;
 use super::concerns::line;
 use super::forecast::{Forecast, OperatorForecast};
 use super::survey::OlmState;
-use crate::preflight::reconcilers::{self, REMEDY, owned};
-use crate::preflight::{Check, CheckVerdict};
+use crate::preflight::reconcilers::{REMEDY, owned};
+use crate::preflight::{Check, CheckVerdict, table};
 
 pub(super) fn blocker(owned: &str) -> Check {
     Check {
-        id: reconcilers::ID.to_owned(),
+        id: table::RECONCILERS.id.to_owned(),
         ..line(CheckVerdict::Block, &format!("{owned}; {REMEDY}"))
     }
 }

@@ -124,7 +124,7 @@ impl ForecastOperators {
             forecast.findings.checks.extend(owned);
             for slot in &forecast.slots {
                 let lines = forecast.approved(slot.number);
-                let label = format!("operators {slot}");
+                let label = slot.label();
                 let pins = &mut forecast.findings.pins;
                 pins.insert(label.clone(), lines.join("; "));
                 let facts = lines.into_iter().map(|line| (label.clone(), line));

@@ -12,7 +12,7 @@ use super::observe::{PAUSE, POLLS, look};
 use super::{Central, Database, Installation, OvnNamespace, list};
 use crate::card::{ClusterActivity, Planning, card};
 use crate::ovn::rbac::READ_CENTRAL;
-use crate::preflight::{CheckFamily, CheckIds, PlanFindings};
+use crate::preflight::{CheckFamily, CheckIds, CheckRow, PlanFindings, table};
 use crate::rbac::Permission;
 
 mod disks;
@@ -23,10 +23,15 @@ mod version;
 
 /// The checks of all three membership changes.
 pub const CENTRAL_CHECKS: CheckFamily = CheckFamily {
-    id: "ovn-central",
-    title: "ovn-central and both of its databases",
-    why_firm: "a database could lose its quorum or its data",
-    others: &["reconcilers", "webhooks", UNKNOWN_VERSION, DISK_PRESSURE],
+    row: CheckRow::unnumbered("ovn-central", "ovn-central and both of its databases")
+        .firm("a database could lose its quorum or its data"),
+    shares: &[],
+    others: &[
+        table::RECONCILERS.id,
+        table::WEBHOOKS.id,
+        UNKNOWN_VERSION,
+        DISK_PRESSURE,
+    ],
 };
 
 /// The user may know the version that the image does not show.

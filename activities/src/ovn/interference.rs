@@ -9,7 +9,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::observe::CENTRAL;
 use super::{NAMESPACE, OvnNamespace};
 use crate::card::{ClusterActivity, Planning, card};
-use crate::preflight::reconcilers::{owned, verdict};
+use crate::preflight::reconcilers::owned;
+use crate::preflight::table::RECONCILERS;
 use crate::preflight::{CheckFindings, PlanFindings, rbac, shared};
 use crate::rbac::{Permission, within};
 
@@ -41,7 +42,7 @@ impl Activity for FindCentralInterference {
         found.block(fields.filter_map(|field| owned(&central, "Deployment", field)));
         found.fine("no GitOps tool owns the members of ovn-central");
         let mut checks = shared::clock(cluster);
-        checks.push(verdict(found, REMEDY));
+        checks.push(RECONCILERS.judge(found, REMEDY));
         checks.push(shared::before_new_pods(&cx, cluster, namespace).await?);
         Ok(PlanFindings::of(checks))
     }

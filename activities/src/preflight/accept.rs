@@ -2,50 +2,40 @@
 
 use std::fmt;
 
-use windlass_cluster::views::hosted::HostedCluster;
 use windlass_input::spelling::close_to;
 
-use super::{AcceptedCheck, Check, CheckVerdict, Facts, OptionalRead, Preflight, judge};
-use crate::hosted::checks::HostedCheck;
+use super::{AcceptedCheck, CHECKS, Check, CheckRow, CheckVerdict};
+use crate::hosted::checks::HOSTED_CHECKS;
+use crate::mirror::MIRROR_CHECKS;
 use crate::network::check::NETWORK_CHECKS;
 use crate::ovn::check::CENTRAL_CHECKS;
 use crate::vsphere::VSPHERE_CHECKS;
 
-/// Checks that can't be accepted: data or a quorum would be lost, or the update could not work.
-const FIRM: [(&str, &str); 7] = [
-    ("platform", "the update can't work on this cluster"),
-    (
-        "access",
-        "the run would stop half-way, at the first step that lacks a permission",
-    ),
-    (
-        "etcd",
-        "a reboot could lose etcd's quorum, and the cluster with it",
-    ),
-    ("risks", "risks are accepted by name, with --accept-risk"),
-    ("lock", "two runs would change the cluster at the same time"),
-    (
-        "enforce-pause",
-        "the run could not create its admission policy",
-    ),
-    ("storage", "a reboot could lose data"),
-];
-
 /// The id under which `preflight` shows what refuses a plan, if no other check does.
 pub const PLAN_CHECK: &str = "plan";
 
-/// Why this check, of any workflow, can't be accepted.
-pub fn why_firm(id: &str) -> Option<&'static str> {
-    if let Err(NotAcceptable::Firm { why, .. }) = HostedCheck::acceptable(id) {
-        return Some(why);
+/// The rows of all subjects.
+const TABLES: [&[CheckRow]; 3] = [
+    CHECKS,
+    HOSTED_CHECKS,
+    &[
+        NETWORK_CHECKS.row,
+        CENTRAL_CHECKS.row,
+        MIRROR_CHECKS.row,
+        VSPHERE_CHECKS.row,
+    ],
+];
+
+/// Why the check with this id or number, of any workflow, can't be accepted.
+pub fn why_firm(name: &str) -> Option<&'static str> {
+    if name == PLAN_CHECK {
+        return Some("there is no run without a plan");
     }
-    let families =
-        [NETWORK_CHECKS, CENTRAL_CHECKS, VSPHERE_CHECKS].map(|family| (family.id, family.why_firm));
-    let mut all = FIRM
+    TABLES
         .into_iter()
-        .chain(families)
-        .chain([(PLAN_CHECK, "there is no run without a plan")]);
-    all.find(|(firm, _)| *firm == id).map(|(_, why)| why)
+        .flatten()
+        .filter(|row| row.is_named(name))
+        .find_map(CheckRow::why_firm)
 }
 
 /// Why a check can't be accepted.
@@ -81,48 +71,30 @@ impl fmt::Display for NotAcceptable {
     }
 }
 
-/// Every check of an update, as it judges an empty cluster.
-pub fn catalogue() -> Vec<Check> {
-    // IDs are defined in the check functions, which also return them for an empty cluster.
-    let facts = Facts {
-        hosted: OptionalRead::Seen(vec![HostedCluster::default()]),
-        ..Facts::default()
-    };
-    let mut checks = judge(
-        &facts,
-        &Preflight {
-            enforce_pause: true,
-            ..Preflight::new(crate::update::release::Minor::new(4, 18), 0)
-        },
-    )
-    .checks;
-    checks.extend(crate::update::mirrored::catalogue());
-    checks
+/// Resolves the id or number of an update's check to ids; a number may cover several checks.
+pub fn acceptable(name: &str) -> Result<Vec<String>, NotAcceptable> {
+    acceptable_among(CHECKS, name)
 }
 
-/// Resolves a check ID or number to IDs; a number may cover two checks.
-pub fn acceptable(name: &str) -> Result<Vec<String>, NotAcceptable> {
-    let all = catalogue();
-    let is_it = |check: &&Check| check.id == name || check.number.eq_ignore_ascii_case(name);
-    let named: Vec<String> = all
-        .iter()
-        .filter(is_it)
-        .map(|check| check.id.clone())
-        .collect();
-    if named.is_empty() {
-        let close = close_to(name, all.iter().map(|check| check.id.as_str()));
+pub(crate) fn acceptable_among(
+    rows: &[CheckRow],
+    name: &str,
+) -> Result<Vec<String>, NotAcceptable> {
+    let mut ids = Vec::new();
+    for row in rows.iter().filter(|row| row.is_named(name)) {
+        let check = row.id.to_owned();
+        if let Some(why) = row.why_firm() {
+            return Err(NotAcceptable::Firm { check, why });
+        }
+        ids.push(check);
+    }
+    if ids.is_empty() {
         return Err(NotAcceptable::Unknown {
             name: name.to_owned(),
-            close,
+            close: close_to(name, rows.iter().map(|row| row.id)),
         });
     }
-    match named.iter().find_map(|id| Some((id, why_firm(id)?))) {
-        Some((id, why)) => Err(NotAcceptable::Firm {
-            check: id.clone(),
-            why,
-        }),
-        None => Ok(named),
-    }
+    Ok(ids)
 }
 
 impl Check {
@@ -179,12 +151,32 @@ mod tests {
     }
 
     #[test]
-    fn every_mandatory_check_exists() {
-        for (id, _) in FIRM {
+    fn checks_that_guard_data_or_the_run_itself_stay_firm() {
+        for id in [
+            "platform",
+            "access",
+            "etcd",
+            "risks",
+            "lock",
+            "enforce-pause",
+            "storage",
+        ] {
             assert!(
                 matches!(acceptable(id), Err(NotAcceptable::Firm { .. })),
                 "{id}"
             );
+        }
+    }
+
+    #[test]
+    fn no_id_has_two_rows_and_no_number_two_subjects() {
+        let mut ids = std::collections::BTreeSet::new();
+        for row in TABLES.into_iter().flatten() {
+            assert!(ids.insert(row.id), "the id {} is taken", row.id);
+        }
+        for row in CHECKS {
+            let is_taken = HOSTED_CHECKS.iter().any(|it| it.number == row.number);
+            assert!(!is_taken, "a hosted check has the number {}", row.number);
         }
     }
 }

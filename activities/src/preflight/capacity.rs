@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use windlass_cluster::views::{MachineConfigPool, View as _};
 
-use super::{Check, CheckFindings, Facts, Preflight, named};
+use super::{CheckFindings, CheckOutcome, Facts, Preflight, named};
 use crate::drain::{BlockCause, BudgetIndex, SchedulingFailure, homeless, predict};
 
 /// With a pool's `maxUnavailable` largest nodes down, their pods fit on the others.
-pub(super) fn capacity(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn capacity(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     for pool in &facts.pools {
         let members = facts.members(pool).len();
@@ -38,9 +38,7 @@ pub(super) fn capacity(facts: &Facts, _: &Preflight) -> Check {
     if found.fine.is_empty() {
         found.fine("single node: everything is down while it reboots");
     }
-    found.judge(
-        "capacity",
-        "the other nodes have room for the pods of rebooting nodes",
+    found.conclude(
         "lower the pool's maxUnavailable, add nodes, or scale workloads down during the update",
     )
 }
@@ -83,7 +81,7 @@ fn allowed_by_budgets(facts: &Facts, pool: &MachineConfigPool) -> usize {
 }
 
 /// No drain loses or takes down a pod (F15, F35): bare pods, pinned pods, non-migratable VMs.
-pub(super) fn evictable(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn evictable(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let mut by_cause: BTreeMap<(bool, BlockCause), Vec<String>> = BTreeMap::new();
     for drain in predict(facts) {
@@ -122,9 +120,5 @@ pub(super) fn evictable(facts: &Facts, _: &Preflight) -> Check {
     found.unread("volumes", &facts.volumes);
     found.unread("virtual machines", &facts.virtual_machines);
     found.fine("no pod would be lost, tied to its node or stuck");
-    found.judge(
-        "evictable",
-        "pods survive the drain of their node",
-        "ask the owners to move or stop these pods before their node is drained",
-    )
+    found.conclude("ask the owners to move or stop these pods before their node is drained")
 }

@@ -44,19 +44,6 @@ impl fmt::Display for CheckVerdict {
 }
 
 impl Check {
-    /// A finding about an option. Its text has the remedy.
-    pub(crate) fn one_line(id: &str, title: &str, verdict: CheckVerdict, text: String) -> Self {
-        Self {
-            number: String::new(),
-            id: id.to_owned(),
-            title: title.to_owned(),
-            verdict,
-            evidence: vec![text],
-            remedy: None,
-            accepted: None,
-        }
-    }
-
     /// Whether it is one line of a [`super::CheckFamily`], whose other lines may have the same ID.
     pub(super) fn is_line(&self) -> bool {
         self.number.is_empty()

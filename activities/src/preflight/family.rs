@@ -4,31 +4,42 @@ use std::collections::BTreeMap;
 
 use windlass_input::spelling::close_to;
 
-use super::{Check, CheckVerdict, NotAcceptable, PlanFindings};
+use super::{
+    CHECKS, Check, CheckRow, CheckScope, CheckVerdict, NotAcceptable, PlanFindings, table,
+};
 
 /// The check ID of each blocker that can be accepted, by its line. Older reports have none.
 pub type CheckIds = BTreeMap<String, String>;
 
 /// The checks of one family of workflows.
 pub struct CheckFamily {
-    /// The ID of every finding that has no other. It can't be accepted.
-    pub id: &'static str,
-    pub(crate) title: &'static str,
-    pub(crate) why_firm: &'static str,
-    /// The IDs that can be accepted.
+    /// The firm check that has every finding without another id.
+    pub(crate) row: CheckRow,
+    /// The scopes of the updates' checks that the family runs too.
+    pub(crate) shares: &'static [CheckScope],
+    /// The ids that can be accepted, apart from those of `shares`.
     pub(crate) others: &'static [&'static str],
 }
 
 impl CheckFamily {
+    fn acceptable_ids(&self) -> Vec<&'static str> {
+        let mut ids = self.others.to_vec();
+        for row in table::blocking(self.shares) {
+            if row.why_firm().is_none() {
+                ids.push(row.id);
+            }
+        }
+        ids
+    }
+
     /// Resolves the ID of a check that users may accept, or the number of a shared one.
     pub fn acceptable(&self, name: &str) -> Result<Vec<String>, NotAcceptable> {
-        let shared = super::accept::catalogue();
-        let numbered = shared
-            .iter()
-            .filter(|it| it.number.eq_ignore_ascii_case(name));
-        let ids = numbered.map(|it| it.id.as_str());
-        let name = (ids.min_by_key(|id| !self.others.contains(id))).unwrap_or(name);
-        if self.others.contains(&name) {
+        let ids = self.acceptable_ids();
+        // Of several checks with one number, the family means the one that it can accept.
+        let numbered: Vec<_> = CHECKS.iter().filter(|row| row.has_number(name)).collect();
+        let meant = numbered.iter().find(|row| ids.contains(&row.id));
+        let name = meant.or(numbered.first()).map_or(name, |row| row.id);
+        if ids.contains(&name) {
             Ok(vec![name.to_owned()])
         } else if let Some(why) = super::why_firm(name) {
             Err(NotAcceptable::Firm {
@@ -38,7 +49,7 @@ impl CheckFamily {
         } else {
             Err(NotAcceptable::Unknown {
                 name: name.to_owned(),
-                close: close_to(name, self.others.iter().copied()),
+                close: close_to(name, ids.into_iter()),
             })
         }
     }
@@ -51,16 +62,16 @@ impl CheckFamily {
         warnings: &[String],
         passed: &str,
     ) -> PlanFindings {
-        let id_of = |line: &String| ids.get(line).map_or(self.id, String::as_str);
+        let id_of = |line: &String| ids.get(line).map_or(self.row.id, String::as_str);
         let passed = blockers
             .is_empty()
-            .then(|| self.check(self.id, CheckVerdict::Pass, passed));
+            .then(|| self.check(self.row.id, CheckVerdict::Pass, passed));
         let blockers = blockers
             .iter()
             .map(|line| self.check(id_of(line), CheckVerdict::Block, line));
         let warnings = warnings
             .iter()
-            .map(|line| self.check(self.id, CheckVerdict::Warn, line));
+            .map(|line| self.check(self.row.id, CheckVerdict::Warn, line));
         PlanFindings::of(passed.into_iter().chain(blockers).chain(warnings).collect())
     }
 
@@ -72,20 +83,39 @@ impl CheckFamily {
 
     fn check(&self, id: &str, verdict: CheckVerdict, line: &str) -> Check {
         Check {
-            number: String::new(),
             id: id.to_owned(),
-            title: self.title.to_owned(),
-            verdict,
-            evidence: vec![line.to_owned()],
-            remedy: None,
-            accepted: None,
+            ..self.row.line(verdict, line.to_owned())
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::NotAcceptable;
+    use crate::mirror::MIRROR_CHECKS;
     use crate::network::check::NETWORK_CHECKS;
+    use crate::vsphere::VSPHERE_CHECKS;
+
+    #[test]
+    fn families_that_reboot_nodes_agree_on_what_can_be_accepted() {
+        for family in [NETWORK_CHECKS, MIRROR_CHECKS, VSPHERE_CHECKS] {
+            for id in [
+                "budgets",
+                "evictable",
+                "health-checks",
+                "hosted-clusters",
+                "rendered-configs",
+                "version",
+                "webhooks",
+            ] {
+                assert_eq!(family.acceptable(id), Ok(vec![id.to_owned()]));
+            }
+            for id in ["etcd", "storage", family.row.id] {
+                let found = family.acceptable(id);
+                assert!(matches!(found, Err(NotAcceptable::Firm { .. })), "{id}");
+            }
+        }
+    }
 
     #[test]
     fn a_shared_check_is_accepted_by_the_number_that_is_printed() {

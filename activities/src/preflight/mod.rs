@@ -17,24 +17,30 @@ pub(crate) mod rbac;
 pub(crate) mod reconcilers;
 mod releases;
 mod report;
+mod row;
 mod services;
 pub(crate) mod shared;
 mod systems;
+pub mod table;
 mod tenants;
 mod time;
 mod upgradeable;
 pub(crate) mod webhooks;
 mod workloads;
 
-pub use accept::{NotAcceptable, PLAN_CHECK, acceptable, catalogue, why_firm};
+pub(crate) use accept::acceptable_among;
+pub use accept::{NotAcceptable, PLAN_CHECK, acceptable, why_firm};
 pub use check::{AcceptedCheck, Check, CheckVerdict};
-pub use facts::{ComponentReplicas, Facts, OptionalRead, OwnImage};
+pub use facts::{ComponentReplicas, Fact, Facts, OptionalRead, OwnImage};
 pub use family::{CheckFamily, CheckIds};
 pub use findings::PlanFindings;
 pub use input::{LongestStep, Preflight};
 pub use platform::OLDEST;
 pub use rbac::RunActivities;
+use report::CheckOutcome;
 pub use report::{CheckFindings, PreflightReport};
+pub use row::{CheckRow, CheckScope};
+pub use table::CHECKS;
 
 use std::sync::Arc;
 
@@ -52,66 +58,11 @@ use crate::text::plural::count;
 use crate::update::deadline::signer_permissions;
 use crate::update::release::Minor;
 
-type CheckFn = fn(&Facts, &Preflight) -> Check;
-
-/// The catalogue: every check with its number, in the order of the numbers.
-const CHECKS: [(&str, CheckFn); 37] = [
-    ("P01", platform::platform),
-    ("P02", others::access),
-    ("P03", platform::clock),
-    ("P04", platform::operators),
-    ("P05", platform::version),
-    ("P05", upgradeable::upgradeable),
-    ("P06", pools::pools),
-    ("P06", pools::rendered_configs),
-    ("P07", nodes::nodes),
-    ("P07", nodes::cordons),
-    ("P08", nodes::signing_requests),
-    ("P09", workloads::budgets),
-    ("P10", capacity::capacity),
-    ("P11", capacity::evictable),
-    ("P12", quorum::etcd),
-    ("P12", quorum::backup),
-    ("P13", pools::certificates),
-    ("P14", workloads::removed_apis),
-    ("P15", releases::installed_operators),
-    ("P16", platform::acknowledgements),
-    ("P17", releases::credentials),
-    ("P18", pools::health_checks),
-    ("P19", quorum::alerts),
-    ("P20", releases::images),
-    ("P21", releases::path),
-    ("P22", releases::risks),
-    ("P23", others::leftovers),
-    ("P24", systems::os_images),
-    ("P25", quorum::out_of_band),
-    ("P26", systems::kernel_modules),
-    ("P27", others::lock),
-    ("P28", time::window),
-    ("P29", reconcilers::reconcilers),
-    ("P30", quorum::storage),
-    ("P31", webhooks::webhooks),
-    ("P32", services::single_replicas),
-    ("P33", time::freeze),
-];
-
-/// Only for `--enforce-pause`.
-const POLICY_CHECK: (&str, CheckFn) = ("P34", pools::enforce_pause);
-
-/// Only for a management cluster of hosted control planes.
-const HOSTED_CHECK: (&str, CheckFn) = ("P52", tenants::hosted_clusters);
-
 /// Runs every check and predicts every drain.
 pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
-    let numbered = |(number, check): &(&str, CheckFn)| {
-        check(facts, plan).numbered(number).knowing(&facts.unread)
-    };
-    let hosted = tenants::is_management_cluster(facts).then_some(&HOSTED_CHECK);
     let checks = CHECKS
         .iter()
-        .chain(plan.enforce_pause.then_some(&POLICY_CHECK))
-        .chain(hosted)
-        .map(numbered)
+        .filter_map(|row| row.run(facts, plan))
         .map(|check| check.accepted(&plan.accepted_checks));
     PreflightReport {
         checks: checks.collect(),

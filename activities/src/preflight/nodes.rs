@@ -3,7 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, SigningRequest, View};
 
-use super::{Check, CheckFindings, Facts, Preflight, count};
+use super::{CheckFindings, CheckOutcome, Facts, Preflight, count};
 use crate::condition::{configuring, not_ready};
 use crate::update::release::{Minor, Release};
 use crate::update::rhel::{RhelNode, is_rhel};
@@ -11,25 +11,28 @@ use crate::update::rhel::{RhelNode, is_rhel};
 /// The first minor release without package-based nodes.
 const ONLY_COREOS: Minor = Minor::new(4, 19);
 
-const NEEDS_PLAYBOOK: &str = "it needs the vendor's playbook, which reboots it a second time";
-
 /// Every node is ready, free of pressure and on its desired config. None is in two custom pools
 /// (F12), has a kubelet too old for the target (F27), or runs a RHEL that can't be updated (F10).
-pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     if facts.nodes.is_empty() {
         found.blocking.push("the cluster has no nodes".to_owned());
     }
     let left = left_rhel_nodes(facts, plan);
+    let mut are_all_healthy = true;
     for node in &facts.nodes {
         let trouble = not_ready(node).or_else(|| configuring(node));
         let trouble = trouble.map(|reason| reason.to_string());
+        let pressure = pressure(node);
+        if trouble.is_some() || pressure.is_some() {
+            are_all_healthy = false;
+        }
         if (left.iter()).any(|it| it.is_down && it.name.as_str() == node.name()) {
             found.warn(trouble);
         } else {
             found.block(trouble);
         }
-        found.worrying.extend(pressure(node));
+        found.warn(pressure);
         found.block(torn(node, facts));
         // Windows nodes are updated separately.
         if !node.is_windows() {
@@ -42,14 +45,13 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> Check {
         "{} ready, none being configured",
         count(facts.nodes.len(), "node")
     ));
-    let is_only_rhel =
-        found.blocking.is_empty() && found.worrying.iter().all(|it| it.ends_with(NEEDS_PLAYBOOK));
-    let remedy = if is_only_rhel {
+    // A healthy node gets a warning only if it needs the playbook for RHEL.
+    let remedy = if are_all_healthy && !found.blocks() {
         "the run starts it with --rhel-inventory, and otherwise asks you to"
     } else {
         "bring these nodes back first (`oc describe node`)"
     };
-    found.judge("nodes", "nodes are ready and not being changed", remedy)
+    found.conclude(remedy)
 }
 
 fn pressure(node: &Node) -> Option<String> {
@@ -126,7 +128,9 @@ fn unmanaged(node: &Node, plan: &Preflight, found: &mut CheckFindings) {
             "{runs}, which the vendor's playbook refuses: it needs 8.4 or later"
         )]);
     } else {
-        found.warn([format!("{runs}: {NEEDS_PLAYBOOK}")]);
+        found.warn([format!(
+            "{runs}: it needs the vendor's playbook, which reboots it a second time"
+        )]);
     }
 }
 
@@ -141,7 +145,7 @@ pub(super) fn left_rhel_nodes(facts: &Facts, plan: &Preflight) -> Vec<RhelNode> 
 
 /// Only the machine-config operator has cordoned nodes; other cordons use up a pool's
 /// `maxUnavailable` (F4).
-pub(super) fn cordons(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn cordons(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     for node in facts
         .nodes
@@ -160,9 +164,7 @@ pub(super) fn cordons(facts: &Facts, _: &Preflight) -> Check {
     }
     found.warn(facts.pools.iter().filter_map(|pool| eaten(pool, facts)));
     found.fine.push("no node is cordoned".to_owned());
-    found.judge(
-        "cordons",
-        "no node is cordoned",
+    found.conclude(
         "uncordon it with `oc adm uncordon NODE`; until then it counts as unavailable in its pool",
     )
 }
@@ -199,7 +201,7 @@ fn eaten(pool: &MachineConfigPool, facts: &Facts) -> Option<String> {
 }
 
 /// No node waits for a certificate (F9).
-pub(super) fn signing_requests(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn signing_requests(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let waits = |request: &&SigningRequest| request.conditions().is_empty();
     found.worrying.extend(
@@ -210,9 +212,5 @@ pub(super) fn signing_requests(facts: &Facts, _: &Preflight) -> Check {
             .map(|request| format!("request {} is pending", request.name())),
     );
     found.fine.push("no pending requests".to_owned());
-    found.judge(
-        "signing-requests",
-        "no certificate signing requests are pending",
-        "check them with `oc get csr` and approve those of your own nodes",
-    )
+    found.conclude("check them with `oc get csr` and approve those of your own nodes")
 }

@@ -6,11 +6,11 @@ use windlass_cluster::lease::LeaseRecord;
 use windlass_cluster::views::View;
 use windlass_engine::Timestamp;
 
-use super::{Check, CheckFindings, Facts, Preflight};
+use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 use crate::update::release::Minor;
 
 /// The login has every permission that the run will need.
-pub(super) fn access(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn access(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     found.block(
         facts
@@ -21,11 +21,7 @@ pub(super) fn access(facts: &Facts, _: &Preflight) -> Check {
     );
     found.unread("the permissions of this login", &facts.denied);
     found.fine("every permission that the run needs is granted");
-    found.judge(
-        "access",
-        "this login has the permissions that the run needs",
-        "have what `windlass rbac eus-update` prints applied for this login",
-    )
+    found.conclude("have what `windlass rbac eus-update` prints applied for this login")
 }
 
 /// A holder that renewed this recently is alive. Otherwise a starting worker finds out by watching.
@@ -33,7 +29,7 @@ const LEASE_MARGIN: Duration = Duration::from_secs(60);
 
 /// No other run works on this cluster. Read-only: lease times use the holder's clock, so they never
 /// justify a takeover.
-pub(super) fn lock(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn lock(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let held = facts
         .lock
@@ -63,9 +59,7 @@ pub(super) fn lock(facts: &Facts, _: &Preflight) -> Check {
     }
     found.unread("the lease windlass/windlass", &facts.lock);
     found.fine("no other runner holds the cluster's lease");
-    found.judge(
-        "lock",
-        "no other runner is changing this cluster",
+    found.conclude(
         "let the other run finish, or cancel it on its machine; if that machine is lost, \
          `windlass adopt --from cluster` takes over its runs; if they have no replica, `windlass \
          start` takes over what they left paused",
@@ -89,7 +83,7 @@ const PATCHED_DESPITE_OVERRIDES: Minor = Minor::new(4, 22);
 
 /// Nothing is left of earlier maintenance: overrides (F30), a forced update, annotations of an
 /// earlier run.
-pub(super) fn leftovers(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn leftovers(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let spec = &facts.version.spec;
     let named = |namespace: &str, name: &str| {
@@ -128,9 +122,7 @@ pub(super) fn leftovers(facts: &Facts, plan: &Preflight) -> Check {
     found.warn(facts.pools.iter().filter_map(|pool| ours(pool, "pool")));
     found.warn(facts.nodes.iter().filter_map(|node| ours(node, "node")));
     found.fine("no overrides, no forced update, no annotations from an earlier run");
-    found.judge(
-        "leftovers",
-        "nothing is left over from earlier maintenance",
+    found.conclude(
         "`oc patch clusterversion version --type merge -p '{\"spec\":{\"overrides\":null}}'` \
          clears overrides; `windlass leftovers` lists what an earlier run left, `windlass \
          resume` finishes that run",

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use windlass_cluster::views::{Conditions as _, HistoryState, Status};
 
-use super::{Check, CheckFindings, Facts, Preflight};
+use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 use crate::condition::operator_troubles;
 use crate::update::admin_ack::open_gates;
 use crate::update::pending::open_request;
@@ -24,7 +24,7 @@ const GONE_PLUGINS: [(&str, Minor); 2] = [
 
 /// The procedure fits the cluster: the hops follow its release, it runs its own control plane, and
 /// its network plugin stays supported.
-pub(super) fn platform(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn platform(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let ways = plan.ways();
     let here = facts.minor();
@@ -75,15 +75,11 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> Check {
         [minor] => format!("a patch release of {minor}{on}"),
         _ => format!("{}{on}", path.join(" → ")),
     });
-    found.judge(
-        "platform",
-        "this update supports this cluster",
-        "do what the finding says, or choose another workflow or target (--to)",
-    )
+    found.conclude("do what the finding says, or choose another workflow or target (--to)")
 }
 
 /// No update is in progress, failed or rejected.
-pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn version(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let version = &facts.version;
     let mut found = CheckFindings::default();
     match version.status.history.first() {
@@ -122,15 +118,11 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
     } else {
         found.block(open_request(version));
     }
-    found.judge(
-        "version",
-        "no update is in progress, failing or rejected",
-        "wait until `oc adm upgrade` shows no update in progress and no error",
-    )
+    found.conclude("wait until `oc adm upgrade` shows no update in progress and no error")
 }
 
 /// Acknowledgements required before the next minor release.
-pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let gates = open_gates(&facts.version, &facts.gates, &facts.acks);
     let mut found = CheckFindings::default();
     if plan.leaves_minor(facts) {
@@ -147,16 +139,14 @@ pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> Check {
     } else {
         found.fine("a patch release needs none");
     }
-    found.judge(
-        "acknowledgements",
-        "administrator acknowledgements are given",
+    found.conclude(
         "check what the text asks for; the run has you confirm each one before the update that \
          needs it",
     )
 }
 
 /// Every operator is available, not degraded and not progressing.
-pub(super) fn operators(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn operators(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     if facts.operators.is_empty() {
         found
@@ -179,15 +169,11 @@ pub(super) fn operators(facts: &Facts, _: &Preflight) -> Check {
         "{} operators are available, not degraded and not progressing",
         facts.operators.len()
     ));
-    found.judge(
-        "operators",
-        "cluster operators are healthy",
-        "wait for these operators, or fix them first (`oc get clusteroperators`)",
-    )
+    found.conclude("wait for these operators, or fix them first (`oc get clusteroperators`)")
 }
 
 /// Our clock and the cluster's agree.
-pub(super) fn clock(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn clock(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let seconds = facts.clock_skew.as_secs();
     if facts.clock_skew > SKEW_LIMIT {
@@ -196,9 +182,5 @@ pub(super) fn clock(facts: &Facts, _: &Preflight) -> Check {
         ));
     }
     found.fine.push(format!("{seconds} s apart"));
-    found.judge(
-        "clock",
-        "this machine's clock and the cluster's agree",
-        "synchronise this machine's clock: maintenance windows depend on it",
-    )
+    found.conclude("synchronise this machine's clock: maintenance windows depend on it")
 }

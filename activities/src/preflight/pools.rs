@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View};
 use windlass_engine::Timestamp;
 
-use super::{Check, CheckFindings, Facts, OptionalRead, Preflight, count, named};
+use super::{CheckFindings, CheckOutcome, Facts, OptionalRead, Preflight, count, named};
 use crate::condition::pool_troubles;
 use crate::update::deadline::synced;
 use crate::update::enforce_pause::POLICIES_SINCE;
@@ -32,7 +32,7 @@ const MONTHLY: &str = "csr-signer-signer";
 const STAYS: &str = "the run keeps it paused, and asks before it unpauses it";
 
 /// Every pool is rolled out or held back on purpose, and not degraded.
-pub(super) fn pools(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     if !facts.pools.iter().any(|pool| pool.name() == "master") {
         found.blocking.push("there is no pool master".to_owned());
@@ -115,11 +115,7 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> Check {
         "let updating pools finish; if a pool is paused on purpose, accept this check: the run \
          then asks before unpausing it"
     };
-    found.judge(
-        "pools",
-        "machine config pools are rolled out and not paused",
-        advice,
-    )
+    found.conclude(advice)
 }
 
 /// Whether a pool awaits the second half of an update, so unpausing now would cost an extra reboot.
@@ -151,7 +147,7 @@ fn never_rolls(pool: &MachineConfigPool) -> Option<String> {
 
 /// Every pool gets new configurations, every referenced one exists (F3), and a custom pool with the
 /// same sources as `worker` renders the same (F12).
-pub(super) fn rendered_configs(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn rendered_configs(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let mut failed: &[FailedSettings] = &[];
     if plan.last_hop() >= WAITS_SINCE {
@@ -202,11 +198,7 @@ pub(super) fn rendered_configs(facts: &Facts, plan: &Preflight) -> Check {
         }));
     }
     found.fine("all that are in use exist");
-    found.judge(
-        "rendered-configs",
-        "rendered configurations exist, and pools can get new ones",
-        remedy,
-    )
+    found.conclude(remedy)
 }
 
 /// The content hash at the end of a rendered config's name.
@@ -220,7 +212,7 @@ fn contents(pool: &MachineConfigPool) -> &str {
 }
 
 /// Which machine and node health checks the run will pause.
-pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     for check in facts.health_checks.iter().map(described) {
         let name = format!("machine health check {}", check.name);
@@ -256,9 +248,7 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> Check {
     if found.fine.is_empty() {
         found.fine.push("there are no health checks".to_owned());
     }
-    found.judge(
-        "health-checks",
-        "machine and node health checks do not interfere",
+    found.conclude(
         "let a remediation finish; if a pause was forgotten, remove it (annotation \
          cluster.x-k8s.io/paused, spec.pauseRequests)",
     )
@@ -268,7 +258,7 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> Check {
 /// failed to rotate. A pool's `status.certExpirys` is ignored: it lists what kubelets trust, mostly
 /// rotated every few weeks, and exists only in releases where nodes get new signers without a
 /// rollout.
-pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let mut needed = u64::from(plan.pause_days) + MARGIN_DAYS;
     if synced(&facts.version) {
@@ -316,15 +306,11 @@ pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> Check {
             "check `oc get secret -n openshift-kube-apiserver-operator -o yaml`",
         ),
     }
-    found.judge(
-        "certificates",
-        "certificates stay valid while pools are paused",
-        "rotate them first, or plan a shorter pause (--pause-days)",
-    )
+    found.conclude("rotate them first, or plan a shorter pause (--pause-days)")
 }
 
 /// The cluster serves admission policies, now or after a hop.
-pub(super) fn enforce_pause(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn enforce_pause(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     if facts.policies == OptionalRead::Absent {
         let is_older = facts.minor().is_some_and(|here| here < POLICIES_SINCE);
@@ -342,9 +328,7 @@ pub(super) fn enforce_pause(facts: &Facts, plan: &Preflight) -> Check {
     }
     found.unread("the admission policies", &facts.policies);
     found.fine("the cluster serves admission policies");
-    found.judge(
-        "enforce-pause",
-        "the pause of the pools can be enforced",
+    found.conclude(
         "keep other tools from unpausing the pools; if this blocks, leave out --enforce-pause",
     )
 }

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use windlass_cluster::views::{Node, Status, View};
+use windlass_cluster::views::{Condition, Node, Status, View};
 
-use super::{Check, CheckFindings, Facts, OptionalRead, Preflight, count, named};
+use super::{CheckFindings, CheckOutcome, Facts, OptionalRead, Preflight, count, named};
 use crate::update::release::Minor;
 
 /// Losing one of three members leaves two, which is enough; losing one of two does not.
 const VOTERS: usize = 3;
 
 /// Every control-plane node is a voting member of etcd (F32).
-pub(super) fn etcd(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn etcd(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let conditions = facts
         .etcd
@@ -26,13 +26,7 @@ pub(super) fn etcd(facts: &Facts, _: &Preflight) -> Check {
         let wrong = conditions
             .iter()
             .find(|one| one.kind == kind && one.status != good);
-        found.block(wrong.map(|condition| {
-            format!(
-                "etcd reports {kind}={:?}: {}",
-                condition.status,
-                condition.explanation()
-            )
-        }));
+        found.block(wrong.map(describe_etcd_condition));
     }
     let control_plane = facts
         .nodes
@@ -68,10 +62,15 @@ pub(super) fn etcd(facts: &Facts, _: &Preflight) -> Check {
             "check them with `oc get etcd cluster -o yaml`",
         );
     }
-    found.judge(
-        "etcd",
-        "etcd has its quorum",
-        "bring every member back first (`oc get etcd cluster -o yaml`)",
+    found.conclude("bring every member back first (`oc get etcd cluster -o yaml`)")
+}
+
+pub(super) fn describe_etcd_condition(condition: &Condition) -> String {
+    format!(
+        "etcd reports {}={:?}: {}",
+        condition.kind,
+        condition.status,
+        condition.explanation()
     )
 }
 
@@ -88,16 +87,14 @@ fn reboots_together(facts: &Facts, control_plane: usize) -> Option<String> {
 
 /// Reminds the user to take a backup (F33). A cluster only records its own pre-update backups,
 /// through 4.14.
-pub(super) fn backup(_: &Facts, input: &Preflight) -> Check {
+pub(super) fn backup(_: &Facts, input: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     if input.backs_up {
         found.fine("the run takes one before each hop and at the end");
     } else {
         found.warn(["no etcd backup is known: the cluster keeps no record of backups".to_owned()]);
     }
-    found.judge(
-        "backup",
-        "there is a backup of etcd",
+    found.conclude(
         "pass --etcd-backup DIR, or take one with cluster-backup.sh and copy it off the cluster",
     )
 }
@@ -120,7 +117,7 @@ fn migrated_volumes(facts: &Facts, plan: &Preflight) -> Option<String> {
 }
 
 /// Storage clusters are healthy, and no volume in use is node-local.
-pub(super) fn storage(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn storage(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     for ceph in facts.storage.all() {
         let name = format!("{}/{}", ceph.namespace_name(), ceph.name());
@@ -153,9 +150,7 @@ pub(super) fn storage(facts: &Facts, plan: &Preflight) -> Check {
     if found.fine.is_empty() {
         found.fine("there is no storage cluster, and no local volume is in use");
     }
-    found.judge(
-        "storage",
-        "storage survives the reboot of a node",
+    found.conclude(
         "let the storage cluster recover first; pods on local volumes are down while their node \
          reboots",
     )
@@ -165,7 +160,7 @@ pub(super) fn storage(facts: &Facts, plan: &Preflight) -> Check {
 const BARE: [&str; 2] = ["BareMetal", "None"];
 
 /// Nodes that do not come back can be reached without the cluster.
-pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let platform = facts
         .platform
@@ -220,23 +215,24 @@ pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> Check {
             "make sure that you can reach the nodes' consoles",
         );
     }
-    found.judge(
-        "out-of-band",
-        "a node that does not come back can be reached out of band",
-        "have the console addresses and logins ready before the window",
-    )
+    found.conclude("have the console addresses and logins ready before the window")
 }
 
 /// No paging alert is firing, by the cluster's own monitoring and by that of a probes file.
-pub(super) fn alerts(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn alerts(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let probed = probed_alerts(facts);
     let is_probed = !matches!(facts.alerts, OptionalRead::Absent);
-    let own = facts.own_alerts.clone();
-    own.filter(|own| !is_probed || own.verdict > probed.verdict)
-        .unwrap_or(probed)
+    match &facts.own_alerts {
+        Some(own) if !is_probed || own.verdict > probed.verdict => CheckOutcome {
+            verdict: own.verdict,
+            evidence: own.evidence.clone(),
+            remedy: own.remedy.clone(),
+        },
+        Some(_) | None => probed,
+    }
 }
 
-fn probed_alerts(facts: &Facts) -> Check {
+fn probed_alerts(facts: &Facts) -> CheckOutcome {
     let mut found = CheckFindings::default();
     match &facts.alerts {
         OptionalRead::Absent => {
@@ -249,9 +245,7 @@ fn probed_alerts(facts: &Facts) -> Check {
         OptionalRead::Seen(Ok(evidence)) => found.fine.extend(evidence.iter().cloned()),
         OptionalRead::Seen(Err(firing)) => found.block([firing.clone()]),
     }
-    found.judge(
-        "alerts",
-        "no critical alert is firing",
+    found.conclude(
         "fix what the alerts name, or put known ones on the allow-list of the probes file",
     )
 }

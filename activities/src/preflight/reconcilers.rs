@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use windlass_cluster::views::{MachineConfigPool, NodeHealthCheck, View};
 
-use super::{Check, CheckFindings, Facts, Preflight};
+use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 use crate::owner::{ARGO_TRACKING, TRACKED, mark, source};
 
 /// Prefixes of the field managers that restore their fields without a person.
@@ -25,14 +25,12 @@ const TOOLS: [&str; 5] = ["argocd", "governance-policy", "helm", "kapp", "ranche
 /// Argo CD's default before 3.0. Other tools set it too, so it proves nothing on its own.
 const INSTANCE: (&str, &str) = ("app.kubernetes.io/instance", "Application");
 
-pub(crate) const ID: &str = "reconcilers";
-
 pub(crate) const REMEDY: &str = "remove the fields that the run changes from the manifest in Git; \
      or stop the tool from restoring them (Argo CD: ignoreDifferences with \
      RespectIgnoreDifferences=true, Flux: suspend, ACM: inform), then add --accept-check reconcilers";
 
 /// No reconciler owns a field that an update changes. One that manages other fields only warns.
-pub(super) fn reconcilers(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn reconcilers(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let mut judge = |owned: Option<String>, managed: Option<String>| match owned {
         Some(line) => found.block([line]),
@@ -66,12 +64,7 @@ pub(super) fn reconcilers(facts: &Facts, plan: &Preflight) -> Check {
         );
     }
     found.fine("no GitOps tool manages the pools, the ClusterVersion or the health checks");
-    verdict(found, REMEDY)
-}
-
-pub(crate) fn verdict(found: CheckFindings, remedy: &str) -> Check {
-    let title = "no controller (GitOps) reverts the run's changes";
-    found.judge(ID, title, remedy).numbered("P29")
+    found.conclude(REMEDY)
 }
 
 /// False if only pools are left to update.

@@ -3,7 +3,7 @@
 use semver::Version;
 use windlass_cluster::views::{ConditionalUpdate, Conditions as _, Status, View as _};
 
-use super::{Check, CheckFindings, Facts, Preflight};
+use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 use crate::operators::Limit;
 use crate::update::credentials::{CredentialsMode, CredentialsState, minor_in};
 use crate::update::release::Minor;
@@ -11,12 +11,11 @@ use crate::update::release::Minor;
 /// Updates were retrieved and a channel leads to the target (F21). Without OCPBUGS-42880, a running
 /// hop cannot be retargeted while an operator blocks minor updates (F24), so both are checked
 /// before the first hop.
-pub(super) fn path(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn path(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
-    let title = "there is an update path to the target";
     if plan.by_digest {
         found.fine("the releases are given by digest, so no update service is needed");
-        return found.judge("path", title, "");
+        return found.conclude("");
     }
     let version = &facts.version;
     let last = plan.last_hop();
@@ -64,9 +63,7 @@ pub(super) fn path(facts: &Facts, plan: &Preflight) -> Check {
             "see `oc adm upgrade`",
         );
     }
-    found.judge(
-        "path",
-        title,
+    found.conclude(
         "choose a channel that has the target with --channel, or fix the connection to the update \
          service (`oc adm upgrade`)",
     )
@@ -74,7 +71,7 @@ pub(super) fn path(facts: &Facts, plan: &Preflight) -> Check {
 
 /// Each hop's release has no risks, or only risks accepted by name. One that could not be evaluated
 /// (F31) counts as a risk.
-pub(super) fn risks(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn risks(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let conditional = &facts.version.status.conditional_updates;
     for hop in plan.ways() {
@@ -136,9 +133,7 @@ pub(super) fn risks(facts: &Facts, plan: &Preflight) -> Check {
         }
         found.judge_risks(newest, plan);
     }
-    found.judge(
-        "risks",
-        "the releases on the path have no known risks",
+    found.conclude(
         "read each risk; accept it with --accept-risk NAME, or wait for a release that fixes it",
     )
 }
@@ -149,7 +144,8 @@ impl CheckFindings {
             .conditions
             .iter()
             .find(|condition| condition.kind == "Recommended");
-        let state = match detail.map(|condition| condition.status) {
+        let recommended = detail.map(|condition| condition.status);
+        let state = match recommended {
             Some(Status::False) => "applies",
             Some(Status::True) => "does not apply",
             Some(Status::Unknown) | None => "could not be evaluated",
@@ -160,7 +156,7 @@ impl CheckFindings {
                 update.release.version, risk.name, risk.message, risk.url
             );
             let text = text.trim().to_owned();
-            if state == "does not apply" {
+            if recommended == Some(Status::True) {
                 self.fine(text);
             } else if plan.accepted_risks.contains(&risk.name) {
                 self.warn([format!("{text} (accepted)")]);
@@ -172,7 +168,7 @@ impl CheckFindings {
 }
 
 /// OLM-installed operators are compatible with each hop (F20).
-pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let hops: Vec<Minor> = plan
         .ways()
@@ -214,9 +210,7 @@ pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> Check {
             facts.installed.all().len()
         ));
     }
-    found.judge(
-        "installed-operators",
-        "installed operators are compatible with each release",
+    found.conclude(
         "update these operators (`oc get subscriptions -A`); those for a later release, between \
          the updates",
     )
@@ -224,7 +218,7 @@ pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> Check {
 
 /// Manual credentials are prepared for each hop (F29): the annotation is a release, and every
 /// secret exists. Never blocks, because the run prompts before the hop.
-pub(super) fn credentials(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn credentials(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     found.unread("cloud credentials", &facts.credentials);
     if let Some(state) = facts.credentials.seen() {
@@ -242,9 +236,7 @@ pub(super) fn credentials(facts: &Facts, plan: &Preflight) -> Check {
     if found.fine.is_empty() {
         found.fine("the cluster has no credentials operator");
     }
-    found.judge(
-        "credentials",
-        "cloud credentials are ready for each release",
+    found.conclude(
         "prepare them as described under \"Cloud credentials\" in docs/eus-update.md; the run asks \
          before each update that needs it",
     )
@@ -283,7 +275,7 @@ impl CheckFindings {
 const DISK_GIBIBYTES: i128 = 20;
 
 /// Nodes have room for the new images (F8).
-pub(super) fn images(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn images(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     for node in &facts.nodes {
         if let Some(pressure) = node.holds("DiskPressure") {
@@ -317,9 +309,5 @@ pub(super) fn images(facts: &Facts, _: &Preflight) -> Check {
         );
     }
     found.fine("no node reports disk pressure or a small disk");
-    found.judge(
-        "images",
-        "nodes can fetch the new images",
-        "free disk space on these nodes",
-    )
+    found.conclude("free disk space on these nodes")
 }

@@ -1,7 +1,5 @@
 //! The report of a preflight, and how findings become a verdict.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 use windlass_engine::ActivityError;
 
@@ -53,26 +51,24 @@ impl PreflightReport {
     }
 }
 
-impl Check {
-    pub(crate) fn numbered(self, number: &str) -> Self {
-        Self {
-            number: number.to_owned(),
-            ..self
-        }
-    }
+/// What the function of a check returns. The check's row adds the number, id and title.
+pub(crate) struct CheckOutcome {
+    pub(crate) verdict: CheckVerdict,
+    pub(crate) evidence: Vec<String>,
+    pub(crate) remedy: Option<String>,
+}
 
+impl CheckOutcome {
     /// A check with unreadable inputs does not pass.
-    pub(super) fn knowing(mut self, unread: &BTreeMap<&'static str, String>) -> Self {
-        if let Some(why) = unread.get(self.id.as_str()) {
-            if self.verdict == CheckVerdict::Pass {
-                (self.verdict, self.evidence) = (CheckVerdict::NotChecked, Vec::new());
-            }
-            if self.verdict == CheckVerdict::NotChecked {
-                self.remedy = Some(GRANT.to_owned());
-            }
-            self.evidence.push(format!("could not be read: {why}"));
+    pub(super) fn mark_unread(&mut self, why: &str) {
+        if self.verdict == CheckVerdict::Pass {
+            self.verdict = CheckVerdict::NotChecked;
+            self.evidence.clear();
         }
-        self
+        if self.verdict == CheckVerdict::NotChecked {
+            self.remedy = Some(GRANT.to_owned());
+        }
+        self.evidence.push(format!("could not be read: {why}"));
     }
 }
 
@@ -126,7 +122,7 @@ impl CheckFindings {
 
     /// The most severe findings decide the verdict. Passing evidence is shown only if there are no
     /// others.
-    pub(crate) fn judge(self, id: &str, title: &str, remedy: &str) -> Check {
+    pub(crate) fn conclude(self, remedy: &str) -> CheckOutcome {
         let verdict = match (
             self.blocking.is_empty(),
             self.worrying.is_empty(),
@@ -150,14 +146,10 @@ impl CheckFindings {
             CheckVerdict::NotChecked => Some(self.to_check.unwrap_or(GRANT).to_owned()),
             CheckVerdict::Warn | CheckVerdict::Block => Some(remedy.to_owned()),
         };
-        Check {
-            number: String::new(),
-            id: id.to_owned(),
-            title: title.to_owned(),
+        CheckOutcome {
             verdict,
             evidence,
             remedy,
-            accepted: None,
         }
     }
 }

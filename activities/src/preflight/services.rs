@@ -1,9 +1,9 @@
 //! The check for cluster services that depend on one node.
 
-use super::{Check, CheckFindings, Facts, Preflight};
+use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 
 /// Ingress, registry and monitoring have more than one replica.
-pub(super) fn single_replicas(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn single_replicas(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     if facts.nodes.len() > 1 {
         let single = facts
@@ -26,9 +26,19 @@ pub(super) fn single_replicas(facts: &Facts, _: &Preflight) -> Check {
             facts.replicas.all().len()
         ),
     });
-    found.judge(
-        "single-replicas",
-        "ingress, registry and monitoring survive the drain of a node",
-        "add a second replica, or announce the downtime",
-    )
+    found.conclude("add a second replica, or announce the downtime")
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::preflight::tests::look;
+
+    #[test]
+    fn a_single_node_needs_no_second_replica() {
+        look(
+            "single-replicas",
+            |facts, _plan| facts.nodes.truncate(1),
+            "pass: single node: nothing has a second replica",
+        );
+    }
 }

@@ -1,38 +1,28 @@
 //! Runs checks of the updates for other workflows that meet the same hazards.
 
 use windlass_cluster::Cluster;
-use windlass_cluster::views::Node;
+use windlass_cluster::views::{Condition, EtcdOperator, Node};
 use windlass_engine::{ActivityContext, ActivityError};
 
 use super::{
-    CHECKS, Check, CheckVerdict, Facts, HOSTED_CHECK, OptionalRead, Preflight, quorum, tenants,
+    Check, CheckRow, CheckScope, CheckVerdict, Facts, OptionalRead, Preflight, quorum, table,
     webhooks,
 };
 use crate::rbac::{OPERATOR_GROUP, Permission, on, within};
 use crate::update::release::Minor;
 
-/// For any cluster whose nodes are drained.
-const OF_WORKLOADS: [&str; 4] = ["signing-requests", "storage", "single-replicas", "webhooks"];
+/// The checks that [`before_reboots`] runs.
+pub(crate) const BEFORE_REBOOTS: &[CheckScope] = &[CheckScope::Drains, CheckScope::Reboots];
 
-/// For nodes that the machine-config operator drains and reboots.
-const OF_REBOOTS: [&str; 10] = [
-    "budgets",
-    "capacity",
-    "clock",
-    "etcd",
-    "evictable",
-    "health-checks",
-    "hosted-clusters",
-    "out-of-band",
-    "rendered-configs",
-    "version",
-];
+/// The checks that [`in_hosted_cluster`] may run.
+pub(crate) const IN_HOSTED_CLUSTER: &[CheckScope] = &[CheckScope::Drains, CheckScope::Releases];
 
-/// For a hosted cluster that gets a new release.
-const OF_RELEASES: [&str; 3] = ["installed-operators", "kernel-modules", "removed-apis"];
-
-/// The checks with these ids, for an update through `hops`, or none.
-fn selected(ids: &[&str], facts: &Facts, hops: &[Minor]) -> Vec<Check> {
+/// Runs these checks for an update through `hops`, or for a run that keeps the release.
+fn run_checks<'a>(
+    rows: impl IntoIterator<Item = &'a CheckRow>,
+    facts: &Facts,
+    hops: &[Minor],
+) -> Vec<Check> {
     let here = facts.minor().unwrap_or(Minor::new(4, 0));
     let mut plan = Preflight::new(hops.last().copied().unwrap_or(here), 0);
     plan.hops = if hops.is_empty() {
@@ -40,11 +30,8 @@ fn selected(ids: &[&str], facts: &Facts, hops: &[Minor]) -> Vec<Check> {
     } else {
         hops.to_vec()
     };
-    let hosted = tenants::is_management_cluster(facts).then_some(&HOSTED_CHECK);
-    let all = CHECKS.iter().chain(hosted);
-    all.map(|(number, check)| check(facts, &plan).numbered(number))
-        .filter(|check| ids.contains(&check.id.as_str()))
-        .map(|check| check.knowing(&facts.unread))
+    rows.into_iter()
+        .filter_map(|row| row.run(facts, &plan))
         .collect()
 }
 
@@ -54,9 +41,11 @@ pub(crate) async fn before_reboots(
     is_repair: bool,
 ) -> Result<Vec<Check>, ActivityError> {
     let facts = Box::pin(Facts::read_for_reboots(cx)).await?;
-    let mut checks = selected(&[&OF_WORKLOADS[..], &OF_REBOOTS].concat(), &facts, &[]);
-    for check in checks.iter_mut().filter(|_| is_repair) {
-        check.verdict = check.verdict.min(CheckVerdict::Warn);
+    let mut checks = run_checks(table::of_scopes(BEFORE_REBOOTS), &facts, &[]);
+    if is_repair {
+        for check in &mut checks {
+            check.verdict = check.verdict.min(CheckVerdict::Warn);
+        }
     }
     Ok(checks)
 }
@@ -66,21 +55,36 @@ pub(crate) const READ_ETCD: [Permission; 2] = [
     within("openshift-etcd", "get", "", "configmaps").named("etcd-endpoints"),
 ];
 
-/// Why etcd can't lose a member now. Unlike the check, it fails if it can't tell.
+/// Why etcd can't lose a member now. Unlike the check, it fails if it can't tell. It leaves out
+/// each condition of etcd's operator that `is_expected`.
 pub(crate) async fn etcd_troubles(
     cluster: &Cluster,
     nodes: Vec<Node>,
+    is_expected: impl Fn(&Condition) -> bool,
 ) -> Result<Vec<String>, ActivityError> {
-    let endpoints = cluster.must_get(Some("openshift-etcd"), "etcd-endpoints");
+    let endpoints = cluster
+        .must_get(Some("openshift-etcd"), "etcd-endpoints")
+        .await?;
+    let operator: EtcdOperator = cluster.must_get(None, "cluster").await?;
+    let expected: Vec<String> = operator
+        .status
+        .conditions
+        .iter()
+        .filter(|condition| is_expected(condition))
+        .map(quorum::describe_etcd_condition)
+        .collect();
     let facts = Facts {
         nodes,
-        etcd_endpoints: OptionalRead::Seen(endpoints.await?),
-        etcd: OptionalRead::Seen(cluster.must_get(None, "cluster").await?),
+        etcd_endpoints: OptionalRead::Seen(endpoints),
+        etcd: OptionalRead::Seen(operator),
         ..Facts::default()
     };
-    let mut check = quorum::etcd(&facts, &Preflight::new(Minor::new(4, 0), 0));
-    (check.evidence).retain(|_| check.verdict == CheckVerdict::Block);
-    Ok(check.evidence)
+    let mut outcome = quorum::etcd(&facts, &Preflight::new(Minor::new(4, 0), 0));
+    if outcome.verdict != CheckVerdict::Block {
+        return Ok(Vec::new());
+    }
+    outcome.evidence.retain(|line| !expected.contains(line));
+    Ok(outcome.evidence)
 }
 
 /// For a run that drains hosted nodes, or takes a hosted control plane through `hops`.
@@ -91,10 +95,14 @@ pub(crate) async fn in_hosted_cluster(
     drains: bool,
 ) -> Result<Vec<Check>, ActivityError> {
     let facts = Box::pin(Facts::read_hosted(cx, api)).await?;
-    let mut ids = Vec::new();
-    ids.extend(OF_WORKLOADS.iter().filter(|_| drains));
-    ids.extend(OF_RELEASES.iter().filter(|_| !hops.is_empty()));
-    let mut checks = selected(&ids, &facts, hops);
+    let mut scopes = Vec::new();
+    if drains {
+        scopes.push(CheckScope::Drains);
+    }
+    if !hops.is_empty() {
+        scopes.push(CheckScope::Releases);
+    }
+    let mut checks = run_checks(table::of_scopes(&scopes), &facts, hops);
     for line in checks.iter_mut().flat_map(|check| &mut check.evidence) {
         line.insert_str(0, "in the hosted cluster, ");
     }
@@ -108,7 +116,8 @@ pub(crate) async fn before_new_pods(
     namespace: &str,
 ) -> Result<Check, ActivityError> {
     let facts = Box::pin(Facts::read_admission(cx, cluster, namespace)).await?;
-    Ok(webhooks::pod_creation(&facts, namespace).numbered("P31"))
+    let row = table::WEBHOOKS.titled("no webhook keeps pods from being created");
+    Ok(row.with_outcome(webhooks::pod_creation(&facts, namespace)))
 }
 
 /// For any run: it may have windows.
@@ -117,5 +126,5 @@ pub(crate) fn clock(cluster: &Cluster) -> Vec<Check> {
         clock_skew: cluster.clock_skew(),
         ..Facts::default()
     };
-    selected(&["clock"], &facts, &[])
+    run_checks(&[table::CLOCK], &facts, &[])
 }

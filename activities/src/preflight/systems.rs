@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::{Check, CheckFindings, Facts, Preflight, named};
+use super::{CheckFindings, CheckOutcome, Facts, Preflight, named};
 
 /// No pool keeps an image of its own. Within a minor release, its kubelets may stay behind.
-pub(super) fn os_images(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn os_images(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let lines = facts.own_images.all().iter().map(|own| {
         let config = own.config.as_ref();
@@ -26,16 +26,14 @@ pub(super) fn os_images(facts: &Facts, plan: &Preflight) -> Check {
     }
     found.unread("rendered configurations", &facts.own_images);
     found.fine("no MachineConfig overrides osImageURL");
-    found.judge(
-        "os-images",
-        "the nodes get the system of the new release",
+    found.conclude(
         "delete the MachineConfig first; or build the image on the new release's base, and set it \
          once the control plane is updated (--accept-check os-images)",
     )
 }
 
 /// Kernel Module Management labels each node with the modules that it has loaded.
-pub(super) fn kernel_modules(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn kernel_modules(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let labels = facts.nodes.iter().flat_map(|node| &node.metadata.labels);
     let modules: BTreeSet<&str> = labels
@@ -50,9 +48,6 @@ pub(super) fn kernel_modules(facts: &Facts, _: &Preflight) -> Check {
         )
     }));
     found.fine("no node has a module of Kernel Module Management");
-    found.judge(
-        "kernel-modules",
-        "kernel modules fit the new kernel",
-        "run the preflight validation of Kernel Module Management for the target release",
-    )
+    found
+        .conclude("run the preflight validation of Kernel Module Management for the target release")
 }

@@ -7,7 +7,7 @@ use windlass_cluster::views::hosted::HostedCluster;
 use windlass_cluster::views::{Conditions as _, HistoryState, Pod, Status, View as _};
 use windlass_engine::Timestamp;
 
-use super::{Check, CheckFindings, Facts, Preflight, count};
+use super::{CheckFindings, CheckOutcome, Facts, Preflight, count};
 use crate::hosted::tenants::{CONTROL_PLANE_POD, etcd_pods, etcd_shortage};
 use crate::update::estimate::span;
 use crate::update::release::Minor;
@@ -35,7 +35,7 @@ pub(super) fn is_management_cluster(facts: &Facts) -> bool {
 }
 
 /// Drains neither hang on a hosted control plane nor cost its etcd the quorum (F94, F95).
-pub(super) fn hosted_clusters(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn hosted_clusters(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     found.unread("the hosted clusters", &facts.hosted);
     for hosted in facts.hosted.all() {
@@ -57,9 +57,7 @@ pub(super) fn hosted_clusters(facts: &Facts, plan: &Preflight) -> Check {
         "{}; each etcd has its members on different nodes",
         count(facts.hosted.all().len(), "hosted cluster")
     ));
-    found.judge(
-        "hosted-clusters",
-        "the hosted clusters on this cluster survive its drains",
+    found.conclude(
         "see \"Updating the management cluster\" in docs/hosted.md; `windlass start \
          hosted-etcd-replace` repairs a member",
     )

@@ -68,6 +68,21 @@ fn budget(
     .unwrap()
 }
 
+/// Changes a healthy cluster or the plan and compares one check: verdict, then evidence.
+pub(super) fn look(id: &str, edit: impl FnOnce(&mut Facts, &mut Preflight), expect: &str) {
+    let mut facts = facts();
+    let mut plan = Preflight::new("4.18".parse().unwrap(), 14);
+    edit(&mut facts, &mut plan);
+    let report = judge(&facts, &plan);
+    let check = report.checks.iter().find(|check| check.id == id).unwrap();
+    assert_eq!(
+        format!("{}: {}", check.verdict, check.evidence.join("; ")),
+        expect,
+        "{id}"
+    );
+    assert_eq!(check.remedy.is_some(), check.verdict != CheckVerdict::Pass);
+}
+
 /// Modifies a healthy cluster and compares the one check that then warns or blocks, apart from the
 /// backup reminder.
 fn check(edit: impl FnOnce(&mut Facts), expect: &[&str]) {
@@ -282,7 +297,7 @@ fn rotating_kubelet_client_cas_set_no_deadline() {
 #[test]
 fn a_long_pause_needs_a_long_certificate_only_until_4_12() {
     let pause = |release: &'static str, ends: &'static str, expect: &str| {
-        catalogue::look(
+        look(
             "certificates",
             |facts, plan| {
                 facts.version.status.history[0].version = release.to_owned();

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use windlass_engine::Timestamp;
 
-use super::{Check, CheckFindings, Facts, Preflight};
+use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 use crate::update::estimate::span;
 
 /// Most regressions show within a day of a change.
 const FREEZE: Duration = Duration::from_secs(24 * 3600);
 
 /// The longest step's p90 fits the longest window.
-pub(super) fn window(_: &Facts, plan: &Preflight) -> Check {
+pub(super) fn window(_: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     match (plan.window_seconds, &plan.longest_step) {
         (None, _) => {
@@ -39,16 +39,14 @@ pub(super) fn window(_: &Facts, plan: &Preflight) -> Check {
             }
         }
     }
-    found.judge(
-        "window",
-        "each step fits a maintenance window",
+    found.conclude(
         "set how long updates take here (--expect-hop 4h, --expect-node 12m), use a longer \
          window, or update some nodes first (--canary 25%)",
     )
 }
 
 /// No blackout is active, and the last update is a day old, so regressions would have shown.
-pub(super) fn freeze(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn freeze(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     found.warn(plan.blackout.iter().map(|blackout| {
         format!("a blackout is in effect: {blackout}; steps wait until it is over")
@@ -76,5 +74,5 @@ pub(super) fn freeze(facts: &Facts, plan: &Preflight) -> Check {
         Some(_) => "leave a day between two updates, and start after the blackout",
         None => "leave a day between two updates",
     };
-    found.judge("freeze", "the last update is at least a day old", advice)
+    found.conclude(advice)
 }

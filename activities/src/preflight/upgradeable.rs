@@ -3,7 +3,7 @@
 
 use windlass_cluster::views::{ClusterOperator, Condition, Conditions as _, Status, View as _};
 
-use super::{Check, CheckFindings, Facts, Preflight};
+use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 use crate::update::admin_ack::open_gates;
 use crate::update::credentials::OPERATOR as CREDENTIALS;
 
@@ -27,7 +27,7 @@ const PASSING: [&str; 4] = [
 
 /// No minor-update blocker that the run cannot handle: incompatible operators (F20), an updating
 /// pool (F28), outdated kubelets (F27), overrides (F30). Patch releases are exempt.
-pub(super) fn upgradeable(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn upgradeable(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let sum = facts
         .version
@@ -53,11 +53,7 @@ pub(super) fn upgradeable(facts: &Facts, plan: &Preflight) -> Check {
     if found.fine.is_empty() {
         found.fine("no operator objects");
     }
-    found.judge(
-        "upgradeable",
-        "the cluster accepts the releases on the path",
-        "fix what the message names",
-    )
+    found.conclude("fix what the message names")
 }
 
 impl CheckFindings {

@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use windlass_cluster::views::{AdmissionRequest, LabelSelector, Pod, Service, View, Webhook};
 
-use super::{Check, CheckFindings, Facts, Preflight, count};
-
-pub(crate) const ID: &str = "webhooks";
+use super::{CheckFindings, CheckOutcome, Facts, Preflight, count};
 
 pub(crate) const CREATE_POD: AdmissionRequest = AdmissionRequest::namespaced("CREATE", "", "pods");
 
@@ -121,7 +119,7 @@ impl<'a> ClosedHook<'a> {
 }
 
 /// Webhooks that can stop a drain have ready pods on several nodes.
-pub(super) fn webhooks(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn webhooks(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let mut judged = 0;
     for closed in ClosedHook::all(facts) {
@@ -146,15 +144,11 @@ pub(super) fn webhooks(facts: &Facts, _: &Preflight) -> Check {
             count(judged, "webhook")
         ),
     });
-    verdict(
-        found,
-        facts,
-        "webhooks with failurePolicy Fail stay up while nodes reboot",
-    )
+    conclude(found, facts)
 }
 
 /// No webhook that is down rejects new pods in this namespace.
-pub(super) fn pod_creation(facts: &Facts, namespace: &str) -> Check {
+pub(super) fn pod_creation(facts: &Facts, namespace: &str) -> CheckOutcome {
     let mut found = CheckFindings::default();
     for closed in ClosedHook::all(facts) {
         let there = facts.pods.iter();
@@ -171,15 +165,13 @@ pub(super) fn pod_creation(facts: &Facts, namespace: &str) -> Check {
     found.fine(format!(
         "no webhook that is down reaches the pods of {namespace}"
     ));
-    verdict(found, facts, "no webhook keeps pods from being created")
+    conclude(found, facts)
 }
 
-fn verdict(mut found: CheckFindings, facts: &Facts, title: &str) -> Check {
+fn conclude(mut found: CheckFindings, facts: &Facts) -> CheckOutcome {
     found.unread("webhooks", &facts.webhooks);
     found.unread("services", &facts.services);
-    found.judge(
-        ID,
-        title,
+    found.conclude(
         "ask the webhook's owner to repair it, to add a replica on another node, or to narrow its \
          selectors",
     )

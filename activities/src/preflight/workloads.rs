@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use windlass_cluster::views::View as _;
 
-use super::{Check, CheckFindings, Facts, Preflight, count};
+use super::{CheckFindings, CheckOutcome, Facts, Preflight, count};
 use crate::drain::{Allowance, BudgetIndex, full_name};
 use crate::update::release::Minor;
 
@@ -21,18 +21,14 @@ const WALK_ALL_APIS: [&str; 4] = [
 
 /// No PDB forbids all evictions (F1, F2), and no pod has two PDBs, which makes eviction fail with a
 /// server error.
-pub(super) fn budgets(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn budgets(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     if facts.are_drained() {
         found.budgets(facts);
     } else {
         found.fine("a single node reboots without a drain");
     }
-    found.judge(
-        "budgets",
-        "PodDisruptionBudgets let nodes drain",
-        "ask the owner to add a replica, or to relax a PDB that protects no data",
-    )
+    found.conclude("ask the owner to add a replica, or to relax a PDB that protects no data")
 }
 
 impl CheckFindings {
@@ -84,7 +80,7 @@ impl CheckFindings {
 }
 
 /// No API removed in either hop is in use (F19).
-pub(super) fn removed_apis(facts: &Facts, plan: &Preflight) -> Check {
+pub(super) fn removed_apis(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let from = facts.minor().map_or(0, Minor::kubernetes);
     let to = plan.last_hop().kubernetes();
@@ -115,9 +111,5 @@ pub(super) fn removed_apis(facts: &Facts, plan: &Preflight) -> Check {
     found.fine.push(format!(
         "no API that is removed up to Kubernetes 1.{to} was used in the last day"
     ));
-    found.judge(
-        "removed-apis",
-        "no API in use is removed by the update",
-        "have these clients use the newer API version before that update",
-    )
+    found.conclude("have these clients use the newer API version before that update")
 }

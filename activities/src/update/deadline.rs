@@ -50,7 +50,24 @@ const SIGNER_LIFE: Duration = DAY.saturating_mul(365);
 /// The first minor release that gives nodes of paused pools the new signer.
 const SYNCED_SINCE: Minor = Minor::new(4, 13);
 
+/// Journals tell a signer's expiry from other deadlines only by this ending.
+const EXPIRES: &str = " expires";
+
+fn expiry_of(signer: &str) -> String {
+    format!("signer {signer}{EXPIRES}")
+}
+
+/// Journals name a deadline's pool only in this text.
+fn of_pool(pool: &str, event: &str) -> String {
+    format!("pool {pool} {event}")
+}
+
 impl Deadline {
+    /// Whether it applies only while this pool is paused.
+    pub fn is_of_pool(&self, pool: &str) -> bool {
+        self.what.starts_with(&of_pool(pool, ""))
+    }
+
     /// Two weeks before the deadline.
     pub fn warn_at(&self) -> Timestamp {
         before(self.at, WARNING)
@@ -58,7 +75,7 @@ impl Deadline {
 
     /// Whether it is a signer's expiry that is far enough for the signer to renew itself first.
     pub fn will_move(&self, now: Timestamp) -> bool {
-        self.what.ends_with(" expires") && now < self.warn_at()
+        self.what.ends_with(EXPIRES) && now < self.warn_at()
     }
 
     /// One week before the deadline, when action is required.
@@ -199,7 +216,7 @@ fn end_of_signer(signer: &TlsSecret) -> Option<Deadline> {
         .into_iter()
         .find(|(_, name, _)| *name == signer.name())?;
     Some(Deadline {
-        what: format!("signer {name} expires"),
+        what: expiry_of(name),
         at: signer.not_after()?.into(),
         source: format!("secret {name} in {namespace}, auth.openshift.io/certificate-not-after"),
         consequence: consequence.to_owned(),
@@ -227,9 +244,9 @@ fn rotations(signer: &TlsSecret, paused: &[PausedPool]) -> Vec<Deadline> {
         .iter()
         .filter(|pool| pool.since < begun)
         .map(|pool| Deadline {
-            what: format!(
-                "pool {} missed the rotation of signer {KUBELET_SIGNER}",
-                pool.pool
+            what: of_pool(
+                pool.pool.as_str(),
+                &format!("missed the rotation of signer {KUBELET_SIGNER}"),
             ),
             at: begun,
             source: format!(
@@ -247,7 +264,7 @@ fn rotations(signer: &TlsSecret, paused: &[PausedPool]) -> Vec<Deadline> {
 
 pub(crate) fn pause_limit(paused: &PausedPool) -> Deadline {
     Deadline {
-        what: format!("pool {} has been paused for 60 days", paused.pool),
+        what: of_pool(paused.pool.as_str(), "has been paused for 60 days"),
         at: paused.since.plus(PAUSE_LIMIT),
         source: format!(
             "the vendor's limit for an EUS update; paused since {}",

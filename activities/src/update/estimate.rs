@@ -19,6 +19,43 @@ pub struct Estimates {
     pub source: Vec<String>,
 }
 
+/// What a line of [`Estimates::source`] is about. The input of a run holds only the line.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Estimated {
+    Hop,
+    Node,
+}
+
+impl Estimated {
+    pub fn is_subject_of(self, source: &str) -> bool {
+        source.starts_with(self.subject())
+    }
+
+    /// The source of an estimate that a person gave.
+    pub fn given(self) -> String {
+        format!("{}: as given with {}", self.subject(), self.option())
+    }
+
+    /// Whether a person gave the estimate. Only then does a digest cover it.
+    pub fn is_given_in(self, sources: &str) -> bool {
+        sources.contains(self.option())
+    }
+
+    fn subject(self) -> &'static str {
+        match self {
+            Self::Hop => "control plane",
+            Self::Node => "node",
+        }
+    }
+
+    fn option(self) -> &'static str {
+        match self {
+            Self::Hop => "--expect-hop",
+            Self::Node => "--expect-node",
+        }
+    }
+}
+
 /// From 74 completed updates of one build cluster over several years. 57 ended within three hours. The
 /// rest probably needed a person, whom no longer window replaces.
 const MODEL_HOP: Spread = Spread::minutes(81, 180);
@@ -53,9 +90,11 @@ impl Estimates {
             p50_seconds,
             p90_seconds,
         };
-        self.source.retain(|line| !line.starts_with("node"));
+        self.source
+            .retain(|line| !Estimated::Node.is_subject_of(line));
         self.source.push(format!(
-            "node: {}, from {} nodes in earlier runs on this cluster",
+            "{}: {}, from {} nodes in earlier runs on this cluster",
+            Estimated::Node.subject(),
             described(self.node),
             seconds.len()
         ));
@@ -65,7 +104,8 @@ impl Estimates {
         let (hop, hop_source) = hop(history);
         let (node, hardware) = node(platform);
         let node_source = format!(
-            "node: {} on {hardware}, measured elsewhere",
+            "{}: {} on {hardware}, measured elsewhere",
+            Estimated::Node.subject(),
             described(node)
         );
         Self {
@@ -96,9 +136,10 @@ pub(crate) fn hop(history: &[HistoryEntry]) -> (Spread, String) {
     if seconds.len() < ENOUGH {
         let own = seconds.len();
         let source = format!(
-            "control plane: {}, from 74 updates elsewhere; one in four took longer, and a hop \
+            "{}: {}, from 74 updates elsewhere; one in four took longer, and a hop \
              can't be stopped; this cluster has {own} of the {ENOUGH} past updates needed for its \
              own estimate",
+            Estimated::Hop.subject(),
             planned(MODEL_HOP)
         );
         return (MODEL_HOP, source);
@@ -112,8 +153,9 @@ pub(crate) fn hop(history: &[HistoryEntry]) -> (Spread, String) {
     };
     let longer = seconds.iter().filter(|took| **took > spread.p90_seconds);
     let source = format!(
-        "control plane: {}, from {} past updates of this cluster; {} took longer, and a hop can't \
+        "{}: {}, from {} past updates of this cluster; {} took longer, and a hop can't \
          be stopped",
+        Estimated::Hop.subject(),
         planned(spread),
         seconds.len(),
         longer.count()
@@ -391,5 +433,18 @@ mod tests {
             "node: 5 min (P50), 12 min (P90) on cloud machines (AWS), measured elsewhere",
         ];
         assert_eq!(estimates.source, expect);
+    }
+
+    #[test]
+    fn sources_are_read_as_released() {
+        let cases = [
+            (Estimated::Hop, "control plane: as given with --expect-hop"),
+            (Estimated::Node, "node: as given with --expect-node"),
+        ];
+        for ((what, given), found) in cases.into_iter().zip(Estimates::default().source) {
+            assert_eq!(what.given(), given);
+            assert!(what.is_subject_of(given) && what.is_given_in(given));
+            assert!(what.is_subject_of(&found) && !what.is_given_in(&found));
+        }
     }
 }

@@ -53,11 +53,22 @@ impl Activity for FindReached {
             );
             return Err(ActivityError::permanent("rolling-out", message));
         }
-        Ok(Some(format!("it is at {title}{remark}")))
+        Ok(Some(Self::reached(&title, remark)))
     }
 }
 
 impl FindReached {
+    const AT: &str = "it is at ";
+
+    fn reached(release: &str, remark: &str) -> String {
+        format!("{}{release}{remark}", Self::AT)
+    }
+
+    /// The release that an output names. A fleet's input holds only that text.
+    pub fn release_in(output: &str) -> Option<&str> {
+        output.strip_prefix(Self::AT)?.split([' ', ',', ';']).next()
+    }
+
     /// `None` if the release falls short of the goal.
     async fn remark(
         self,
@@ -92,5 +103,17 @@ impl FindReached {
             ""
         };
         Ok(order.is_ge().then_some(remark))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_release_is_read_as_released() {
+        let output = FindReached::reached("4.18.5", ", past the target");
+        assert_eq!(output, "it is at 4.18.5, past the target");
+        assert_eq!(FindReached::release_in(&output), Some("4.18.5"));
     }
 }

@@ -189,6 +189,22 @@ fn objection(version: &ClusterVersion) -> Option<String> {
     Some(format!("{}: {}", objection.reason, objection.explanation()))
 }
 
+impl Inventory {
+    /// The lines of [`Self::conditional`] that are about this release.
+    pub fn conditional_offers_of(&self, version: &semver::Version) -> Vec<&String> {
+        let start = format!("{version} ");
+        self.conditional
+            .iter()
+            .filter(|offer| offer.starts_with(&start))
+            .collect()
+    }
+}
+
+/// Digests cover these words.
+fn conditional_offer(version: &str, verdict: &str, risks: &[&str]) -> String {
+    format!("{version} ({verdict}; risks: {})", risks.join(", "))
+}
+
 fn conditional(version: &ClusterVersion) -> Vec<String> {
     let one = |update: &windlass_cluster::views::ConditionalUpdate| {
         let verdict = match update
@@ -202,11 +218,7 @@ fn conditional(version: &ClusterVersion) -> Vec<String> {
             Some(Status::Unknown) | None => "not judged",
         };
         let risks: Vec<&str> = update.risks.iter().map(|risk| risk.name.as_str()).collect();
-        format!(
-            "{} ({verdict}; risks: {})",
-            update.release.version,
-            risks.join(", ")
-        )
+        conditional_offer(&update.release.version, verdict, &risks)
     };
     let mut found: Vec<String> = version.status.conditional_updates.iter().map(one).collect();
     found.sort();
@@ -302,6 +314,20 @@ mod tests {
         assert_eq!(
             conditional(snapshot.version().unwrap()),
             ["4.17.12 (not judged; risks: SlowRoutes)"]
+        );
+    }
+
+    #[test]
+    fn an_offer_is_read_as_released() {
+        let offers =
+            ["4.17.1", "4.17.11"].map(|to| conditional_offer(to, "not judged", &["A", "B"]));
+        let inventory = Inventory {
+            conditional: offers.into(),
+            ..Inventory::default()
+        };
+        assert_eq!(
+            inventory.conditional_offers_of(&semver::Version::new(4, 17, 1)),
+            ["4.17.1 (not judged; risks: A, B)"]
         );
     }
 }

@@ -15,6 +15,7 @@ use windlass_engine::{
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{Verdict, pool_rolled_out};
 use crate::rbac::{LIST_POOLS, PATCH_POOL, Permission, READ_POOL, WAIT};
 use crate::text::requests::{ASSUMED, patch_line};
@@ -575,7 +576,7 @@ impl RolloutTracker {
                  that one"
             );
             reasons.push(crate::condition::Reason::waiting(
-                format!("pool {}", self.input.pool),
+                SubjectKind::Pool.named(&self.input.pool),
                 what,
             ));
         }
@@ -655,5 +656,10 @@ mod tests {
         };
         assert!(!rollout.judge(&snapshot, at(9)).is_met());
         assert!(rollout.judge(&snapshot, at(10)).is_met());
+    }
+
+    #[test]
+    fn an_interrupted_round_keeps_the_words_that_journals_hold() {
+        assert_eq!(INTERRUPTED, "was left open by a round that was interrupted");
     }
 }

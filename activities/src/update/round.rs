@@ -20,6 +20,7 @@ use super::verify::version_troubles;
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{Reason, Round, Verdict, moves};
 use crate::rbac::{PATCH_POOL, Permission, WAIT};
 use crate::text::requests::patch_line;
@@ -124,7 +125,7 @@ impl PoolProgress {
     /// the status shows the pause's generation.
     async fn when_closed(&self, cx: &ActivityContext<Cluster>) -> Result<Self, ActivityError> {
         self.when(cx, |Round { pool, .. }, _| {
-            let subject = || format!("pool {}", self.pool);
+            let subject = || SubjectKind::Pool.named(&self.pool);
             let what = "has not been observed by its controller since it was paused";
             if pool.spec.paused {
                 Ok(Vec::from_iter(
@@ -176,7 +177,7 @@ impl Activity for FindRollout {
             let is_due = pool.spec.configuration.name == self.was.as_str()
                 && cx.now().since(began) < RENDER_LIMIT;
             let what = format!("still targets {}", self.was);
-            let reason = || Reason::waiting(format!("pool {}", self.pool), what);
+            let reason = || Reason::waiting(SubjectKind::Pool.named(&self.pool), what);
             Ok(Vec::from_iter(is_due.then(reason)))
         });
         rendered.await
@@ -496,7 +497,7 @@ impl AwaitRound {
             };
             Ok(if let Some(node) = chosen.iter().find(is_behind) {
                 vec![Reason::waiting(
-                    format!("node {}", node.name()),
+                    SubjectKind::Node.named(node.name()),
                     "was chosen",
                 )]
             } else if self.is_over(cx) || rhel_node.is_some() {

@@ -10,6 +10,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use crate::card::{
     ActivityOptions, ClusterActivity, HEALTH_LIMIT, PlanState, Planning, Spread, card, waits,
 };
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{
     Concern, Reason, Verdict, control_plane_done, nodes_healthy, objections, operators_healthy,
     pool_rolled_out, pool_troubles,
@@ -261,7 +262,7 @@ fn arrived(snapshot: &Snapshot, release: &Release) -> Verdict {
             "runs kubelet {}, not 1.{wanted}",
             node.status.node_info.kubelet_version
         );
-        reasons.push(Reason::waiting(format!("node {}", node.name()), what));
+        reasons.push(Reason::waiting(SubjectKind::Node.named(node.name()), what));
     }
     reasons.dedup();
     Verdict::from_reasons(reasons, || {

@@ -17,7 +17,7 @@ use super::node::{has_vote, why_away};
 use super::templates::{self, Template, TemplateName};
 use super::vm::Vm;
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
-use crate::preflight::{CheckFamily, CheckIds, PlanFindings, rbac, shared};
+use crate::preflight::{CheckFamily, CheckIds, CheckRow, PlanFindings, rbac, shared};
 use crate::rbac::{Permission, on};
 use crate::text::plural::count;
 use crate::update::pending::FindPendingReboots;
@@ -29,21 +29,10 @@ const HOSTS: &str = "vsphere-hosts";
 const TEMPLATES: &str = "vsphere-templates";
 
 pub const VSPHERE_CHECKS: CheckFamily = CheckFamily {
-    id: "vsphere",
-    title: "the virtual machines and their hosts",
-    why_firm: "a machine could not be upgraded, or might not start again",
-    others: &[
-        HOSTS,
-        MISSING,
-        TEMPLATES,
-        "budgets",
-        "evictable",
-        "health-checks",
-        "hosted-clusters",
-        "rendered-configs",
-        "version",
-        "webhooks",
-    ],
+    row: CheckRow::unnumbered("vsphere", "the virtual machines and their hosts")
+        .firm("a machine could not be upgraded, or might not start again"),
+    shares: shared::BEFORE_REBOOTS,
+    others: &[HOSTS, MISSING, TEMPLATES],
 };
 
 const TEMPLATE_PRIVILEGES: [&str; 3] = [

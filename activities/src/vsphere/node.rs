@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::{Node, View as _};
+use windlass_cluster::views::{Condition, Node, View as _};
 use windlass_cluster::{Cluster, NodeName, Query, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{Reason, Verdict, configuring, not_ready};
 use crate::network::reboot::Boot;
 use crate::preflight::shared::{READ_ETCD, etcd_troubles};
@@ -45,16 +46,20 @@ pub(super) async fn quorum_troubles(
     let is_leaving = |node: &Node| leaving.is_some_and(|it| it.as_str() == node.name());
     let others = nodes.iter().filter(|it| has_vote(it) && !is_leaving(it));
     let mut troubles: Vec<String> = others.filter_map(why_away).collect();
-    let mut of_etcd = etcd_troubles(cluster, nodes).await?;
-    of_etcd.retain(|trouble| !leaving.is_some_and(|it| blames_only(trouble, it)));
+    let mut of_etcd = etcd_troubles(cluster, nodes, |condition| {
+        leaving.is_some_and(|node| blames_only(condition, node))
+    })
+    .await?;
     troubles.append(&mut of_etcd);
     Ok(troubles)
 }
 
-/// Whether it ends as in `2 of 3 members are available, NODE is unhealthy`, with this node alone.
-fn blames_only(trouble: &str, node: &NodeName) -> bool {
-    let blamed = trouble.split_once(" members are available, ");
-    trouble.contains("EtcdMembersDegraded=")
+/// Whether etcd's operator says `2 of 3 members are available, NODE is unhealthy` of this node alone.
+fn blames_only(condition: &Condition, node: &NodeName) -> bool {
+    let blamed = condition
+        .explanation()
+        .split_once(" members are available, ");
+    condition.kind == "EtcdMembersDegraded"
         && blamed.is_some_and(|(_, blamed)| blamed == format!("{node} is unhealthy"))
 }
 
@@ -132,7 +137,7 @@ impl Activity for AwaitNodeBack {
 
 impl AwaitNodeBack {
     fn judge(&self, snapshot: &Snapshot) -> Verdict {
-        let subject = format!("node {}", self.0.node);
+        let subject = SubjectKind::Node.named(&self.0.node);
         let Some(node) = snapshot.nodes.get(self.0.node.as_str()) else {
             // An autoscaler removes a node that is empty, and no wait brings it back.
             let evidence = format!("{subject} has left the cluster");
@@ -167,22 +172,25 @@ impl ClusterActivity for AwaitNodeBack {
 
 #[cfg(test)]
 mod tests {
+    use windlass_cluster::testing::fixtures::condition;
+    use windlass_cluster::views::Status;
+
     use super::*;
 
     /// Catches: a node that hangs is powered off while another member is down.
     #[test]
     fn only_the_leaving_member_may_be_unhealthy() {
         let is_excused = |kind: &str, blamed: &str| {
-            let trouble = format!("etcd reports {kind}: 2 of 3 members are available, {blamed}");
-            blames_only(&trouble, &NodeName::new("m-1"))
+            let message = format!("2 of 3 members are available, {blamed}");
+            blames_only(
+                &condition(kind, Status::True, &message),
+                &NodeName::new("m-1"),
+            )
         };
-        let degraded = "EtcdMembersDegraded=True";
+        let degraded = "EtcdMembersDegraded";
         assert!(is_excused(degraded, "m-1 is unhealthy"));
         assert!(!is_excused(degraded, "m-10 is unhealthy"));
         assert!(!is_excused(degraded, "m-1 is unhealthy, m-2 is unhealthy"));
-        assert!(!is_excused(
-            "EtcdMembersAvailable=False",
-            "m-1 is unhealthy"
-        ));
+        assert!(!is_excused("EtcdMembersAvailable", "m-1 is unhealthy"));
     }
 }

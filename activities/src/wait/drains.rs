@@ -7,6 +7,7 @@ use windlass_cluster::views::{Budget, Pod};
 use windlass_cluster::{CallError, Cluster, NodeName, Query, Snapshot};
 use windlass_engine::Timestamp;
 
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{
     BlockedEvictions, Concern, Evictions, Reason, evictions, held_together, namespaces_left,
 };
@@ -78,8 +79,8 @@ impl DrainTracker {
                 Err(error) => {
                     // Keep waiting; the next check may succeed.
                     let what = format!("is being drained; its pods could not be read: {error}");
-                    let found =
-                        Reason::waiting(format!("node {node}"), what).since(Some(look.since));
+                    let found = Reason::waiting(SubjectKind::Node.named(&node), what)
+                        .since(Some(look.since));
                     let reasons = vec![found.graded(Concern::Draining(node.clone()))];
                     look.note(
                         Evictions {

@@ -7,6 +7,7 @@ use windlass_cluster::views::{Conditions as _, Machine, Node, Status, View as _}
 use windlass_cluster::{CallError, Cluster, Query, Snapshot};
 use windlass_engine::Timestamp;
 
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{Concern, Reason, not_ready};
 
 const NAMESPACE: &str = "openshift-machine-api";
@@ -132,7 +133,7 @@ fn switched_off(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
             "has an instance in state {state}, so node {} can't come back; start it at the provider",
             node.name()
         );
-        let reason = Reason::waiting(format!("machine {}", machine.name()), what).since(since);
+        let reason = Reason::waiting(SubjectKind::Machine.named(machine.name()), what).since(since);
         (OFF.contains(&state.to_lowercase().as_str())
             && machine.metadata.deletion_timestamp.is_none())
         .then(|| reason.graded(Concern::Slow))
@@ -151,14 +152,14 @@ fn deleted(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
             .find(|node| node.annotation(MACHINE) == Some(full_name.as_str()));
         let node = node.map_or_else(
             || "no known node".to_owned(),
-            |node| format!("node {}", node.name()),
+            |node| SubjectKind::Node.named(node.name()),
         );
         let what = format!(
             "is being deleted ({node}); the usual cause is a machine health check that is not \
              paused: `oc -n {NAMESPACE} get machinehealthchecks`"
         );
         Some(
-            Reason::waiting(format!("machine {}", machine.name()), what)
+            Reason::waiting(SubjectKind::Machine.named(machine.name()), what)
                 .since(Some(since))
                 .graded(Concern::Broken),
         )

@@ -12,6 +12,7 @@ use futures::future::BoxFuture;
 use windlass_cluster::{ApiState, Cluster, Snapshot};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
+use crate::condition::recorded::{API_SERVER, LOGIN, Symptom};
 use crate::condition::{Concern, READING, Reason, Verdict};
 use crate::recorder::record_changes;
 pub(crate) use drains::blocked_now;
@@ -206,7 +207,7 @@ fn followed(
         ApiState::LoginEnded { since, error } => {
             let what = error.strip_prefix("the login ").unwrap_or(&error);
             SnapshotReadiness::No(
-                Reason::waiting("the login", what)
+                Reason::waiting(LOGIN, what)
                     .since(Some(since))
                     .graded(Concern::Broken),
             )
@@ -219,14 +220,17 @@ fn followed(
         }
         ApiState::Lost { since, error } => {
             let minutes = budget.as_secs() / 60;
-            let what = format!("does not answer, waiting up to {minutes} min for it: {error}");
+            let what = format!(
+                "{}, waiting up to {minutes} min for it: {error}",
+                Symptom::NoAnswer
+            );
             let concern = if now.since(since) < LONGEST_REBOOT {
                 Concern::Waiting
             } else {
                 Concern::Broken
             };
             SnapshotReadiness::No(
-                Reason::waiting("the API server", what)
+                Reason::waiting(API_SERVER, what)
                     .since(Some(since))
                     .graded(concern),
             )

@@ -9,6 +9,7 @@ use windlass_cluster::views::{Conditions as _, Node, Pod, SigningRequest, View, 
 use windlass_cluster::{CallError, Cluster, Query, Snapshot};
 use windlass_engine::Timestamp;
 
+use crate::condition::recorded::{SIGNING_REQUEST, SubjectKind};
 use crate::condition::{Concern, Reason, not_ready, operator_troubles, pod_trouble};
 
 /// The interval between two looks. Only what is late in both is looked into.
@@ -101,13 +102,13 @@ impl NeighbourRead {
             Self::DaemonOf(node) => {
                 let here = Some(format!("spec.nodeName={node}"));
                 let query = pods_of("openshift-machine-config-operator", here);
-                (format!("node {node}"), vec![query])
+                (SubjectKind::Node.named(node), vec![query])
             }
             Self::Operator(name) => {
                 let operator = snapshot.operators.get(name);
                 let namespaces = operator.iter().flat_map(|it| &it.status.namespaces);
                 let queries = namespaces.map(|namespace| pods_of(namespace, None));
-                (format!("operator {name}"), queries.collect())
+                (SubjectKind::Operator.named(name), queries.collect())
             }
         };
         let mut causes = Vec::new();
@@ -152,7 +153,7 @@ fn pending(requests: &[SigningRequest], snapshot: &Snapshot) -> Vec<Reason> {
             ),
         };
         let what = format!("of {asker} is pending while a node is not ready");
-        Reason::waiting(format!("signing request {name}"), what)
+        Reason::waiting(format!("{SIGNING_REQUEST} {name}"), what)
             .since(created(request))
             .remedy(remedy)
             .graded(Concern::Slow)

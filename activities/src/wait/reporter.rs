@@ -10,8 +10,9 @@ use windlass_engine::{ActivityContext, Timestamp};
 use super::drains::DrainTracker;
 use super::machines::MachineTracker;
 use super::neighbours::NeighbourTracker;
+use crate::condition::recorded::{SubjectKind, delay};
 use crate::condition::{
-    Concern, Diagnostics, HELD_UP, Reason, Severity, Verdict, WaitReport, merged, rollouts,
+    Concern, Diagnostics, Reason, Severity, Verdict, WaitReport, merged, rollouts,
     summarize_reasons,
 };
 use crate::recorder::record_holds;
@@ -63,10 +64,9 @@ impl<'a> Reporter<'a> {
             .values()
             .filter(|trouble| trouble.until.since(trouble.since) >= WORTH_A_LINE);
         let line = |trouble: &WaitProblem| {
-            format!(
-                "{HELD_UP}{}: {}",
-                span(trouble.until.since(trouble.since).as_secs()),
-                trouble.text
+            delay(
+                &span(trouble.until.since(trouble.since).as_secs()),
+                &trouble.text,
             )
         };
         std::iter::once(evidence)
@@ -180,7 +180,10 @@ fn calm_pools(reasons: &mut [Reason], snapshot: &Snapshot) {
     let is_hop = (snapshot.version()).is_some_and(|version| version.holds("Progressing").is_some());
     let is_recent = |since: Timestamp| snapshot.now.since(since) < Duration::from_secs(60);
     for reason in reasons.iter_mut() {
-        if is_hop && reason.subject.starts_with("pool ") && reason.since.is_some_and(is_recent) {
+        if is_hop
+            && SubjectKind::Pool.is_kind_of(&reason.subject)
+            && reason.since.is_some_and(is_recent)
+        {
             reason.concern = Concern::Waiting;
         }
     }

@@ -8,6 +8,7 @@ use windlass_cluster::{PoolName, Snapshot};
 use super::stage::{eus_goal, pools_behind, release_under_way};
 use super::warnings::{set_paused, worker_pools};
 use super::{SkippedPools, Stage};
+use crate::condition::recorded::{SubjectKind, UPDATE};
 use crate::condition::{Concern, Reason, control_plane_done, operator_troubles, pool_rolled_out};
 
 pub(super) fn reasons(
@@ -65,7 +66,7 @@ fn control_plane(snapshot: &Snapshot, cluster: &ClusterVersion) -> Vec<Reason> {
     }
     if let Some(invalid) = cluster.holds("Invalid") {
         let what = format!("is not valid: {}", invalid.explanation());
-        let reason = Reason::waiting("the update", what).since(invalid.since());
+        let reason = Reason::waiting(UPDATE, what).since(invalid.since());
         reasons.push(reason.graded(Concern::Broken));
     }
     if let Some(release) = release_under_way(cluster) {
@@ -100,5 +101,5 @@ fn ailing_operators(snapshot: &Snapshot) -> Vec<Reason> {
 }
 
 fn subject(pool: &MachineConfigPool) -> String {
-    format!("pool {}", pool.name())
+    SubjectKind::Pool.named(pool.name())
 }

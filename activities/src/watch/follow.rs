@@ -17,6 +17,7 @@ use super::sight::Sight;
 use super::warnings::warnings;
 use super::{Gap, Overview, Sighting, SkippedPools, Stage, Warning, WatchReport};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, WAIT_RETRIES, card, minutes};
+use crate::condition::recorded::{API_SERVER, Symptom};
 use crate::condition::{Concern, Reason, Verdict};
 use crate::rbac::{LIST_HEALTH_CHECKS, Permission, WAIT};
 use crate::text::list::and_more;
@@ -215,8 +216,11 @@ fn reporting(
 }
 
 fn blindness(error: &ActivityError) -> Reason {
-    let what = format!("does not answer this watch, which keeps trying: {error}");
-    let reason = Reason::waiting("the API server", what).graded(Concern::Broken);
+    let what = format!(
+        "{} this watch, which keeps trying: {error}",
+        Symptom::NoAnswer
+    );
+    let reason = Reason::waiting(API_SERVER, what).graded(Concern::Broken);
     if error.code != "forbidden" {
         return reason;
     }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{ClusterVersion, MachineConfigPool, View as _};
 use windlass_cluster::{CallError, Cluster, Snapshot};
 
+use crate::condition::recorded::UPDATE;
 use crate::condition::{Concern, Reason};
 use crate::update::rendering::{FailedSettings, LOG, obstacles, outdated_target};
 
@@ -38,7 +39,7 @@ impl SkippedPools {
         let why = self.0.get(&pool.spec.configuration.name)?;
         let name = pool.name();
         let remedy = format!("correct the cause; unless pool {name} is paused, it then reboots");
-        let reason = Reason::waiting("the update", format!("leaves nodes out: {why}"));
+        let reason = Reason::waiting(UPDATE, format!("leaves nodes out: {why}"));
         Some(
             reason
                 .look(LOG.to_owned())

@@ -3,9 +3,13 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::condition::recorded::SubjectKind;
 use windlass_activities::recorder::{ClusterChanges, HopState, NodeStage};
 use windlass_engine::{Event, Observation, Record, Timestamp};
 use windlass_runner::labels;
+
+/// Begins the subject of a step's error.
+const STEP: &str = "step ";
 
 /// A delay that a wait diagnosed, or an error of a step.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -68,13 +72,13 @@ impl Course {
             | Event::ActivityRetryScheduled { command, error, .. } => {
                 self.add(
                     record,
-                    &format!("step {command}"),
+                    &format!("{STEP}{command}"),
                     &error.message,
                     Some(&error.code),
                 );
             }
             Event::ActivityCompleted { command, .. } => {
-                self.end(record, |subject| subject == format!("step {command}"));
+                self.end(record, |subject| subject == format!("{STEP}{command}"));
             }
             Event::RunCompleted { .. } => self.end(record, |_| true),
             _ => {}
@@ -87,7 +91,9 @@ impl Course {
         }
         for node in &changes.nodes {
             if node.stage == NodeStage::Settled {
-                self.end(record, |it| it.strip_prefix("node ") == Some(&node.name));
+                self.end(record, |it| {
+                    SubjectKind::Node.name_in(it) == Some(&node.name)
+                });
             }
             if node.target.is_some() && node.pool.as_deref() != Some("master") {
                 self.nodes_started.insert(node.name.clone());
@@ -105,11 +111,11 @@ impl Course {
         if self.releases.last() != Some(&hop.version) {
             self.releases.push(hop.version.clone());
             self.nodes_started.clear();
-            self.end(record, |subject| subject.starts_with("step "));
+            self.end(record, |subject| subject.starts_with(STEP));
         }
         // An operator may be degraded after it has the new version, but it holds up the hop.
         if hop.completed_at.is_some() {
-            self.end(record, |subject| subject.starts_with("operator "));
+            self.end(record, |subject| SubjectKind::Operator.is_kind_of(subject));
         }
     }
 

@@ -6,7 +6,8 @@ use serde::Serialize;
 use serde_json::json;
 use windlass_activities::fleet::Adoption;
 use windlass_engine::Timestamp;
-use windlass_runner::approval::{LEFT_OUT, PlannedGate};
+use windlass_runner::approval::PlannedGate;
+use windlass_runner::recorded;
 use windlass_runner::report::format;
 use windlass_runner::rollout::{
     WaveCandidate, WaveEstimate, WaveRule, WorkProfile, assign_waves, estimate_waves,
@@ -127,7 +128,7 @@ impl FleetPlan {
         plan.estimate(clock.now());
         let left_out = plan.blocked.iter().map(|one| {
             let why = format::one_line(&one.blockers.join(" | "), LONGEST_BLOCKER);
-            format!("{}{LEFT_OUT}{why}", one.name)
+            recorded::left_out(&one.name, why)
         });
         plan.input.warnings = plan.warnings.iter().cloned().chain(left_out).collect();
         Ok(plan)

@@ -27,6 +27,7 @@ pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
             | RunnerEvent::DefaultReplicaKept { .. }
             | RunnerEvent::ClusterTakenAsGone { .. }
             | RunnerEvent::ProbeNotAllowed { .. }
+            | RunnerEvent::HookNotAllowed { .. }
     );
     for line in lines(event) {
         if is_warning {
@@ -102,10 +103,12 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
         RunnerEvent::RunStaysParked(run) => {
             format!("run {run:#} stays parked; `windlass resume {run:#}` continues it")
         }
-        RunnerEvent::ProbeNotAllowed { run, cause } => match cause.strip_prefix("probes: ") {
-            Some(cause) => format!("warning: run {run:#} will park at its next probe: {cause}"),
-            None => format!("warning: run {run:#} will fail at {cause}"),
-        },
+        RunnerEvent::ProbeNotAllowed { run, cause } => {
+            format!("warning: run {run:#} will park at its next probe: {cause}")
+        }
+        RunnerEvent::HookNotAllowed { run, cause } => {
+            format!("warning: run {run:#} will fail at {cause}")
+        }
         RunnerEvent::RunFound {
             replica,
             found,

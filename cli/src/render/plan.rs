@@ -459,6 +459,7 @@ mod tests {
     ) -> PlannedStep {
         PlannedStep {
             summary: summary.to_owned(),
+            reworded_from: None,
             class,
             gate: gate.map(str::to_owned),
             requests: request.into_iter().map(str::to_owned).collect(),

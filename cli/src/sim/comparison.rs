@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use windlass_activities::hooks::HOOK;
 use windlass_engine::view::{RunView, StepKind, StepView};
-use windlass_runner::report::cause::matches_planned;
+use windlass_runner::report::cause::{is_hook, matches_planned, released_summary};
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::report::rounds::pool_before;
 use windlass_workflows::{Plan, PlannedStep};
@@ -52,7 +51,8 @@ impl Comparison {
     /// Pairs planned steps with the run's steps; both are in order.
     pub(crate) fn of(plan: &Plan, view: &RunView) -> Self {
         let acts: Vec<&PlannedStep> = plan.steps.iter().filter(|step| !step.is_gate()).collect();
-        Self(matched(&acts, &durations(plan, view)))
+        let summaries: Vec<String> = view.steps.iter().map(released_summary).collect();
+        Self(matched(&acts, &durations(plan, view, &summaries)))
     }
 
     /// The table; empty if the plan has no steps.
@@ -135,7 +135,8 @@ impl StepComparison {
 }
 
 /// The run's steps and their seconds. As in the plan, one round stands for all nights of a pool.
-fn durations<'a>(plan: &Plan, view: &'a RunView) -> Vec<(&'a str, u64)> {
+/// `summaries` has the released summary of each step.
+fn durations<'a>(plan: &Plan, view: &RunView, summaries: &'a [String]) -> Vec<(&'a str, u64)> {
     let seconds = |step: &StepView| {
         let end = step.ended_at.unwrap_or(view.state.last_at);
         end.since(step.started_at).as_secs()
@@ -148,8 +149,8 @@ fn durations<'a>(plan: &Plan, view: &'a RunView) -> Vec<(&'a str, u64)> {
     let mut started = Vec::new();
     let mut rounds = 0..0;
     for (index, step) in view.steps.iter().enumerate() {
-        let summary = step.summary.as_str();
-        if rounds.contains(&index) && !summary.starts_with(HOOK) {
+        let summary = summaries[index].as_str();
+        if rounds.contains(&index) && !is_hook(step) {
             // The wait for the last node is a planned step, and its time is already counted.
             if index + 1 == rounds.end {
                 started.push((summary, 0));
@@ -157,7 +158,7 @@ fn durations<'a>(plan: &Plan, view: &'a RunView) -> Vec<(&'a str, u64)> {
         } else if plan
             .steps
             .iter()
-            .any(|it| it.is_in_rounds() && it.summary == summary)
+            .any(|it| it.is_in_rounds() && it.released_summary() == summary)
         {
             let of_pool = (0..pools.len()).filter(|at| pools[*at] == pools[index]);
             rounds = index..of_pool.clone().max().unwrap_or(index) + 1;

@@ -221,18 +221,6 @@ fn preflight_is_read_only_and_lists_passed_checks_on_request() {
         "{}",
         output.transcript()
     );
-    insta::assert_snapshot!("preflight", output.out);
-    let steady = |line: &str| {
-        if line.ends_with(" s apart)") {
-            "pass   P03 SKEW\n".to_owned()
-        } else {
-            format!("{line}\n")
-        }
-    };
-    insta::assert_snapshot!(
-        "preflight_verbose",
-        look(&["-v"]).out.lines().map(steady).collect::<String>()
-    );
     let report: serde_json::Value =
         serde_json::from_str(&look(&["-o", "json"]).out).expect("stdout is one JSON value");
     let numbers: Vec<&str> = report["checks"]
@@ -242,11 +230,41 @@ fn preflight_is_read_only_and_lists_passed_checks_on_request() {
         .filter_map(|check| check["number"].as_str())
         .collect();
     assert!(
-        numbers.is_sorted() && numbers.first() == Some(&"P01") && numbers.last() == Some(&"P33"),
+        numbers.is_sorted() && numbers.first() == Some(&"P01") && numbers.contains(&"P33"),
         "{numbers:?}"
+    );
+    insta::assert_snapshot!("preflight", steady_preflight(&output.out, numbers.len()));
+    insta::assert_snapshot!(
+        "preflight_verbose",
+        steady_preflight(&look(&["-v"]).out, numbers.len())
     );
     assert_eq!(report["drains"].as_array().map(Vec::len), Some(9));
     assert_eq!(sim.writes(), 0);
+}
+
+/// The output without what the clock or a new check would change: the skew, the count, and the
+/// checks after P33 that pass.
+fn steady_preflight(output: &str, checks: usize) -> String {
+    let mut steady = String::new();
+    let mut is_hidden = false;
+    for line in output.lines() {
+        // An indented line continues the one before it.
+        if !line.starts_with(' ') {
+            is_hidden = line
+                .strip_prefix("pass   ")
+                .is_some_and(|rest| rest >= "P34");
+        }
+        if line.ends_with(" s apart)") {
+            steady.push_str("pass   P03 SKEW\n");
+        } else if !is_hidden {
+            steady.push_str(line);
+            steady.push('\n');
+        }
+    }
+    steady.replace(
+        &format!("{} of {checks} checks", checks - 1),
+        "N-1 of N checks",
+    )
 }
 
 #[test]

@@ -8,10 +8,8 @@ use super::rules::ID_PREFIX;
 use crate::contexts::{KnownContext, is_generated};
 use crate::fleet::fleet_input;
 use crate::labels::name_in_fleet;
+use crate::recorded::cluster_left_out;
 use crate::runner::Runner;
-
-/// Follows a cluster's name in a fleet's warning. That is all that a fleet records of the cluster.
-pub const LEFT_OUT: &str = " is left out: ";
 
 /// A cluster that a run works on.
 pub(crate) struct RuledCluster {
@@ -69,7 +67,7 @@ impl Runner {
         };
         let members = input.members().map(|(_, one)| (&one.name, &one.id));
         let planned = members.chain(input.done().map(|one| (&one.name, &one.id)));
-        let left_out = |warning: &String| Some(warning.split_once(LEFT_OUT)?.0.to_owned());
+        let left_out = |warning: &String| cluster_left_out(warning).map(str::to_owned);
         let names = planned.map(|(name, id)| self.member_name(name, id));
         names
             .chain(input.warnings.iter().filter_map(left_out))

@@ -107,3 +107,13 @@ impl Quorum {
         starters.any(|starter| is_same_person(starter.trim_end_matches(UNVERIFIED), name))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unverified_name_is_marked_as_released() {
+        assert_eq!(unverified("ana"), "ana (without a token)");
+    }
+}

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use windlass_activities::fleet::Adoption;
 use windlass_engine::{Json, OpenRun, RunEnd, RunId};
 use windlass_workflows::fleet::{FLEET, FleetInput};
+use windlass_workflows::has_goal;
 use windlass_workflows::hosted::hosted_cluster;
-use windlass_workflows::plan::{Outline, digest_of_options, has_goal};
+use windlass_workflows::plan::{Outline, digest_of_options};
 
 use super::read::fleet_input;
 use crate::access::ClusterAccess;

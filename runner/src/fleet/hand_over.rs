@@ -6,14 +6,12 @@ use windlass_engine::control::{Action, Request};
 use windlass_engine::{Event, OpenRun, RunId};
 
 use crate::failure::{Failure, FailureClass};
+use crate::recorded::{handed_over, is_hand_over};
 use crate::replica::ReplicaOptions;
 use crate::request::user_request;
 use crate::runner::{Runner, RunnerFuture};
 use crate::session::Session;
 use crate::worker::GatePolicy;
-
-/// Begins the reason of the cancellation. As one event, the two can't be torn apart.
-pub(super) const HANDED_OVER: &str = "handed over to a new fleet: ";
 
 /// The fleet waits for no cluster, so it ends as soon as a worker has it.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -41,7 +39,7 @@ impl Runner {
             if !state.cancelling {
                 let request = Request {
                     by: by.to_owned(),
-                    ..user_request(run, Some(format!("{HANDED_OVER}{reason}")), Action::Cancel)
+                    ..user_request(run, Some(handed_over(reason)), Action::Cancel)
                 };
                 if let Err(failure) = send(request).await {
                     // Another call may have been first.
@@ -63,7 +61,7 @@ impl Runner {
     pub(super) fn cancellation_hands_over(&self, fleet: RunId) -> Result<Option<bool>, Failure> {
         for record in self.view()?.records_of(fleet) {
             if let Event::CancelRequested { reason, .. } = record?.event {
-                return Ok(Some(reason.is_some_and(|it| it.starts_with(HANDED_OVER))));
+                return Ok(Some(reason.as_deref().is_some_and(is_hand_over)));
             }
         }
         Ok(None)

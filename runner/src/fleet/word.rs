@@ -5,7 +5,7 @@ use windlass_workflows::fleet::{
     FleetHistory, MemberProgress, MemberState, child_id, is_change_gate,
 };
 
-use super::hand_over::HANDED_OVER;
+use crate::recorded::is_hand_over;
 
 pub(crate) struct FleetWord {
     pub(crate) fleet: RunId,
@@ -41,7 +41,7 @@ impl FleetWord {
         if let Event::CancelRequested { by, reason } = &record.event {
             self.is_cancelled = true;
             let reason = reason.as_deref();
-            if !reason.is_some_and(|it| it.starts_with(HANDED_OVER)) {
+            if !reason.is_some_and(is_hand_over) {
                 self.stop = Some(decided("its fleet was cancelled", by, reason));
             }
         } else if let Event::GateRejected {

@@ -34,5 +34,25 @@ pub(crate) fn moved_to(run: &OpenRun) -> Option<JournalId> {
     let Some(RunEnd::Cancelled(error)) = &run.ended else {
         return None;
     };
+    journal_in(error)
+}
+
+fn journal_in(error: &str) -> Option<JournalId> {
     error.strip_prefix(MOVED)?.split(' ').next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn imposed_ends_are_read_as_released() {
+        let journal: JournalId = "01900000-0000-7000-8000-000000000001".parse().unwrap();
+        let error = format!("moved to journal {journal} at /a by ana");
+        assert_eq!(journal_in(&error), Some(journal));
+        let moved = moved_event(journal, "/a", "ana");
+        assert_eq!(moved, Event::RunCancelled { error });
+        assert!(abandoned_error("ana", "gone").starts_with("abandoned by ana"));
+        assert!(is_imposed_end(&moved) && is_imposed_end(&abandoned_event("ana", "gone")));
+    }
 }

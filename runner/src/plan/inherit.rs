@@ -4,21 +4,14 @@ use std::fmt;
 
 use serde::Deserialize as _;
 use windlass_activities::alerts::AlertSettings;
-use windlass_activities::hosted::config::ConfigChanges;
 use windlass_activities::hosted::pools::PoolChoice;
-use windlass_activities::operators::OperatorSettings;
 use windlass_activities::update::health::HealthProbes;
-use windlass_activities::update::pool::ListPools;
-use windlass_activities::update::release::Minor;
+use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::rhel::{FindRhelNodes, RhelNode};
 use windlass_activities::windows::Calendar;
-use windlass_cluster::HostedName;
 use windlass_engine::{Json, OpenRun, RunEnd, RunId};
-use windlass_workflows::hosted::config::HostedConfig;
-use windlass_workflows::hosted::update::HostedUpdate;
-use windlass_workflows::kuryr_to_ovn::KuryrMigration;
 use windlass_workflows::{
-    HOSTED_CONFIG, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN, paused_pool,
+    HostedRollout, InheritedOption, InheritsFrom, declaration_of, paused_pool,
 };
 
 use super::input::{WorkflowInput, refuse_bad_hooks, refuse_missing_programs};
@@ -32,7 +25,7 @@ use crate::watch::is_watch;
 
 pub struct Inheritance {
     pub from: RunId,
-    parts: Vec<&'static str>,
+    parts: Vec<InheritedOption>,
     /// What the inherited probes and hooks do on this machine, unless a run that was started here did it too.
     /// Planning already contacts what they name, so ask for consent first.
     pub new_local_use: Vec<String>,
@@ -41,22 +34,20 @@ pub struct Inheritance {
 impl Inheritance {
     /// Names the parts that [`Self::new_local_use`] comes from.
     pub fn local_parts(&self) -> &'static str {
-        if self.parts.contains(&HOOKS) || self.parts.contains(&RHEL) {
+        if self.parts.contains(&InheritedOption::Hooks)
+            || self.parts.contains(&InheritedOption::Rhel)
+        {
             "options"
         } else {
-            PROBES
+            InheritedOption::Probes.label()
         }
     }
 }
 
 impl fmt::Display for Inheritance {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            formatter,
-            "{} of run {:#}",
-            self.parts.join(", "),
-            self.from
-        )
+        let labels: Vec<&str> = self.parts.iter().map(|part| part.label()).collect();
+        write!(formatter, "{} of run {:#}", labels.join(", "), self.from)
     }
 }
 
@@ -87,7 +78,7 @@ impl Runner {
             let given = input.local_use()?.lines();
             let history: Vec<_> = journal.records_of(earlier.run).collect::<Result<_, _>>()?;
             let parts = take_over(input, &earlier, &history).map_err(advise)?;
-            if parts.contains(&WINDOWS)
+            if parts.contains(&InheritedOption::Windows)
                 && let Some(calendar) = input.calendar_mut()
             {
                 let first = calendar.first_from(planner.now());
@@ -105,64 +96,63 @@ impl Runner {
     }
 }
 
-const WINDOWS: &str = "windows";
-const PROBES: &str = "probes";
-const OPERATORS: &str = "operators";
-const HOOKS: &str = "hooks";
-const RHEL: &str = "RHEL inventory";
-const WAVES: &str = "waves";
-const ALERTS: &str = "alert options";
+/// The fields of a hosted input that are inherited.
+const PROBES_FIELD: &str = "probes";
+const OPERATORS_FIELD: &str = "operators";
 
 async fn continued_run(
     journal: &JournalView,
     planner: &Planner,
     input: &WorkflowInput,
 ) -> Result<Option<OpenRun>, Failure> {
-    let Planner { cluster, clock, .. } = planner;
-    let newest_first = || left_behind(journal, cluster.id()).into_iter().rev();
-    let is_migration =
-        |run: &OpenRun| [KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN].contains(&run.workflow.as_str());
-    Ok(match input {
-        WorkflowInput::Eus(_) | WorkflowInput::Cluster(_) if !cluster.left_paused().is_empty() => {
-            // A pool that was unpaused by hand has nothing left to continue.
-            let pools = Survey { cluster, clock }.read(ListPools {}).await?;
-            let is_paused = |name: &str| {
-                pools
-                    .iter()
-                    .any(|pool| pool.paused && pool.name.as_str() == name)
-            };
-            newest_first().find(|run| {
-                run.held
-                    .keys()
-                    .filter_map(|key| paused_pool(key))
-                    .any(is_paused)
-            })
+    let cluster = planner.cluster.id();
+    let workflow = input.workflow();
+    Ok(match inherits_from(workflow) {
+        Some(InheritsFrom::Update) => continued_update(journal, planner).await?,
+        Some(InheritsFrom::Migration) if input.adopts_migration() => left_behind(journal, cluster)
+            .into_iter()
+            .rfind(is_migration),
+        Some(InheritsFrom::Rollout(rollout_of)) => {
+            let mut runs = journal.runs_on(cluster.as_str()).runs;
+            runs.retain(|run| run.workflow == workflow);
+            continued_rollout(runs, &input.json()?, rollout_of)
         }
-        WorkflowInput::Eus(_) | WorkflowInput::Cluster(_) => {
-            let runs = journal.runs_on(cluster.id().as_str()).runs;
-            let last = runs.into_iter().rfind(|run| !is_watch(run));
-            let Some(last) = last.filter(may_have_left_rhel_nodes) else {
-                return Ok(None);
-            };
-            let nodes = Survey { cluster, clock }
-                .read(FindRhelNodes::default())
-                .await?;
-            nodes.iter().any(RhelNode::is_left).then_some(last)
-        }
-        WorkflowInput::ToOvn(migration)
-        | WorkflowInput::ToSdn(migration)
-        | WorkflowInput::FromKuryr(KuryrMigration { migration, .. }) => {
-            newest_first().find(|run| migration.adopt && is_migration(run))
-        }
-        WorkflowInput::Hosted(workflow @ (HOSTED_CONFIG | HOSTED_UPDATE), _) => {
-            continued_rollout(journal, cluster.id().as_str(), workflow, &input.json()?)
-        }
-        WorkflowInput::Remove(_)
-        | WorkflowInput::Add(_)
-        | WorkflowInput::Replace(_)
-        | WorkflowInput::Hosted(..)
-        | WorkflowInput::Plain(..) => None,
+        Some(InheritsFrom::Migration) | None => None,
     })
+}
+
+fn inherits_from(workflow: &str) -> Option<InheritsFrom> {
+    declaration_of(workflow)?.inherits_from
+}
+
+fn is_migration(run: &OpenRun) -> bool {
+    matches!(inherits_from(&run.workflow), Some(InheritsFrom::Migration))
+}
+
+async fn continued_update(
+    journal: &JournalView,
+    planner: &Planner,
+) -> Result<Option<OpenRun>, Failure> {
+    let Planner { cluster, clock, .. } = planner;
+    let survey = Survey { cluster, clock };
+    if !cluster.left_paused().is_empty() {
+        // A pool that was unpaused by hand has nothing left to continue.
+        let pools = survey.read(ListPools {}).await?;
+        let mut runs = left_behind(journal, cluster.id()).into_iter();
+        return Ok(runs.rfind(|run| holds_paused_pool(run, &pools)));
+    }
+    let runs = journal.runs_on(cluster.id().as_str()).runs;
+    let last = runs.into_iter().rfind(|run| !is_watch(run));
+    let Some(last) = last.filter(may_have_left_rhel_nodes) else {
+        return Ok(None);
+    };
+    let nodes = survey.read(FindRhelNodes::default()).await?;
+    Ok(nodes.iter().any(RhelNode::is_left).then_some(last))
+}
+
+fn holds_paused_pool(run: &OpenRun, pools: &[PoolState]) -> bool {
+    let mut held = run.held.keys().filter_map(|key| paused_pool(key));
+    held.any(|name| pools.iter().any(|it| it.paused && it.name.as_str() == name))
 }
 
 fn may_have_left_rhel_nodes(run: &OpenRun) -> bool {
@@ -175,63 +165,36 @@ fn may_have_left_rhel_nodes(run: &OpenRun) -> bool {
         })
 }
 
-#[derive(PartialEq)]
-enum RolloutGoal {
-    Minor(Minor),
-    Changes(ConfigChanges),
-}
-
-fn rollout_of(workflow: &str, input: &Json) -> Option<(HostedName, PoolChoice, RolloutGoal)> {
-    if workflow == HOSTED_CONFIG {
-        let it: HostedConfig = input.to().ok()?;
-        return Some((
-            it.settings.cluster,
-            it.pools,
-            RolloutGoal::Changes(it.changes),
-        ));
-    }
-    let it: HostedUpdate = input.to().ok()?;
-    Some((
-        it.settings.cluster,
-        it.pools,
-        RolloutGoal::Minor(it.query.to.minor()),
-    ))
-}
-
-/// The hosted cluster's last run of this workflow, if it had the same goal, and ended early or left
-/// node pools out.
+/// `runs` are those of the same workflow, oldest first. See [`InheritsFrom::Rollout`].
 fn continued_rollout(
-    journal: &JournalView,
-    cluster: &str,
-    workflow: &str,
+    runs: Vec<OpenRun>,
     input: &Json,
+    rollout_of: fn(&Json) -> serde_json::Result<HostedRollout>,
 ) -> Option<OpenRun> {
-    let (hosted, _, goal) = rollout_of(workflow, input)?;
-    let newest_first = journal.runs_on(cluster).runs.into_iter().rev();
-    let mut same = newest_first.filter(|run| run.workflow == workflow);
-    let (pools, old_goal, run) = same.find_map(|run| {
-        let (name, pools, goal) = rollout_of(workflow, &run.input)?;
-        (name == hosted).then_some((pools, goal, run))
+    let wanted = rollout_of(input).ok()?;
+    let (earlier, run) = runs.into_iter().rev().find_map(|run| {
+        let earlier = rollout_of(&run.input).ok()?;
+        (earlier.cluster == wanted.cluster).then_some((earlier, run))
     })?;
     let has_left_work = match run.ended.as_ref()? {
-        RunEnd::Completed(_) => pools != PoolChoice::All,
+        RunEnd::Completed(_) => earlier.pools != PoolChoice::All,
         RunEnd::Failed(_) | RunEnd::Cancelled(_) => true,
     };
-    (has_left_work && old_goal == goal).then_some(run)
+    (has_left_work && earlier.target == wanted.target).then_some(run)
 }
 
-/// Returns the names of what it took.
+/// Returns what it took.
 fn take_over(
     input: &mut WorkflowInput,
     earlier: &OpenRun,
     history: &[windlass_engine::Record],
-) -> Result<Vec<&'static str>, Failure> {
+) -> Result<Vec<InheritedOption>, Failure> {
     let mut earlier = WorkflowInput::parse(&earlier.workflow, &earlier.input)?;
     let mut parts = Vec::new();
     if let Some(theirs) = calendar_standing(history, earlier.calendar_mut().take()).inherited()
         && take_windows(input.calendar_mut(), &theirs)
     {
-        parts.push(WINDOWS);
+        parts.push(InheritedOption::Windows);
     }
     let is_chosen = |settings: &&AlertSettings| **settings != AlertSettings::default();
     let ours = &mut input.extras_mut().alerts;
@@ -239,61 +202,46 @@ fn take_over(
         && ours.as_ref().is_none_or(|given| !is_chosen(&given))
     {
         *ours = Some(theirs.clone());
-        parts.push(ALERTS);
+        parts.push(InheritedOption::Alerts);
     }
     if let Some((ours, theirs)) = input.settings_mut().zip(earlier.settings()) {
-        if ours.probes.is_empty() && !theirs.probes.is_empty() {
+        parts.extend(ours.inherit(theirs));
+        if parts.contains(&InheritedOption::Probes) {
             refuse_missing_programs(&theirs.probes)?;
-            ours.probes.clone_from(&theirs.probes);
-            parts.push(PROBES);
         }
-        if let (None, Some(waves)) = (&ours.canary, &theirs.canary) {
-            refuse_missing_programs(&waves.probes)?;
-            ours.canary = Some(waves.clone());
-            parts.push(WAVES);
-        }
-        if ours.etcd_backup.is_none() && theirs.etcd_backup.is_some() {
-            ours.etcd_backup.clone_from(&theirs.etcd_backup);
-            parts.push("etcd backups");
-        }
-        if ours.rhel.is_none() && theirs.rhel.iter().any(|it| it.inventory.is_some()) {
-            ours.rhel.clone_from(&theirs.rhel);
-            parts.push(RHEL);
-        }
-        if theirs.prepull && !std::mem::replace(&mut ours.prepull, true) {
-            parts.push("pre-pull");
-        }
-        if ours.operators.is_none()
-            && theirs
-                .operators
-                .iter()
-                .any(|it| *it != OperatorSettings::default())
+        if parts.contains(&InheritedOption::Waves)
+            && let Some(waves) = &theirs.canary
         {
-            ours.operators.clone_from(&theirs.operators);
-            parts.push(OPERATORS);
+            refuse_missing_programs(&waves.probes)?;
         }
     }
     if let (WorkflowInput::Hosted(_, ours), WorkflowInput::Hosted(_, theirs)) =
         (&mut *input, &earlier)
-        && let (None, Some(operators)) =
-            (ours.options.get(OPERATORS), theirs.options.get(OPERATORS))
+        && let (None, Some(operators)) = (
+            ours.options.get(OPERATORS_FIELD),
+            theirs.options.get(OPERATORS_FIELD),
+        )
     {
-        ours.options.insert(OPERATORS.to_owned(), operators.clone());
-        parts.push(OPERATORS);
+        ours.options
+            .insert(OPERATORS_FIELD.to_owned(), operators.clone());
+        parts.push(InheritedOption::Operators);
     }
     let theirs = &earlier.extras_mut().hooks;
     if input.extras_mut().hooks.is_empty() && !theirs.is_empty() {
         refuse_bad_hooks(theirs)?;
         input.extras_mut().hooks.clone_from(theirs);
-        parts.push(HOOKS);
+        parts.push(InheritedOption::Hooks);
     }
     if let (WorkflowInput::Hosted(_, ours), WorkflowInput::Hosted(_, theirs)) = (input, &earlier)
-        && let (None, Some(probes)) = (ours.options.get(PROBES), theirs.options.get(PROBES))
+        && let (None, Some(probes)) = (
+            ours.options.get(PROBES_FIELD),
+            theirs.options.get(PROBES_FIELD),
+        )
     {
         let read = HealthProbes::deserialize(probes);
         refuse_missing_programs(&read.map_err(|error| Failure::usage(error.to_string(), ""))?)?;
-        ours.options.insert(PROBES.to_owned(), probes.clone());
-        parts.push(PROBES);
+        ours.options.insert(PROBES_FIELD.to_owned(), probes.clone());
+        parts.push(InheritedOption::Probes);
     }
     Ok(parts)
 }

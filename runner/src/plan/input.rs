@@ -4,7 +4,7 @@ use windlass_activities::hooks::Hooks;
 use windlass_activities::operators::OperatorSettings;
 use windlass_activities::ovn::check::CheckCentral;
 use windlass_activities::update::canary::Wave;
-use windlass_activities::update::estimate::Estimates;
+use windlass_activities::update::estimate::{Estimated, Estimates};
 use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::path::ResolvePath;
 use windlass_activities::update::target::ResolveTarget;
@@ -23,8 +23,9 @@ use windlass_workflows::ovn_central::{OvnCentralAdd, OvnCentralRemove, OvnCentra
 use windlass_workflows::plain::PlainInput;
 use windlass_workflows::plan::Draft;
 use windlass_workflows::{
-    CATALOGUE, CLUSTER_UPDATE, EUS_UPDATE, Extras, KURYR_TO_OVN, OVN_CENTRAL_ADD,
+    CLUSTER_UPDATE, Declaration, EUS_UPDATE, Extras, InputForm, KURYR_TO_OVN, OVN_CENTRAL_ADD,
     OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN, UpdateSettings,
+    declaration_of,
 };
 
 use crate::failure::{Failure, FailureClass};
@@ -62,36 +63,37 @@ impl WorkflowInput {
 
     /// As [`read`](Self::read), for an input that is not going to run here.
     pub(crate) fn parse(workflow: &str, json: &Json) -> Result<Self, Failure> {
-        let unreadable = |e: serde_json::Error| {
-            Failure::usage(
-                format!("the input of {workflow} can't be read: {e}"),
-                "plan again with this build",
-            )
+        let next = "plan again with this build";
+        let parsed = declaration_of(workflow).and_then(|known| Self::parse_as(known, json));
+        let Some(parsed) = parsed else {
+            return Err(Failure::usage(
+                format!("there is no workflow {workflow}"),
+                next,
+            ));
         };
-        match workflow {
-            EUS_UPDATE => json.to().map(Self::Eus).map_err(unreadable),
-            CLUSTER_UPDATE => json.to().map(Self::Cluster).map_err(unreadable),
-            OVN_CENTRAL_REMOVE => json.to().map(Self::Remove).map_err(unreadable),
-            OVN_CENTRAL_ADD => json.to().map(Self::Add).map_err(unreadable),
-            OVN_CENTRAL_REPLACE => json.to().map(Self::Replace).map_err(unreadable),
-            SDN_TO_OVN => json.to().map(Self::ToOvn).map_err(unreadable),
-            OVN_TO_SDN => json.to().map(Self::ToSdn).map_err(unreadable),
-            KURYR_TO_OVN => json.to().map(Self::FromKuryr).map_err(unreadable),
-            other => match CATALOGUE.iter().find(|one| one.name == other) {
-                Some(one) if one.is_plain() => json
-                    .to()
-                    .map(|input| Self::Plain(one.name, input))
-                    .map_err(unreadable),
-                Some(one) => json
-                    .to()
-                    .map(|input| Self::Hosted(one.name, input))
-                    .map_err(unreadable),
-                None => Err(Failure::usage(
-                    format!("there is no workflow {other}"),
-                    "plan again with this build",
-                )),
+        parsed.map_err(|e| {
+            Failure::usage(format!("the input of {workflow} can't be read: {e}"), next)
+        })
+    }
+
+    /// `None` if the workflow declares a type of its own that has no variant here.
+    fn parse_as(workflow: &Declaration, json: &Json) -> Option<serde_json::Result<Self>> {
+        let name = workflow.name;
+        Some(match workflow.input {
+            InputForm::Plain => json.to().map(|input| Self::Plain(name, input)),
+            InputForm::Hosted => json.to().map(|input| Self::Hosted(name, input)),
+            InputForm::Own => match name {
+                EUS_UPDATE => json.to().map(Self::Eus),
+                CLUSTER_UPDATE => json.to().map(Self::Cluster),
+                OVN_CENTRAL_REMOVE => json.to().map(Self::Remove),
+                OVN_CENTRAL_ADD => json.to().map(Self::Add),
+                OVN_CENTRAL_REPLACE => json.to().map(Self::Replace),
+                SDN_TO_OVN => json.to().map(Self::ToOvn),
+                OVN_TO_SDN => json.to().map(Self::ToSdn),
+                KURYR_TO_OVN => json.to().map(Self::FromKuryr),
+                _ => return None,
             },
-        }
+        })
     }
 
     /// The workflow's registered name.
@@ -217,6 +219,32 @@ impl WorkflowInput {
             | Self::ToOvn(_)
             | Self::ToSdn(_)
             | Self::FromKuryr(_)
+            | Self::Hosted(..)
+            | Self::Plain(..) => None,
+        }
+    }
+
+    /// Whether it takes over a network migration that has started.
+    pub(super) fn adopts_migration(&self) -> bool {
+        if let Self::ToOvn(migration)
+        | Self::ToSdn(migration)
+        | Self::FromKuryr(KuryrMigration { migration, .. }) = self
+        {
+            return migration.adopt;
+        }
+        false
+    }
+
+    /// The settings of a network migration.
+    pub(super) fn migration_mut(&mut self) -> Option<&mut NetworkMigration> {
+        match self {
+            Self::ToOvn(input) | Self::ToSdn(input) => Some(input),
+            Self::FromKuryr(input) => Some(&mut input.migration),
+            Self::Eus(_)
+            | Self::Cluster(_)
+            | Self::Remove(_)
+            | Self::Add(_)
+            | Self::Replace(_)
             | Self::Hosted(..)
             | Self::Plain(..) => None,
         }
@@ -358,17 +386,32 @@ fn merged(mut found: Estimates, given: Option<Estimates>) -> Estimates {
         found.hop = given.hop;
         found
             .source
-            .retain(|source| !source.starts_with("control plane"));
-        found
-            .source
-            .push("control plane: as given with --expect-hop".to_owned());
+            .retain(|source| !Estimated::Hop.is_subject_of(source));
+        found.source.push(Estimated::Hop.given());
     }
     if given.node.p90_seconds > 0 {
         found.node = given.node;
-        found.source.retain(|source| !source.starts_with("node"));
         found
             .source
-            .push("node: as given with --expect-node".to_owned());
+            .retain(|source| !Estimated::Node.is_subject_of(source));
+        found.source.push(Estimated::Node.given());
     }
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_workflows::CATALOGUE;
+
+    use super::*;
+
+    /// Catches: a new workflow declares `InputForm::Own`, and the runner can't plan it.
+    #[test]
+    fn every_workflow_has_a_form_that_the_runner_reads() {
+        let json = Json::of(&()).unwrap();
+        for workflow in CATALOGUE {
+            let parsed = WorkflowInput::parse_as(workflow, &json);
+            assert!(parsed.is_some(), "{}", workflow.name);
+        }
+    }
 }

@@ -20,5 +20,6 @@ pub use input::{WorkflowInput, refuse_missing_programs};
 pub use open_run::BlockingRun;
 pub use planner::Planner;
 pub use prepared::PreparedRun;
-pub use standing::{ClusterStanding, has_goal};
+pub use standing::ClusterStanding;
 pub(crate) use survey::{Survey, draft_failure};
+pub use windlass_workflows::has_goal;

@@ -1,15 +1,18 @@
 //! Finds what blocks a run. Shared by `explain`, `status` and the live view.
 
+use std::fmt;
 use std::time::Duration;
 
 use windlass_activities::condition::{Finding, PoolRollout, Severity, WaitReport};
-use windlass_activities::hooks::HOOK;
+use windlass_activities::hooks::is_hook_activity;
 use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_activities::watch::FollowUpdate;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
 use windlass_engine::{Activity as _, ActivityError, FailureKind, Progress, RunEnd, Timestamp};
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
+use windlass_workflows::plan::reworded_from;
+use windlass_workflows::recorded::is_deadline_timer;
 use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WATCH, WINDOW_SIGNAL};
 
 use crate::approval::holds_start;
@@ -25,6 +28,23 @@ pub struct Situation<'a> {
     pub planned: &'a [PlannedStep],
     pub placements: &'a [PlacedStep],
     pub now: Timestamp,
+}
+
+/// Why a step needs a person's attention.
+pub enum StepTrouble {
+    Stuck { finding: String },
+    Overdue { summary: String },
+}
+
+impl fmt::Display for StepTrouble {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Stuck { finding } => write!(f, "stuck: {finding}"),
+            Self::Overdue { summary } => {
+                write!(f, "taking longer than its P90 estimate: {summary}")
+            }
+        }
+    }
 }
 
 /// A run's estimated completion, based on its plan.
@@ -136,6 +156,19 @@ impl<'a> Situation<'a> {
         reports.flat_map(lines).collect()
     }
 
+    /// The lines of [`Self::others`] that are only notes.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let cause = self.cause();
+        let findings = self
+            .steps()
+            .into_iter()
+            .flat_map(|step| self.report(step).findings);
+        findings
+            .filter(|finding| finding.severity == Severity::Note && Some(finding) != cause.as_ref())
+            .map(|finding| line(&finding, self.now))
+            .collect()
+    }
+
     /// The pools that are rolling out.
     pub fn rollouts(&self) -> Vec<PoolRollout> {
         self.steps()
@@ -164,9 +197,10 @@ impl<'a> Situation<'a> {
 
     /// The step's plan entry; `None` for very short steps.
     pub fn expected(&self, step: &StepView) -> Option<&'a PlannedStep> {
+        let summary = released_summary(step);
         self.planned
             .iter()
-            .find(|planned| matches_planned(planned, &step.summary))
+            .find(|planned| matches_planned(planned, &summary))
             .filter(|planned| planned.p50_seconds > SHORT)
     }
 
@@ -219,12 +253,13 @@ impl<'a> Situation<'a> {
         let mut rest = self.planned;
         let steps = self.view.steps.iter();
         for step in steps.filter(|step| not_started(step).is_none()) {
-            let is_it = |planned: &PlannedStep| matches_planned(planned, &step.summary);
+            let summary = released_summary(step);
+            let is_it = |planned: &PlannedStep| matches_planned(planned, &summary);
             let is_repeat = self.planned[..self.planned.len() - rest.len()]
                 .iter()
                 .any(is_it);
             // A window's hooks run wherever the run is when that opens or closes.
-            let reach = if step.summary.starts_with(HOOK) {
+            let reach = if is_hook(step) {
                 1
             } else if is_repeat {
                 NEAR
@@ -280,11 +315,11 @@ impl<'a> Situation<'a> {
         if let Some(gate) = self.view.open_gates().next() {
             return Some(format!("waiting for approval at gate {}", gate.name));
         }
-        self.trouble().map(|(_, why)| why)
+        self.trouble().map(|(_, trouble)| trouble.to_string())
     }
 
     /// The stuck step, and why.
-    pub fn trouble(&self) -> Option<(&'a StepView, String)> {
+    pub fn trouble(&self) -> Option<(&'a StepView, StepTrouble)> {
         let stuck = |step: &'a StepView| {
             let reported = self.progress_of(step)?.at;
             // What is older than the step may be just what the step before it has dealt with.
@@ -299,7 +334,12 @@ impl<'a> Situation<'a> {
             Some((step, self.report(step).findings.into_iter().find(lasting)?))
         };
         if let Some((step, finding)) = self.steps().into_iter().find_map(stuck) {
-            return Some((step, format!("stuck: {}", finding.text)));
+            return Some((
+                step,
+                StepTrouble::Stuck {
+                    finding: finding.text,
+                },
+            ));
         }
         let is_late = |step: &&StepView| {
             let longest = self
@@ -310,7 +350,9 @@ impl<'a> Situation<'a> {
         let late = self.steps().into_iter().find(is_late)?;
         Some((
             late,
-            format!("taking longer than its P90 estimate: {}", late.summary),
+            StepTrouble::Overdue {
+                summary: late.summary.clone(),
+            },
         ))
     }
 }
@@ -349,9 +391,23 @@ pub fn not_started(step: &StepView) -> Option<&str> {
 pub fn is_watch(step: &StepView) -> bool {
     match &step.kind {
         StepKind::Activity { name, .. } => name == ReadDeadlines::NAME.as_str(),
-        StepKind::Timer { .. } => step.summary.contains("deadline"),
+        StepKind::Timer { .. } => is_deadline_timer(&step.summary),
         StepKind::Signal { .. } | StepKind::Gate { .. } => false,
     }
+}
+
+pub fn is_hook(step: &StepView) -> bool {
+    matches!(&step.kind, StepKind::Activity { name, .. } if is_hook_activity(name))
+}
+
+/// The words that identify a step, also in a plan that an earlier release made.
+pub fn released_summary(step: &StepView) -> String {
+    if let StepKind::Activity { name, input, .. } = &step.kind
+        && let Some(released) = reworded_from(name, input, &step.summary)
+    {
+        return released;
+    }
+    step.summary.clone()
 }
 
 /// A step that comes again, such as an operator's second edge, is not its twin after the next hop.
@@ -361,11 +417,11 @@ const NEAR: usize = 6;
 const ACKNOWLEDGE: &str = "acknowledge ";
 
 /// Whether a planned step matches a run's step. The workflow makes its own plan, so the summaries
-/// are equal, but for what only the run knows.
+/// are equal, but for what only the run knows. `started` is the released summary.
 pub fn matches_planned(planned: &PlannedStep, started: &str) -> bool {
-    let unknown_then =
-        planned.summary.ends_with(UNKNOWN_UNTIL_HOP) && started.starts_with(ACKNOWLEDGE);
-    let more = started.strip_prefix(&planned.summary);
+    let planned = planned.released_summary();
+    let unknown_then = planned.ends_with(UNKNOWN_UNTIL_HOP) && started.starts_with(ACKNOWLEDGE);
+    let more = started.strip_prefix(planned);
     more.is_some_and(|more| more.is_empty() || more.starts_with(": ")) || unknown_then
 }
 
@@ -391,18 +447,8 @@ pub fn report(progress: &Progress) -> WaitReport {
         })
 }
 
-/// Severity prefixes in progress text.
-const MARKS: [(Severity, &str); 3] = [
-    (Severity::Problem, "!! "),
-    (Severity::Slow, "slow: "),
-    (Severity::Note, "note: "),
-];
-
 fn finding(line: &str) -> Finding {
-    let marked = MARKS
-        .iter()
-        .find_map(|(severity, mark)| line.strip_prefix(mark).map(|text| (*severity, text)));
-    let (severity, text) = marked.unwrap_or((Severity::Waiting, line));
+    let (severity, text) = Severity::read(line);
     Finding {
         severity,
         text: text.to_owned(),
@@ -414,11 +460,7 @@ fn finding(line: &str) -> Finding {
 
 /// A finding with its mark: `!! node worker-0 does not drain: …`.
 pub fn marked(finding: &Finding) -> String {
-    let mark = MARKS
-        .iter()
-        .find(|(severity, _)| *severity == finding.severity)
-        .map_or("", |(_, mark)| mark);
-    format!("{mark}{}", finding.text)
+    format!("{}{}", finding.severity.mark(), finding.text)
 }
 
 /// A finding on a line: `!! node worker-0 does not drain: … (for 1 h 51 min)`.
@@ -432,12 +474,7 @@ pub fn line(finding: &Finding, now: Timestamp) -> String {
 
 /// Whether the node table already shows the finding.
 pub fn is_in_table(finding: &Finding, rollouts: &[PoolRollout]) -> bool {
-    let text = &finding.text;
-    let of_nodes = ["node ", "pool "]
-        .iter()
-        .any(|subject| text.starts_with(subject))
-        || text.contains(" nodes wait for their turn");
-    finding.severity == Severity::Waiting && !rollouts.is_empty() && of_nodes
+    finding.severity == Severity::Waiting && !rollouts.is_empty() && finding.is_about_nodes()
 }
 
 /// Formats a duration, with seconds only below two minutes.
@@ -452,9 +489,10 @@ pub fn rough(length: Duration) -> String {
 
 #[cfg(test)]
 mod tests {
-    use windlass_engine::{CommandId, Json, RunId};
+    use windlass_engine::{CommandId, Event, Json, Record, RunId};
 
     use super::*;
+    use crate::report::logbook::Logbook;
 
     fn progress(text: &str, details: Option<&WaitReport>) -> Progress {
         let details = details.map(|details| Json::of(details).unwrap());
@@ -500,5 +538,42 @@ mod tests {
         check(119, "1 min 59 s");
         check(125, "2 min");
         check(6671, "1 h 51 min");
+    }
+
+    #[test]
+    fn a_wave_named_deadline_keeps_its_soak_in_history_and_status() {
+        for (why, is_shown) in [
+            ("the soak of canary wave deadline to end", true),
+            ("the next deadline check", false),
+            ("the next look at the deadlines", false),
+        ] {
+            let at = Timestamp::from_micros(0);
+            let run: RunId = "01900000-0000-7000-8000-000000000001".parse().unwrap();
+            let started = Event::RunStarted {
+                workflow: "eus-update".to_owned(),
+                revision: 2,
+                build: String::new(),
+                input: Json::null(),
+                cluster: None,
+                by: "ana".to_owned(),
+            };
+            let timer = Event::TimerStarted {
+                command: CommandId(1),
+                due_at: at.plus(Duration::from_secs(1800)),
+                site: String::new(),
+                why: Some(why.to_owned()),
+            };
+            let records = [(1, started), (2, timer)].map(|(seq, event)| Record {
+                global: seq,
+                run,
+                seq,
+                at,
+                event,
+            });
+            let history = Logbook::plain().lines(&records[1]);
+            assert_eq!(history.contains(why), is_shown, "{why}");
+            let view = RunView::fold(&records).unwrap();
+            assert_eq!(is_watch(&view.steps[0]), !is_shown, "{why}");
+        }
     }
 }

@@ -38,6 +38,9 @@ struct Figure {
     text: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     seconds: Option<u64>,
+    /// Whether it is the time of one operator.
+    #[serde(skip)]
+    is_of_operator: bool,
 }
 
 /// One run's figures, in order, each with what it is about and its name.
@@ -104,18 +107,24 @@ impl Comparison {
     }
 
     fn is_notable(&self, row: &ComparedFigure) -> bool {
-        let is_operator = |row: &ComparedFigure| row.name.starts_with("operator ");
         let rivals = self
             .figures
             .iter()
-            .filter(|other| other.of == row.of && is_operator(other));
+            .filter(|other| other.of == row.of && other.is_of_operator());
         let ahead = rivals.filter(|other| other.distance() > row.distance());
-        !is_operator(row)
+        !row.is_of_operator()
             || (row.distance() >= NOTABLE_SECONDS && ahead.count() < NOTABLE_OPERATORS)
     }
 }
 
 impl ComparedFigure {
+    fn is_of_operator(&self) -> bool {
+        self.run
+            .iter()
+            .chain(&self.other)
+            .any(|figure| figure.is_of_operator)
+    }
+
     fn seconds(&self) -> Option<(u64, u64)> {
         Some((self.run.as_ref()?.seconds?, self.other.as_ref()?.seconds?))
     }
@@ -168,7 +177,14 @@ impl Figures {
                 self.ranked(of, "slowest operator", text, took, hop.among_timed());
             }
             for one in &hop.operators {
-                self.length(of, &format!("operator {}", one.operator), one.took());
+                let Some(took) = one.took() else { continue };
+                let figure = Figure {
+                    text: rough(took),
+                    seconds: Some(took.as_secs()),
+                    is_of_operator: true,
+                };
+                self.0
+                    .push((of.clone(), format!("operator {}", one.operator), figure));
             }
         }
     }
@@ -233,7 +249,14 @@ impl Figures {
 
     fn add(&mut self, of: &str, name: &str, text: String, length: Option<Duration>) {
         let seconds = length.map(|length| length.as_secs());
-        self.0
-            .push((of.to_owned(), name.to_owned(), Figure { text, seconds }));
+        self.0.push((
+            of.to_owned(),
+            name.to_owned(),
+            Figure {
+                text,
+                seconds,
+                is_of_operator: false,
+            },
+        ));
     }
 }

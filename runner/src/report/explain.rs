@@ -14,6 +14,7 @@ use crate::report::logbook::park_reason;
 use crate::report::printable::quoted;
 use crate::report::result::split_next_command;
 use crate::report::run_details::RunDetails;
+use crate::report::run_option::{OptionPurpose, RunOption, option};
 use crate::report::schedule::RunSchedule;
 use crate::report::status::decided;
 use crate::report::watch::{WatchStatus, latest_unseen};
@@ -26,20 +27,21 @@ use crate::workers::SILENT_WORKER;
 pub struct Explanation {
     pub headline: String,
     pub evidence: Vec<String>,
-    pub options: Vec<String>,
+    pub options: Vec<RunOption>,
 }
 
 impl Explanation {
     /// The JSON form; a public contract.
     pub fn object(&self, run: &OpenRun) -> Value {
         let evidence: Vec<&str> = self.evidence.iter().flat_map(|item| item.lines()).collect();
+        let options: Vec<String> = self.options.iter().map(ToString::to_string).collect();
         json!({
             "run": run.run,
             "cluster": run.cluster,
             "cluster_name": labels::cluster(run),
             "why": self.headline,
             "evidence": evidence,
-            "options": self.options,
+            "options": options,
         })
     }
 
@@ -59,7 +61,7 @@ impl Explanation {
         lines.extend(
             self.options
                 .iter()
-                .flat_map(|line| options::lay_out(line, inner))
+                .flat_map(|option| option.lines(inner))
                 .map(|line| format!("  {line}")),
         );
         let mut text = String::new();
@@ -102,7 +104,7 @@ pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
         }
     }
     for option in &mut explanation.options {
-        *option = details.hints.complete(option);
+        option.add_hints(details.hints);
     }
     explanation
 }
@@ -117,7 +119,7 @@ fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
         return Explanation {
             headline: format!("Damaged: {damage}"),
             evidence: vec!["only the events before the damage are shown".to_owned()],
-            options: vec![remedy.to_owned()],
+            options: vec![RunOption::plain(remedy.to_owned())],
         };
     }
     if view.state.is_suspended() {
@@ -353,17 +355,19 @@ fn at_gates(details: &RunDetails<'_>) -> Explanation {
         ));
         evidence.push(format!("digest of that text: {}", gate.digest()));
         options.push(approve_command(details, gate));
-        options.push(format!(
-            "windlass reject {run:#} {} --reason '…'    ends the run",
-            quote(&gate.name)
-        ));
+        let reject = format!("windlass reject {run:#} {} --reason '…'", quote(&gate.name));
+        options.push(option(&reject, "ends the run"));
     }
     evidence.extend(details.approval_lines());
     evidence.extend(decisions(details));
     if details.worker.is_none() {
-        options.push(format!(
-            "windlass resume {run:#}    afterwards, to continue: the run isn't being driven now"
-        ));
+        options.push(
+            option(
+                &format!("windlass resume {run:#}"),
+                "afterwards, to continue: the run isn't being driven now",
+            )
+            .with_purpose(OptionPurpose::Resume),
+        );
     }
     let since = details
         .view
@@ -382,13 +386,14 @@ fn at_gates(details: &RunDetails<'_>) -> Explanation {
     }
 }
 
-fn approve_command(details: &RunDetails<'_>, gate: &GateView) -> String {
-    format!(
+fn approve_command(details: &RunDetails<'_>, gate: &GateView) -> RunOption {
+    let command = format!(
         "windlass approve {:#} {} --digest {} --reason '…'",
         details.view.state.run,
         quote(&gate.name),
         gate.digest()
-    )
+    );
+    RunOption::plain(command).with_purpose(OptionPurpose::Approve)
 }
 
 /// The gate decisions so far, and who made them.
@@ -427,9 +432,9 @@ fn ended(details: &RunDetails<'_>, end: &RunEnd) -> Explanation {
         .map(|line| details.hints.complete(&line))
         .collect();
     let again =
-        again.map(|command| format!("{command}    continues with the pools that are still paused"));
+        again.map(|command| option(command, "continues with the pools that are still paused"));
     let look = crate::has_leftovers(&details.view.state)
-        .then(|| "windlass leftovers    drops what was reverted by hand".to_owned());
+        .then(|| option("windlass leftovers", "drops what was reverted by hand"));
     let options = again
         .into_iter()
         .chain(look)

@@ -20,6 +20,7 @@ use crate::report::columns::columns;
 use crate::report::hints::Hints;
 use crate::report::list::step;
 use crate::report::logbook::suspension_reason;
+use crate::report::run_option::{OptionPurpose, RunOption, option};
 use crate::report::wrap::wrap;
 
 /// Clusters that `explain` suggests commands for.
@@ -244,30 +245,38 @@ impl FleetTable {
     }
 
     /// Commands for the first clusters that need a person or have failed.
-    pub fn options(&self) -> Vec<String> {
+    pub fn options(&self) -> Vec<RunOption> {
         let fleet = self.run;
         let mut options = Vec::new();
         let waiting = self.clusters.iter().filter(|row| row.state.needs_person());
         for row in waiting.take(SUGGESTED) {
             if row.gate.is_some() {
                 let name = &row.cluster;
-                options.push(format!(
-                    "windlass status {fleet:#}    shows what has changed on {name}"
+                options.push(option(
+                    &format!("windlass status {fleet:#}"),
+                    &format!("shows what has changed on {name}"),
                 ));
                 continue;
             }
             options.extend(row.run.map(|run| {
-                format!(
-                    "windlass explain {run:#}    shows what {} needs",
-                    row.cluster
+                option(
+                    &format!("windlass explain {run:#}"),
+                    &format!("shows what {} needs", row.cluster),
                 )
             }));
         }
         for row in self.rows_in(FleetRowState::Failed).take(SUGGESTED) {
             let name = quote(&row.cluster);
             options.extend([
-                format!("windlass retry {fleet:#} {name} --reason '…'    tries the cluster again"),
-                format!("windlass skip {fleet:#} {name} --reason '…'    leaves the cluster out"),
+                option(
+                    &format!("windlass retry {fleet:#} {name} --reason '…'"),
+                    "tries the cluster again",
+                )
+                .with_purpose(OptionPurpose::RetryCluster),
+                option(
+                    &format!("windlass skip {fleet:#} {name} --reason '…'"),
+                    "leaves the cluster out",
+                ),
             ]);
         }
         options

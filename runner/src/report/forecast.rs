@@ -13,7 +13,7 @@ use windlass_workflows::plan::PoolRounds;
 use windlass_workflows::{Options, PlannedStep};
 
 use crate::local_time;
-use crate::report::cause::{Situation, is_watch, matches_planned};
+use crate::report::cause::{Situation, is_watch, matches_planned, released_summary};
 use crate::report::schedule::RunSchedule;
 use crate::reschedule::changed_calendar;
 use rolling::RollingPool;
@@ -266,7 +266,8 @@ impl<'a> Forecast<'a> {
 
     fn work_left_in(&self, step: &StepView) -> Duration {
         let mut started = self.run.planned[..self.next].iter();
-        let planned = started.rfind(|planned| matches_planned(planned, &step.summary));
+        let summary = released_summary(step);
+        let planned = started.rfind(|planned| matches_planned(planned, &summary));
         let whole = Duration::from_secs(planned.map_or(0, work_seconds));
         let by_clock = whole.saturating_sub(self.run.now.since(step.started_at));
         // While a rollout is held up, its nodes say what is left.

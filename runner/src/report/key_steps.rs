@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use windlass_activities::hooks::HOOK;
+use windlass_activities::hooks::{hook_in_summary, is_hook_activity};
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Effect, Record, Timestamp};
 
-use crate::report::cause::{is_watch, not_started, rough};
+use crate::report::cause::{is_watch, not_started, released_summary, rough};
 use crate::report::rounds::Rounds;
 
 /// Changes that only prepare another step or tidy up after it. Any other change is shown, so a new
@@ -116,18 +116,21 @@ pub fn is_irreversible(class: Effect) -> bool {
 }
 
 /// Whether a step is a hook, or a change that is more than routine.
-pub fn is_key_change(activity: &str, class: Effect, summary: &str) -> bool {
-    summary.starts_with(HOOK)
+pub fn is_key_change(activity: &str, class: Effect) -> bool {
+    is_hook_activity(activity)
         || is_irreversible(class)
         || class != Effect::Observe && !ROUTINE.contains(&activity)
 }
 
 /// What similar steps have in common; `None` for a step that keeps its own line.
+/// `summary` is the released one, whose words keep their places.
 pub fn likeness(activity: &str, summary: &str) -> Option<String> {
     if activity.is_empty() || SINGLE.contains(&activity) {
         None
-    } else if summary.starts_with(HOOK) || activity == DELETE_CLOUD_OBJECT {
-        // The second word is the hook's name, or the kind of object.
+    } else if is_hook_activity(activity) {
+        Some(format!("{activity} {}", hook_in_summary(summary)?))
+    } else if activity == DELETE_CLOUD_OBJECT {
+        // The second word is the kind of object.
         Some(format!("{activity} {}", summary.split(' ').nth(1)?))
     } else if TWO_WAY.contains(&activity) {
         Some(format!("{activity} {}", summary.rsplit(' ').next()?))
@@ -241,14 +244,13 @@ impl KeyStep {
         };
         let took = step.ended_at.unwrap_or(now).since(step.started_at);
         let is_usual = matches!(step.state, StepState::Done | StepState::GivenUp);
-        let is_key =
-            is_key_change(name, *class, &step.summary) || KEY_READS.contains(&name.as_str());
+        let is_key = is_key_change(name, *class) || KEY_READS.contains(&name.as_str());
         if not_started(step).is_some() || is_usual && !is_key && took < LONG {
             return None;
         }
         let is_done = step.state == StepState::Done;
         let likeness = if is_done {
-            likeness(name, &step.summary)
+            likeness(name, &released_summary(step))
         } else {
             None
         };
@@ -298,9 +300,14 @@ mod tests {
             ("list-pools", Effect::Observe, "list the pools", false),
             ("arm-reboot", Effect::Guarded, "reboot worker-0", true),
             ("yet-unknown", Effect::Declare, "do something new", true),
-            ("any", Effect::Observe, "hook smoke after hop", true),
+            (
+                "observe-hook",
+                Effect::Observe,
+                "hook smoke after hop",
+                true,
+            ),
         ] {
-            assert_eq!(is_key_change(activity, class, summary), expect, "{summary}");
+            assert_eq!(is_key_change(activity, class), expect, "{summary}");
         }
     }
 
@@ -319,6 +326,10 @@ mod tests {
         check("drain-node", &["a", "b", "c"], &["a (+2 similar)"]);
         check("request-update", &["a", "b", "c"], &["a", "b", "c"]);
         let hooks = ["hook x 1", "hook y 1", "hook x 2", "hook x 3"];
-        check("any", &hooks, &["hook x 1 (+2 similar)", "hook y 1"]);
+        check(
+            "observe-hook",
+            &hooks,
+            &["hook x 1 (+2 similar)", "hook y 1"],
+        );
     }
 }

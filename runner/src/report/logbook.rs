@@ -10,8 +10,8 @@ use std::time::Duration;
 use console::Style;
 use serde::Deserialize;
 use windlass_activities::alerts::AlertNote;
-use windlass_activities::condition::HELD_UP;
-use windlass_activities::hooks::{HOOK, HookOutput};
+use windlass_activities::condition::recorded::delays_in;
+use windlass_activities::hooks::{HookOutput, is_hook_activity};
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_activities::watch::Warning;
@@ -19,6 +19,7 @@ use windlass_engine::{
     Activity as _, ActivityError, CommandId, Effect, Event, Json, Observation, OpenRun,
     OutcomeVerdict, ParkReason, PendingRevert, Record, Timestamp,
 };
+use windlass_workflows::recorded::is_deadline_timer;
 use windlass_workflows::{HOOK_SIGNAL, Override, WINDOW_SIGNAL, is_request};
 
 use crate::local_time;
@@ -34,6 +35,10 @@ use crate::report::printable::{Printable, TextStyle};
 use crate::report::replica;
 use crate::report::result::result;
 use crate::report::wrap::wrap;
+
+/// These begin the two lines of a step. A history with one line a step leaves them out.
+pub(super) const STARTED: &str = "started: ";
+pub(super) const DONE: &str = "done: ";
 
 /// Turns records into lines, in order. Tracks only open steps.
 pub struct Logbook {
@@ -320,7 +325,7 @@ impl Logbook {
                     self.suppress(*command)?;
                 }
                 let effect = effect_label(*class, approval.as_deref());
-                (Tone::Plain, format!("started: {summary}{effect}"))
+                (Tone::Plain, format!("{STARTED}{summary}{effect}"))
             }
             Event::ActivityStarted { command, attempt } => (
                 Tone::Plain,
@@ -335,10 +340,9 @@ impl Logbook {
                 if let Some(line) = self.fleet_step(command.0, output, record.at) {
                     return Some(line);
                 }
-                let since = self
-                    .open
-                    .get(&command.0)
-                    .map_or(record.at, |open| open.since);
+                let open = self.open.get(&command.0);
+                let since = open.map_or(record.at, |open| open.since);
+                let is_hook = open.is_some_and(|open| is_hook_activity(&open.activity));
                 let finished_at = finished_unseen(output, since, record.at);
                 let (summary, took) =
                     self.close_succeeded(command.0, finished_at.unwrap_or(record.at))?;
@@ -352,14 +356,14 @@ impl Logbook {
                 } else {
                     String::new()
                 };
-                let found = findings_of(&summary, output, evidence.as_deref());
+                let found = findings_of(is_hook, output, evidence.as_deref());
                 let troubles = held_up(output)
                     .iter()
                     .flat_map(|line| ["\n", line])
                     .collect::<String>();
                 (
                     Tone::Good,
-                    format!("done: {summary} ({took}{attempts}){found}{late}{troubles}"),
+                    format!("{DONE}{summary} ({took}{attempts}){found}{late}{troubles}"),
                 )
             }
             Event::ActivityRetryScheduled {
@@ -487,7 +491,7 @@ impl Logbook {
                 let summary = self.opened(*command, &until, record.at);
                 // The deadline watch sleeps in the background; a gate opens when a deadline is
                 // near.
-                if why.as_ref().is_some_and(|why| why.contains("deadline")) {
+                if why.as_deref().is_some_and(is_deadline_timer) {
                     self.suppress(*command)?;
                 }
                 (
@@ -497,7 +501,7 @@ impl Logbook {
             }
             Event::TimerFired { command } => {
                 let (summary, took) = self.close_succeeded(command.0, record.at)?;
-                (Tone::Plain, format!("done: {summary} ({took})"))
+                (Tone::Plain, format!("{DONE}{summary} ({took})"))
             }
             Event::CommandCancelled { target, .. } => {
                 let (summary, took) = self.close_succeeded(target.0, record.at)?;
@@ -743,10 +747,9 @@ pub fn suspension_reason(run: &OpenRun) -> Option<String> {
     (!reasons.is_empty()).then(|| reasons.join("; "))
 }
 
-/// What an outcome check saw, and what a hook printed. `label` is the number and the summary.
-fn findings_of(label: &str, output: &Json, evidence: Option<&str>) -> String {
+/// What an outcome check saw, and what a hook printed.
+fn findings_of(is_hook: bool, output: &Json, evidence: Option<&str>) -> String {
     let seen = |by: &str| evidence.map(|seen| format!("\n{by}: {seen}"));
-    let is_hook = matches!(label.split_once(' '), Some((_, it)) if it.starts_with(HOOK));
     let Some(hook) = is_hook.then(|| output.to::<HookOutput>().ok()).flatten() else {
         return seen("confirmed by the cluster").unwrap_or_default();
     };
@@ -764,11 +767,7 @@ fn held_up(output: &Json) -> Vec<String> {
         .as_str()
         .map(str::to_owned)
         .unwrap_or_default();
-    evidence
-        .lines()
-        .filter(|line| line.starts_with(HELD_UP))
-        .map(str::to_owned)
-        .collect()
+    delays_in(&evidence).map(str::to_owned).collect()
 }
 
 /// Why a run is parked, in one line.

@@ -30,6 +30,7 @@ pub mod result;
 pub mod rollout;
 pub mod rounds;
 pub mod run_details;
+pub mod run_option;
 pub mod schedule;
 pub mod short_history;
 pub mod status;

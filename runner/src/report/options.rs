@@ -10,33 +10,12 @@ use windlass_engine::{CommandId, Event, ParkReason};
 use crate::approval::holds_start;
 use crate::replica::GIVE_UP_REPLICA;
 use crate::report::run_details::RunDetails;
+use crate::report::run_option::{OptionPurpose, RunOption, option};
 use crate::report::schedule::RunSchedule;
 use crate::report::watch::WatchStatus;
-use crate::report::wrap::wrap;
-
-/// A command and, unless obvious, its effect.
-fn option(command: &str, effect: &str) -> String {
-    if effect.is_empty() {
-        command.to_owned()
-    } else {
-        format!("{command}    {effect}")
-    }
-}
-
-/// Lays out an option. Text that does not fit next to the command goes below it.
-pub fn lay_out(option: &str, width: usize) -> Vec<String> {
-    match option.split_once("    ") {
-        Some((command, effect)) if console::measure_text_width(option) > width => {
-            let effect = wrap(&format!("    {effect}"), width, 0);
-            std::iter::once(command.to_owned()).chain(effect).collect()
-        }
-        Some(_) => vec![option.to_owned()],
-        None => wrap(option, width, 4),
-    }
-}
 
 /// Ways to inspect and fix the cause.
-fn remedies(details: &RunDetails<'_>) -> Vec<String> {
+fn remedies(details: &RunDetails<'_>) -> Vec<RunOption> {
     let Some(cause) = details.situation().cause() else {
         return Vec::new();
     };
@@ -45,12 +24,13 @@ fn remedies(details: &RunDetails<'_>) -> Vec<String> {
         .map(|command| option(&command, "shows what is wrong; changes nothing"));
     let remedy = cause
         .remedy
-        .map(|remedy| format!("fix the cause: {remedy}. The run notices a fix by itself"));
+        .map(|remedy| format!("fix the cause: {remedy}. The run notices a fix by itself"))
+        .map(RunOption::plain);
     look.into_iter().chain(remedy).collect()
 }
 
 /// All options for an open run, in order: fix the cause, continue, override a step, cancel.
-pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
+pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
     let state = &details.view.state;
     let run = state.run;
     if state.awaits_recovery() {
@@ -83,7 +63,10 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
     }
     if RunSchedule::of(details.view).awaited_step().is_some() {
         let command = format!("windlass resume {run:#} --now --reason '…'");
-        options.push(option(&command, "starts now, outside of the window"));
+        options.push(
+            option(&command, "starts now, outside of the window")
+                .with_purpose(OptionPurpose::Resume),
+        );
     }
     if details.fleet.is_some() {
         // A fleet is steered by cluster, not by step.
@@ -118,7 +101,7 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
 }
 
 /// A watch has no step to override. It advises no change to a cluster that it does not see.
-fn of_watch(details: &RunDetails<'_>, watch: &WatchStatus<'_>) -> Vec<String> {
+fn of_watch(details: &RunDetails<'_>, watch: &WatchStatus<'_>) -> Vec<RunOption> {
     let state = &details.view.state;
     let run = state.run;
     let mut options = Vec::new();
@@ -145,7 +128,10 @@ fn of_watch(details: &RunDetails<'_>, watch: &WatchStatus<'_>) -> Vec<String> {
             "watches again",
         ));
     } else if state.parked.is_some() || (details.worker.is_none() && details.obstacle.is_none()) {
-        options.push(option(&format!("windlass resume {run:#}"), "watches again"));
+        options.push(
+            option(&format!("windlass resume {run:#}"), "watches again")
+                .with_purpose(OptionPurpose::Resume),
+        );
     }
     options.push(history(details));
     if !state.cancelling {
@@ -156,7 +142,7 @@ fn of_watch(details: &RunDetails<'_>, watch: &WatchStatus<'_>) -> Vec<String> {
 }
 
 /// The command that shows what has happened.
-pub(super) fn history(details: &RunDetails<'_>) -> String {
+pub(super) fn history(details: &RunDetails<'_>) -> RunOption {
     let command = format!("windlass history {:#}", details.view.state.run);
     match details.watch.stage {
         Some(_) => option(
@@ -192,7 +178,7 @@ fn goes_well(details: &RunDetails<'_>, step: &StepView) -> bool {
 }
 
 /// The command that continues the run from its current state.
-fn moving(details: &RunDetails<'_>) -> Option<String> {
+fn moving(details: &RunDetails<'_>) -> Option<RunOption> {
     let run = details.view.state.run;
     let command = format!("windlass resume {run:#}");
     if details.view.state.paused.is_some() {
@@ -221,11 +207,11 @@ fn moving(details: &RunDetails<'_>) -> Option<String> {
         Some(ParkReason::Unsupported { .. }) => "with a build that has what is missing",
         None => "continues from the exact step it reached",
     };
-    Some(option(&command, effect))
+    Some(option(&command, effect).with_purpose(OptionPurpose::Resume))
 }
 
 /// The overrides valid in a step's current state.
-fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<String> {
+fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<RunOption> {
     let run = details.view.state.run;
     let number = step.command.0;
     let named =
@@ -245,7 +231,10 @@ fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<String> {
             | StepState::Failed
             | StepState::GivenUp => "stops this attempt and starts a new one",
         };
-        options.push(option(&named("retry", ""), effect));
+        options.push(
+            option(&named("retry", ""), effect)
+                .with_purpose(OptionPurpose::RetryStep(step.command)),
+        );
     }
     if may_be_skipped(details, step) {
         options.push(option(

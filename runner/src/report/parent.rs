@@ -12,3 +12,16 @@ pub fn fleet_of(started_by: &str) -> Option<RunId> {
 pub(crate) fn requester(fleet: RunId) -> String {
     format!("{PREFIX}{fleet}")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_fleet_is_read_as_released() {
+        let id = "01900000-0000-7000-8000-000000000001";
+        let fleet: RunId = id.parse().unwrap();
+        assert_eq!(requester(fleet), format!("fleet {id}"));
+        assert_eq!(fleet_of(&requester(fleet)), Some(fleet));
+    }
+}

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use windlass_engine::Timestamp;
 
 use crate::ReplicaStatus;
+use crate::recorded::replica_in;
 use crate::report::format;
 
 /// A one-line summary.
@@ -38,7 +39,7 @@ pub fn text(status: &ReplicaStatus, now: Timestamp) -> String {
 
 /// Where an adopted run came from. Its record calls a replica by its former name.
 pub fn origin(recorded: &str) -> String {
-    match recorded.strip_prefix("mirror ") {
+    match replica_in(recorded) {
         Some(place) => format!("replica {place}"),
         None => recorded.to_owned(),
     }

@@ -4,6 +4,7 @@ use serde_json::Value;
 use windlass_cluster::shell::quote;
 use windlass_engine::{Json, OpenRun, RunEnd};
 use windlass_workflows::fleet::{FLEET, FleetReport};
+use windlass_workflows::recorded::command_to_continue;
 
 /// `4.16.11 to 4.18.5`, from a report or an earlier build's output; `None` if there is nothing to
 /// show.
@@ -16,11 +17,24 @@ pub fn result(output: &Json) -> Option<String> {
         return Some(format!("{done} of {} clusters done", done + skipped.len()));
     }
     let from = name(report.get("from")?)?;
-    let to = match report.get("through") {
-        Some(through) => name(through.as_array()?.last()?)?,
-        None => name(report.get("to")?)?,
-    };
-    Some(format!("{from} to {to}"))
+    Some(format!("{from} to {}", last_release(&report)?))
+}
+
+/// The release at which a completed update has left its cluster.
+pub fn release_reached(output: &Json) -> Option<String> {
+    let report = output.to_value();
+    match report.get("summary").unwrap_or(&report).as_str() {
+        // Some outputs hold only a sentence, such as `4.16.11 to 4.18.5`.
+        Some(text) => Some(text.rsplit_once(" to ")?.1.to_owned()),
+        None => last_release(&report),
+    }
+}
+
+fn last_release(report: &Value) -> Option<String> {
+    match report.get("through") {
+        Some(through) => name(through.as_array()?.last()?),
+        None => name(report.get("to")?),
+    }
 }
 
 /// Manual follow-up tasks of a completed run, line by line.
@@ -84,8 +98,7 @@ pub fn split_next_command(error: &str) -> (String, Option<&str>) {
     };
     let mut lines: Vec<&str> = error.lines().collect();
     let found = lines.iter().enumerate().rev().find_map(|(place, line)| {
-        let (_, command) = line.strip_prefix("To continue ")?.split_once(": ")?;
-        Some(command)
+        command_to_continue(line)
             .filter(is_start)
             .map(|command| (place, command))
     });

@@ -284,7 +284,7 @@ fn still_due(view: &RunView, (asked, mut found): (ReadDeadlines, Vec<Deadline>))
             .keys()
             .any(|key| paused_pool(key) == Some(pool))
         {
-            found.retain(|deadline| !deadline.what.starts_with(&format!("pool {pool} ")));
+            found.retain(|deadline| !deadline.is_of_pool(pool));
         }
     }
     found

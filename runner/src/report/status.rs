@@ -109,8 +109,9 @@ impl RunDetails<'_> {
                 },
                 parked::explain(&self.view.state, self.hints),
             );
-            let lines = options::of_run(self).into_iter().flat_map(|line| {
-                options::lay_out(&self.hints.complete(&line), width.saturating_sub(2))
+            let lines = options::of_run(self).into_iter().flat_map(|mut option| {
+                option.add_hints(self.hints);
+                option.lines(width.saturating_sub(2))
             });
             section("next", lines.collect());
         }

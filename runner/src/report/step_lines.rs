@@ -6,7 +6,7 @@ use windlass_engine::view::RunView;
 use windlass_engine::{CommandId, Event, Record, Timestamp};
 
 use crate::report::format;
-use crate::report::logbook::{Logbook, Tone};
+use crate::report::logbook::{DONE, Logbook, STARTED, Tone};
 use crate::report::rounds::Rounds;
 
 /// A step, or an event that is not part of one.
@@ -86,10 +86,10 @@ fn describe(rounds: &Rounds) -> String {
 
 /// The start has the step's class, and the end how it went.
 fn joined<'a>(start: &StepLine<'a>, end: StepLine<'a>, summary: &str) -> StepLine<'a> {
-    let outcome = end.text.strip_prefix(&format!("done: {summary}"));
+    let outcome = end.text.strip_prefix(&format!("{DONE}{summary}"));
     let text = match outcome {
-        Some(outcome) if start.text.starts_with("started: ") => {
-            format!("{}{outcome}", &start.text["started: ".len()..])
+        Some(outcome) if start.text.starts_with(STARTED) => {
+            format!("{}{outcome}", &start.text[STARTED.len()..])
         }
         Some(outcome) => format!("{summary}{outcome}"),
         None => end.text,

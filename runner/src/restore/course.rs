@@ -3,6 +3,7 @@
 //! Only events that must not be lost count: a step that writes, a person's decision against
 //! something, and the end. To lose any other is no worse than a crash.
 
+use crate::recorded::replica_in;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -261,7 +262,7 @@ impl RunCourse {
             Event::RunStarted { workflow, .. } => self.is_fleet = workflow == FLEET,
             Event::GateRejected { .. } => self.was_rejected = true,
             // A copy from another journal has lost nothing.
-            Event::RunAdopted { from, .. } if from.starts_with("mirror ") => self.position.era += 1,
+            Event::RunAdopted { from, .. } if replica_in(from).is_some() => self.position.era += 1,
             Event::RunPaused { by, .. } if by == RESTORE_CHECK => self.hold = Some(mark),
             Event::RunPaused { by, reason } => {
                 self.position.era += u32::from(by == REPAIR);

@@ -20,6 +20,7 @@ use super::witness::{answered, read_positions, unanswered, witnesses_of};
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::journal::abandoned_error;
+use crate::recorded;
 use crate::report::{format, list};
 use crate::runner::{Runner, RunnerFuture};
 
@@ -130,7 +131,7 @@ impl RunReview {
     pub fn lines(&self) -> Vec<String> {
         let cluster = self.cluster.as_ref();
         [
-            format!("journal: {}", self.journal),
+            recorded::journal_line(&self.journal),
             format!("lease: {}", self.lease),
         ]
         .into_iter()
@@ -505,5 +506,33 @@ mod tests {
         });
         assert!(!can_testify(&[&away, &without]));
         assert!(can_testify(&[&away, &without, &with]));
+    }
+
+    #[test]
+    fn a_hold_is_read_as_released() {
+        for verdict in [RunFate::End, RunFate::Pause, RunFate::Continue] {
+            let review = RunReview {
+                run: "01900000-0000-7000-8000-000000000001".parse().unwrap(),
+                workflow: String::new(),
+                name: String::new(),
+                journal: String::new(),
+                lease: String::new(),
+                cluster: None,
+                verdict,
+                is_stale: false,
+                has_lost_stop: verdict == RunFate::Pause,
+                pause: None,
+                children: Vec::new(),
+            };
+            assert_eq!(fate_at_hold(&review.hold_reason("a sign")), verdict);
+        }
+        assert_eq!(fate_at_hold("so it can only be ended"), RunFate::End);
+        assert!(tells_of_stop("a person had paused or stopped it"));
+        let error = "the journal was restored from a backup, and has lost a person's decision \
+                     against this run";
+        let end = Event::RunCancelled {
+            error: error.to_owned(),
+        };
+        assert!(ends_for_lost_stop(&end) && !ends_without_recovery(&end));
     }
 }

@@ -10,6 +10,7 @@ use windlass_engine::dry_run::{DryRunStep, TimedStep};
 use windlass_engine::{Registry, Timestamp};
 use windlass_workflows::Plan;
 use windlass_workflows::plan::{Draft, is_step};
+use windlass_workflows::recorded::window_step;
 
 use super::call::ActivityUse;
 use super::document::{Runbook, RunbookStep, ShellLibrary};
@@ -161,9 +162,7 @@ fn translate(
 fn by_hand(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Vec<RunbookStep>> {
     if let Some(find) = call.input::<FindWindow>() {
         let step = RunbookStep::wait(known.await_window(known.needs));
-        return Some(vec![
-            step.titled(format!("wait for the window to {}", find.step)),
-        ]);
+        return Some(vec![step.titled(window_step(&find.step))]);
     }
     // In a dry run, this wait stands for all rounds, and follows the first.
     if let Some(AwaitRound {

@@ -20,6 +20,7 @@ use crate::journal::{
     JournalView, ReadRuns, moved_event, moved_to, no_such_run, open_for_writing,
     refuse_unfinished_import,
 };
+use crate::recorded::replica_in;
 use crate::replica::has_replica;
 use crate::runner::Runner;
 use crate::watch::is_watch;
@@ -266,7 +267,7 @@ pub(super) fn all_runs(journal: &JournalView) -> Result<Vec<OpenRun>, Failure> {
 }
 
 fn is_from_mirror(record: &Record) -> bool {
-    matches!(&record.event, Event::RunAdopted { from, .. } if from.starts_with("mirror "))
+    matches!(&record.event, Event::RunAdopted { from, .. } if replica_in(from).is_some())
 }
 
 fn stays(why: &str) -> CopyOutcome {

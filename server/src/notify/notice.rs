@@ -8,6 +8,7 @@ use windlass_engine::view::RunStatus;
 use windlass_engine::{CommandId, OpenRun, RunEnd, RunId, Timestamp};
 use windlass_runner::approval::{START_HOLD, holds_start};
 use windlass_runner::labels;
+use windlass_runner::recorded::is_journal_line;
 use windlass_runner::report::printable::visible;
 use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::report::{format, logbook, result};
@@ -187,7 +188,7 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
     if let Some(hold) = state.paused.as_ref().filter(|_| state.awaits_recovery()) {
         // The line about the journal would push the lease's out of a short message.
         let mut lines: Vec<&str> = hold.reason.lines().take(4).collect();
-        lines.sort_by_key(|line| line.starts_with("journal: "));
+        lines.sort_by_key(|line| is_journal_line(line));
         let text = format!("held: {}", lines.join("; "));
         let next = format!("windlass recover {run:#}");
         return vec![Need {
@@ -258,7 +259,8 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
 
 fn stuck(watched: &WatchedRun, now: Timestamp) -> Option<Need> {
     let state = &watched.view.state;
-    let (step, why) = watched.at(now).trouble()?;
+    let (step, trouble) = watched.at(now).trouble()?;
+    let why = trouble.to_string();
     let key = stuck_key(watched, step.command);
     let next = explain_command(state);
     let Some(why) = watched

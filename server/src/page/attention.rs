@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use windlass_runner::approval::holds_start;
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::format;
+use windlass_runner::report::run_option::{OptionPurpose, RunOption};
 
 use super::controls::RunForms;
 use super::glance::StateLabel;
@@ -58,12 +59,11 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Markup {
 fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Markup {
     let run = forms.run;
     let explanation = explain(&tracker.details(run), None);
-    // Skipping a step and the like need the whole picture, which is on the run's page.
-    let helping = ["retry", "resume"].map(|verb| format!(" {verb} {:#}", run.state().run));
-    let helps = |option: &&String| {
-        !option.starts_with("windlass ") || helping.iter().any(|words| option.contains(words))
-    };
-    let options = explanation.options.iter().filter(helps).take(COMMANDS);
+    let options = explanation
+        .options
+        .iter()
+        .filter(|option| is_first_aid(option))
+        .take(COMMANDS);
     let is_proposal =
         run.state().paused.as_ref().is_some_and(holds_start) && !run.state().awaits_recovery();
     html! {
@@ -92,5 +92,13 @@ fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Markup {
         }
         (forms.commands(options))
         div.controls id={ "controls-" (run.state().run) } { (forms.remedies(&explanation.options)) }
+    }
+}
+
+/// Skipping a step and the like need the whole picture, which is on the run's page.
+fn is_first_aid(option: &RunOption) -> bool {
+    match option.purpose {
+        OptionPurpose::Resume | OptionPurpose::RetryStep(_) | OptionPurpose::RetryCluster => true,
+        OptionPurpose::Approve | OptionPurpose::Other => !option.runs_windlass(),
     }
 }

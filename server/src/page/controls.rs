@@ -9,6 +9,7 @@ use windlass_engine::view::GateView;
 use windlass_engine::{CommandId, RunId};
 use windlass_runner::approval::{ApprovalSubject, holds_start};
 use windlass_runner::report::fleet::FleetTable;
+use windlass_runner::report::run_option::{OptionPurpose, RunOption};
 use windlass_runner::{Failure, can_only_end, is_watch};
 use windlass_workflows::fleet::ClusterAction;
 
@@ -174,10 +175,10 @@ impl RunForms<'_> {
     }
 
     /// Commands to paste. Under a rule they are refused without a token, so it says that.
-    pub(super) fn commands<'o>(&self, options: impl Iterator<Item = &'o String>) -> Markup {
-        let options: Vec<&String> = options.collect();
-        let steers = self.run.state().ended.is_none()
-            && options.iter().any(|it| it.starts_with("windlass "));
+    pub(super) fn commands<'o>(&self, options: impl Iterator<Item = &'o RunOption>) -> Markup {
+        let options: Vec<&RunOption> = options.collect();
+        let steers =
+            self.run.state().ended.is_none() && options.iter().any(|it| it.runs_windlass());
         html! {
             (widgets::commands(options.into_iter()))
             @if steers && self.rights.rule.applies() {
@@ -227,15 +228,14 @@ impl RunForms<'_> {
     }
 
     /// The controls that get a halted or failing run going. `options` are those of `explain`.
-    pub(super) fn remedies(&self, options: &[String]) -> Markup {
+    pub(super) fn remedies(&self, options: &[RunOption]) -> Markup {
         let state = self.run.state();
         let steps = self.run.watched.at(self.time.now).steps();
         // `explain` offers a retry only where the engine would accept it.
         let retries = steps.iter().filter_map(|step| {
-            let command = format!("windlass retry {:#} {} ", state.run, step.command.0);
-            let command = self.run.watched.hints.complete(&command);
-            let option = options.iter().find(|option| option.starts_with(&command))?;
-            let (_, effect) = option.split_once("    ")?;
+            let retry = OptionPurpose::RetryStep(step.command);
+            let option = options.iter().find(|option| option.purpose == retry)?;
+            let effect = option.effect.as_ref()?;
             let effect = format!("Step {} ({}): {effect}.", step.command, step.summary);
             Some((step.command, effect))
         });
@@ -258,7 +258,7 @@ impl RunForms<'_> {
     }
 
     /// Every control of an open run.
-    pub(super) fn all(&self, options: &[String]) -> Markup {
+    pub(super) fn all(&self, options: &[RunOption]) -> Markup {
         let state = self.run.state();
         let operates = self.rights.require(Role::Operator).is_ok();
         let cancel = if is_watch(state) { &END_WATCH } else { &CANCEL };

@@ -5,6 +5,7 @@ use windlass_engine::RunStatus;
 use windlass_engine::view::StepState;
 use windlass_runner::approval::holds_start;
 use windlass_runner::report::cause::Situation;
+use windlass_runner::report::cause::StepTrouble;
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::watch::WatchStatus;
 
@@ -73,11 +74,10 @@ impl StateLabel {
             ("blocked", "red")
         } else if state.cancelling {
             ("cancelling", "grey")
-        } else if let Some((_, why)) = situation.trouble() {
-            if why.starts_with("stuck") {
-                ("stuck", "red")
-            } else {
-                ("overdue", "amber")
+        } else if let Some((_, trouble)) = situation.trouble() {
+            match trouble {
+                StepTrouble::Stuck { .. } => ("stuck", "red"),
+                StepTrouble::Overdue { .. } => ("overdue", "amber"),
             }
         } else if view.current().any(|step| is_retry_due(step.state)) {
             ("retrying", "amber")

@@ -10,6 +10,7 @@ use windlass_runner::report::forecast::{ExpectedStep, Forecast};
 use windlass_runner::report::parked;
 use windlass_runner::report::result::{follow_up, result};
 use windlass_runner::report::run_details::RunDetails;
+use windlass_runner::report::run_option::{OptionPurpose, RunOption};
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::status::decided;
 
@@ -42,9 +43,7 @@ pub(super) fn tab(
     } else {
         details.watch_status()
     };
-    let works = |option: &&String| {
-        !(has_rule && option.starts_with("windlass ") && option.contains(" approve "))
-    };
+    let works = |option: &&RunOption| !(has_rule && option.purpose == OptionPurpose::Approve);
     html! {
         div #columns.columns {
             div #primary {

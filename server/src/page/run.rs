@@ -6,6 +6,7 @@ use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::list::subject;
 use windlass_runner::report::parent::fleet_of;
+use windlass_runner::report::run_option::RunOption;
 use windlass_runner::{is_watch, labels};
 
 use super::controls::{RefusedForm, RunForms};
@@ -105,7 +106,7 @@ pub(super) fn content(
     Ok(content)
 }
 
-fn heading(forms: &RunForms<'_>, options: &[String], fleet: Option<&FleetTable>) -> Markup {
+fn heading(forms: &RunForms<'_>, options: &[RunOption], fleet: Option<&FleetTable>) -> Markup {
     let run = forms.run;
     let state = run.state();
     let by = &run.watched.view.by;

@@ -10,6 +10,7 @@ use windlass_runner::report::explain::explain;
 use windlass_runner::report::forecast::{Forecast, WindowOutlook, ends_about};
 use windlass_runner::report::hints::Hints;
 use windlass_runner::report::list::subject;
+use windlass_runner::report::run_option::RunOption;
 use windlass_runner::report::{change, format, rollout};
 use windlass_runner::{Failure, labels, local_time};
 use windlass_workflows::hosted::UNFINISHED;
@@ -205,18 +206,18 @@ pub(super) fn temporary_changes(state: &OpenRun, hints: &Hints, limit: usize) ->
 }
 
 /// The options of `explain`: commands to type with their effects, and advice.
-pub(super) fn commands<'a>(options: impl Iterator<Item = &'a String>) -> Markup {
+pub(super) fn commands<'a>(options: impl Iterator<Item = &'a RunOption>) -> Markup {
     html! {
         ul.commands {
             @for option in options {
                 li {
-                    @if let Some((command, effect)) = option.split_once("    ") {
-                        code.command { (text::verbatim(command)) }
+                    @if let Some(effect) = &option.effect {
+                        code.command { (text::verbatim(&option.text)) }
                         small { (text::shown(effect)) }
-                    } @else if option.starts_with("windlass ") {
-                        code.command { (text::verbatim(option)) }
+                    } @else if option.runs_windlass() {
+                        code.command { (text::verbatim(&option.text)) }
                     } @else {
-                        p { (text::shown(option)) }
+                        p { (text::shown(&option.text)) }
                     }
                 }
             }

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use windlass_activities::hosted::checks::HostedCheck;
-use windlass_activities::preflight::{Check, CheckVerdict, catalogue};
+use windlass_activities::hosted::checks::HOSTED_CHECKS;
+use windlass_activities::preflight::{CHECKS, Check, CheckScope, CheckVerdict};
 use windlass_sim::api::Verb;
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::hosted::HostedShape;
@@ -157,10 +157,28 @@ fn each_hazard_without_a_check_has_a_source_known_workflows_and_a_reason() {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct EmptyCells {
+    #[serde(default)]
     checks: Vec<String>,
+    /// Adds the checks of the updates that have one of these scopes, apart from `except`.
+    #[serde(default)]
+    scopes: Vec<CheckScope>,
+    #[serde(default)]
+    except: Vec<String>,
     /// Workflows, or groups of them.
     not_in: Vec<String>,
     because: String,
+}
+
+impl EmptyCells {
+    fn ids(&self) -> Vec<String> {
+        let mut ids = self.checks.clone();
+        for row in CHECKS {
+            if self.scopes.contains(&row.scope) && self.except.iter().all(|id| id != row.id) {
+                ids.push(row.id.to_owned());
+            }
+        }
+        ids
+    }
 }
 
 /// The cells that have a reason, as (check, workflow).
@@ -170,13 +188,13 @@ fn explained() -> BTreeSet<(String, String)> {
     } = read_reasons();
     let mut cells = BTreeSet::new();
     for row in &reasons {
-        assert!(!row.because.is_empty(), "{:?}", row.checks);
+        assert!(!row.because.is_empty(), "{:?}", row.ids());
         for name in &row.not_in {
             let workflows = groups
                 .get(name)
                 .map_or(std::slice::from_ref(name), Vec::as_slice);
             for workflow in workflows {
-                cells.extend(row.checks.iter().map(|id| (id.clone(), workflow.clone())));
+                cells.extend(row.ids().into_iter().map(|id| (id, workflow.clone())));
             }
         }
     }
@@ -197,8 +215,10 @@ async fn each_workflow_runs_each_check_or_has_a_reason() {
         let ids = checks.into_iter().map(|check| check.id);
         filled.extend(ids.map(|id| (id, workflow.name.to_owned())));
     }
-    let ids: BTreeSet<String> = (catalogue().into_iter().map(|check| check.id))
-        .chain(HostedCheck::ALL.iter().map(|check| check.id.to_owned()))
+    let ids: BTreeSet<String> = CHECKS
+        .iter()
+        .chain(HOSTED_CHECKS)
+        .map(|row| row.id.to_owned())
         .chain(filled.iter().map(|(id, _)| id.clone()))
         .collect();
     let row = |id: &String| {

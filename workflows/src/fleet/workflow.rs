@@ -21,6 +21,7 @@ use super::progress::{
     MemberState,
 };
 use super::report::{self, FleetReport};
+use crate::patch::Patch;
 
 pub const FLEET: &str = "fleet";
 
@@ -135,7 +136,7 @@ impl FleetRun {
         let must_wait = !self.withdrawing.is_empty()
             || decision == FleetDecision::Finish
                 && !self.steps.is_empty()
-                && self.ctx.patched("outlast-children");
+                && self.ctx.patched(Patch::OutlastChildren.id());
         let goes_on = matches!(
             decision,
             FleetDecision::Start(_) | FleetDecision::AskForWave(_)
@@ -143,7 +144,7 @@ impl FleetRun {
         let is_held = !must_wait
             && goes_on
             && is_wave_held(&self.progress)
-            && self.ctx.patched_onward("overdue-holds-wave");
+            && self.ctx.patched_onward(Patch::OverdueHoldsWave.id());
         if must_wait
             || is_held
                 && self
@@ -166,7 +167,7 @@ impl FleetRun {
         let open: Vec<usize> = (0..members.len())
             .filter(|index| members[*index].open_run().is_some())
             .collect();
-        if open.is_empty() || !self.ctx.patched("withdraw-children") {
+        if open.is_empty() || !self.ctx.patched(Patch::WithdrawChildren.id()) {
             return Ok(());
         }
         for index in open {
@@ -256,7 +257,9 @@ impl FleetRun {
             // A patch for each run, so that a fleet with an earlier build's skip gets it too.
             if wanted.action == ClusterAction::Skip
                 && let Some(run) = self.progress.members[index].open_run()
-                && self.ctx.patched(&format!("withdraw-{run:#}"))
+                && self
+                    .ctx
+                    .patched(&format!("{}-{run:#}", Patch::WithdrawSkippedRun.id()))
             {
                 self.withdraw(index);
             } else {
@@ -294,11 +297,14 @@ impl FleetRun {
         let cluster = member.name.clone();
         let step: Awaited<MemberEvent> = match (&member.state, member.run) {
             (MemberState::Starting, Some(run)) => {
-                let earlier = member.earlier_runs.last().copied();
+                let mut follows = member.earlier_runs.last().copied();
+                if follows.is_some() && !ctx.patched_onward(Patch::ContinueRuns.id()) {
+                    follows = None;
+                }
                 let start = StartChild {
                     cluster,
                     run,
-                    follows: earlier.filter(|_| ctx.patched_onward("continue-runs")),
+                    follows,
                     plan: member.plan.clone(),
                 };
                 Box::pin(start_child(ctx, start))

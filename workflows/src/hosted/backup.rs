@@ -15,7 +15,7 @@ use super::etcd_snapshot::{SNAPSHOT_ACTIVITIES, take_snapshot};
 use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest};
 use super::velero::{BACKUP_ACTIVITIES, take_backup};
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
 use crate::run::{Basis, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -53,7 +53,10 @@ pub(crate) const HOSTED_BACKUP: Declaration = Declaration {
         })],
     ],
     scope: RoleScope::Hosted,
+    input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedBackup>()?.settings.into()),
+    goal: None,
+    inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, hosted_backup),
 };
 

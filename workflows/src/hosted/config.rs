@@ -7,12 +7,14 @@ use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::pools::PoolChoice;
 use windlass_activities::update::health::HealthProbes;
 use windlass_cluster::HostedName;
-use windlass_engine::WorkflowResult;
+use windlass_engine::{Json, WorkflowResult};
 
 use super::rollout::{Pace, PoolRollout};
 use super::settings::HostedSettings;
 use super::steps::HostedRun;
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::goal::Goal;
+use crate::inheritance::{HostedRollout, InheritsFrom, RolloutTarget};
 use crate::run::Run;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -66,9 +68,26 @@ pub(crate) const HOSTED_CONFIG: Declaration = Declaration {
         })],
     ],
     scope: RoleScope::Hosted,
+    input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedConfig>()?.into()),
+    goal: Some(goal_of),
+    inherits_from: Some(InheritsFrom::Rollout(rollout_of)),
     register: |declaration, registry| declaration.bind(registry, hosted_config),
 };
+
+fn goal_of(input: &Json) -> serde_json::Result<Goal> {
+    let input: HostedConfig = input.to()?;
+    Ok(Goal::HostedConfig(Box::new(input.check())))
+}
+
+fn rollout_of(input: &Json) -> serde_json::Result<HostedRollout> {
+    let input: HostedConfig = input.to()?;
+    Ok(HostedRollout {
+        cluster: input.settings.cluster,
+        pools: input.pools,
+        target: RolloutTarget::Changes(input.changes),
+    })
+}
 
 async fn hosted_config(run: Run, input: HostedConfig) -> WorkflowResult<HostedConfigReport> {
     let run = HostedRun::new(run, &input.settings);

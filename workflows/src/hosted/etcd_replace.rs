@@ -17,7 +17,7 @@ use super::etcd_steps::{self, await_healthy, await_repair, failed_repair_task, l
 use super::settings::HostedSettings;
 use super::steps::HostedRun;
 use super::suspension;
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
 use crate::run::{Basis, Clearance, Opening, Rank, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -55,7 +55,10 @@ pub(crate) const HOSTED_ETCD_REPLACE: Declaration = Declaration {
         })],
     ],
     scope: RoleScope::Hosted,
+    input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedEtcdReplace>()?.settings.into()),
+    goal: None,
+    inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, hosted_etcd_replace),
 };
 

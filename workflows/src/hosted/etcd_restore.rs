@@ -22,7 +22,7 @@ use super::restart::RESTART_ACTIVITIES;
 use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest};
 use super::suspension;
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
 use crate::run::{Basis, Rank, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -60,7 +60,10 @@ pub(crate) const HOSTED_ETCD_RESTORE: Declaration = Declaration {
         })],
     ],
     scope: RoleScope::Hosted,
+    input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedEtcdRestore>()?.into()),
+    goal: None,
+    inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, hosted_etcd_restore),
 };
 

@@ -19,7 +19,8 @@ use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
 use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest, p90, was_shown};
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::patch::Patch;
 use crate::run::{Basis, Change, Opening, Rank, Reverted, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -57,7 +58,10 @@ pub(crate) const HOSTED_POOL_REPLACE: Declaration = Declaration {
         })],
     ],
     scope: RoleScope::Hosted,
+    input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedPoolReplace>()?.settings.into()),
+    goal: None,
+    inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, hosted_pool_replace),
 };
 
@@ -287,7 +291,7 @@ impl PoolReplacement<'_> {
         let what = format!("{DELETE_POOL} {}", input.pool);
         // The step itself checks both pools.
         let deletion = run.disruption("delete-pool", &what, p90(AwaitNodePoolGone::TIME));
-        let basis = if run.patched_onward("pool-deletion-in-window") {
+        let basis = if run.patched_onward(Patch::PoolDeletionInWindow) {
             Basis::Nothing
         } else {
             Basis::Checks(Opening::default(), run.now())

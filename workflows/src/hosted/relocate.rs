@@ -20,8 +20,9 @@ use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest};
 use super::suspension;
 use super::velero::{self, BACKUP_ACTIVITIES, RESTORE_ACTIVITIES};
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
-use crate::run::{Basis, CANCEL_BEFORE_START, Change, Rank, Reverted, Run};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::patch::Patch;
+use crate::run::{Basis, Change, Rank, Reverted, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedMove {
@@ -61,7 +62,10 @@ pub(crate) const HOSTED_MOVE: Declaration = Declaration {
         ],
     ],
     scope: RoleScope::HostedDeleted,
+    input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedMove>()?.into()),
+    goal: None,
+    inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, hosted_move),
 };
 
@@ -133,7 +137,7 @@ async fn check(run: &HostedRun, input: &HostedMove) -> WorkflowResult<MoveSurvey
     settings
         .refuse_interference_on(run, survey.target.clone(), HostedChange::Arrival)
         .await?;
-    if run.patched("interference") {
+    if run.patched(Patch::Interference) {
         let cluster = run.target();
         settings.require(&run.step(FindChangingMachines { cluster }).await?)?;
     }
@@ -217,7 +221,7 @@ impl Move {
         // An agent whose ClusterDeployment is missing would be unbound.
         parts.extend(self.survey.hosts.clone().map(RestorePart::Hosts));
         let mut evidence = velero::restore_paused(run, target, &backup, parts).await?;
-        if run.patched("target-accepts") {
+        if run.patched(Patch::TargetAccepts) {
             let target = target.clone();
             evidence.push(run.step(AwaitTargetAccepts { target }).await?);
         }
@@ -282,7 +286,7 @@ impl Move {
         let (resumed, may_have_begun) = run.step(resume).approved(approval).traced().await;
         // Only a permanent failure, or a cancel that came first, proves that it had no effect.
         let has_failed = matches!(resumed, Err(WorkflowError::Activity { .. }));
-        if !has_failed && (may_have_begun || !run.patched_onward(CANCEL_BEFORE_START)) {
+        if !has_failed && (may_have_begun || !run.patched_onward(Patch::CancelBeforeStart)) {
             self.retire_source()?;
         }
         resumed.map(|_| run.mark_reverted(COPY))

@@ -11,7 +11,7 @@ use windlass_engine::WorkflowResult;
 
 use super::settings::HostedSettings;
 use super::steps::{HostedRun, p90};
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
 use crate::run::{Basis, Clearance, Opening, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -43,7 +43,10 @@ pub(crate) const HOSTED_RESTART: Declaration = Declaration {
         })],
     ],
     scope: RoleScope::Hosted,
+    input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedRestart>()?.settings.into()),
+    goal: None,
+    inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, hosted_restart),
 };
 

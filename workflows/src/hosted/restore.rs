@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::backup::UnpauseScope;
-use windlass_activities::hosted::checks::HostedCheck;
+use windlass_activities::hosted::checks;
 use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{
@@ -20,7 +20,8 @@ use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest};
 use super::suspension;
 use super::velero::{self, RESTORE_ACTIVITIES};
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::patch::Patch;
 use crate::run::{Basis, Clearance, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -52,7 +53,10 @@ pub(crate) const HOSTED_RESTORE: Declaration = Declaration {
         })],
     ],
     scope: RoleScope::HostedDeleted,
+    input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedRestore>()?.settings.into()),
+    goal: None,
+    inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, hosted_restore),
 };
 
@@ -93,7 +97,7 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
         run.note(task);
     }
     if let HostedRemoval::ByOperator { uid } = survey.removal.clone()
-        && run.patched("deletion-lifts-pauses")
+        && run.patched(Patch::DeletionLiftsPauses)
     {
         let cluster = run.target();
         run.step(LiftDeletionPauses { cluster, uid })
@@ -145,7 +149,7 @@ async fn compare_address(
     survey: &RestoreSurvey,
 ) -> WorkflowResult<Option<ApiAddress>> {
     let has_new_nodes = matches!(survey.removal, HostedRemoval::ByOperator { .. });
-    if has_new_nodes || !run.patched("api-address") {
+    if has_new_nodes || !run.patched(Patch::ApiAddress) {
         return Ok(None);
     }
     let compare = AwaitApiAddress {
@@ -214,7 +218,7 @@ async fn approve(
     let text = format!("{question}\n{}", survey.consequences.join("\n"));
     // An approval in advance gives up no claim, unless its check was accepted too.
     let mut accepted = input.settings.accepted_checks.iter();
-    let are_given_up = accepted.any(|one| one.check == HostedCheck::COPY.id);
+    let are_given_up = accepted.any(|one| one.check == checks::COPY.id);
     let lost = survey.lost_claims.iter().filter(|_| !are_given_up);
     let news: Vec<String> = lost.map(|claim| format!("claim {claim} is lost")).collect();
     let gate = format!("{verb}-{}", cluster.name);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use windlass_activities::hosted::HostedRef;
-use windlass_activities::hosted::checks::HostedCheck;
+use windlass_activities::hosted::checks;
 use windlass_activities::hosted::interference::{FindHostedInterference, HostedChange};
 use windlass_activities::preflight::{AcceptedCheck, PlanFindings};
 use windlass_activities::windows::Calendar;
@@ -13,6 +13,7 @@ use windlass_cluster::HostedName;
 use windlass_engine::{Json, WorkflowError, WorkflowResult};
 
 use crate::declaration::{Activities, cards};
+use crate::patch::Patch;
 use crate::plain::objections;
 use crate::run::{Extras, Run};
 
@@ -78,7 +79,7 @@ impl HostedSettings {
         cluster: HostedRef,
         change: HostedChange,
     ) -> WorkflowResult<()> {
-        if !run.patched("interference") {
+        if !run.patched(Patch::Interference) {
             return Ok(());
         }
         self.require(&run.step(FindHostedInterference { cluster, change }).await?)
@@ -87,8 +88,7 @@ impl HostedSettings {
     /// Fails if a check blocks that was not accepted, or if a pinned value has changed.
     pub(super) fn require(&self, findings: &PlanFindings) -> WorkflowResult<()> {
         let is_accepted = |id: &str| {
-            HostedCheck::acceptable(id).is_ok()
-                && self.accepted_checks.iter().any(|one| one.check == id)
+            checks::acceptable(id).is_ok() && self.accepted_checks.iter().any(|one| one.check == id)
         };
         let lines = objections(findings, is_accepted, &self.planned);
         if lines.is_empty() {

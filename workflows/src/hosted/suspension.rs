@@ -11,6 +11,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::steps::HostedRun;
 use crate::declaration::{Activities, cards};
+use crate::patch::Patch;
 use crate::run::{Basis, Change, Clearance, Opening, Rank, Reverted, Run};
 
 pub(super) const ACTIVITIES: &[Activities] = &[Activities::Always(cards! {
@@ -89,7 +90,7 @@ impl HostedRun {
                 self.step(scale(0)).starts_if(outage).await?;
             } else if let Some(clearance) = outage
                 && is_api
-                && self.patched_onward("api-stops-in-window")
+                && self.patched_onward(Patch::ApiStopsInWindow)
             {
                 let window = clearance.of_window_only();
                 self.step(scale(0)).starts(&window).await?;
@@ -127,7 +128,7 @@ impl HostedRun {
                 outcome => return outcome,
             };
             tries += 1;
-            if self.patched_onward("stopped-again") {
+            if self.patched_onward(Patch::StoppedAgain) {
                 match self.await_stopped_again(workloads).await {
                     // The step's own failure says more.
                     Ok(_) | Err(WorkflowError::Activity { .. }) => {}
@@ -227,7 +228,7 @@ async fn unpause(
     back: SetHostedPause,
     release: Option<String>,
 ) -> WorkflowResult<Reverted> {
-    if release.is_some() && run.patched_onward("pause-outlasts-a-request") {
+    if release.is_some() && run.patched_onward(Patch::PauseOutlastsARequest) {
         let cluster = back.cluster.clone();
         let now = match run.step(ReadHostedPause { cluster }).await {
             Err(WorkflowError::Activity { error, .. }) if error.code == "not-found" => None,

@@ -12,6 +12,7 @@ use windlass_engine::{Approval, WorkflowResult};
 
 use super::CLEAN_UP_GATE;
 use super::report::{follow_up, left_alone, question, router_stays, router_to_delete};
+use crate::patch::Patch;
 use crate::run::{Run, Step};
 
 /// Concurrent deletions. The cloud has only a few workers to tear load balancers down.
@@ -123,7 +124,7 @@ impl<'a> CleanUp<'a> {
     ) -> WorkflowResult<Vec<String>> {
         let Self { run, inventory, .. } = self;
         let mut lines = Vec::new();
-        if run.patched("kuryr-remains-reported") {
+        if run.patched(Patch::KuryrRemainsReported) {
             run.status("checking the addresses of services of type LoadBalancer");
             let report = run.step(ReportRemains {
                 cloud: self.cloud.clone(),

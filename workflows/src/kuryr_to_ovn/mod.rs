@@ -12,7 +12,9 @@ use windlass_activities::network::NetworkPlugin::{Kuryr, OvnKubernetes};
 use windlass_cluster::shell::quote;
 use windlass_engine::WorkflowResult;
 
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::goal::Goal;
+use crate::inheritance::InheritsFrom;
 use crate::network_migration::{Migration, NetworkMigrated, NetworkMigration, catch_up};
 use crate::run::Run;
 use crate::steps::backup;
@@ -112,7 +114,15 @@ pub(crate) const KURYR_TO_OVN: Declaration = Declaration {
         from: Kuryr,
         to: OvnKubernetes,
     },
+    input: InputForm::Own,
     options: |input| Ok(input.to::<KuryrMigration>()?.into()),
+    goal: Some(|_| {
+        Ok(Goal::Network {
+            from: Kuryr,
+            to: OvnKubernetes,
+        })
+    }),
+    inherits_from: Some(InheritsFrom::Migration),
     register: |declaration, registry| declaration.bind(registry, kuryr_to_ovn),
 };
 

@@ -5,7 +5,9 @@ use windlass_activities::network::NetworkPlugin::{OpenShiftSdn, OvnKubernetes};
 use windlass_engine::WorkflowResult;
 
 use super::{Migration, NetworkMigrated, NetworkMigration, adopt, live};
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::goal::Goal;
+use crate::inheritance::InheritsFrom;
 use crate::run::Run;
 use crate::steps::backup;
 use crate::steps::health_checks::{self, resume_health_checks};
@@ -65,6 +67,14 @@ pub(crate) const OVN_TO_SDN: Declaration = Declaration {
         from: OvnKubernetes,
         to: OpenShiftSdn,
     },
+    input: InputForm::Own,
     options: |input| Ok(input.to::<NetworkMigration>()?.into()),
+    goal: Some(|_| {
+        Ok(Goal::Network {
+            from: OvnKubernetes,
+            to: OpenShiftSdn,
+        })
+    }),
+    inherits_from: Some(InheritsFrom::Migration),
     register: |declaration, registry| declaration.bind(registry, ovn_to_sdn),
 };

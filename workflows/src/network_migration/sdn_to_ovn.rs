@@ -4,7 +4,9 @@ use windlass_activities::network::NetworkPlugin::{OpenShiftSdn, OvnKubernetes};
 use windlass_engine::WorkflowResult;
 
 use super::{Migration, NetworkMigrated, NetworkMigration, adopt, live};
-use crate::declaration::{Declaration, RoleScope};
+use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::goal::Goal;
+use crate::inheritance::InheritsFrom;
 use crate::run::Run;
 use crate::steps::backup;
 use crate::steps::health_checks::{self, resume_health_checks};
@@ -58,6 +60,14 @@ pub(crate) const SDN_TO_OVN: Declaration = Declaration {
         from: OpenShiftSdn,
         to: OvnKubernetes,
     },
+    input: InputForm::Own,
     options: |input| Ok(input.to::<NetworkMigration>()?.into()),
+    goal: Some(|_| {
+        Ok(Goal::Network {
+            from: OpenShiftSdn,
+            to: OvnKubernetes,
+        })
+    }),
+    inherits_from: Some(InheritsFrom::Migration),
     register: |declaration, registry| declaration.bind(registry, sdn_to_ovn),
 };

@@ -8,7 +8,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 use super::central::Central;
 use super::disks::Host;
 use super::{CentralChanged, CentralSettings};
-use crate::declaration::{Declaration, RoleScope};
+use crate::declaration::{Declaration, InputForm, RoleScope};
 use crate::run::Run;
 
 /// Adds a member.
@@ -87,6 +87,9 @@ pub(crate) const OVN_CENTRAL_ADD: Declaration = Declaration {
     summary: "add a node to Kube-OVN's ovn-central, in both databases",
     activities: &[super::ACTIVITIES],
     scope: RoleScope::KubeOvn,
+    input: InputForm::Own,
     options: |input| Ok(input.to::<OvnCentralAdd>()?.settings.into()),
+    goal: None,
+    inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, ovn_central_add),
 };

@@ -16,6 +16,7 @@ use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 
 use super::clients::{list_clients, update_client};
 use super::{CentralChanged, CentralSettings, Pins, UNFINISHED_KEY};
+use crate::patch::Patch;
 use crate::run::{Basis, Clearance, Disruption, Opening, Run, Step};
 
 /// P90 for a member to leave or join.
@@ -290,7 +291,7 @@ async fn refuse_blockers(
     run.status("checking ovn-central before anything is changed");
     let report = run.step(wanted.clone()).await?;
     let mut blockers = report.findings().blockers(&settings.accepted_checks);
-    if run.patched("interference") {
+    if run.patched(Patch::Interference) {
         let namespace = report.namespace();
         let found = run.step(FindCentralInterference { namespace }).await?;
         blockers.extend(found.blockers(&settings.accepted_checks));

@@ -11,13 +11,11 @@ use windlass_cluster::hosts::HostAccess;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::central::Central;
+use crate::patch::Patch;
 use crate::run::{Change, Rank, Reverted};
 
 /// The key that records the pods that reach disks.
 const HOST_PODS: &str = "host-pods";
-
-/// Marks the runs that test the Raft ports.
-const RAFT_PORTS: &str = "raft-ports";
 
 pub(super) struct Host {
     pub(super) node: NodeName,
@@ -32,7 +30,7 @@ impl Central<'_> {
         let node = &host.node;
         // A node that replaces itself gives up its database files when it leaves.
         if self.found.all_leaving().any(|old| old.node == *node) {
-            if run.patched(RAFT_PORTS) {
+            if run.patched(Patch::RaftPorts) {
                 self.inspect(host).await?;
             }
             return Ok(false);
@@ -42,7 +40,7 @@ impl Central<'_> {
             return Ok(false);
         }
         if self.settings.move_stale {
-            if self.settings.windows.is_some() && run.patched("window-before-first-change") {
+            if self.settings.windows.is_some() && run.patched(Patch::WindowBeforeFirstChange) {
                 return Ok(true);
             }
             return self.move_files_aside(host).await.map(|()| false);
@@ -66,7 +64,7 @@ impl Central<'_> {
         let node = &host.node;
         run.status(format!("checking the disk of {node} for old databases"));
         let mut peers = Vec::new();
-        if run.patched(RAFT_PORTS) {
+        if run.patched(Patch::RaftPorts) {
             peers = self.peers_at_join();
         }
         let look = run.step(LookAtDirectory {

@@ -13,7 +13,8 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::central::Central;
 use super::{CentralChanged, CentralSettings};
-use crate::declaration::{Declaration, RoleScope};
+use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::patch::Patch;
 use crate::run::{Clearance, Run};
 
 /// Removes a member.
@@ -131,7 +132,7 @@ impl Central<'_> {
         let mut rest = self.node_ips.iter().filter(|it| self.stays(**it)).count();
         // Earlier runs took for granted that `NODE_IPS` has the one member that leaves.
         let assumed = self.node_ips.len().saturating_sub(1);
-        if rest != assumed && !self.run.patched("count-staying-members") {
+        if rest != assumed && !self.run.patched(Patch::CountStayingMembers) {
             rest = assumed;
         }
         let question = question(old, &self.found.along, rest);
@@ -162,7 +163,10 @@ pub(crate) const OVN_CENTRAL_REMOVE: Declaration = Declaration {
     summary: "remove a node from Kube-OVN's ovn-central, in both databases",
     activities: &[super::ACTIVITIES],
     scope: RoleScope::KubeOvn,
+    input: InputForm::Own,
     options: |input| Ok(input.to::<OvnCentralRemove>()?.settings.into()),
+    goal: None,
+    inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, ovn_central_remove),
 };
 

@@ -8,7 +8,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::central::Central;
 use super::{CentralChanged, CentralSettings};
-use crate::declaration::{Declaration, RoleScope};
+use crate::declaration::{Declaration, InputForm, RoleScope};
 use crate::run::Run;
 
 /// Moves one member of the Raft clusters of both OVN databases to another node. No node reboots.
@@ -66,7 +66,10 @@ pub(crate) const OVN_CENTRAL_REPLACE: Declaration = Declaration {
     summary: "replace a node of Kube-OVN's ovn-central",
     activities: &[super::ACTIVITIES],
     scope: RoleScope::KubeOvn,
+    input: InputForm::Own,
     options: |input| Ok(input.to::<OvnCentralReplace>()?.settings.into()),
+    goal: None,
+    inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, ovn_central_replace),
 };
 

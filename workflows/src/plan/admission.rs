@@ -11,7 +11,6 @@ use serde::Deserialize as _;
 use serde_json::Value;
 use windlass_activities::hosted::PeerContext;
 use windlass_activities::preflight::{AcceptedCheck, Check, CheckVerdict};
-use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::update::control_plane::RequestUpdate;
 use windlass_activities::update::enforce_pause::HELD_BY;
 use windlass_cluster::{Cluster, DryRunVerdict, DryRunWrite};
@@ -20,7 +19,7 @@ use windlass_engine::{Effect, Registry};
 
 use super::hooks::is_hook;
 use super::oracle::Draft;
-use super::predicted::{is, predicted};
+use super::predicted::{is, is_unknown_until_hop, predicted};
 use crate::catalogue;
 
 /// The id of the check, for `--accept-check`.
@@ -83,9 +82,9 @@ fn trials<'a>(steps: &[&'a ActivityRequest], registry: &Registry) -> Vec<Trial<'
     let mut is_under_way = false;
     let mut follows_hop = false;
     for step in steps.iter().filter(|step| step.class != Effect::Observe) {
-        let is_sendable = !step.summary.ends_with(UNKNOWN_UNTIL_HOP)
+        let is_sendable = !is_unknown_until_hop(step)
             && !(step.input.to::<Value>()).is_ok_and(|input| names_peer(&input));
-        let is_final = step.class.needs_outcome_check() && !is_hook(&step.summary);
+        let is_final = step.class.needs_outcome_check() && !is_hook(step);
         for line in registry.requests(&step.activity, &step.input) {
             let write = DryRunWrite::parse(&line).filter(|_| is_sendable);
             let deletes = write.as_ref().is_some_and(DryRunWrite::is_deletion);

@@ -82,7 +82,7 @@ fn well_known(asked: &ActivityRequest) -> Option<String> {
 
 fn is_severe(asked: &ActivityRequest) -> bool {
     let is_final = matches!(asked.class, Effect::Once | Effect::Irreversible);
-    is_final && !is_hook(&asked.summary)
+    is_final && !is_hook(asked)
         || is::<DrainNode>(asked)
         || is::<DrainHostedNodes>(asked)
         || is::<PrepareMigration>(asked)
@@ -103,7 +103,7 @@ fn summed_up(steps: &[(usize, &PlannedStep)]) -> Option<Commitment> {
         1 => remarks.push("1 more step follows".to_owned()),
         more => remarks.push(format!("{more} more steps follow")),
     }
-    let verb = if is_hook(action) { "runs" } else { "will" };
+    let verb = if step.is_of_hook() { "runs" } else { "will" };
     let does = if remarks.is_empty() {
         format!("{verb} {action}")
     } else {

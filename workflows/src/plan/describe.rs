@@ -6,9 +6,9 @@ use windlass_activities::operators::{Forecast, ForecastOperators};
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::ovn::list;
 use windlass_activities::preflight::{Check, Preflight};
-use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
+use windlass_activities::update::estimate::Estimated;
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::round::AwaitRound;
@@ -17,24 +17,27 @@ use windlass_activities::windows::{FindWindow, Placement};
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, WorkflowError};
 
-use super::hooks::{is_hook, never_run};
-use super::predicted::{is, predicted, results};
+use super::hooks::never_run;
+use super::predicted::{is, is_unknown_until_hop, predicted, results};
+use super::reworded::reworded_from;
 use super::sources::{PlanSources, activities, from_results, is_step, outage};
 use super::waits::{long_pause, pause, wait_for_window};
 use super::{PlacedStep, Plan, PlanScope, PlannedStep};
 use crate::duration::format_duration;
 use crate::run::ROUND_CHECKS;
+use crate::run::hooks::is_change_of_hook;
 use crate::steps::control_plane::PREPARATION;
 
 /// Builds a plan. Pure.
 pub fn plan(sources: &PlanSources<'_>) -> Plan {
+    let (steps, listed) = steps(sources);
     let mut plan = Plan {
         workflow: sources.workflow.to_owned(),
         cluster: sources.cluster.to_owned(),
         facts: facts(sources),
         nodes: sources.inventory.nodes.clone(),
         operators: from_results::<ForecastOperators, _>(sources, |it: Forecast| it.table()),
-        steps: steps(sources),
+        steps,
         calendar: sources.draft.options.windows.clone(),
         placements: placements(sources),
         restores: restores(sources),
@@ -45,7 +48,7 @@ pub fn plan(sources: &PlanSources<'_>) -> Plan {
         input_digest: blake3::hash(sources.input.to_string().as_bytes()).to_hex()[..16].to_owned(),
         ..Plan::default()
     };
-    plan.scope = PlanScope::of(sources, &plan);
+    plan.scope = PlanScope::of(sources, &plan, &listed);
     plan.digest = plan.digest_of_content();
     plan
 }
@@ -144,7 +147,7 @@ fn each_once(mut lines: Vec<String>) -> Vec<String> {
 /// and only updates have hops.
 fn reckoned_from(sources: &PlanSources<'_>) -> Vec<String> {
     let is_update = [crate::CLUSTER_UPDATE, crate::EUS_UPDATE].contains(&sources.workflow);
-    let counts = |line: &&String| is_update || !line.starts_with("control plane");
+    let counts = |line: &&String| is_update || !Estimated::Hop.is_subject_of(line);
     let all = sources.estimates.source.iter().filter(counts).cloned();
     all.filter(|_| reboots_nodes(sources)).collect()
 }
@@ -357,16 +360,21 @@ const UNFINISHED_KEY: [&str; 3] = [
 ];
 
 fn restores(sources: &PlanSources<'_>) -> Vec<String> {
-    let held = sources.draft.steps().iter().filter_map(|timed| {
+    let mut held = Vec::new();
+    let mut of_hooks = Vec::new();
+    for timed in sources.draft.steps() {
         let DryRunStep::Hold { key, text } = &timed.what else {
-            return None;
+            continue;
         };
         // An unfinished change stays pending; it is not reverted.
         let is_unfinished =
             UNFINISHED_KEY.contains(&key.as_str()) || key.starts_with(crate::hosted::UNFINISHED);
-        (!is_unfinished && !crate::is_request(key)).then(|| text.clone())
-    });
-    let (of_hooks, mut held): (Vec<_>, _) = held.partition(|text| is_hook(text));
+        if is_change_of_hook(key) {
+            of_hooks.push(text.clone());
+        } else if !is_unfinished && !crate::is_request(key) {
+            held.push(text.clone());
+        }
+    }
     held.extend(each_once(of_hooks));
     let options = &sources.draft.options;
     // These pause the same health checks for each disruptive step.
@@ -377,7 +385,10 @@ fn restores(sources: &PlanSources<'_>) -> Vec<String> {
 }
 
 /// The steps shown to users: writes, waits and checks. Omits short reads and sleeps.
-fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
+///
+/// Also returns the activities among them, each with the index of its step.
+fn steps<'a>(sources: &PlanSources<'a>) -> (Vec<PlannedStep>, Vec<(usize, &'a ActivityRequest)>) {
+    let mut listed = Vec::new();
     let mut steps: Vec<PlannedStep> = Vec::new();
     for (timed, spread) in sources.draft.steps().iter().zip(&sources.draft.spreads) {
         match &timed.what {
@@ -385,6 +396,7 @@ fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
             DryRunStep::Gate { gate, .. } if gate.starts_with("deadline-") => {}
             DryRunStep::Gate { gate, .. } => steps.push(PlannedStep {
                 summary: format!("gate {gate}"),
+                reworded_from: None,
                 class: Effect::Observe,
                 gate: Some(gate.clone()),
                 requests: Vec::new(),
@@ -405,37 +417,45 @@ fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
             // A pool that ends after its first window is waited for twice.
             DryRunStep::Activity { asked, .. }
                 if is::<AwaitRound>(asked)
-                    && (steps.last()).is_some_and(|last| last.summary == asked.summary) => {}
+                    && steps.last().is_some_and(|last| repeats(asked, last)) => {}
             DryRunStep::Activity { asked, .. } if is_silence_upkeep(asked, &steps) => {}
-            DryRunStep::Activity { asked, .. } if is_step(asked) => steps.push(PlannedStep {
-                summary: asked.summary.clone(),
-                class: asked.class,
-                gate: asked.approval.clone(),
-                requests: requests(sources, asked),
-                p50_seconds: spread.p50_seconds,
-                p90_seconds: spread.p90_seconds,
-                expected_at: Some(timed.begins),
-            }),
+            DryRunStep::Activity { asked, .. } if is_step(asked) => {
+                listed.push((steps.len(), asked));
+                steps.push(PlannedStep {
+                    summary: asked.summary.clone(),
+                    reworded_from: reworded_from(&asked.activity, &asked.input, &asked.summary),
+                    class: asked.class,
+                    gate: asked.approval.clone(),
+                    requests: requests(sources, asked),
+                    p50_seconds: spread.p50_seconds,
+                    p90_seconds: spread.p90_seconds,
+                    expected_at: Some(timed.begins),
+                });
+            }
             DryRunStep::Activity { .. }
             | DryRunStep::Sleep
             | DryRunStep::Hold { .. }
             | DryRunStep::GiveBack { .. } => {}
         }
     }
-    steps
+    (steps, listed)
+}
+
+fn repeats(asked: &ActivityRequest, step: &PlannedStep) -> bool {
+    let released = reworded_from(&asked.activity, &asked.input, &asked.summary);
+    step.released_summary() == released.as_deref().unwrap_or(&asked.summary)
 }
 
 /// How often a step's silence is shortened and renewed depends on windows and gates.
 fn is_silence_upkeep(asked: &ActivityRequest, steps: &[PlannedStep]) -> bool {
     let is_tail = |step: SilenceAlerts| step.goal == SilenceGoal::Tail;
     is::<SilenceAlerts>(asked)
-        && (asked.input.to().is_ok_and(is_tail)
-            || steps.iter().any(|step| step.summary == asked.summary))
+        && (asked.input.to().is_ok_and(is_tail) || steps.iter().any(|step| repeats(asked, step)))
 }
 
 /// Values that are not known yet are not shown as known.
 fn requests(sources: &PlanSources<'_>, asked: &ActivityRequest) -> Vec<String> {
-    if asked.summary.ends_with(UNKNOWN_UNTIL_HOP) {
+    if is_unknown_until_hop(asked) {
         Vec::new()
     } else {
         sources.registry.requests(&asked.activity, &asked.input)

@@ -7,17 +7,14 @@ use windlass_activities::update::guard::{
 };
 use windlass_activities::update::pool::ReleasePool;
 use windlass_activities::update::round::OpenRound;
+use windlass_engine::dry_run::ActivityRequest;
 
 use super::predicted::{is, predicted, results};
-use super::sources::{PlanSources, activities};
+use super::sources::PlanSources;
 
-/// The summaries of the steps that set it up and lift it.
-pub(super) fn steps<'a>(sources: &'a PlanSources<'_>) -> Vec<&'a str> {
-    activities::<GuardPools>(sources)
-        .chain(activities::<CloseHeldPools>(sources))
-        .chain(activities::<LiftGuard>(sources))
-        .map(|asked| asked.summary.as_str())
-        .collect()
+/// Whether the step sets the guard up or lifts it.
+pub(super) fn is_of_guard(asked: &ActivityRequest) -> bool {
+    is::<GuardPools>(asked) || is::<CloseHeldPools>(asked) || is::<LiftGuard>(asked)
 }
 
 /// One line, if pools wait without it at any time. With `--enforce-pause`, a check says so.

@@ -2,23 +2,27 @@
 
 use std::collections::BTreeSet;
 
-use windlass_activities::hooks::{HOOK, Hook, HookPoint, HookStep};
+use windlass_activities::hooks::{HOOK, Hook, HookPoint, HookStep, is_hook_activity};
+use windlass_engine::dry_run::ActivityRequest;
 
 use super::oracle::Draft;
 use super::predicted::predicted;
+use crate::run::WHOLE_RUN;
 
-/// Whether it is the summary of a hook's step, or the text of its temporary change.
-pub(super) fn is_hook(text: &str) -> bool {
-    text.starts_with(HOOK)
+pub(super) fn is_hook(asked: &ActivityRequest) -> bool {
+    is_hook_activity(&asked.activity)
 }
 
-/// Whether it is the summary of a step that a hook takes at the end of a part of the run.
-pub(super) fn ends_stage(summary: &str) -> bool {
-    let is_of_run = summary
-        .split(':')
-        .next()
-        .is_some_and(|it| it.ends_with(" run"));
-    is_hook(summary) && summary.split(' ').nth(2) != Some("before") && !is_of_run
+/// Whether a hook takes this step at the end of a part of the run.
+pub(super) fn ends_stage(asked: &ActivityRequest) -> bool {
+    let Ok(HookStep { context, .. }) = asked.input.to() else {
+        return false;
+    };
+    match context.point {
+        HookPoint::Before => false,
+        HookPoint::After | HookPoint::Undo => context.step != WHOLE_RUN,
+        HookPoint::Failure => true,
+    }
 }
 
 /// The hooks that no step of the plan shows.
@@ -32,7 +36,7 @@ pub(super) fn on_failure(draft: &Draft) -> Vec<(String, String)> {
 
 /// A warning for each hook, or stage of a hook, that the run does not come to.
 pub(super) fn never_run(draft: &Draft) -> Vec<String> {
-    let steps = predicted(&draft.dry_run).filter(|(asked, _)| is_hook(&asked.summary));
+    let steps = predicted(&draft.dry_run).filter(|(asked, _)| is_hook(asked));
     let steps = steps.filter_map(|(asked, _)| asked.input.to::<HookStep>().ok());
     let reached: BTreeSet<(String, String)> = steps
         .map(|step| step.context)

@@ -13,6 +13,7 @@ mod nights;
 mod oracle;
 mod outline;
 mod predicted;
+mod reworded;
 mod rhel;
 mod scope;
 mod sources;
@@ -23,6 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::hooks::hook_in_summary;
 use windlass_activities::operators::ForecastRow;
 use windlass_activities::windows::{Calendar, Placement};
 use windlass_engine::{Effect, Timestamp};
@@ -34,7 +36,8 @@ pub use methods::MigrationMethod;
 pub use nights::PoolRounds;
 pub use oracle::{Draft, DraftError, draft, draft_along, draft_rest};
 pub use outline::{Canary, Outline, PlanSection, outline};
-pub use scope::{PlanScope, digest_of_options, has_goal};
+pub use reworded::reworded_from;
+pub use scope::{PlanScope, digest_of_options};
 pub use sources::{PlanSources, is_step};
 
 /// A run's steps in order, with the information needed to approve it.
@@ -88,6 +91,9 @@ pub struct Plan {
 pub struct PlannedStep {
     /// An imperative summary, identical to the one in the history.
     pub summary: String,
+    /// The summary as it was first released, if it has been reworded since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reworded_from: Option<String>,
     pub class: Effect,
     /// The gate before it, if it needs approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -137,7 +143,14 @@ impl Plan {
     pub fn exact_digest(&self) -> String {
         let steps: Vec<_> = self
             .own_steps()
-            .map(|step| (&step.summary, step.class, &step.gate, &step.requests))
+            .map(|step| {
+                (
+                    step.released_summary(),
+                    step.class,
+                    &step.gate,
+                    &step.requests,
+                )
+            })
             .collect();
         let content = (
             &self.workflow,
@@ -155,7 +168,7 @@ impl Plan {
     /// How often a hook runs depends on the windows, and so on the time. The digest of the input
     /// covers the hooks.
     fn own_steps(&self) -> impl Iterator<Item = &PlannedStep> {
-        (self.steps.iter()).filter(|step| !hooks::is_hook(&step.summary))
+        self.steps.iter().filter(|step| !step.is_of_hook())
     }
 
     /// When the run ends if it keeps to the plan.
@@ -218,6 +231,15 @@ impl Plan {
 }
 
 impl PlannedStep {
+    /// The words that identify the step in digests and stored plans. They never change.
+    pub fn released_summary(&self) -> &str {
+        self.reworded_from.as_deref().unwrap_or(&self.summary)
+    }
+
+    fn is_of_hook(&self) -> bool {
+        hook_in_summary(self.released_summary()).is_some()
+    }
+
     /// Whether the step is only an approval gate.
     pub fn is_gate(&self) -> bool {
         self.gate
@@ -227,12 +249,12 @@ impl PlannedStep {
 
     /// What the step waits for a window for. Its time is that wait, and no work.
     pub fn awaits_window_to(&self) -> Option<&str> {
-        self.summary.strip_prefix("wait for the window to ")
+        crate::recorded::awaited_window(&self.summary)
     }
 
     /// Whether the step stands for all rounds of a pool, which may take several windows.
     pub fn is_in_rounds(&self) -> bool {
-        self.summary.ends_with(", round by round")
+        self.released_summary().ends_with(", round by round")
     }
 
     /// Its expected start plus its median time.
@@ -243,7 +265,10 @@ impl PlannedStep {
 
     /// What to call `p90_seconds`. For a hop it is capped, far below the measured P90.
     pub fn p90_label(&self) -> &'static str {
-        if self.summary.starts_with("wait until the control plane is ") {
+        if self
+            .released_summary()
+            .starts_with("wait until the control plane is ")
+        {
             "planned with"
         } else {
             "P90"
@@ -251,7 +276,7 @@ impl PlannedStep {
     }
 
     fn describe(&self) -> String {
-        format!("{} ({})", self.summary, self.class)
+        format!("{} ({})", self.released_summary(), self.class)
     }
 }
 
@@ -302,6 +327,7 @@ mod tests {
     fn plan() -> Plan {
         let step = |summary: &str, class| PlannedStep {
             summary: summary.to_owned(),
+            reworded_from: None,
             class,
             gate: None,
             requests: Vec::new(),
@@ -412,5 +438,16 @@ mod tests {
             step.gate = Some("release-pool-worker".to_owned());
         }
         assert_eq!(plan.gates(), ["release-pool-worker"]);
+    }
+
+    #[test]
+    fn a_reworded_step_keeps_the_digest() {
+        let old = plan();
+        let mut now = plan();
+        now.steps[0].summary = "hook pool worker up to a pause".to_owned();
+        assert_ne!(now.exact_digest(), old.digest);
+        now.steps[0].reworded_from = Some("pause pool worker".to_owned());
+        assert_eq!(now.exact_digest(), old.digest);
+        assert_eq!(old.drift(&now), [""; 0]);
     }
 }

@@ -388,7 +388,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
         steps.iter().map(|step| (step, asked(step))).collect();
     let Some(first_request) = steps
         .iter()
-        .position(|(step, _)| step.class == Effect::Once && !is_hook(&step.summary))
+        .position(|(step, asked)| step.class == Effect::Once && !asked.is_some_and(is_hook))
     else {
         return Vec::new();
     };
@@ -402,7 +402,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
     let mut first_step = 0;
     if let Some(last) = steps[..first_request]
         .iter()
-        .rposition(|(step, _)| step.class != Effect::Observe && !is_hook(&step.summary))
+        .rposition(|(step, asked)| step.class != Effect::Observe && !asked.is_some_and(is_hook))
     {
         parts.push(PlanSection {
             title: "prepare".to_owned(),
@@ -422,7 +422,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
             step.gate
                 .as_ref()
                 .is_some_and(|gate| gate.starts_with("layered-"))
-                || ends_stage(&step.summary)
+                || asked.is_some_and(ends_stage)
                 || asked.is_some_and(|asked| {
                     is::<AwaitWaveHealthy>(asked)
                         || resumes_hosted(asked)

@@ -1,10 +1,28 @@
 //! Finds activities and their results in a dry run.
 
+use windlass_activities::hosted::guest::InHosted;
+use windlass_activities::update::admin_ack::{AcknowledgeGate, UNKNOWN_UNTIL_HOP};
 use windlass_engine::dry_run::{ActivityRequest, DryRun, DryRunStep};
 use windlass_engine::{Activity, ActivityError, Json};
 
 pub(super) fn is<A: Activity>(asked: &ActivityRequest) -> bool {
     asked.activity == A::NAME.as_str()
+}
+
+/// Whether it stands for the acknowledgements of a later hop, whose keys are not known yet.
+pub(super) fn is_unknown_until_hop(asked: &ActivityRequest) -> bool {
+    let step = input::<AcknowledgeGate>(asked)
+        .or_else(|| Some(input::<InHosted<AcknowledgeGate>>(asked)?.step));
+    step.is_some_and(|step| step.gate.key == UNKNOWN_UNTIL_HOP)
+}
+
+/// `None` for another activity.
+pub(super) fn input<A: Activity>(asked: &ActivityRequest) -> Option<A> {
+    if is::<A>(asked) {
+        asked.input.to().ok()
+    } else {
+        None
+    }
 }
 
 /// An activity's predicted results, in order.

@@ -2,6 +2,7 @@
 //! something, and the options.
 //!
 //! Digests, plan files and open fleets hold these lines, so their wording must not change.
+//! A step enters with its released summary, whatever people are shown.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,20 +12,25 @@ use windlass_activities::hosted::config::CheckHostedConfig;
 use windlass_activities::hosted::pools::ListPoolMachines;
 use windlass_activities::hosted::update::CheckHostedUpdate;
 use windlass_activities::network::reboot::ReadBoots;
+use windlass_activities::operators::Slot;
 use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
+use windlass_activities::update::canary::AdoptWave;
+use windlass_activities::update::estimate::Estimated;
+use windlass_activities::update::machine_health::PauseHealthCheck;
 use windlass_activities::update::path::ResolvePath;
 use windlass_activities::update::pool::ListPools;
 use windlass_activities::update::release::Release;
 use windlass_activities::update::target::ResolveTarget;
 use windlass_activities::vsphere::CheckHardware;
+use windlass_engine::dry_run::ActivityRequest;
 use windlass_engine::{Effect, Json};
 
-use super::predicted::results;
+use super::guard::is_of_guard;
+use super::hooks::is_hook;
+use super::predicted::{input, is, results};
 use super::sources::PlanSources;
 use super::{Plan, changed, short_digest};
-use crate::{
-    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_CONFIG, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN,
-};
+use crate::catalogue::has_goal;
 
 const RELEASE: &str = "release ";
 const ACKNOWLEDGE: &str = "step: acknowledge ";
@@ -55,21 +61,6 @@ pub struct PlanScope {
     pub options: String,
 }
 
-/// Whether a cluster shows by itself that the workflow has nothing to do there.
-pub fn has_goal(workflow: &str) -> bool {
-    [
-        CLUSTER_UPDATE,
-        EUS_UPDATE,
-        HOSTED_CONFIG,
-        HOSTED_UPDATE,
-        KURYR_TO_OVN,
-        OVN_TO_SDN,
-        SDN_TO_OVN,
-        crate::VSPHERE_HARDWARE,
-    ]
-    .contains(&workflow)
-}
-
 /// Identifies what people have chosen in a run's input, on whichever day and machine.
 pub fn digest_of_options(input: &Json) -> String {
     let mut options = input.to_value();
@@ -87,7 +78,11 @@ fn keep_options(input: &mut Value) {
             ("terms" | "migration" | "extras" | "hooks", inner) => keep_options(inner),
             ("estimates", Value::Object(estimates)) => {
                 let sources = estimates.remove("source").unwrap_or_default().to_string();
-                estimates.retain(|what, _| sources.contains(&format!("--expect-{what}")));
+                estimates.retain(|field, _| match field.as_str() {
+                    "hop" => Estimated::Hop.is_given_in(&sources),
+                    "node" => Estimated::Node.is_given_in(&sources),
+                    _ => false,
+                });
             }
             ("accepted_checks", Value::Array(checks)) => {
                 for check in checks.iter_mut().filter_map(Value::as_object_mut) {
@@ -100,24 +95,32 @@ fn keep_options(input: &mut Value) {
 }
 
 impl PlanScope {
-    pub(super) fn of(sources: &PlanSources<'_>, plan: &Plan) -> Self {
+    /// `listed` has the plan's activities, each with the index of its step.
+    pub(super) fn of(
+        sources: &PlanSources<'_>,
+        plan: &Plan,
+        listed: &[(usize, &ActivityRequest)],
+    ) -> Self {
         let mut scope = Self {
             options: digest_of_options(sources.input),
             ..Self::default()
         };
-        let writes = plan
-            .own_steps()
-            .filter(|step| step.class != Effect::Observe);
+        // How often a hook runs depends on the time. The options cover the hooks.
+        let writes = listed
+            .iter()
+            .filter(|(_, asked)| asked.class != Effect::Observe && !is_hook(asked))
+            .map(|&(index, asked)| (&plan.steps[index], asked));
         if has_goal(sources.workflow) {
             scope.add_releases(sources);
             scope.add_pools(sources);
             let nodes = node_names(sources);
-            // What an earlier run has left was approved for that run.
-            let new = writes.filter(|step| !step.summary.starts_with("take over "));
-            // The options say whether there is a guard. Its steps also depend on the login.
-            let of_guard = super::guard::steps(sources);
-            for step in new.filter(|step| !of_guard.contains(&step.summary.as_str())) {
-                scope.add(format!("step: {}", without_nodes(&step.summary, &nodes)));
+            for (step, asked) in writes {
+                // What an earlier run has left was approved for that run. The options say whether
+                // there is a guard, whose steps also depend on the login.
+                if !takes_over(asked) && !is_of_guard(asked) {
+                    let summary = without_nodes(step.released_summary(), &nodes);
+                    scope.add(format!("step: {summary}"));
+                }
             }
         } else {
             // These work on single members, pools and backups, so each detail matters.
@@ -126,8 +129,8 @@ impl PlanScope {
             for line in plan.facts.iter().cloned().chain(pins) {
                 scope.add(line);
             }
-            for step in writes {
-                scope.add(format!("step: {}", step.summary));
+            for (step, _) in writes {
+                scope.add(format!("step: {}", step.released_summary()));
                 for request in &step.requests {
                     scope.add(request.clone());
                 }
@@ -160,9 +163,7 @@ impl PlanScope {
                     continue;
                 };
                 self.add_release(release);
-                let version = format!("{} ", release.version);
-                let offers = sources.inventory.conditional.iter();
-                for offer in offers.filter(|offer| offer.starts_with(&version)) {
+                for offer in sources.inventory.conditional_offers_of(&release.version) {
                     self.add(format!("risks of {offer}"));
                 }
             }
@@ -188,7 +189,7 @@ impl PlanScope {
             }
         }
         let facts = sources.draft.findings.facts.iter();
-        for (_, text) in facts.filter(|(label, _)| label.starts_with("operators ")) {
+        for (_, text) in facts.filter(|(label, _)| Slot::is_label(label)) {
             self.add(format!("operator {text}"));
         }
     }
@@ -267,6 +268,12 @@ impl PlanScope {
             None => Some(gate.to_owned()),
         }
     }
+}
+
+/// Whether the step takes over a temporary change that an earlier run has left.
+fn takes_over(asked: &ActivityRequest) -> bool {
+    is::<AdoptWave>(asked)
+        || input::<PauseHealthCheck>(asked).is_some_and(|pause| pause.left_by.is_some())
 }
 
 fn node_names(sources: &PlanSources<'_>) -> BTreeSet<String> {
@@ -381,5 +388,20 @@ mod tests {
         assert_eq!(plain("reboot w-1 once"), "reboot NODE once");
         assert_eq!(plain("add a to 1 node"), plain("add a to 12 nodes"));
         assert_eq!(plain("set it to 3"), "set it to 3");
+    }
+
+    #[test]
+    fn the_input_decides_what_is_taken_over() {
+        let check = |summary: &str, left_by: Option<&str>| {
+            takes_over(&ActivityRequest {
+                activity: "pause-health-check".to_owned(),
+                class: Effect::Declare,
+                input: Json::of(&json!({"name": "workers", "left_by": left_by})).unwrap(),
+                summary: summary.to_owned(),
+                approval: None,
+            })
+        };
+        assert!(check("keep the pause", Some("windlass/1")));
+        assert!(!check("take over the health check", None));
     }
 }

@@ -11,7 +11,7 @@ use super::PlannedStep;
 use crate::duration::format_duration;
 use crate::hosted::pool_replace::DELETE_POOL;
 use crate::paused_pool;
-use crate::run::window::reason_to_wait;
+use crate::recorded::window_step;
 
 /// The plan step that waits for a window. Always present for a step bound to windows, so the plan
 /// is the same when one is open.
@@ -28,7 +28,8 @@ pub(super) fn wait_for_window(
     let placement = output.to::<Placement>().ok()?;
     let wait = placement.begin_at.since(now).as_secs();
     Some(PlannedStep {
-        summary: format!("wait for {}", reason_to_wait(&find.step)),
+        summary: window_step(&find.step),
+        reworded_from: None,
         class: Effect::Observe,
         gate: None,
         requests: Vec::new(),

@@ -11,6 +11,7 @@ use windlass_engine::{Activity, ActivityError, Timestamp, WorkflowError, Workflo
 use super::disruption::Disruption;
 use super::window::{Opening, find_window, in_window, record_if_missed};
 use super::{Boxed, Run};
+use crate::patch::Patch;
 
 /// How long the checks before a disruptive step hold.
 pub(super) const CHECKS_HOLD: Duration = Duration::from_secs(15 * 60);
@@ -209,7 +210,7 @@ impl<'a> Clearance<'a> {
             if let Some(decision) = decision
                 && !decision.is_void
                 && !self.is_rescheduled()
-                && (decision.holds(run) || !run.patched_onward("decisions-expire"))
+                && (decision.holds(run) || !run.patched_onward(Patch::DecisionsExpire))
             {
                 return Ok(decision);
             }
@@ -226,7 +227,8 @@ impl<'a> Clearance<'a> {
             self.decide(self.await_window().await?, true).await?;
             if let Some((_, make)) = relies_on {
                 // Hooks take time, and `make` has to find the cluster as the step will.
-                if !run.extras.hooks.is_empty() && run.patched_onward("hooks-before-safeguards") {
+                if !run.extras.hooks.is_empty() && run.patched_onward(Patch::HooksBeforeSafeguards)
+                {
                     let hooks = Box::pin(self.enter()).await;
                     hooks.inspect_err(|_| self.state().decision = None)?;
                 }
@@ -258,7 +260,7 @@ impl<'a> Clearance<'a> {
                 opening = self.await_window().await?;
             } else if !was_slow
                 && run.now().since(began) > CHECKS_HOLD
-                && run.patched_onward("decisions-expire")
+                && run.patched_onward(Patch::DecisionsExpire)
             {
                 // The first of the checks is already too old. If they always take this long, the
                 // second round has to do.
@@ -351,7 +353,8 @@ async fn judge_undone(run: &Run) -> WorkflowResult<()> {
         let same = all[..=index].iter().filter(|it| it.key == all[index].key);
         !is_own_unpause(&all[index]) && same.filter(|it| !is_own_unpause(it)).count() > 1
     };
-    if !(judged..all.len()).any(is_foreign_repeat) && run.patched_onward("own-unpauses-are-excused")
+    if !(judged..all.len()).any(is_foreign_repeat)
+        && run.patched_onward(Patch::OwnUnpausesAreExcused)
     {
         return Ok(());
     }

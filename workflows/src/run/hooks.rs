@@ -22,6 +22,7 @@ use super::stage::{Stage, WHOLE_RUN};
 use super::step::Traced;
 use super::{Change, Rank, Reverted, Run};
 use crate::declaration::{Activities, cards};
+use crate::patch::Patch;
 
 /// Their permissions depend on the file, and are checked with it.
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards! {
@@ -153,7 +154,7 @@ impl Run {
         let cause = cause.filter(|it| *it == WorkflowError::Cancelled);
         // A cancel before the first step declines the plan, and with it its hooks.
         let is_declined = cause.is_some() && !self.state().has_worked;
-        if is_declined && self.patched_onward("declined-plans-run-no-hook") {
+        if is_declined && self.patched_onward(Patch::DeclinedPlansRunNoHook) {
             return error;
         }
         self.state().hooks.context.error = cause.as_ref().unwrap_or(&error).to_string();
@@ -296,7 +297,7 @@ impl Run {
                 if step.is_optional || is_ending {
                     break failure.to_string();
                 }
-                if is_undo && self.patched_onward("undos-go-on") {
+                if is_undo && self.patched_onward(Patch::UndosGoOn) {
                     self.state().hooks.failed_undos.push_back((step, failure));
                     return HookEnd::Failed;
                 }
@@ -336,7 +337,7 @@ impl Run {
         if outcome.is_ok() {
             outcome = self.send(step, HookTask::AwaitJob).await;
             let is_left = matches!(outcome, Err(WorkflowError::Cancelled));
-            if is_left && self.patched_onward(super::requests::NAMES_REQUESTS) {
+            if is_left && self.patched_onward(Patch::RequestsAreNamed) {
                 let command = job.stop_command(hook);
                 self.note(format!(
                     "The Job of hook {hook} may go on. To stop it: {command}"
@@ -487,6 +488,11 @@ impl Run {
 /// The key of a hook's temporary change.
 fn key_of(hook: &str, stage: &str) -> String {
     format!("hook/{hook}/{stage}")
+}
+
+/// Whether the key is that of a hook's temporary change, or of its Job.
+pub(crate) fn is_change_of_hook(key: &str) -> bool {
+    hook_and_stage(key).is_some() || key.starts_with("hook-job/")
 }
 
 /// The hook and the stage that such a key refers to. Keys are persisted.

@@ -20,12 +20,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use serde::Serialize;
 use windlass_engine::{Approval, Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
+use crate::patch::Patch;
+
 pub(crate) use clearance::{Basis, Clearance};
 pub(crate) use disruption::{Disruption, ROUND_CHECKS};
 pub use extras::Extras;
 pub(crate) use revert::{Change, Rank, Reverted};
+pub(crate) use stage::WHOLE_RUN;
 pub use stage::WINDOW_CLOSE;
-pub(crate) use step::{CANCEL_BEFORE_START, Step};
+pub(crate) use step::Step;
 pub(crate) use window::Opening;
 
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = WorkflowResult<T>> + Send + 'a>>;
@@ -36,8 +39,8 @@ pub const NEWS: &str = "An approval in advance does not cover this.";
 /// Maximum prompts for one step before the run gives up.
 const MAX_QUESTIONS: u32 = 20;
 
-/// A procedure's handle on its run. Cheap to clone. Time, timers, status and patches come from the
-/// engine's context.
+/// A procedure's handle on its run. Cheap to clone. Time, timers and status come from the engine's
+/// context.
 #[derive(Clone)]
 pub struct Run {
     ctx: WorkflowContext,
@@ -123,6 +126,18 @@ impl Run {
         }
     }
 
+    /// Whether the run takes the new path. If it passed this point before the patch, it never does.
+    #[track_caller]
+    pub(crate) fn patched(&self, patch: Patch) -> bool {
+        self.ctx.patched(patch.id())
+    }
+
+    /// For code that a run passes many times: an older run takes the new path from its next pass on.
+    #[track_caller]
+    pub(crate) fn patched_onward(&self, patch: Patch) -> bool {
+        self.ctx.patched_onward(patch.id())
+    }
+
     /// Never held across an await, so never contended.
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
@@ -204,7 +219,7 @@ impl Run {
         if news.is_empty() {
             return self.ask(name, question).await;
         }
-        if self.is_approved_in_advance(name) && self.patched_onward("news-asks-anyway") {
+        if self.is_approved_in_advance(name) && self.patched_onward(Patch::NewsAsksAnyway) {
             // This uses the approval up.
             self.ask(name, question.as_str()).await?;
         }
@@ -271,7 +286,7 @@ impl Run {
 
     fn take_cancel(&self) -> WorkflowResult<()> {
         let is_due = self.state().is_cancel_due;
-        if is_due && self.patched_onward("cancel-reaches-the-work") {
+        if is_due && self.patched_onward(Patch::CancelReachesTheWork) {
             self.state().is_cancel_due = false;
             return Err(WorkflowError::Cancelled);
         }

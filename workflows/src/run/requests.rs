@@ -5,9 +5,8 @@ use windlass_engine::WorkflowResult;
 
 use super::{Change, Rank, Reverted, Run};
 use crate::hosted::UNFINISHED;
+use crate::patch::Patch;
 use crate::steps::control_plane;
-
-pub(super) const NAMES_REQUESTS: &str = "requests-are-named";
 
 fn key(name: &str) -> String {
     format!("{UNFINISHED}request/{name}")
@@ -21,7 +20,7 @@ pub fn is_request(held: &str) -> bool {
 impl Run {
     /// Puts it on record while the run is open, and into its error if it ends early.
     pub(crate) fn name_request(&self, name: &str, text: impl Into<String>) -> WorkflowResult<()> {
-        if !self.patched_onward(NAMES_REQUESTS) {
+        if !self.patched_onward(Patch::RequestsAreNamed) {
             return Ok(());
         }
         // A record keeps its first text.
@@ -45,7 +44,7 @@ impl Run {
 
     fn note_request(&self, text: &str) -> Reverted {
         // The error is the input of hooks.
-        if self.patched_onward(NAMES_REQUESTS) {
+        if self.patched_onward(Patch::RequestsAreNamed) {
             self.note(format!("Not withdrawn: {text}"));
         }
         Reverted::Done

@@ -8,9 +8,10 @@ use windlass_engine::{Either, Timestamp, WorkflowResult};
 
 use super::{Boxed, Report, Run};
 use crate::calendar::CALENDAR_SIGNAL;
+use crate::patch::Patch;
 
 /// The name of the stage that lasts for the whole run.
-pub(super) const WHOLE_RUN: &str = "run";
+pub(crate) const WHOLE_RUN: &str = "run";
 
 /// Describes the timer beside a gate at which the run leaves its window. A worker that does not stay
 /// until then skips it.
@@ -239,7 +240,7 @@ impl Run {
         };
         let mut gate = Box::pin(gate);
         let closing = async {
-            if !self.patched_onward("close-wins-over-hooks") {
+            if !self.patched_onward(Patch::CloseWinsOverHooks) {
                 return std::future::pending().await;
             }
             self.await_close(close).await

@@ -12,13 +12,11 @@ use windlass_engine::{
 use super::clearance::Clears;
 use super::{Boxed, Clearance, Run};
 use crate::calendar::CALENDAR_SIGNAL;
+use crate::patch::Patch;
 
 /// A step's result, and whether it may have begun. It has not if a cancel came first.
 pub(crate) type Traced<'a, T> =
     Pin<Box<dyn Future<Output = (WorkflowResult<T>, bool)> + Send + 'a>>;
-
-/// Earlier builds took every step that a cancel had ended for one that may have begun.
-pub(crate) const CANCEL_BEFORE_START: &str = "cancel-before-start";
 
 #[must_use = "a step runs only when it is awaited"]
 pub(crate) struct Step<'a, A: ClusterActivity> {
@@ -194,7 +192,7 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
                 }
                 Err(refused @ WorkflowError::Activity { .. }) => return Err(refused),
                 outcome => {
-                    if may_have_begun || !run.patched_onward(CANCEL_BEFORE_START) {
+                    if may_have_begun || !run.patched_onward(Patch::CancelBeforeStart) {
                         clearance.begin();
                     }
                     return outcome;

@@ -15,6 +15,8 @@ use super::disruption::News;
 use super::reschedule::listed;
 use super::stage::Stage;
 use crate::calendar::CALENDAR_SIGNAL;
+use crate::patch::Patch;
+use crate::recorded::reason_to_wait;
 
 /// The signal that lets a step start outside its window.
 pub const WINDOW_SIGNAL: &str = "window-override";
@@ -199,14 +201,14 @@ pub(super) async fn record_if_missed(
     find: &FindWindow,
     latest_start: Timestamp,
 ) -> WorkflowResult<()> {
-    if ctx.now() > latest_start && ctx.patched_onward("missed-windows") {
+    if ctx.now() > latest_start && ctx.patched_onward(Patch::MissedWindows.id()) {
         ctx.run(find.missed(latest_start)).await?;
     }
     Ok(())
 }
 
 fn overridden(run: &Run, asked: Opening) -> Opening {
-    if run.patched_onward("overrides-expire") {
+    if run.patched_onward(Patch::OverridesExpire) {
         return asked.until(run.now().plus(OVERRIDE_HOLDS));
     }
     asked
@@ -218,9 +220,4 @@ pub(super) fn find_window(calendar: &Calendar, what: &str, needs: Duration) -> F
         step: what.to_owned(),
         need_seconds: needs.as_secs(),
     }
-}
-
-/// Describes a step's wait identically in the plan, the run and the history.
-pub(crate) fn reason_to_wait(what: &str) -> String {
-    format!("the window to {what}")
 }

@@ -9,9 +9,9 @@ use windlass_activities::backup::{
 };
 use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 
-use super::update::Update;
 use crate::declaration::{Activities, Purpose, cards};
 use crate::run::{Change, Rank, Reverted, Run};
+use crate::settings::UpdateSettings;
 
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
     Purpose::EtcdBackup,
@@ -170,38 +170,40 @@ struct Taken {
     is_accepted: bool,
 }
 
-impl Update<'_> {
-    /// Takes the hop's backup, unless it has a recent one. A hop that slips to another window gets
-    /// another, unless backups are what makes it slip.
-    pub(super) async fn back_up_before(&self, name: &str, last: &LastBackup) -> WorkflowResult<()> {
-        let Self { run, settings, .. } = *self;
-        let Some(backup) = &settings.etcd_backup else {
-            return Ok(());
-        };
-        let last = || last.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let taken = *last();
-        let began = run.now();
-        let holds = if taken.slow > 0 { SLOW_HOLDS } else { HOLDS };
-        if taken.is_accepted || taken.ended_at.is_some_and(|at| began.since(at) < holds) {
-            return Ok(());
-        }
-        if let Some(at) = taken.ended_at.filter(|_| taken.slow > 1) {
-            let question = format!(
-                "Start {name} with the etcd backup of {at}?\nThe last two backups took longer than \
-                 planned, and the hop did not start after either. A restore loses every change \
-                 since its backup. Rejecting ends the run; plan again with a longer window."
-            );
-            run.ask(format!("old-{KEY}-{name}"), question).await?;
-            last().is_accepted = true;
-            return Ok(());
-        }
-        let took = timed_backup(run, backup, &format!("before {name}")).await?;
-        let is_slow = settings.windows.is_some() && took > backup.needs();
-        *last() = Taken {
-            ended_at: Some(run.now()),
-            slow: taken.slow + u32::from(is_slow),
-            is_accepted: false,
-        };
-        Ok(())
+/// Takes the hop's backup, unless it has a recent one. A hop that slips to another window gets
+/// another, unless backups are what makes it slip.
+pub(super) async fn back_up_before(
+    run: &Run,
+    settings: &UpdateSettings,
+    name: &str,
+    last: &LastBackup,
+) -> WorkflowResult<()> {
+    let Some(backup) = &settings.etcd_backup else {
+        return Ok(());
+    };
+    let last = || last.0.lock().unwrap_or_else(PoisonError::into_inner);
+    let taken = *last();
+    let began = run.now();
+    let holds = if taken.slow > 0 { SLOW_HOLDS } else { HOLDS };
+    if taken.is_accepted || taken.ended_at.is_some_and(|at| began.since(at) < holds) {
+        return Ok(());
     }
+    if let Some(at) = taken.ended_at.filter(|_| taken.slow > 1) {
+        let question = format!(
+            "Start {name} with the etcd backup of {at}?\nThe last two backups took longer than \
+             planned, and the hop did not start after either. A restore loses every change \
+             since its backup. Rejecting ends the run; plan again with a longer window."
+        );
+        run.ask(format!("old-{KEY}-{name}"), question).await?;
+        last().is_accepted = true;
+        return Ok(());
+    }
+    let took = timed_backup(run, backup, &format!("before {name}")).await?;
+    let is_slow = settings.windows.is_some() && took > backup.needs();
+    *last() = Taken {
+        ended_at: Some(run.now()),
+        slow: taken.slow + u32::from(is_slow),
+        is_accepted: false,
+    };
+    Ok(())
 }

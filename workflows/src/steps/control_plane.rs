@@ -10,7 +10,6 @@ use windlass_activities::update::control_plane::{
     AwaitControlPlane, ReadUpdateState, RequestUpdate, UpdateState,
 };
 use windlass_activities::update::guard::policy::{VERSION, lift_command};
-use windlass_activities::update::inventory::FindLayeredBehind;
 use windlass_activities::update::path::{Hop, ResolveHop};
 use windlass_activities::update::release::{Minor, Release};
 use windlass_activities::update::rendering::{FindSkippedPools, WAITS_SINCE};
@@ -18,13 +17,19 @@ use windlass_activities::update::target::CheckRisks;
 use windlass_activities::update::withdraw::{UpdateWithdrawal, WithdrawUpdate};
 use windlass_engine::{WorkflowError, WorkflowResult};
 
-use super::backup::LastBackup;
+use super::backup::{LastBackup, back_up_before};
+use super::enforce_pause::enforce_pause;
 use super::guard::is_guarded;
 use super::health_checks::{self, Reboots, pause_health_checks, resume_health_checks};
-use super::mirror::with_evidence;
-use super::update::Update;
+use super::mirror::{Mirror, with_evidence};
+use super::prepull::pull_until_ready;
+use super::safeguards::Safeguards;
+use super::update::{Route, refuse_skipped_pools};
 use crate::credentials;
+use crate::patch::Patch;
 use crate::run::{Basis, Change, Clearance, Disruption, Opening, Rank, Reverted, Run};
+use crate::settings::UpdateSettings;
+use crate::vsphere::ride::{reset_hardware, schedule_hardware};
 
 /// Time from the window opening to the update request: reading the channel's updates, pausing
 /// pools, and two health checks.
@@ -63,12 +68,21 @@ struct PreparedHop {
 }
 
 impl FirstHop {
-    pub(super) fn forget_window(&mut self) {
+    pub(crate) fn forget_window(&mut self) {
         self.opening = None;
     }
 }
 
-impl Update<'_> {
+/// Takes the control plane through the hops of a route.
+pub(crate) struct ControlPlane<'a> {
+    pub(crate) run: &'a Run,
+    pub(crate) settings: &'a UpdateSettings,
+    pub(crate) route: &'a Route<'a>,
+    pub(crate) mirror: &'a Mirror<'a>,
+    pub(crate) safeguards: &'a Safeguards<'a>,
+}
+
+impl ControlPlane<'_> {
     /// With windows, collects the first hop's approvals in working hours, and then waits for a
     /// window and a healthy cluster. Nothing on the cluster changes until then.
     pub(crate) async fn approve_first_hop_and_await_window(
@@ -77,7 +91,7 @@ impl Update<'_> {
     ) -> WorkflowResult<Option<FirstHop>> {
         let Self { run, settings, .. } = *self;
         // Runs from before this rule pause the pools at once and wait for the window afterwards.
-        if settings.windows.is_none() || !run.patched("window-before-first-change") {
+        if settings.windows.is_none() || !run.patched(Patch::WindowBeforeFirstChange) {
             return Ok(None);
         }
         let name = "hop-1";
@@ -98,39 +112,42 @@ impl Update<'_> {
             first.acknowledged = self.confirm_acknowledgements(name, &release).await?;
             // The cluster accepts a new minor release only once it has the acknowledgements.
             let next = &release;
-            let hop = (self.hop(name, next, PREPARATION)).checking(move |_| async move {
-                self.check_mirror_again(name, Some(next)).await?;
-                self.check_health(name, false).await
-            });
-            let opening = self.pull_until_ready(hop, &release).await?.opening();
+            let hop = self
+                .hop(name, next, PREPARATION)
+                .checking(move |_| async move {
+                    self.mirror.check_before(name, Some(next)).await?;
+                    self.safeguards.check_health(name, false).await
+                });
+            let opening = pull_until_ready(run, settings, self.route.hops, hop, &release)
+                .await?
+                .opening();
             first.opening = Some(opening.later_by(PREPARATION));
         }
         Ok(Some(first))
     }
 
     /// Returns the release, whose version is known now even if it was given by digest.
-    pub(crate) async fn update_control_plane(
+    pub(crate) async fn update(
         &self,
         number: usize,
         hop: &Hop,
         first: Option<FirstHop>,
     ) -> WorkflowResult<Release> {
         let run = self.run;
+        let accounts = &self.safeguards.accounts;
         run.status(format!("control plane to {}", hop.minor));
         let hop = self.prepare_hop(number, hop, first).await?;
         let clearance = self.await_window_and_checks(&hop).await?;
 
         self.pause_health_checks_for_hop().await?;
-        self.accounts.open(Opened::ControlPlane);
+        accounts.open(Opened::ControlPlane);
         let release = self.request_and_wait_or_ask(&hop, &clearance).await?;
-        Box::pin(self.accounts.settle_and_open(Opened::Nothing)).await?;
+        Box::pin(accounts.settle_and_open(Opened::Nothing)).await?;
         self.resume_health_checks_after_hop().await?;
 
-        self.enforce_pause(&release).await?;
-        self.reset_hardware().await?;
+        enforce_pause(run, self.settings, &release).await?;
+        reset_hardware(run).await?;
         run.finish_disruption().await?;
-        Box::pin(self.update_operators_after(number)).await?;
-        self.await_layered_products(number, &release).await?;
         Ok(release)
     }
 
@@ -167,7 +184,7 @@ impl Update<'_> {
     ) -> WorkflowResult<Clearance<'h>> {
         let PreparedHop { name, release, .. } = hop;
         let start = self.hop(name, release, Duration::ZERO);
-        let ranks: &[Rank] = if self.hop_pauses_health_checks() {
+        let ranks: &[Rank] = if self.safeguards.hop_pauses_health_checks() {
             &health_checks::RANKS
         } else {
             &[]
@@ -176,7 +193,7 @@ impl Update<'_> {
             .checking(move |again| self.check_before(hop, again))
             .relying_on(ranks, move || async move {
                 self.pause_health_checks_for_hop().await?;
-                Box::pin(self.pause_other_pools()).await
+                Box::pin(self.safeguards.unplanned.pause_all()).await
             });
         if hop.is_requested {
             return start.ready(Basis::Later).await;
@@ -186,48 +203,49 @@ impl Update<'_> {
                 let basis = first.opening.map_or(Basis::Nothing, Basis::Window);
                 start.ready(basis).await?
             }
-            None => self.pull_until_ready(start, release).await?,
+            None => {
+                pull_until_ready(self.run, self.settings, self.route.hops, start, release).await?
+            }
         };
         self.check_risks(name, release).await?;
         clearance.enter().await?;
-        Box::pin(self.schedule_hardware(name, "master")).await?;
+        Box::pin(schedule_hardware(self.run, self.settings, name, "master")).await?;
         Ok(clearance)
     }
 
     /// What must be fresh when the hop is requested.
     async fn check_before(&self, hop: &PreparedHop, again: bool) -> WorkflowResult<()> {
         let PreparedHop { name, release, .. } = hop;
-        self.check_mirror_again(name, Some(release)).await?;
-        self.back_up_before(name, &hop.last_backup).await?;
+        self.mirror.check_before(name, Some(release)).await?;
+        back_up_before(self.run, self.settings, name, &hop.last_backup).await?;
         let mut accepted = self.settings.accepted_checks.iter();
         let is_accepted = accepted.any(|one| one.check == "rendered-configs");
         if !is_accepted && Minor::of(&release.version) >= WAITS_SINCE {
-            Box::pin(self.refuse_skipped_pools(name, FindSkippedPools::Ahead)).await?;
+            Box::pin(refuse_skipped_pools(
+                self.run,
+                name,
+                FindSkippedPools::Ahead,
+            ))
+            .await?;
         }
-        self.check_health(name, self.leaves_minor(release)).await?;
+        self.safeguards
+            .check_health(name, self.leaves_minor(release))
+            .await?;
         if again {
             self.check_risks(name, release).await?;
         }
         Ok(())
     }
 
-    pub(super) fn has_paused_for_hops(&self) -> bool {
-        self.hops_pause_checks.get().is_some()
-    }
-
-    fn hop_pauses_health_checks(&self) -> bool {
-        self.hops_pause_checks.get() == Some(&true)
-    }
-
     async fn pause_health_checks_for_hop(&self) -> WorkflowResult<()> {
-        if self.hop_pauses_health_checks() {
+        if self.safeguards.hop_pauses_health_checks() {
             pause_health_checks(self.run, Reboots::Rolling).await?;
         }
         Ok(())
     }
 
     async fn resume_health_checks_after_hop(&self) -> WorkflowResult<()> {
-        if self.hop_pauses_health_checks() {
+        if self.safeguards.hop_pauses_health_checks() {
             resume_health_checks(self.run).await?;
         }
         Ok(())
@@ -244,7 +262,7 @@ impl Update<'_> {
                 0 => hop.seen.clone(),
                 _ => run.step(ReadUpdateState {}).await?,
             };
-            Box::pin(self.pause_other_pools()).await?;
+            Box::pin(self.safeguards.unplanned.pause_all()).await?;
             self.request_and_wait(&hop.release, seen, clearance).await
         };
         run.retry_or_ask(&hop.name, request).await
@@ -266,8 +284,8 @@ impl Update<'_> {
         first: Option<&FirstHop>,
     ) -> WorkflowResult<Release> {
         let run = self.run;
-        if let Some(channel) = self.channel {
-            let is_unpinned = hop.release.is_none() && run.patched("offers-of-minor");
+        if let Some(channel) = self.route.offered_in {
+            let is_unpinned = hop.release.is_none() && run.patched(Patch::OffersOfMinor);
             let wait = AwaitUpdatesRetrieved {
                 channel: channel.clone(),
                 offers: hop.release.clone(),
@@ -323,14 +341,14 @@ impl Update<'_> {
             };
             let is_refused = error.code == "update-refused";
             if !run.pending(Rank::Request).is_empty()
-                && (is_refused || run.patched_onward("failed-waits-withdraw"))
+                && (is_refused || run.patched_onward(Patch::FailedWaitsWithdraw))
                 && let Some(withdrawal) = withdraw(run, release).await?
             {
                 run.settle(REQUEST);
                 if withdrawal == UpdateWithdrawal::Withdrawn {
                     error.message.push_str("; the request was withdrawn");
                     // Nothing updates, so the close of the window does not wait for the gate.
-                    if run.patched_onward("withdrawal-calms") {
+                    if run.patched_onward(Patch::WithdrawalCalms) {
                         run.calm().await?;
                     }
                 } else if is_refused {
@@ -380,7 +398,7 @@ impl Update<'_> {
     }
 
     fn leaves_minor(&self, release: &Release) -> bool {
-        Minor::of(&release.version) != Minor::of(&self.from.version)
+        Minor::of(&release.version) != Minor::of(&self.route.from.version)
     }
 
     async fn confirm_credentials(
@@ -404,13 +422,13 @@ impl Update<'_> {
             return Ok(Vec::new());
         }
         let wanted = self.run.step(ReadGates {}).await?;
-        let shown = with_evidence(&wanted.missing, self.mirror.as_ref());
+        let shown = with_evidence(&wanted.missing, self.mirror.found.as_ref());
         confirm_gates(self.run, name, release, &shown).await?;
         Ok(wanted.missing)
     }
 
     async fn check_risks(&self, name: &str, release: &Release) -> WorkflowResult<()> {
-        if !self.settings.accepted_risks.is_empty() && !self.by_digest {
+        if !self.settings.accepted_risks.is_empty() && !self.route.by_digest {
             let check = CheckRisks {
                 release: release.clone(),
                 accepted: self.settings.accepted_risks.clone(),
@@ -419,55 +437,12 @@ impl Update<'_> {
         }
         Ok(())
     }
-
-    /// A person updates the layered products after each hop, before the next starts.
-    async fn await_layered_products(&self, number: usize, release: &Release) -> WorkflowResult<()> {
-        let Self { run, settings, .. } = *self;
-        if settings.layered.is_empty() {
-            return Ok(());
-        }
-        let gate = format!("layered-hop-{number}");
-        let find = FindLayeredBehind {
-            products: settings.layered.clone(),
-            minor: Minor::of(&release.version),
-            next: (self.operators.forecast.slots.get(number)).and_then(|slot| slot.next),
-        };
-        let mut behind = Vec::new();
-        if run.is_approved_in_advance(&gate) && run.patched_onward("layered-are-checked") {
-            behind = run.step(find.clone()).await?;
-        }
-        let question = format!(
-            "The control plane is at {}. Now update these products to versions that support it: \
-             {}.\nApprove once they report that they are updated and healthy: the run then \
-             continues. Rejecting ends it, with the pools still paused.",
-            release.title(),
-            settings.layered.join(", ")
-        );
-        run.ask_with_news(&gate, question, &behind).await?;
-        if !run.patched_onward("layered-answers-are-checked") {
-            return Ok(());
-        }
-        // An approval covers only what its question named.
-        loop {
-            let now = run.step(find.clone()).await?;
-            if now.iter().all(|line| behind.contains(line)) {
-                return Ok(());
-            }
-            let question = format!(
-                "Continue although these are not updated?\n- {}\nUpdate them and approve, or \
-                 approve to go on as they are. Rejecting ends the run, with the pools still paused.",
-                now.join("\n- ")
-            );
-            run.ask(format!("{gate}-again"), question).await?;
-            behind = now;
-        }
-    }
 }
 
 /// `None` in a run that an earlier build took past this point. A request that can't be withdrawn
 /// goes on record.
 async fn withdraw(run: &Run, release: &Release) -> WorkflowResult<Option<UpdateWithdrawal>> {
-    if !run.patched_onward("requests-are-withdrawn") {
+    if !run.patched_onward(Patch::RequestsAreWithdrawn) {
         return Ok(None);
     }
     let withdraw = WithdrawUpdate {

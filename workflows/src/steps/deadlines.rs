@@ -6,6 +6,7 @@ use std::time::Duration;
 use windlass_activities::update::deadline::{Deadline, PausedPool, ReadDeadlines};
 use windlass_engine::{RetryPolicy, Timestamp, WorkflowError};
 
+use crate::recorded::DEADLINE_CHECK;
 use crate::run::Run;
 
 /// Deadlines are read again at least this often: certificates are renewed, and the cluster may have
@@ -50,7 +51,7 @@ pub(super) async fn watch(run: &Run, paused: &[PausedPool]) {
         }
         if run
             .sleep_until(next_check(&deadlines, run.now()))
-            .because("the next deadline check")
+            .because(DEADLINE_CHECK)
             .await
             .is_err()
         {

@@ -10,48 +10,49 @@ use windlass_engine::WorkflowResult;
 
 use super::guard::{is_guarded, set_up_guard, set_up_guard_if_allowed};
 use super::pools::paused_pool;
-use super::update::Update;
 use crate::run::{Change, Rank, Run};
+use crate::settings::UpdateSettings;
 
-impl Update<'_> {
-    /// Puts the paused pools under the policy, as soon as the control plane's `release` has
-    /// policies. It is not kept in force: removing the annotation is how a person overrides it.
-    pub(super) async fn enforce_pause(&self, release: &Release) -> WorkflowResult<()> {
-        let Self { run, settings, .. } = *self;
-        let keys = run.pending(Rank::Pool);
-        let pools = keys.iter().filter_map(|key| paused_pool(key));
-        let pools: Vec<PoolName> = pools.map(PoolName::new).collect();
-        if Minor::of(&release.version) < POLICIES_SINCE || is_enforced(run) || is_guarded(run) {
-            return Ok(());
-        }
-        // Even without a pool to hold, there may be the guard of a lost run to lift.
-        if settings.tickets || settings.left_guard {
-            return set_up_guard(run, pools).await;
-        }
-        if pools.is_empty() || settings.no_enforce_pause {
-            return Ok(());
-        }
-        if !settings.enforce_pause {
-            if settings.guards_cluster {
-                set_up_guard_if_allowed(run, pools).await?;
-            }
-            return Ok(());
-        }
-        let text = format!(
-            "admission policy {POLICY} keeps pools from being unpaused. To remove it by hand: \
-                 oc annotate mcp --all {HELD_BY}-; oc delete \
-                 validatingadmissionpolicybinding,validatingadmissionpolicy {POLICY}"
-        );
-        let change = Change::new(
-            &format!("admission-policy/{POLICY}"),
-            text,
-            Rank::PausePolicy,
-        );
-        run.change_undone_by(change, DeletePausePolicy {})?;
-        run.step(EnforcePause { pools })
-            .or_ask("enforce-pause")
-            .await
+/// Puts the paused pools under the policy, as soon as the control plane's `release` has
+/// policies. It is not kept in force: removing the annotation is how a person overrides it.
+pub(super) async fn enforce_pause(
+    run: &Run,
+    settings: &UpdateSettings,
+    release: &Release,
+) -> WorkflowResult<()> {
+    let keys = run.pending(Rank::Pool);
+    let pools = keys.iter().filter_map(|key| paused_pool(key));
+    let pools: Vec<PoolName> = pools.map(PoolName::new).collect();
+    if Minor::of(&release.version) < POLICIES_SINCE || is_enforced(run) || is_guarded(run) {
+        return Ok(());
     }
+    // Even without a pool to hold, there may be the guard of a lost run to lift.
+    if settings.tickets || settings.left_guard {
+        return set_up_guard(run, pools).await;
+    }
+    if pools.is_empty() || settings.no_enforce_pause {
+        return Ok(());
+    }
+    if !settings.enforce_pause {
+        if settings.guards_cluster {
+            set_up_guard_if_allowed(run, pools).await?;
+        }
+        return Ok(());
+    }
+    let text = format!(
+        "admission policy {POLICY} keeps pools from being unpaused. To remove it by hand: \
+             oc annotate mcp --all {HELD_BY}-; oc delete \
+             validatingadmissionpolicybinding,validatingadmissionpolicy {POLICY}"
+    );
+    let change = Change::new(
+        &format!("admission-policy/{POLICY}"),
+        text,
+        Rank::PausePolicy,
+    );
+    run.change_undone_by(change, DeletePausePolicy {})?;
+    run.step(EnforcePause { pools })
+        .or_ask("enforce-pause")
+        .await
 }
 
 /// Lets the run's own unpause of this pool through.

@@ -11,13 +11,12 @@ use windlass_activities::update::release::Release;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::guard::is_guarded;
-use super::update::Update;
+use super::operators::Operators;
+use crate::patch::Patch;
 use crate::run::{Rank, Reverted, Run};
 use crate::settings::UpdateSettings;
 
 const FREEZE: &str = "gitops-freeze";
-
-const PATCH: &str = "freeze-outlasts-hops";
 
 /// Argo CD syncs to the commit that it has cached, for three minutes.
 const CACHED_COMMIT: Duration = Duration::from_secs(4 * 60);
@@ -36,7 +35,7 @@ pub(crate) fn keep_freeze_after_hops(run: &Run, settings: &UpdateSettings, from:
         Some(_) | None => None,
     };
     run.on_end(FREEZE, Rank::Freeze, move |run| async move {
-        if !run.patched_onward(PATCH) {
+        if !run.patched_onward(Patch::FreezeOutlastsHops) {
             return Ok(Reverted::Done);
         }
         let why = match run.step(FindVersionManager {}).await {
@@ -58,53 +57,53 @@ pub(crate) fn keep_freeze_after_hops(run: &Run, settings: &UpdateSettings, from:
     });
 }
 
-impl Update<'_> {
-    /// The guard may be all that keeps a tool from writing the old release back.
-    pub(super) fn is_guard_a_freeze(&self) -> bool {
-        self.settings.guards_cluster && accepts_reconcilers(self.settings) && is_guarded(self.run)
-    }
+/// The guard may be all that keeps a tool from writing the old release back.
+pub(super) fn is_guard_a_freeze(run: &Run, settings: &UpdateSettings) -> bool {
+    settings.guards_cluster && accepts_reconcilers(settings) && is_guarded(run)
+}
 
-    /// Opens a gate before a freeze ends, if a GitOps tool manages the ClusterVersion. Returns the
-    /// lasting changes to it, for the run's result.
-    pub(super) async fn confirm_commit(&self) -> WorkflowResult<Vec<String>> {
-        let Self { run, settings, .. } = *self;
-        let is_frozen = run.has_hooks_to_undo_at_end() || self.is_guard_a_freeze();
-        let may_be_managed = is_frozen || accepts_reconcilers(self.settings);
-        let mut found = None;
-        if may_be_managed && run.patched_onward(PATCH) {
-            let find = run.step(FindVersionManager {});
-            found = find.or_ask("commit-version").await?;
-        }
-        let changes = found.as_ref().map(lasting_changes).unwrap_or_default();
-        if let (Some(found), true) = (&found, is_frozen) {
-            let others = self.operators.follow_up().into_iter();
-            let others: String = others.map(|line| line + "\n").collect();
-            let question = format!(
-                "Commit this version and channel first:\n- {}\nWhy: {}. Approving ends the run's \
-                 hooks and admission policies. If the tool still has the old release, it then writes \
-                 that back, and every node may reboot into it.\n{others}Approve once the tool can \
-                 fetch these values from Git, or Git has neither field. Rejecting ends the run; only \
-                 its hooks stay in force.",
-                changes.join("\n- "),
-                found.evidence
-            );
-            run.ask_with_news("commit-version", question, &changes)
-                .await?;
-            if settings.guards_cluster {
-                run.sleep(CACHED_COMMIT)
-                    .because("the GitOps tool to see the commit")
-                    .await?;
-            }
-        }
-        run.settle(FREEZE);
-        if self.is_guard_a_freeze() {
-            run.revert(Rank::Guard).await?;
-        }
-        let line = |change| {
-            format!("If git manages it, commit this, or the next sync undoes it: {change}")
-        };
-        Ok(changes.into_iter().map(line).collect())
+/// Opens a gate before a freeze ends, if a GitOps tool manages the ClusterVersion. Returns the
+/// lasting changes to it, for the run's result.
+pub(crate) async fn confirm_commit(
+    run: &Run,
+    settings: &UpdateSettings,
+    operators: &Operators<'_>,
+) -> WorkflowResult<Vec<String>> {
+    let is_frozen = run.has_hooks_to_undo_at_end() || is_guard_a_freeze(run, settings);
+    let may_be_managed = is_frozen || accepts_reconcilers(settings);
+    let mut found = None;
+    if may_be_managed && run.patched_onward(Patch::FreezeOutlastsHops) {
+        let find = run.step(FindVersionManager {});
+        found = find.or_ask("commit-version").await?;
     }
+    let changes = found.as_ref().map(lasting_changes).unwrap_or_default();
+    if let (Some(found), true) = (&found, is_frozen) {
+        let others = operators.follow_up().into_iter();
+        let others: String = others.map(|line| line + "\n").collect();
+        let question = format!(
+            "Commit this version and channel first:\n- {}\nWhy: {}. Approving ends the run's \
+             hooks and admission policies. If the tool still has the old release, it then writes \
+             that back, and every node may reboot into it.\n{others}Approve once the tool can \
+             fetch these values from Git, or Git has neither field. Rejecting ends the run; only \
+             its hooks stay in force.",
+            changes.join("\n- "),
+            found.evidence
+        );
+        run.ask_with_news("commit-version", question, &changes)
+            .await?;
+        if settings.guards_cluster {
+            run.sleep(CACHED_COMMIT)
+                .because("the GitOps tool to see the commit")
+                .await?;
+        }
+    }
+    run.settle(FREEZE);
+    if is_guard_a_freeze(run, settings) {
+        run.revert(Rank::Guard).await?;
+    }
+    let line =
+        |change| format!("If git manages it, commit this, or the next sync undoes it: {change}");
+    Ok(changes.into_iter().map(line).collect())
 }
 
 fn accepts_reconcilers(settings: &UpdateSettings) -> bool {

@@ -11,6 +11,7 @@ use windlass_cluster::HealthCheckName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::declaration::{Activities, cards};
+use crate::patch::Patch;
 use crate::run::{Change, Rank, Reverted, Run};
 
 pub(crate) const ACTIVITIES: &[Activities] = &[
@@ -50,13 +51,13 @@ pub(crate) async fn pause_health_checks(run: &Run, reboots: Reboots) -> Workflow
             .map_or(reboots != Reboots::Over, |by| {
                 is_ours(by)
                     && !by.ends_with(&run.run_id().to_string())
-                    && (reboots == Reboots::Adopted || run.patched_onward("left-health-checks"))
+                    && (reboots == Reboots::Adopted || run.patched_onward(Patch::LeftHealthChecks))
             });
         if is_wanted && !is_kept(run, &machine_check_key(&check.name)) {
             pause_machine_check(run, check.name, check.paused).await?;
         }
     }
-    if run.patched("node-health-checks") {
+    if run.patched(Patch::NodeHealthChecks) {
         for check in run.step(ListNodeHealthChecks {}).await? {
             if is_kept(run, &node_check_key(&check.name)) {
                 continue;
@@ -66,7 +67,7 @@ pub(crate) async fn pause_health_checks(run: &Run, reboots: Reboots) -> Workflow
                 Reboots::AtOnce | Reboots::Adopted => true,
                 Reboots::Over => false,
             };
-            if is_needed || (check.is_paused_by_us() && run.patched_onward("left-node-checks")) {
+            if is_needed || (check.is_paused_by_us() && run.patched_onward(Patch::LeftNodeChecks)) {
                 pause_node_check(run, check.name, &check.pause_requests).await?;
             }
         }
@@ -77,7 +78,7 @@ pub(crate) async fn pause_health_checks(run: &Run, reboots: Reboots) -> Workflow
 /// If another actor has undone the run's own pause, the worker restores and reports that.
 fn is_kept(run: &Run, key: &str) -> bool {
     let mut pending = RANKS.iter().flat_map(|rank| run.pending(*rank));
-    pending.any(|it| it == key) && run.patched_onward("checks-paused-once")
+    pending.any(|it| it == key) && run.patched_onward(Patch::ChecksPausedOnce)
 }
 
 /// Resumes them once every node is back.
@@ -103,7 +104,7 @@ pub(crate) fn leave_health_checks(run: &Run, why: &str) {
 
 /// A run that ends early resumes them only if no node is going to reboot.
 async fn spare_rebooting_nodes(run: Run) -> WorkflowResult<Reverted> {
-    if !run.patched_onward("health-checks-outlast-reboots") {
+    if !run.patched_onward(Patch::HealthChecksOutlastReboots) {
         return Ok(Reverted::Done);
     }
     let why = match run.step(FindPendingReboots {}).await {

@@ -7,42 +7,56 @@ use windlass_activities::update::path::Hop;
 use windlass_activities::update::release::Release;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
-use super::update::{PreflightOutcome, Update};
+use super::update::PreflightOutcome;
 use crate::run::Run;
 use crate::settings::UpdateSettings;
 
-impl PreflightOutcome {
-    /// Fails if the cluster could not verify or fetch one of the pinned releases.
-    pub(crate) async fn check_mirror(
-        &mut self,
-        run: &Run,
-        settings: &UpdateSettings,
-        hops: &[Hop],
-    ) -> WorkflowResult<()> {
-        if !self.asks_mirror {
-            return Ok(());
-        }
-        let found = run.step(FindMirrored::of(hops, &settings.registry)).await?;
-        let report = found.findings.report(&settings.accepted_checks);
-        (report.refuse_blocked())
-            .map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))?;
-        self.mirror = Some(found);
-        Ok(())
-    }
+/// The mirror registry of an update. For a cluster without one, no method does anything.
+pub(crate) struct Mirror<'a> {
+    run: &'a Run,
+    settings: &'a UpdateSettings,
+    hops: &'a [Hop],
+    /// What the mirror had at the start, if it was asked.
+    pub(super) found: Option<MirrorFindings>,
 }
 
-impl Update<'_> {
+impl<'a> Mirror<'a> {
+    /// Fails if the cluster could not verify or fetch one of the pinned releases.
+    pub(crate) async fn check(
+        run: &'a Run,
+        settings: &'a UpdateSettings,
+        hops: &'a [Hop],
+        preflight: &PreflightOutcome,
+    ) -> WorkflowResult<Self> {
+        let mut mirror = Self {
+            run,
+            settings,
+            hops,
+            found: None,
+        };
+        if preflight.asks_mirror {
+            let found = run.step(FindMirrored::of(hops, &settings.registry)).await?;
+            let report = found.findings.report(&settings.accepted_checks);
+            report
+                .refuse_blocked()
+                .map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))?;
+            mirror.found = Some(found);
+        }
+        Ok(mirror)
+    }
+
     /// Before the step `name`: a hop to this release, with those that follow it, or else a pool.
-    pub(super) async fn check_mirror_again(
+    pub(super) async fn check_before(
         &self,
         name: &str,
         next: Option<&Release>,
     ) -> WorkflowResult<()> {
-        let Some(first) = self.mirror.as_ref().filter(|it| it.is_mirrored) else {
+        let Some(first) = self.found.as_ref().filter(|it| it.is_mirrored) else {
             return Ok(());
         };
         let mut find = FindMirrored::of(self.hops, &self.settings.registry);
-        (find.releases).retain(|later| next.is_some_and(|it| later.version > it.version));
+        find.releases
+            .retain(|later| next.is_some_and(|it| later.version > it.version));
         // Each is asked for before its own hop.
         find.unpinned.clear();
         find.releases.splice(..0, next.cloned());

@@ -11,8 +11,9 @@ use windlass_activities::update::pool::PoolState;
 use windlass_cluster::RenderedConfig;
 use windlass_engine::{Approval, WorkflowResult};
 
-use super::update::Update;
+use super::rollout::WorkerPools;
 use crate::duration::format_duration;
+use crate::patch::Patch;
 
 /// Says that a pool which rolls in rounds has got this configuration.
 pub const TARGET_SIGNAL: &str = "new-target";
@@ -20,7 +21,7 @@ pub const TARGET_SIGNAL: &str = "new-target";
 /// A paused pool is easily forgotten and gets no updates, but unpausing reboots every node. So each
 /// needs approval.
 pub(super) struct PoolGate<'a> {
-    update: &'a Update<'a>,
+    workers: &'a WorkerPools<'a>,
     pool: &'a PoolState,
     /// The canary wave that the pool exists for.
     wave: Option<Wave>,
@@ -31,9 +32,9 @@ pub(super) struct PoolGate<'a> {
 }
 
 impl<'a> PoolGate<'a> {
-    pub(super) fn new(update: &'a Update<'a>, pool: &'a PoolState, waves: &[Wave]) -> Self {
+    pub(super) fn new(workers: &'a WorkerPools<'a>, pool: &'a PoolState, waves: &[Wave]) -> Self {
         Self {
-            update,
+            workers,
             pool,
             wave: waves.iter().find(|wave| wave.pool == pool.name).cloned(),
             approved: Mutex::default(),
@@ -63,13 +64,13 @@ impl<'a> PoolGate<'a> {
         if self.targets().contains(target) {
             return Ok(());
         }
-        self.update.run.stop_keeping(TARGET_SIGNAL);
+        self.workers.run.stop_keeping(TARGET_SIGNAL);
         let news = format!(
             "the pool has another configuration now, {target}; nodes that were updated already \
              reboot again, and go first"
         );
         self.ask(vec![news]).await?;
-        if !self.update.settings.guards_cluster {
+        if !self.workers.settings.guards_cluster {
             self.targets().clear();
         }
         self.targets().push(target.clone());
@@ -79,7 +80,7 @@ impl<'a> PoolGate<'a> {
 
     /// The target is read again after each answer, since the change may have been taken back.
     pub(super) async fn ask_about_new_targets(&self) -> WorkflowResult<()> {
-        let run = self.update.run;
+        let run = self.workers.run;
         let gate = format!("rollout-{}", self.pool.name);
         while let Some(target) = run.step(self.find_new_target()).or_ask(&gate).await? {
             self.require(&target).await?;
@@ -89,8 +90,8 @@ impl<'a> PoolGate<'a> {
     }
 
     fn watch_target(&self) {
-        if self.update.settings.guards_cluster {
-            self.update
+        if self.workers.settings.guards_cluster {
+            self.workers
                 .run
                 .watch(TARGET_SIGNAL, &self.find_new_target());
         }
@@ -108,21 +109,23 @@ impl<'a> PoolGate<'a> {
     }
 
     pub(super) async fn ask(&self, mut news: Vec<String>) -> WorkflowResult<Approval> {
-        let run = self.update.run;
-        news.extend(self.update.unplanned.news(&self.pool.name));
-        news.extend(self.update.rhel_news(&self.pool.name).await?);
-        if !run.patched("drains-before-release") {
+        let run = self.workers.run;
+        news.extend(self.workers.safeguards.unplanned.news(&self.pool.name));
+        news.extend(self.workers.playbooks.news(&self.pool.name).await?);
+        if !run.patched(Patch::DrainsBeforeRelease) {
             return self.ask_about(&[], &news).await;
         }
         let drains = run.step(self.check()).await?;
-        news.extend(drains.beyond(&self.update.shown));
+        news.extend(drains.beyond(self.workers.shown));
         self.ask_about(&drains.blocked, &news).await
     }
 
     /// A wave that boots into other settings than its source pool proves nothing, and reboots again.
     pub(super) async fn compare_wave(&self) -> WorkflowResult<()> {
-        let run = self.update.run;
-        if let Some(wave) = (self.wave.clone()).filter(|_| run.patched_onward("waves-compared")) {
+        let run = self.workers.run;
+        if let Some(wave) = self.wave.clone()
+            && run.patched_onward(Patch::WavesCompared)
+        {
             let gate = format!("config-of-{}", wave.name);
             run.step(AwaitWaveRendered { wave }).or_ask(gate).await?;
         }
@@ -141,18 +144,20 @@ impl<'a> PoolGate<'a> {
     pub(super) async fn find_new_hangs(
         &self,
     ) -> WorkflowResult<Option<(Vec<String>, Vec<String>)>> {
-        let run = self.update.run;
+        let run = self.workers.run;
         let approved = self
             .approved
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
-        let Some(approved) = approved.filter(|_| run.patched_onward("drains-after-approval"))
-        else {
+        let Some(approved) = approved else {
             return Ok(None);
         };
+        if !run.patched_onward(Patch::DrainsAfterApproval) {
+            return Ok(None);
+        }
         let drains = run.step(FindBlockedDrains(self.check())).await?;
-        let news = drains.beyond(&format!("{approved} {}", self.update.shown));
+        let news = drains.beyond(&format!("{approved} {}", self.workers.shown));
         Ok((!news.is_empty()).then_some((drains.blocked, news)))
     }
 
@@ -163,7 +168,7 @@ impl<'a> PoolGate<'a> {
     }
 
     async fn ask_about(&self, blocked: &[String], news: &[String]) -> WorkflowResult<Approval> {
-        let Update { run, settings, .. } = *self.update;
+        let WorkerPools { run, settings, .. } = *self.workers;
         let PoolState {
             name,
             nodes,
@@ -203,7 +208,7 @@ impl<'a> PoolGate<'a> {
         });
         let slots = at_once(*nodes, max_unavailable).to_string();
         let about = settings.estimates().pool(waiting, &slots).p50_seconds;
-        let rhel = self.update.rhel_lines(name);
+        let rhel = self.workers.playbooks.gate_lines(name);
         let question = format!(
             "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{rhel}{}{hang}Approve to \
              start{when}. Rejecting ends the run; the pool stays paused.",

@@ -12,7 +12,7 @@ use windlass_activities::preflight::Check;
 use windlass_activities::update::canary::{CordonNode, Wave};
 use windlass_activities::update::path::Hop;
 use windlass_activities::update::pool::{AwaitPool, PoolState, rollout_limit};
-use windlass_activities::update::release::Minor;
+use windlass_activities::update::release::{Minor, Release};
 use windlass_activities::update::rhel::{
     AwaitPlaybook, FindRhelHost, FindRhelNodes, FindRhelProblems, PLAYBOOK_MARK, ReturnRhelNode,
     RhelNode, RhelSettings, RunPlaybook, playbook_time,
@@ -22,10 +22,11 @@ use windlass_engine::{ActivityError, WorkflowError, WorkflowResult};
 
 use super::health_checks::{Reboots, pause_health_checks, resume_health_checks};
 use super::nodes;
-use super::update::Update;
+use super::safeguards::Safeguards;
 use crate::declaration::{Activities, Purpose, cards};
 use crate::duration::format_duration;
 use crate::run::{Basis, Change, Clearance, Disruption, Rank, Reverted, Run};
+use crate::settings::UpdateSettings;
 
 pub(crate) const ACTIVITIES: &[Activities] = &[
     Activities::Conditional(cards! {
@@ -93,7 +94,32 @@ impl RhelNodes {
     }
 }
 
-impl Update<'_> {
+/// Runs the vendor's playbook on the RHEL nodes of an update, or asks a person to.
+pub(crate) struct Playbooks<'a> {
+    run: &'a Run,
+    settings: &'a UpdateSettings,
+    /// The starting release.
+    from: &'a Release,
+    safeguards: &'a Safeguards<'a>,
+    pub(super) nodes: RhelNodes,
+}
+
+impl<'a> Playbooks<'a> {
+    pub(crate) fn new(
+        run: &'a Run,
+        settings: &'a UpdateSettings,
+        from: &'a Release,
+        safeguards: &'a Safeguards<'a>,
+    ) -> Self {
+        Self {
+            run,
+            settings,
+            from,
+            safeguards,
+            nodes: RhelNodes::default(),
+        }
+    }
+
     /// Refuses a run whose playbook could not work. `last` is its last hop, if it has any.
     pub(crate) async fn check_rhel_nodes(&self, last: Option<&Hop>) -> WorkflowResult<()> {
         let Self { run, settings, .. } = *self;
@@ -103,15 +129,15 @@ impl Update<'_> {
         let mut nodes = run.step(FindRhelNodes::default()).await?;
         nodes.retain(|node| node.is_left() || last.is_some());
         let target = last.map_or(Minor::of(&self.from.version), |hop| hop.minor);
-        self.rhel.progress().target = Some(target);
+        self.nodes.progress().target = Some(target);
         if let Some(find) = self.find_problems(&nodes) {
             let blockers = run.step(find).await?.blockers(&[]);
             if !blockers.is_empty() {
                 return Err(WorkflowError::Failed(blockers.join("; ")));
             }
         }
-        self.rhel.progress().planned = nodes;
-        let rhel = self.rhel.clone();
+        self.nodes.progress().planned = nodes;
+        let rhel = self.nodes.clone();
         run.on_end("rhel-nodes", Rank::Advice, move |run| {
             name_nodes_behind(run, rhel)
         });
@@ -120,7 +146,7 @@ impl Update<'_> {
 
     fn find_problems(&self, nodes: &[RhelNode]) -> Option<FindRhelProblems> {
         let settings = self.settings.rhel.clone()?;
-        let target = self.rhel.progress().target?;
+        let target = self.nodes.progress().target?;
         (settings.inventory.is_some() && !nodes.is_empty()).then(|| FindRhelProblems {
             settings,
             nodes: names(nodes),
@@ -129,8 +155,8 @@ impl Update<'_> {
     }
 
     /// What is not ready for the playbook on a pool's nodes.
-    pub(super) async fn rhel_news(&self, pool: &PoolName) -> WorkflowResult<Vec<String>> {
-        let Some(find) = self.find_problems(&self.rhel.expected_in(pool)) else {
+    pub(super) async fn news(&self, pool: &PoolName) -> WorkflowResult<Vec<String>> {
+        let Some(find) = self.find_problems(&self.nodes.expected_in(pool)) else {
             return Ok(Vec::new());
         };
         let found = self.run.step(find).or_ask(format!("rhel-hosts-{pool}"));
@@ -138,12 +164,12 @@ impl Update<'_> {
     }
 
     /// The lines of a pool's gate about its RHEL nodes.
-    pub(super) fn rhel_lines(&self, pool: &PoolName) -> String {
-        self.describe(&self.rhel.expected_in(pool))
+    pub(super) fn gate_lines(&self, pool: &PoolName) -> String {
+        self.describe(&self.nodes.expected_in(pool))
     }
 
     fn describe(&self, nodes: &[RhelNode]) -> String {
-        let target = self.rhel.progress().target.filter(|_| !nodes.is_empty());
+        let target = self.nodes.progress().target.filter(|_| !nodes.is_empty());
         let Some((settings, target)) = self.settings.rhel.as_ref().zip(target) else {
             return String::new();
         };
@@ -168,8 +194,12 @@ impl Update<'_> {
     }
 
     /// What a round of this pool must leave of its window, for a node that stays down.
-    pub(super) fn rhel_reserve(&self, pool: &PoolName) -> Duration {
-        self.settings.playbook_needs() * u32::from(!self.rhel.expected_in(pool).is_empty())
+    pub(super) fn reserve(&self, pool: &PoolName) -> Duration {
+        if self.nodes.expected_in(pool).is_empty() {
+            Duration::ZERO
+        } else {
+            self.settings.playbook_needs()
+        }
     }
 
     /// Waits until every node of an unpaused pool is back.
@@ -224,20 +254,18 @@ impl Update<'_> {
     }
 
     /// Updates the RHEL nodes of a pool that the daemon is done with, or only those that are down.
-    pub(super) async fn run_playbooks(
-        &self,
-        pool: &PoolName,
-        only_down: bool,
-    ) -> WorkflowResult<()> {
+    pub(super) async fn run_on_pool(&self, pool: &PoolName, only_down: bool) -> WorkflowResult<()> {
         let (run, Some(settings)) = (self.run, &self.settings.rhel) else {
             return Ok(());
         };
         let mut failed: Option<(NodeName, WorkflowError)> = None;
         loop {
-            let expected = Some(self.rhel.expected_in(pool));
+            let expected = Some(self.nodes.expected_in(pool));
             let find = run.step(FindRhelNodes { expected });
             let mut due = find.or_ask(format!("rhel-nodes-{pool}")).await?;
-            due.retain(|it| it.pool == *pool && self.rhel.is_due(it) && (it.is_down || !only_down));
+            due.retain(|it| {
+                it.pool == *pool && self.nodes.is_due(it) && (it.is_down || !only_down)
+            });
             due.sort_by_key(|node| !node.is_down);
             if self.settings.rounds && due.iter().all(|node| !node.is_down) {
                 resume_health_checks(run).await?;
@@ -262,12 +290,12 @@ impl Update<'_> {
     }
 
     /// Finishes the nodes that the daemon has had in an earlier run. The others wait for their pool.
-    pub(super) async fn finish_left_rhel_nodes(&self, pools: &[PoolState]) -> WorkflowResult<()> {
+    pub(crate) async fn finish_left_rhel_nodes(&self, pools: &[PoolState]) -> WorkflowResult<()> {
         let run = self.run;
         let is_rolling = |pool: &PoolState| !pool.paused && pool.target != pool.rolled_out;
         let mut left: Vec<(&PoolState, Vec<RhelNode>)> = Vec::new();
         for pool in pools {
-            let mut nodes = self.rhel.expected_in(&pool.name);
+            let mut nodes = self.nodes.expected_in(&pool.name);
             nodes.retain(|node| node.is_down || !pool.waits_for_update());
             left.extend((!nodes.is_empty()).then_some((pool, nodes)));
         }
@@ -275,7 +303,7 @@ impl Update<'_> {
         left.sort_by_key(|(pool, nodes)| !is_rolling(pool) && nodes.iter().all(|it| !it.is_down));
         for (pool, nodes) in left {
             let name = &pool.name;
-            let mut news = self.rhel_news(name).await?;
+            let mut news = self.news(name).await?;
             news.extend(nodes.iter().filter(|it| it.is_marked).map(|node| {
                 let node = &node.name;
                 format!(
@@ -292,7 +320,7 @@ impl Update<'_> {
                 pause_health_checks(run, Reboots::Rolling).await?;
                 self.await_rollout(pool, None).await?;
             }
-            self.run_playbooks(name, pool.waits_for_update()).await?;
+            self.run_on_pool(name, pool.waits_for_update()).await?;
             run.finish_disruption().await?;
         }
         Ok(())
@@ -321,7 +349,7 @@ impl Update<'_> {
         let start = start.within(windows, USUAL_DRAIN + self.settings.playbook_needs());
         start.checking(move |_| {
             let name = name.clone();
-            async move { self.check_health(&name, false).await }
+            async move { self.safeguards.check_health(&name, false).await }
         })
     }
 
@@ -354,7 +382,7 @@ impl Update<'_> {
     ) -> WorkflowResult<()> {
         let run = self.run;
         let node = &found.name;
-        let target = self.rhel.progress().target;
+        let target = self.nodes.progress().target;
         let find = FindRhelHost {
             settings: settings.clone(),
             target: target.unwrap_or(Minor::of(&self.from.version)),
@@ -382,15 +410,15 @@ impl Update<'_> {
                 run.notice(remark);
             }
         }
-        self.rhel.progress().done.insert(node.clone());
+        self.nodes.progress().done.insert(node.clone());
         Ok(())
     }
 
     async fn ask_to_retry(&self, node: &NodeName, failure: WorkflowError) -> WorkflowResult<()> {
-        let mut asked = self.rhel.progress().retries.remove(node).unwrap_or(0);
+        let mut asked = self.nodes.progress().retries.remove(node).unwrap_or(0);
         let name = format!("playbook-{node}");
         self.run.ask_to_retry(&name, &mut asked, failure).await?;
-        self.rhel.progress().retries.insert(node.clone(), asked);
+        self.nodes.progress().retries.insert(node.clone(), asked);
         Ok(())
     }
 
@@ -428,7 +456,7 @@ impl Update<'_> {
             hold_node(run, &node.name)?;
             run.revert_one(&node_key(&node.name)).await?;
         }
-        self.rhel.progress().done.extend(names(nodes));
+        self.nodes.progress().done.extend(names(nodes));
         Ok(())
     }
 }

@@ -5,27 +5,41 @@ use std::time::Duration;
 
 use windlass_activities::hooks::StageKind;
 use windlass_activities::update::accounts::Opened;
-use windlass_activities::update::canary::{FindLeftWaves, Wave};
+use windlass_activities::update::canary::Wave;
 use windlass_activities::update::max_unavailable::SetMaxUnavailable;
-use windlass_activities::update::pool::{ListPools, PoolState, ReleasePool};
+use windlass_activities::update::pool::{FindPools, PoolState, ReleasePool};
 use windlass_activities::update::rendering::FindSkippedPools;
 use windlass_activities::update::round::{FindRollout, PoolProgress};
 use windlass_cluster::RenderedConfig;
 use windlass_engine::{Approval, WorkflowResult};
 
 use super::enforce_pause::allow_unpause;
+use super::gitops::is_guard_a_freeze;
 use super::guard::is_guarded;
-use super::health_checks::{Reboots, pause_health_checks, resume_health_checks};
+use super::health_checks::{Reboots, pause_health_checks};
+use super::mirror::Mirror;
 use super::pool_gate::{PoolGate, TARGET_SIGNAL};
-use super::pools::{
-    UNPAUSE, adopt_pool, hold_size, name_unpause, pool_key, pools_to_pause, size_key,
-};
+use super::pools::{UNPAUSE, hold_size, name_unpause, pool_key, size_key, unpause_if_idle};
+use super::rhel::Playbooks;
 use super::rounds;
-use super::update::{Update, UpdateReport, in_order};
-use crate::canary;
-use crate::run::{Basis, Clearance};
+use super::safeguards::Safeguards;
+use super::update::refuse_skipped_pools;
+use crate::run::{Basis, Clearance, Rank, Run};
+use crate::settings::UpdateSettings;
+use crate::vsphere::ride::{reset_hardware, schedule_hardware};
 
-impl Update<'_> {
+/// Rolls out the pools that are paused while the control plane updates.
+pub(crate) struct WorkerPools<'a> {
+    pub(crate) run: &'a Run,
+    pub(crate) settings: &'a UpdateSettings,
+    /// The evidence of the preflight, which the plan showed too.
+    pub(crate) shown: &'a str,
+    pub(crate) mirror: &'a Mirror<'a>,
+    pub(crate) safeguards: &'a Safeguards<'a>,
+    pub(crate) playbooks: &'a Playbooks<'a>,
+}
+
+impl WorkerPools<'_> {
     /// Approval, window and health check; then the pool is unpaused, and its nodes reboot.
     pub(crate) async fn approve_and_unpause_pool(
         &self,
@@ -38,60 +52,55 @@ impl Update<'_> {
             .await
     }
 
-    /// Continues an update that stopped with the control plane at its target.
-    pub(crate) async fn finish_paused_pools(&self) -> WorkflowResult<UpdateReport> {
-        let run = self.run;
-        run.status("finding the pools that are still behind");
-        let waves = run.step(FindLeftWaves {}).await?;
-        let listed = run.step(ListPools {}).await?;
-        let all = pools_to_pause(self.settings.resized(listed.clone()));
-        let mut pools = all.clone();
-        pools.retain(PoolState::waits_for_update);
-        pools.iter().try_for_each(|pool| adopt_pool(run, pool))?;
-        self.adopt_other_pools(&all)?;
-        self.guard_cluster(&listed, Opened::Nothing).await?;
-        self.enforce_pause(self.from).await?;
-        let pools = in_order(pools, &waves);
-        self.keeping_watch(&pools, async {
-            Box::pin(self.finish_left_rhel_nodes(&all)).await?;
-            Box::pin(self.finish_operators(&all)).await?;
-            // A previously failed wave is observed again before the others follow.
-            for wave in &waves {
-                if pools.iter().all(|pool| pool.name != wave.pool) {
-                    self.soak_if_canary(&wave.pool, &waves).await?;
-                }
+    /// Ends the pauses of the unplanned pools. One whose nodes would reboot has its gate and its
+    /// rollout like any other. Returns those. No pool is held after that, so it lifts the guard.
+    pub(crate) async fn unpause_other_pools(
+        &self,
+        waves: &[Wave],
+    ) -> WorkflowResult<Vec<PoolState>> {
+        let Self { run, settings, .. } = *self;
+        Box::pin(self.safeguards.unplanned.pause_new()).await?;
+        let mut rolled_out = Vec::new();
+        // The list can grow during a rollout.
+        for index in 0.. {
+            let Some(before) = self.safeguards.unplanned.get(index) else {
+                break;
+            };
+            let was_paused_by_others =
+                before.paused && !settings.left_paused.contains(&before.name);
+            if !was_paused_by_others && unpause_if_idle(run, &before).await? {
+                continue;
             }
-            if pools.is_empty() {
-                if run.patched_onward("left-checks-without-pools") {
-                    pause_health_checks(run, Reboots::Over).await?;
+            let mut listed = settings.resized(run.step(FindPools {}).await?).into_iter();
+            let pool = match listed.find(|now| now.name == before.name) {
+                // Its status may not count a node yet that has just joined.
+                Some(now) if now.nodes > 0 || !was_paused_by_others => PoolState {
+                    nodes: now.nodes.max(1),
+                    max_unavailable: now.max_unavailable,
+                    ..before
+                },
+                Some(_) | None => {
+                    run.settle(&pool_key(&before.name));
+                    continue;
                 }
-                canary::take_over(run, &waves).await?;
+            };
+            if !settings.rounds {
+                pause_health_checks(run, Reboots::Rolling).await?;
             }
-            for (index, pool) in pools.iter().enumerate() {
-                let rollout = Rollout::approve(self, pool, &pool.rolled_out, &waves).await?;
-                // Nothing changes until the first pool has its approval and its window.
-                if index == 0 {
-                    if !self.settings.rounds {
-                        pause_health_checks(run, Reboots::Rolling).await?;
-                    }
-                    canary::take_over(run, &waves).await?;
-                }
-                rollout.run().await?;
-                self.soak_if_canary(&pool.name, &waves).await?;
-            }
-            let others = Box::pin(self.unpause_other_pools(&waves)).await?;
-            canary::dissolve(run, &waves).await?;
-            resume_health_checks(run).await?;
-            let pools = [pools.as_slice(), &others].concat();
-            self.verify(Vec::new(), &pools, &waves).await
-        })
-        .await
+            Box::pin(self.approve_and_unpause_pool(&pool, waves)).await?;
+            rolled_out.push(pool);
+        }
+        run.revert(Rank::NewPools).await?;
+        if !is_guard_a_freeze(run, settings) {
+            run.revert(Rank::Guard).await?;
+        }
+        Ok(rolled_out)
     }
 }
 
 /// A pool that has its approval, its window and a healthy cluster.
-pub(super) struct Rollout<'a> {
-    pub(super) update: &'a Update<'a>,
+pub(crate) struct Rollout<'a> {
+    pub(super) workers: &'a WorkerPools<'a>,
     pub(super) pool: &'a PoolState,
     pub(super) approval: Approval,
     pub(super) clearance: Clearance<'a>,
@@ -103,19 +112,19 @@ pub(super) struct Rollout<'a> {
 }
 
 impl<'a> Rollout<'a> {
-    async fn approve(
-        update: &'a Update<'a>,
+    pub(crate) async fn approve(
+        workers: &'a WorkerPools<'a>,
         pool: &'a PoolState,
         was: &'a RenderedConfig,
         waves: &[Wave],
     ) -> WorkflowResult<Self> {
-        let Update { run, settings, .. } = *update;
+        let WorkerPools { run, settings, .. } = *workers;
         run.status(format!("pool {}", pool.name));
-        update.rhel.follow(waves);
-        let gate = Arc::new(PoolGate::new(update, pool, waves));
+        workers.playbooks.nodes.follow(waves);
+        let gate = Arc::new(PoolGate::new(workers, pool, waves));
         let name = format!("pool-{}", pool.name);
         let rendered = FindSkippedPools::Rendered(pool.name.clone());
-        Box::pin(update.refuse_skipped_pools(&name, rendered)).await?;
+        Box::pin(refuse_skipped_pools(run, &name, rendered)).await?;
         let whole = settings.estimates().pool(pool.nodes, &pool.max_unavailable);
         let checked = gate.clone();
         let mut disruption = run
@@ -129,10 +138,10 @@ impl<'a> Rollout<'a> {
                 let gate = checked.clone();
                 let name = name.clone();
                 async move {
-                    update.check_mirror_again(&name, None).await?;
+                    workers.mirror.check_before(&name, None).await?;
                     gate.ask_again_if_drains_hang().await?;
                     gate.compare_wave().await?;
-                    update.check_health(&name, false).await
+                    workers.safeguards.check_health(&name, false).await
                 }
             });
         if settings.windows.is_some() {
@@ -140,7 +149,8 @@ impl<'a> Rollout<'a> {
         }
         let mut approved = None;
         if settings.rounds {
-            let needs = settings.round_needs(pool.nodes, &[]) + update.rhel_reserve(&pool.name);
+            let needs =
+                settings.round_needs(pool.nodes, &[]) + workers.playbooks.reserve(&pool.name);
             disruption = disruption
                 .within(settings.windows.as_ref(), needs)
                 .in_rounds();
@@ -169,7 +179,7 @@ impl<'a> Rollout<'a> {
             (gate.ask(Vec::new()).await?, clearance)
         };
         Ok(Self {
-            update,
+            workers,
             pool,
             approval,
             clearance,
@@ -180,9 +190,9 @@ impl<'a> Rollout<'a> {
     }
 
     /// Returns when every node is back, and the pool is as it was found.
-    async fn run(mut self) -> WorkflowResult<()> {
-        let update = self.update;
-        let Update { run, settings, .. } = *update;
+    pub(crate) async fn run(mut self) -> WorkflowResult<()> {
+        let workers = self.workers;
+        let WorkerPools { run, settings, .. } = *workers;
         let pool = &self.pool.name;
         if let Some(value) = settings.max_unavailable.get(pool) {
             hold_size(run, pool)?;
@@ -192,28 +202,34 @@ impl<'a> Rollout<'a> {
             };
             run.step(resize).or_ask(format!("rollout-{pool}")).await?;
         }
-        Box::pin(update.schedule_hardware(self.clearance.name(), pool.as_str())).await?;
+        Box::pin(schedule_hardware(
+            run,
+            settings,
+            self.clearance.name(),
+            pool.as_str(),
+        ))
+        .await?;
         match self.approved.take() {
             Some(approved) => rounds::roll(self, approved).await?,
             None => self.roll_at_once().await?,
         }
         run.stop_keeping(TARGET_SIGNAL);
-        Box::pin(update.run_playbooks(pool, false)).await?;
-        update.reset_hardware().await?;
+        Box::pin(workers.playbooks.run_on_pool(pool, false)).await?;
+        reset_hardware(run).await?;
         run.revert_one(&size_key(pool)).await?;
         run.finish_disruption().await
     }
 
     async fn roll_at_once(self) -> WorkflowResult<()> {
         let Self { pool, was, .. } = self;
-        let run = self.update.run;
+        let run = self.workers.run;
         allow_unpause(run, &pool.name).await?;
         let release = ReleasePool {
             pool: pool.name.clone(),
             was: was.clone(),
             is_guarded: is_guarded(run),
         };
-        let accounts = &self.update.accounts;
+        let accounts = &self.workers.safeguards.accounts;
         accounts.open(Opened::PoolOnceUnpaused(pool.name.clone()));
         let step = run.step(release).approved(&self.approval);
         step.starts(&self.clearance)
@@ -221,7 +237,10 @@ impl<'a> Rollout<'a> {
             .await?;
         accounts.open(Opened::Pool(pool.name.clone()));
         name_unpause(run, &[pool.name.as_str()]);
-        self.update.await_rollout(pool, Some(was)).await?;
+        self.workers
+            .playbooks
+            .await_rollout(pool, Some(was))
+            .await?;
         run.settle_request(UNPAUSE);
         Box::pin(accounts.settle_and_open(Opened::Nothing)).await
     }

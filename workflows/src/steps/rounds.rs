@@ -30,9 +30,9 @@ struct Rounds<'a> {
 
 /// Rolls a pool that has its approval for the target `seen`, its window and a healthy cluster.
 pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowResult<()> {
-    let run = rollout.update.run;
+    let run = rollout.workers.run;
     let pool = &rollout.pool.name;
-    let accounts = &rollout.update.accounts;
+    let accounts = &rollout.workers.safeguards.accounts;
     let mut asked = 0;
     let mut rounds = Rounds {
         run,
@@ -97,29 +97,25 @@ impl Rounds<'_> {
             self.see(self.follow(RoundGoal::Room, until).await?);
             if self.seen.waiting < waiting {
                 // A late choice belongs to the last round.
-                Box::pin(
-                    self.rollout
-                        .update
-                        .accounts
-                        .settle_and_open(Opened::Nothing),
-                )
-                .await?;
+                let accounts = &self.rollout.workers.safeguards.accounts;
+                Box::pin(accounts.settle_and_open(Opened::Nothing)).await?;
             }
             if !goes_on(&self.seen) || until.is_some_and(|until| run.now() >= until) {
                 break;
             }
-            let Rollout { update, .. } = self.rollout;
+            let Rollout { workers, .. } = self.rollout;
             let clearance = &self.rollout.clearance;
-            let needs = update.settings.round_needs(self.seen.nodes, &self.took);
-            clearance.next_round(needs + update.rhel_reserve(&self.seen.pool));
-            if let Some(probe) = update.probe(clearance.name()) {
+            let needs = workers.settings.round_needs(self.seen.nodes, &self.took);
+            clearance.next_round(needs + workers.playbooks.reserve(&self.seen.pool));
+            if let Some(probe) = workers.safeguards.probe(clearance.name()) {
                 match probe.fail_when_exhausted().await {
                     // The next decision probes again and asks, with the pool at rest.
                     Err(WorkflowError::Activity { .. }) => break,
                     passed => drop(passed?),
                 }
             }
-            if update.settings.guards_cluster && self.rollout.gate.find_new_hangs().await?.is_some()
+            if workers.settings.guards_cluster
+                && self.rollout.gate.find_new_hangs().await?.is_some()
             {
                 break;
             }
@@ -135,7 +131,7 @@ impl Rounds<'_> {
         let Self {
             run, rollout, seen, ..
         } = self;
-        let accounts = &rollout.update.accounts;
+        let accounts = &rollout.workers.safeguards.accounts;
         accounts.open_round(seen);
         rollout.gate.forget_before(&seen.target);
         let open = run.step(OpenRound {
@@ -202,12 +198,12 @@ impl Rounds<'_> {
         goal: RoundGoal,
         until: Option<Timestamp>,
     ) -> WorkflowResult<PoolProgress> {
-        let update = self.rollout.update;
+        let workers = self.rollout.workers;
         let mut wait = AwaitRound {
             seen: self.seen.clone(),
             goal,
             until,
-            stall_seconds: update.stall_seconds(),
+            stall_seconds: workers.playbooks.stall_seconds(),
         };
         let gate = format!("rollout-{}", wait.seen.pool);
         loop {
@@ -218,7 +214,7 @@ impl Rounds<'_> {
             };
             // The last wait is for the next window too, after a person has been called.
             let round = until.and(Some(&self.rollout.clearance));
-            if !update.repair(&node, round).await? {
+            if !workers.playbooks.repair(&node, round).await? {
                 wait.stall_seconds = None;
             }
             wait.seen = seen;

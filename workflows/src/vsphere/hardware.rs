@@ -10,7 +10,8 @@ use windlass_engine::{Approval, WorkflowResult};
 
 use super::node::{NodeUpgrade, check_health};
 use super::ride::left_over;
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::goal::Goal;
 use crate::options::Options;
 use crate::plain::RunSettings;
 use crate::run::{Change, Rank, Run};
@@ -46,13 +47,22 @@ pub(crate) const VSPHERE_HARDWARE: Declaration = Declaration {
             windows::{FindWindow, MissedWindow},
         })],
     ],
-    scope: RoleScope::Plain,
+    scope: RoleScope::Cluster,
+    input: InputForm::Plain,
     options: |input| {
         let VsphereHardware { settings, goal } = input.to()?;
         let mut options = Options::from(settings);
         options.local.vcenters(&goal);
         Ok(options)
     },
+    goal: Some(|input| {
+        let VsphereHardware { settings, goal } = input.to()?;
+        Ok(Goal::Hardware {
+            goal,
+            accepted_checks: settings.accepted_checks,
+        })
+    }),
+    inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, vsphere_hardware),
 };
 

@@ -10,10 +10,10 @@ use windlass_cluster::shell::quote;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::declaration::{Activities, cards};
+use crate::patch::Patch;
 use crate::plain::RunSettings;
 use crate::run::{Change, Rank, Reverted, Run, Step};
 use crate::settings::UpdateSettings;
-use crate::steps::update::Update;
 
 /// Of the cluster they read only what every update does.
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards! {
@@ -30,75 +30,79 @@ pub(crate) async fn check_ride(run: &Run, settings: &UpdateSettings) -> Workflow
     RunSettings::default().require(&found.findings, |_| false)
 }
 
-impl Update<'_> {
-    /// Schedules the upgrade for a pool's nodes, until [`Self::reset_hardware`] or the end of the
-    /// run. `stage` is the step that reboots them.
-    pub(crate) async fn schedule_hardware(&self, stage: &str, pool: &str) -> WorkflowResult<()> {
-        let run = self.run;
-        let Some(goal) = &self.settings.vsphere_hardware else {
-            return Ok(());
-        };
-        let find = FindOldVms {
-            goal: goal.clone(),
-            pool: Some(PoolName::new(pool)),
-        };
-        let Some(mut old) = or_notice(run, run.step(find)).await? else {
-            return Ok(());
-        };
-        old.retain(|it| it.can_be_scheduled);
-        let nodes: Vec<&str> = old.iter().map(|it| it.node.as_str()).collect();
-        let schedule = ScheduleUpgrades {
-            goal: goal.clone(),
-            of: format!("pool {pool}"),
-            vms: old.iter().map(|it| it.vm.clone()).collect(),
-        };
-        let text = format!(
-            "VMs of pool {pool} may get hardware version {} at their next restart. To reset one by \
-             hand: govc vm.change -vm.uuid UUID -scheduled-hw-upgrade-policy never",
-            goal.version
-        );
-        let key = format!("vsphere-schedule/{stage}");
-        let reset = ResetSchedules(schedule.clone());
-        let change = Change::new(&key, text, Rank::Hardware).with_prior(nodes);
-        run.change(change, |run| async move {
-            let reset = or_notice(&run, run.step(reset)).await?;
-            Ok(reset.map_or(Reverted::Left, |()| Reverted::Done))
-        })?;
-        or_notice(run, run.step(schedule)).await.map(drop)
-    }
+/// Schedules the upgrade for a pool's nodes, until [`reset_hardware`] or the end of the
+/// run. `stage` is the step that reboots them.
+pub(crate) async fn schedule_hardware(
+    run: &Run,
+    settings: &UpdateSettings,
+    stage: &str,
+    pool: &str,
+) -> WorkflowResult<()> {
+    let Some(goal) = &settings.vsphere_hardware else {
+        return Ok(());
+    };
+    let find = FindOldVms {
+        goal: goal.clone(),
+        pool: Some(PoolName::new(pool)),
+    };
+    let Some(mut old) = or_notice(run, run.step(find)).await? else {
+        return Ok(());
+    };
+    old.retain(|it| it.can_be_scheduled);
+    let nodes: Vec<&str> = old.iter().map(|it| it.node.as_str()).collect();
+    let schedule = ScheduleUpgrades {
+        goal: goal.clone(),
+        of: format!("pool {pool}"),
+        vms: old.iter().map(|it| it.vm.clone()).collect(),
+    };
+    let text = format!(
+        "VMs of pool {pool} may get hardware version {} at their next restart. To reset one by \
+         hand: govc vm.change -vm.uuid UUID -scheduled-hw-upgrade-policy never",
+        goal.version
+    );
+    let key = format!("vsphere-schedule/{stage}");
+    let reset = ResetSchedules(schedule.clone());
+    let change = Change::new(&key, text, Rank::Hardware).with_prior(nodes);
+    run.change(change, |run| async move {
+        let reset = or_notice(&run, run.step(reset)).await?;
+        Ok(reset.map_or(Reverted::Left, |()| Reverted::Done))
+    })?;
+    or_notice(run, run.step(schedule)).await.map(drop)
+}
 
-    pub(crate) async fn reset_hardware(&self) -> WorkflowResult<()> {
-        self.run.revert(Rank::Hardware).await
-    }
+pub(crate) async fn reset_hardware(run: &Run) -> WorkflowResult<()> {
+    run.revert(Rank::Hardware).await
+}
 
-    /// What is left for a person to do.
-    pub(crate) async fn verify_hardware(&self) -> WorkflowResult<Option<String>> {
-        let run = self.run;
-        let Some(goal) = &self.settings.vsphere_hardware else {
-            return Ok(None);
+/// What is left for a person to do.
+pub(crate) async fn verify_hardware(
+    run: &Run,
+    settings: &UpdateSettings,
+) -> WorkflowResult<Option<String>> {
+    let Some(goal) = &settings.vsphere_hardware else {
+        return Ok(None);
+    };
+    let find = FindOldVms {
+        goal: goal.clone(),
+        pool: None,
+    };
+    let Some(old) = or_notice(run, run.step(find)).await? else {
+        return Ok(Some(format!("To verify the hardware: {}", command(goal))));
+    };
+    let rest = left_over(goal, &old).unwrap_or_else(|| {
+        let version = goal.version;
+        let what = if run.patched(Patch::HardwareOfFoundVms) {
+            "VM that was found"
+        } else {
+            "node"
         };
-        let find = FindOldVms {
-            goal: goal.clone(),
-            pool: None,
-        };
-        let Some(old) = or_notice(run, run.step(find)).await? else {
-            return Ok(Some(format!("To verify the hardware: {}", command(goal))));
-        };
-        let rest = left_over(goal, &old).unwrap_or_else(|| {
-            let version = goal.version;
-            let what = if run.patched("hardware-of-found-vms") {
-                "VM that was found"
-            } else {
-                "node"
-            };
-            run.add_evidence(format!("no {what} is below hardware version {version}"));
-            format!(
-                "To upgrade the hardware of the templates: {}",
-                command(goal)
-            )
-        });
-        Ok(Some(rest))
-    }
+        run.add_evidence(format!("no {what} is below hardware version {version}"));
+        format!(
+            "To upgrade the hardware of the templates: {}",
+            command(goal)
+        )
+    });
+    Ok(Some(rest))
 }
 
 /// Goes on after a failure, which the run's result or error then names.

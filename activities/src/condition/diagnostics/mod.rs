@@ -11,6 +11,7 @@ use windlass_cluster::Snapshot;
 
 use super::nodes::CORDONED;
 use super::{Concern, Reason, operator_troubles};
+use crate::condition::recorded::SubjectKind;
 use nodes::NodeDiagnostics;
 use pools::PoolDiagnostics;
 use progress::UpdateProgress;
@@ -47,7 +48,7 @@ pub fn merged(reasons: &[Reason], diagnostics: Vec<Reason>) -> Vec<Reason> {
             |other: &Reason| other.subject == reason.subject && other.concern < reason.concern;
         let better =
             |aside: &Reason| aside.subject == reason.subject && aside.concern <= reason.concern;
-        reason.subject.starts_with("node ")
+        SubjectKind::Node.is_kind_of(&reason.subject)
             && (reasons.iter().any(graver) || diagnostics.iter().any(better))
     };
     let mut merged_reasons: Vec<Reason> = reasons
@@ -66,8 +67,9 @@ pub fn merged(reasons: &[Reason], diagnostics: Vec<Reason>) -> Vec<Reason> {
         .iter()
         .any(|reason| matches!(reason.concern, Concern::BlockedDrain(_)))
     {
-        merged_reasons
-            .retain(|reason| reason.subject.starts_with("node ") || !repeats_drains(reason));
+        merged_reasons.retain(|reason| {
+            SubjectKind::Node.is_kind_of(&reason.subject) || !repeats_drains(reason)
+        });
     }
     merged_reasons.sort_by(|a, b| a.concern.cmp(&b.concern));
     merged_reasons

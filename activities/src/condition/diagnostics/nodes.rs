@@ -9,6 +9,7 @@ use windlass_cluster::{Objects, Snapshot};
 use windlass_engine::Timestamp;
 
 use crate::condition::nodes::{CORDONED, configuring, has_foreign_cordon, not_ready, subject};
+use crate::condition::recorded::{SubjectKind, Symptom};
 use crate::condition::{Concern, Reason};
 
 /// The boot timeout, as a multiple of the slowest observed boot.
@@ -72,7 +73,7 @@ impl NodeDiagnostics {
         found.extend(gone.map(|(name, memory)| {
             let what =
                 "has left the cluster: its Node object is gone; find out who deleted its machine";
-            Reason::waiting(format!("node {name}"), what)
+            Reason::waiting(SubjectKind::Node.named(name), what)
                 .since(memory.gone_since)
                 .graded(Concern::Broken)
         }));
@@ -163,7 +164,8 @@ impl NodeDiagnostics {
             None => format!("{} min is long for a boot", UNKNOWN.as_secs() / 60),
         };
         format!(
-            "has not come back ({measure}); check its console, then restart or replace it by hand"
+            "{} ({measure}); check its console, then restart or replace it by hand",
+            Symptom::NotBack
         )
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use windlass_cluster::Snapshot;
 use windlass_cluster::views::{MachineConfigPool, View as _};
 
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{Concern, Reason, pool_troubles};
 
 /// Every observed target of each pool, in order.
@@ -79,7 +80,7 @@ fn moved(pool: &str, targets: &[PoolTarget]) -> Option<Reason> {
          reboot once more",
         before.name, last.name
     );
-    Some(Reason::waiting(format!("pool {pool}"), what).graded(Concern::Odd))
+    Some(Reason::waiting(SubjectKind::Pool.named(pool), what).graded(Concern::Odd))
 }
 
 fn difference<'a>(

@@ -6,6 +6,7 @@ use windlass_cluster::Snapshot;
 use windlass_cluster::views::{ClusterVersion, Conditions as _, View as _};
 use windlass_engine::Timestamp;
 
+use crate::condition::recorded::UPDATE;
 use crate::condition::{Concern, Reason};
 
 /// The cluster-version operator reports failure after 40 minutes on one task, and for some tasks
@@ -40,7 +41,7 @@ impl UpdateProgress {
             progressing.explanation()
         );
         still.then(|| {
-            Reason::waiting("the update", what)
+            Reason::waiting(UPDATE, what)
                 .since(Some(since))
                 .graded(Concern::Broken)
         })

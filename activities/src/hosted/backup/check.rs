@@ -9,7 +9,7 @@ use super::content::judge_skips;
 use super::kinds::{self, CLAIMS, HOSTED_CLUSTERS, NODE_POOLS, grants};
 use super::tool::{BackupTool, READ_TOOL, judge_tool};
 use crate::card::{ClusterActivity, Planning, card};
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::pools::observation::held_in_namespace;
 use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
 use crate::hosted::target::HostedRef;
@@ -79,7 +79,7 @@ fn judge_copy(hosted: &UntypedObject) -> Check {
         findings.warn(["a KMS key encrypts etcd's Secrets, and is not in the backup".to_owned()]);
     }
     findings.fine("this run takes one, with the Secrets that etcd's data needs");
-    HostedCheck::COPY.judge(findings, "keep it for as long as the backup")
+    checks::COPY.judge(findings, "keep it for as long as the backup")
 }
 
 /// P60. Nothing on the cluster tells the plugin's age.
@@ -100,7 +100,7 @@ pub(crate) async fn judge_holds(
     let remedy = "OADP's hypershift plugin from before March 2026 unpauses every node pool in the \
                   namespace: update these pools with hosted-update first, or accept this check if \
                   your plugin is newer";
-    Ok((!held.is_empty()).then(|| HostedCheck::POOLS_STAY.judge(findings, remedy)))
+    Ok((!held.is_empty()).then(|| checks::POOLS_STAY.judge(findings, remedy)))
 }
 
 impl Activity for CheckBackup {

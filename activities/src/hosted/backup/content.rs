@@ -9,7 +9,7 @@ use windlass_engine::ActivityError;
 
 use super::tool::in_oadp;
 use crate::card::Spread;
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings};
 use crate::text::list::and_more;
@@ -158,7 +158,7 @@ pub(crate) fn judge_skips(
     let remedy = format!(
         "`{oc} label pvc NAME {EXCLUDED}-` includes it; or save its data, then `{oc} delete pvc NAME`"
     );
-    Some(HostedCheck::BACKUP_CONTENT.judge(findings, &remedy))
+    Some(checks::BACKUP_CONTENT.judge(findings, &remedy))
 }
 
 /// The workload claims without a complete copy in a backup, by name.

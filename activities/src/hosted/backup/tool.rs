@@ -5,7 +5,7 @@ use windlass_cluster::views::{Conditions as _, View as _};
 use windlass_cluster::{Cluster, HostedName, Query};
 use windlass_engine::{ActivityError, RunId};
 
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings};
 use crate::rbac::{Permission, within};
@@ -161,5 +161,5 @@ pub(crate) fn judge_tool(mut findings: CheckFindings, location: Option<&StorageL
         "see `oc -n {OADP} get dataprotectionapplications,backupstoragelocations`; `hosted-backup \
          --etcd-only` needs no OADP"
     );
-    HostedCheck::BACKUP_TOOL.judge(findings, &remedy)
+    checks::BACKUP_TOOL.judge(findings, &remedy)
 }

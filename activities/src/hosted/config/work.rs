@@ -13,7 +13,7 @@ use super::changes::{CONFIG, ConfigChanges, NodeConfigMap, PROFILE, TUNING, is_v
 use super::manifests::{MapData, have_same_values, manifests, objections, reroll_map};
 use super::maps::name_taken;
 use super::spec::{SpecPatch, fingerprint, read_spec};
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::pools::hold::rolls_unless_paused;
 use crate::hosted::pools::in_place::REROLL;
 use crate::hosted::pools::observation::{
@@ -557,7 +557,7 @@ impl ConfigScope {
             "keep pauses short: a machine that is replaced in a paused pool may not boot, and a \
              backup in the namespace may unpause it"
         };
-        HostedCheck::CHANGES.judge(found, remedy)
+        checks::CHANGES.judge(found, remedy)
     }
 }
 

@@ -9,7 +9,7 @@ use super::observe::read_settled;
 use super::rbac::READ_ETCD;
 use super::status::{EtcdMember, EtcdStatus};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::limits;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
@@ -89,7 +89,7 @@ impl EtcdStatus {
         for line in self.describe() {
             findings.fine(line);
         }
-        HostedCheck::ETCD.judge(findings, &remedy)
+        checks::ETCD.judge(findings, &remedy)
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) fn may_discard(status: &EtcdStatus, member: &str) -> Result<String, V
     objections.extend(others.filter_map(EtcdMember::problem));
     let are_healthy = objections.len() == before;
     match disagreement(&survivors) {
-        Some(split) => objections.push(split),
+        Some(difference) => objections.push(difference.describe()),
         None => objections.extend(status.list_problems(&survivors, Some(member))),
     }
     objections.extend(data_problem(&survivors, are_healthy));

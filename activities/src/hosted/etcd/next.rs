@@ -2,7 +2,9 @@
 
 use super::container::CONNECTION;
 use super::guard::may_discard;
-use super::status::{Answering, EtcdMember, EtcdPeer, EtcdStatus, OperatorRepair, alarms};
+use super::status::{
+    Answering, EtcdMember, EtcdPeer, EtcdStatus, OperatorRepair, SNAPSHOT_URL, alarms,
+};
 use crate::hosted::target::HostedRef;
 
 #[derive(PartialEq, Eq, Debug)]
@@ -41,7 +43,7 @@ impl EtcdStatus {
     /// claim.
     pub(super) fn needs_file(&self) -> Option<&'static str> {
         let has_data = |member: &&EtcdMember| {
-            let is_empty = |why: &String| why.contains("restoreSnapshotURL");
+            let is_empty = |why: &String| why.contains(SNAPSHOT_URL);
             member.keeps_volume() && !member.report.as_ref().is_err_and(is_empty)
         };
         let mut kept = self.members.iter().filter(has_data).peekable();

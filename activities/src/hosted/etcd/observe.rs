@@ -11,7 +11,9 @@ use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 use super::container::EtcdContainer;
 use super::layout::{CONTAINER, POD_SELECTOR, RECOVERY_JOB, STATEFUL_SET, URL_LOADER, claim_name};
 use super::query;
-use super::status::{EtcdMember, EtcdStatus, MemberObject, OperatorRepair};
+use super::status::{
+    EtcdMember, EtcdStatus, MemberObject, OperatorRepair, SNAPSHOT_URL, UNSCHEDULED,
+};
 use crate::condition::stays_unready;
 use crate::hosted::target::HostedRef;
 
@@ -192,12 +194,12 @@ pub(super) fn why_down(pod: &Pod) -> Option<String> {
         .find(|condition| condition.kind == "PodScheduled" && condition.status == Status::False);
     let phase = status.phase.as_deref().unwrap_or("Pending");
     Some(if let Some(condition) = unscheduled {
-        format!("its pod is not scheduled: {}", condition.message)
+        format!("its pod is {UNSCHEDULED}: {}", condition.message)
     } else if let Some(init) = failing.next() {
         let cause = if init.name == URL_LOADER {
-            " to load restoreSnapshotURL, which may have expired"
+            format!(" to load {SNAPSHOT_URL}, which may have expired")
         } else {
-            ""
+            String::new()
         };
         format!("its init container {} fails{cause}", init.name)
     } else if let Some(waiting) = waiting {

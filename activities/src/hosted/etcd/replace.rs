@@ -17,7 +17,7 @@ use super::observe::{read_members, read_settled};
 use super::rbac::{DELETE_CLAIM, DELETE_POD, GET_CLAIM, GET_POD, READ_ETCD};
 use super::status::{EtcdStatus, OperatorRepair};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::limits;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{CheckFindings, PlanFindings};
@@ -142,7 +142,7 @@ impl CheckEtcdReplace {
                     .for_each(|it| findings.fine(it));
             }
         }
-        PlanFindings::of(vec![HostedCheck::ETCD.judge(findings, &remedy)]).fact(
+        PlanFindings::of(vec![checks::ETCD.judge(findings, &remedy)]).fact(
             "member",
             format!("{name}, and its volume {}", claim_name(name)),
         )

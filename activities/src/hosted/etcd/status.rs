@@ -6,7 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use super::layout::{bytes_text, member_of_peer_url};
 
-const SPLIT: &str = "etcd is split";
+/// A member whose error names this field has an empty volume. Journals hold only the error.
+pub(super) const SNAPSHOT_URL: &str = "restoreSnapshotURL";
+
+/// How [`EtcdMember::report`] describes a pod without a node. Journals store that report as text.
+pub(super) const UNSCHEDULED: &str = "not scheduled";
 
 /// One observation of a hosted etcd. Each member was queried at its own address.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -206,8 +210,8 @@ impl EtcdStatus {
         let mut problems = Vec::from_iter(self.scale_problem());
         problems.extend(self.members.iter().filter_map(EtcdMember::problem));
         let answering: Vec<Answering<'_>> = self.answering().collect();
-        if let Some(split) = disagreement(&answering) {
-            problems.push(split);
+        if let Some(difference) = disagreement(&answering) {
+            problems.push(difference.describe());
         } else {
             problems.extend(self.list_problems(&answering, None));
         }
@@ -266,7 +270,7 @@ impl EtcdStatus {
     /// Whether members run as separate clusters, which never heals.
     pub fn is_split(&self) -> bool {
         let answering = self.answering().collect::<Vec<_>>();
-        disagreement(&answering).is_some_and(|problem| problem.starts_with(SPLIT))
+        matches!(disagreement(&answering), Some(Disagreement::Split(_)))
     }
 
     /// Whether more than half of the members follow one leader.
@@ -280,18 +284,34 @@ impl EtcdStatus {
     }
 }
 
+pub(super) enum Disagreement {
+    /// Members run as separate clusters.
+    Split(String),
+    /// Members of one cluster differ on its member list or its leader.
+    View(String),
+}
+
+impl Disagreement {
+    pub(super) fn describe(self) -> String {
+        match self {
+            Self::Split(how) => format!("etcd is split: {how}"),
+            Self::View(how) => how,
+        }
+    }
+}
+
 /// The first difference in how members see their cluster. Equal ids prove nothing: they are derived
 /// from names and addresses.
-pub(super) fn disagreement(answering: &[Answering<'_>]) -> Option<String> {
+pub(super) fn disagreement(answering: &[Answering<'_>]) -> Option<Disagreement> {
     let alone = |(_, report): &&Answering<'_>| {
         report.leads() && report.peers.as_ref().is_some_and(|peers| peers.len() == 1)
     };
     let alone: Vec<&str> = answering.iter().filter(alone).map(|it| it.0).collect();
     if alone.len() > 1 {
-        return Some(format!(
-            "{SPLIT}: {} each run as a separate cluster of one member, with its own data",
+        return Some(Disagreement::Split(format!(
+            "{} each run as a separate cluster of one member, with its own data",
             alone.join(", ")
-        ));
+        )));
     }
     let following: Vec<&Answering<'_>> = answering
         .iter()
@@ -302,18 +322,20 @@ pub(super) fn disagreement(answering: &[Answering<'_>]) -> Option<String> {
         let (b, second) = pair[1];
         let both_list = first.peers.is_some() && second.peers.is_some();
         if first.cluster_id != second.cluster_id {
-            Some(format!(
-                "{SPLIT}: {a} is in cluster {}, {b} in cluster {}",
+            Some(Disagreement::Split(format!(
+                "{a} is in cluster {}, {b} in cluster {}",
                 first.cluster_id, second.cluster_id
-            ))
+            )))
         } else if both_list && first.peers != second.peers {
-            Some(format!(
+            Some(Disagreement::View(format!(
                 "the member lists differ: {a} has {}; {b} has {}",
                 first.listed(),
                 second.listed()
-            ))
+            )))
         } else if (&first.leader, first.term) != (&second.leader, second.term) {
-            Some(format!("{a} and {b} disagree on the leader or its term"))
+            Some(Disagreement::View(format!(
+                "{a} and {b} disagree on the leader or its term"
+            )))
         } else {
             None
         }

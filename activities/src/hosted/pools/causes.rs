@@ -14,6 +14,7 @@ use windlass_engine::Timestamp;
 use super::drains::explain_drain;
 use super::observation::{free_agents, read_agents, selector_text};
 use super::summary::NodePoolSummary;
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{Concern, Reason};
 use crate::hosted::guest::{GuestObjects, hosted_oc};
 use crate::hosted::remediation::CAPI_PAUSED;
@@ -85,7 +86,7 @@ impl MachineCauses {
 
     pub(crate) fn about(&self, machine: &CapiMachine, what: impl Into<String>) -> Reason {
         let name = machine.name();
-        Reason::waiting(format!("machine {name}"), what).look(format!(
+        Reason::waiting(SubjectKind::Machine.named(name), what).look(format!(
             "{} describe machines.cluster.x-k8s.io {name}",
             self.cluster.oc()
         ))

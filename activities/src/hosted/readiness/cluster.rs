@@ -7,7 +7,7 @@ use windlass_engine::Timestamp;
 
 use super::facts::PlaneFacts;
 use crate::condition::Reason;
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::guest::GuestState;
 use crate::hosted::pools::observation::unpause_warning;
 use crate::hosted::remediation::CAPI_PAUSED;
@@ -49,17 +49,21 @@ pub(crate) fn access(state: &HostedObservation, without: &str) -> Check {
         "connect to the hosted cluster's network, and get the role that reads its kubeconfig \
          Secret (`windlass rbac`); {without}"
     );
-    HostedCheck::ACCESS.judge(found, &remedy)
+    checks::ACCESS.judge(found, &remedy)
 }
 
 /// Problems block only if `is_strict`: a restart is often the cure, and an update that is under way
 /// causes them.
 pub(crate) fn health(state: &HostedObservation, is_strict: bool, more: Option<Reason>) -> Check {
     let mut found = CheckFindings::default();
+    let rollouts = match state.guest.objects() {
+        Some(guest) => guest.operator_rollouts(state.now),
+        None => Vec::new(),
+    };
     let (passing, lasting): (Vec<Reason>, Vec<Reason>) = state
         .guest_troubles()
         .into_iter()
-        .partition(|reason| reason.what.starts_with("is progressing"));
+        .partition(|reason| rollouts.contains(reason));
     let problems = lines(
         state
             .bad_conditions()
@@ -88,7 +92,7 @@ pub(crate) fn health(state: &HostedObservation, is_strict: bool, more: Option<Re
         state.cluster.oc_in(&name.namespace),
         name.name
     );
-    HostedCheck::HEALTH.judge(found, &remedy)
+    checks::HEALTH.judge(found, &remedy)
 }
 
 /// `pools` are those that the run changes.
@@ -136,7 +140,7 @@ pub(crate) fn leftovers(facts: &PlaneFacts, pools: &[&str], is_update: bool) -> 
         .filter(|key| state.hosted.annotation(key).is_some());
     found.warn(set.map(|key| format!("{key} is set: {oc} annotate hostedcluster {name} {key}-")));
     found.fine("no pause, no forced release");
-    HostedCheck::LEFTOVERS.judge(found, "find out who set it, then remove it as shown")
+    checks::LEFTOVERS.judge(found, "find out who set it, then remove it as shown")
 }
 
 fn pauses(facts: &PlaneFacts) -> Vec<String> {
@@ -179,7 +183,7 @@ pub(crate) fn replicas(state: &HostedObservation) -> Check {
         ]);
     }
     found.fine("the API servers and etcd roll one of three pods at a time");
-    HostedCheck::REPLICAS.judge(found, "agree on the outage with the cluster's owner")
+    checks::REPLICAS.judge(found, "agree on the outage with the cluster's owner")
 }
 
 /// `is_restart` means that the run itself is the remedy.
@@ -230,5 +234,5 @@ pub(crate) fn certificates(facts: &PlaneFacts, is_restart: bool) -> Check {
             state.cluster.name
         )
     };
-    HostedCheck::CERTIFICATES.judge(found, &remedy)
+    checks::CERTIFICATES.judge(found, &remedy)
 }

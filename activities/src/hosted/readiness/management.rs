@@ -6,7 +6,7 @@ use windlass_cluster::views::{Conditions as _, ConfigMap, Deployment, Status, Vi
 
 use super::facts::{OPERATOR_NAMESPACE, PlaneFacts};
 use crate::condition::unschedulable;
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::state::{HostedObservation, condition_text, reconcile_failure};
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, OptionalRead};
@@ -70,7 +70,7 @@ pub(crate) fn supported(facts: &PlaneFacts, hops: &[Release], updates_engine: bo
             ELSEWHERE,
         ),
     }
-    HostedCheck::SUPPORTED.judge(
+    checks::SUPPORTED.judge(
         found,
         "choose a supported release; for a newer one, update the multicluster engine first",
     )
@@ -121,7 +121,7 @@ pub(crate) fn operator_for(
         "nothing moves without it; see `{} get pods`",
         cluster.oc_in(OPERATOR_NAMESPACE)
     );
-    HostedCheck::OPERATOR.judge(found, &remedy)
+    checks::OPERATOR.judge(found, &remedy)
 }
 
 /// The scope annotation of the hosted clusters that an operator serves, if it is limited.
@@ -151,7 +151,7 @@ pub(crate) fn room(facts: &PlaneFacts) -> Check {
     }
     found.unread("the management cluster's nodes and pods", &facts.cramped);
     found.fine("there is room for the pods that surge");
-    HostedCheck::MANAGEMENT_ROOM.judge(found, "add a node to the management cluster")
+    checks::MANAGEMENT_ROOM.judge(found, "add a node to the management cluster")
 }
 
 pub(crate) fn images(state: &HostedObservation, releases: &[Release]) -> Check {
@@ -177,7 +177,7 @@ pub(crate) fn images(state: &HostedObservation, releases: &[Release]) -> Check {
         "the operator reads {current} with the pull secret {}",
         spec.pull_secret.name
     ));
-    HostedCheck::IMAGES.judge(
+    checks::IMAGES.judge(
         found,
         &format!(
             "make sure that the release is mirrored, and that Secret {}/{} can pull it",

@@ -7,7 +7,7 @@ use windlass_cluster::views::{Conditions as _, LabelSelector, Status, View as _}
 
 use super::cluster::lines;
 use super::facts::MachineFacts;
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::pools::drains::{DrainObstacles, NodeFate};
 use crate::hosted::pools::in_place::finish_command;
 use crate::hosted::pools::observation::{
@@ -72,7 +72,7 @@ pub(crate) fn steady(state: &HostedObservation, facts: &MachineFacts, continued:
     } else {
         format!("see `{oc} get nodepools`")
     };
-    HostedCheck::POOLS_STEADY.judge(found, &remedy)
+    checks::POOLS_STEADY.judge(found, &remedy)
 }
 
 /// What the pool is rolling out, and what keeps a rollout from ending.
@@ -167,7 +167,7 @@ pub(crate) fn drains(obstacles: Option<DrainObstacles>) -> Check {
             "make the hosted API reachable",
         ),
     }
-    HostedCheck::DRAINS.judge(
+    checks::DRAINS.judge(
         found,
         "in the hosted cluster, add replicas or nodes, or relax a PDB that protects no data; move \
          data off the nodes",
@@ -205,7 +205,7 @@ pub(crate) fn remediation(facts: &MachineFacts) -> Check {
             "health check"
         )
     ));
-    HostedCheck::REMEDIATION.judge(
+    checks::REMEDIATION.judge(
         found,
         "wait until the machine is back; ask the owner of a pause whether it is still needed",
     )
@@ -251,7 +251,7 @@ pub(crate) fn spare(facts: &MachineFacts, needs: &[SpareNeed<'_>], remedy: &str)
     if needs.is_empty() {
         found.fine("no pool needs more machines than it has");
     }
-    HostedCheck::SPARE_MACHINES.judge(found, remedy)
+    checks::SPARE_MACHINES.judge(found, remedy)
 }
 
 /// What would hold up or harm the drains of these pools.

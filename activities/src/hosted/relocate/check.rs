@@ -22,7 +22,7 @@ use crate::hosted::backup::kinds::{
 };
 use crate::hosted::backup::tool::{BackupTool, READ_TOOL};
 use crate::hosted::backup::{BackupScope, BackupSurvey};
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::pools::observation::unpause_warning;
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED, LIST_STORAGE_CLASSES};
 use crate::hosted::restore::hosts::BoundHosts;
@@ -124,7 +124,7 @@ pub(super) fn judge_names(hosted: &UntypedObject, private_access: Option<&str>) 
     } else {
         "spec.services can't be changed after creation"
     };
-    HostedCheck::FIXED_NAMES.judge(findings, remedy)
+    checks::FIXED_NAMES.judge(findings, remedy)
 }
 
 /// P39 and P40. The target resumes everything, so it can't keep a pause.
@@ -160,8 +160,8 @@ fn judge_state(cluster: &HostedRef, hosted: &HostedCluster, pools: &[NodePool]) 
     }));
     leftovers.fine("nothing is paused");
     [
-        HostedCheck::HEALTH.judge(health, "fix that first, or wait for the update to end"),
-        HostedCheck::LEFTOVERS.judge(leftovers, "the move would end these pauses; end them first"),
+        checks::HEALTH.judge(health, "fix that first, or wait for the update to end"),
+        checks::LEFTOVERS.judge(leftovers, "the move would end these pauses; end them first"),
     ]
 }
 
@@ -216,8 +216,7 @@ impl CheckMove {
         findings.fine(format!(
             "only {name} moves, and its names are free on the target"
         ));
-        Ok(HostedCheck::NAMESPACE_SHARED
-            .judge(findings, "remove it there, or choose another target"))
+        Ok(checks::NAMESPACE_SHARED.judge(findings, "remove it there, or choose another target"))
     }
 
     /// P56.
@@ -281,7 +280,7 @@ impl CheckMove {
             "{context} supports {minor}, and has the bucket and storage class"
         ));
         let remedy = "set up the target like the source, with OADP on the same bucket and prefix";
-        Ok(HostedCheck::TARGET_CLUSTER.judge(findings, remedy))
+        Ok(checks::TARGET_CLUSTER.judge(findings, remedy))
     }
 }
 

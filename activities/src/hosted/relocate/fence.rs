@@ -13,7 +13,7 @@ use windlass_engine::{
 use super::acceptance::refusal;
 use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::backup::kinds::{self, DEPLOYMENTS, HOSTED_CLUSTERS, grants};
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED};
 use crate::hosted::restore::serving::refusals;
 use crate::hosted::restore::teardown::{writer_names, writers};
@@ -81,7 +81,7 @@ impl CheckSourceFence {
         findings.block(breaches);
         let remedy = "the backup may lack later writes, so the target must not start; find what \
                       restarted the source, then move again";
-        let check = HostedCheck::SOURCE_FENCED.judge(findings, remedy);
+        let check = checks::SOURCE_FENCED.judge(findings, remedy);
         Err(ActivityError::permanent(
             "source-not-fenced",
             check.to_string(),

@@ -140,3 +140,18 @@ impl ClusterActivity for DrainHostedNodes {
         limits::waits_for(Self::TIME)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pods_left_are_read_as_released() {
+        let result = format!("drained{EXCEPT}{}", list::and_more(&["a/b", "a/c"], 10));
+        assert_eq!(
+            result,
+            "drained, except for pods that no controller would recreate: a/b, a/c"
+        );
+        assert!(DrainHostedNodes::pods_left(&result).eq(["a/b", "a/c"]));
+    }
+}

@@ -11,7 +11,7 @@ use crate::card::{
 };
 use crate::condition::{Reason, Verdict};
 use crate::hosted::backup::kinds::{self, AGENT_CLUSTERS, HOSTED_CLUSTERS, SERVICES, grants};
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::rbac::{CONTROL_PLANE, GET_API_SERVICE, HOSTED};
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
@@ -108,7 +108,7 @@ impl BalancedApi {
         let mut findings = CheckFindings::default();
         findings.warn([self.consequence()]);
         let remedy = "make sure that the load balancer can get the same address again";
-        (self.name.is_none()).then(|| HostedCheck::FIXED_NAMES.judge(findings, remedy))
+        (self.name.is_none()).then(|| checks::FIXED_NAMES.judge(findings, remedy))
     }
 
     /// Whether the hosts can find the restored API. They `called` this address before the restore.

@@ -7,7 +7,7 @@ use windlass_engine::ActivityError;
 
 use super::selection::{HostObjects, references};
 use crate::hosted::backup::kinds::{self, AGENT_MACHINES, AGENTS, INFRA_ENVS, grants};
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::rbac::CONTROL_PLANE;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings};
@@ -129,6 +129,6 @@ impl BoundHosts {
             "see `oc -n {} get infraenvs,agents --show-labels`",
             self.namespace
         );
-        HostedCheck::AGENTS_SEPARATE.judge(findings, &remedy)
+        checks::AGENTS_SEPARATE.judge(findings, &remedy)
     }
 }

@@ -10,6 +10,7 @@ use super::teardown::writer_names;
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{Concern, Reason, Verdict};
 use crate::hosted::pools::observation::{LIST_MACHINES, is_held, read_machines, unpause_advice};
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, LIST_NODE_POOLS};
@@ -113,7 +114,7 @@ impl AwaitHostedServing {
         if machine.condition("NodeHealthy").is_some() {
             return None;
         }
-        let subject = format!("machine {}", machine.name());
+        let subject = SubjectKind::Machine.named(machine.name());
         let look = format!("{} logs deployment/cluster-api", self.cluster.oc());
         Some(Reason::waiting(subject, "has not found its node yet").look(look))
     }

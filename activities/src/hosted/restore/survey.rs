@@ -17,7 +17,7 @@ use crate::hosted::backup::binding::LateBinding;
 use crate::hosted::backup::content::{self, Uncopied, VolumeCopies, utc};
 use crate::hosted::backup::kinds::{self, CLAIMS, HOSTED_CLUSTERS, MACHINES};
 use crate::hosted::backup::tool::{BackupTool, OADP, RESTORE_LABEL, judge_tool};
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
 use crate::text::list::and_more;
@@ -174,7 +174,7 @@ impl RestoreFacts {
         let remedy = format!("choose another one from `oc -n {OADP} get backups.velero.io`");
         let Some((backup, copies)) = &self.backup else {
             findings.block([format!("there is no backup {from}")]);
-            return HostedCheck::BACKUP_CONTENT.judge(findings, &remedy);
+            return checks::BACKUP_CONTENT.judge(findings, &remedy);
         };
         let about = |problem: String| format!("backup {from}: {problem}");
         let problems = content::object_problems(backup, &cluster.name, self.platform());
@@ -183,7 +183,7 @@ impl RestoreFacts {
             .spec
             .includes(&cluster.name.control_plane_namespace())
         {
-            return HostedCheck::BACKUP_CONTENT.judge(findings, &remedy);
+            return checks::BACKUP_CONTENT.judge(findings, &remedy);
         }
         if self.removal() == HostedRemoval::Nothing && copies.0.is_empty() {
             // Velero syncs a backup to other clusters without the record of its volumes.
@@ -208,7 +208,7 @@ impl RestoreFacts {
             backup.status.progress.items_done,
             copies.summary()
         )));
-        HostedCheck::BACKUP_CONTENT.judge(findings, &remedy)
+        checks::BACKUP_CONTENT.judge(findings, &remedy)
     }
 
     /// P40: what would make the removal hang, or destroy more than the machines.
@@ -233,7 +233,7 @@ impl RestoreFacts {
             "remove an annotation with `{} edit`",
             cluster.oc_in(&cluster.name.namespace)
         );
-        HostedCheck::LEFTOVERS.judge(findings, &remedy)
+        checks::LEFTOVERS.judge(findings, &remedy)
     }
 
     /// The pauses that would hold up the operator's deletion.
@@ -317,7 +317,7 @@ impl RestoreFacts {
         let remedy = "make sure that its machines serve no other control plane; the run's result \
                       lists any instances to terminate";
         self.is_by_operator()
-            .then(|| HostedCheck::DELETABLE.judge(findings, remedy))
+            .then(|| checks::DELETABLE.judge(findings, remedy))
     }
 
     fn taken(&self) -> Option<DateTime<Utc>> {
@@ -369,7 +369,7 @@ impl RestoreFacts {
             findings.warn((days > 0).then(|| format!("the backup is {} old", count(days, "day"))));
             findings.fine(format!("the backup was taken at {}", utc(taken)));
         }
-        HostedCheck::COPY.judge(findings, "use a newer backup if there is one")
+        checks::COPY.judge(findings, "use a newer backup if there is one")
     }
 
     /// P59. The restore selects one hosted cluster, so sharing a namespace is safe.
@@ -379,7 +379,7 @@ impl RestoreFacts {
             [] => "no other hosted cluster is in the namespace".to_owned(),
             others => format!("the restore leaves out {}", others.join(", ")),
         });
-        HostedCheck::NAMESPACE_SHARED.judge(findings, "")
+        checks::NAMESPACE_SHARED.judge(findings, "")
     }
 
     fn nodes(&self) -> String {

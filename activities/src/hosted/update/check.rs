@@ -10,7 +10,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::mirrored::survey;
 use super::path::{HostedPath, HostedPathQuery, RETRIEVED, add_retrieval};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::config::{ConfigChanges, ConfigScope, ConfigWork};
 use crate::hosted::health::not_upgradeable;
 use crate::hosted::limits;
@@ -387,7 +387,7 @@ impl<'a> UpdateScope<'a> {
                       not boot: update it soon. Until then, take no backup in this namespace and \
                       pause its Velero Schedules: OADP's hypershift plugin from before March 2026 \
                       unpauses every pool";
-        Some(HostedCheck::POOLS_STAY.judge(found, remedy))
+        Some(checks::POOLS_STAY.judge(found, remedy))
     }
 
     fn path_check(&self, query: &HostedPathQuery) -> Check {
@@ -410,7 +410,7 @@ impl<'a> UpdateScope<'a> {
                 });
             }
         }
-        HostedCheck::PATH.judge(
+        checks::PATH.judge(
             found,
             "choose another target with --to, or plan again later",
         )
@@ -460,7 +460,7 @@ impl<'a> UpdateScope<'a> {
         found.fine(format!(
             "no node pool gets ahead of the control plane, or over {MAX_SKEW} minor releases behind"
         ));
-        HostedCheck::SKEW.judge(
+        checks::SKEW.judge(
             found,
             "bring the pools to the control plane's version first (--to with that version), or \
              choose another target",

@@ -9,7 +9,7 @@ use windlass_cluster::views::hosted::HostedCluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::config::spec::read_spec;
 use crate::hosted::rbac::GET_HOSTED;
 use crate::hosted::target::HostedRef;
@@ -75,7 +75,7 @@ pub(super) async fn survey(
          need a rule for every repository; the image settings of the nodes are in \
          spec.configuration.image";
     Ok(is_mirrored.then(|| MirrorFindings {
-        findings: PlanFindings::of(vec![HostedCheck::IMAGES.judge(found, remedy)]),
+        findings: PlanFindings::of(vec![checks::IMAGES.judge(found, remedy)]),
         is_mirrored,
         unread,
         sigstore: Vec::new(),

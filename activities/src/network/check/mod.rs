@@ -26,7 +26,9 @@ use crate::network::rbac::{
     CHECK_FROM_SDN, CHECK_TO_OVN, FEATURE_GATES, HOST_POLICIES, LIST_EGRESS, LIST_OLD_DAEMONS,
     ONLY_ON_OVN, READ_CONFIG, READ_OPERATOR,
 };
-use crate::preflight::{Check, CheckFamily, CheckIds, PlanFindings, reconcilers, shared};
+use crate::preflight::{
+    Check, CheckFamily, CheckIds, CheckRow, PlanFindings, reconcilers, shared, table,
+};
 use crate::rbac::{CONFIG, MACHINE_CONFIG, Permission, on, within};
 use crate::update::pool::PoolState;
 use facts::NetworkFacts;
@@ -35,10 +37,11 @@ pub(super) use facts::PROBED_MTU;
 
 /// The checks of all three migrations.
 pub const NETWORK_CHECKS: CheckFamily = CheckFamily {
-    id: "network",
-    title: "the network, the pools and the nodes",
-    why_firm: "the migration could not finish, or would lose the nodes' network, etcd's quorum or \
+    row: CheckRow::unnumbered("network", "the network, the pools and the nodes").firm(
+        "the migration could not finish, or would lose the nodes' network, etcd's quorum or \
          egress IPs",
+    ),
+    shares: shared::BEFORE_REBOOTS,
     others: &[
         DAEMON_SETS,
         EGRESS,
@@ -48,14 +51,7 @@ pub const NETWORK_CHECKS: CheckFamily = CheckFamily {
         REBOOTS,
         TOKEN,
         TUNNELS,
-        reconcilers::ID,
-        "budgets",
-        "evictable",
-        "health-checks",
-        "hosted-clusters",
-        "rendered-configs",
-        "version",
-        "webhooks",
+        table::RECONCILERS.id,
     ],
 };
 
@@ -357,12 +353,12 @@ impl CheckMigration {
         let both = plugin.into_iter().chain(checks).flatten();
         found
             .both
-            .block_acceptably(reconcilers::ID, both.map(advised));
+            .block_acceptably(table::RECONCILERS.id, both.map(advised));
         if self.to == NetworkPlugin::OpenShiftSdn {
             let pools = facts.pools.iter().filter_map(reconcilers::owned_pool_pause);
             found
                 .offline
-                .block_acceptably(reconcilers::ID, pools.map(advised));
+                .block_acceptably(table::RECONCILERS.id, pools.map(advised));
         }
     }
 

@@ -111,7 +111,7 @@ const READ_PROGRESS: &[Permission] = &[
 
 impl ClusterActivity for InferStep {
     const PLANNING: Planning<Self> = Planning::Check(|found: &mut Inferred| {
-        NETWORK_CHECKS.blocked(NETWORK_CHECKS.id, &found.refusals)
+        NETWORK_CHECKS.blocked(NETWORK_CHECKS.row.id, &found.refusals)
     });
     card!();
 

@@ -16,6 +16,7 @@ use super::super::{CLUSTER, NetworkPlugin};
 use super::phase::{LivePhase, is_in_progress};
 use super::{ANNOTATION, is_annotated};
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, waits};
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{Concern, Reason, Verdict, pool_rolled_out};
 use crate::network::OPERATOR_LIMIT;
 use crate::network::rbac::{FIND_STALL, READ_CONFIG};
@@ -219,7 +220,7 @@ fn why_not_yet(of_operator: Reason, snapshot: &Snapshot) -> Verdict {
         let name = PoolName::new(pool.name());
         if pool.spec.paused {
             let paused = Reason::waiting(
-                format!("pool {name}"),
+                SubjectKind::Pool.named(&name),
                 "is paused, which holds up the migration",
             );
             reasons.push(paused.remedy("unpause it").graded(Concern::Broken));

@@ -13,6 +13,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{Concern, Reason, Verdict};
 use crate::hosted::wait::poll;
 use crate::operators::{ObjectRule, Slot, rule_permissions, unmet};
@@ -174,7 +175,7 @@ impl AwaitOlm {
             for condition in conditions.filter(|it| it.status == Status::False) {
                 let kind = condition.kind.to_lowercase();
                 let what = format!("is not {kind}: {}", condition.explanation());
-                let reason = Reason::waiting(format!("operator {name}"), what);
+                let reason = Reason::waiting(SubjectKind::Operator.named(name), what);
                 reasons.push(reason.since(condition.since()));
             }
         }

@@ -54,8 +54,8 @@ pub struct Facts {
     /// The acknowledgements that were given, by key.
     pub acks: BTreeMap<String, String>,
     pub signing_requests: Vec<SigningRequest>,
-    /// Failed reads, by the check that needs them.
-    pub unread: BTreeMap<&'static str, String>,
+    /// Why a read failed, for the fields that are no [`OptionalRead`].
+    pub unread: BTreeMap<Fact, String>,
     pub volumes: OptionalRead<Vec<PersistentVolume>>,
     /// The running virtual machines.
     pub virtual_machines: OptionalRead<Vec<VirtualMachineInstance>>,
@@ -103,6 +103,58 @@ pub struct Facts {
     pub alerts: OptionalRead<Result<Vec<String>, String>>,
     /// The verdict on the cluster's own monitoring, if the run reads that.
     pub own_alerts: Option<super::Check>,
+}
+
+/// What a check can read. Without a comment, it is the field of [`Facts`] with the same name.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Fact {
+    /// `gates` and `acks`.
+    Acknowledgements,
+    Alerts,
+    Budgets,
+    ClockSkew,
+    Credentials,
+    /// `etcd` and `etcd_endpoints`.
+    Etcd,
+    FailedSettings,
+    /// The `managedFields` of any object.
+    FieldOwners,
+    HealthChecks,
+    Hosted,
+    Hosts,
+    Installed,
+    Lock,
+    /// The images in the mirror registries.
+    Mirror,
+    Network,
+    NodeHealthChecks,
+    Nodes,
+    /// The updates that `version` lists.
+    OfferedUpdates,
+    Operators,
+    /// The run's own options.
+    Options,
+    OwnImages,
+    /// `denied`.
+    Permissions,
+    Platform,
+    Pods,
+    Policies,
+    Pools,
+    /// `unrendered` and `outdated_targets`.
+    RenderedConfigs,
+    Replicas,
+    RequestCounts,
+    Services,
+    /// The signatures of releases that the cluster stores.
+    Signatures,
+    Signers,
+    SigningRequests,
+    Storage,
+    Version,
+    VirtualMachines,
+    Volumes,
+    Webhooks,
 }
 
 /// A component and its desired replica count.
@@ -215,27 +267,26 @@ impl Facts {
         report_progress("certificates, API use and acknowledgements");
         for (namespace, name) in SIGNERS {
             let signer = patiently!(cx, cluster.get_metadata::<TlsSecret>(Some(namespace), name));
-            let signer = self.kept(&["certificates"], signer)?;
+            let signer = self.record_read(Fact::Signers, signer)?;
             self.signers.extend(signer);
         }
         self.read_usage(cx, cluster).await?;
         let gates = patiently!(cx, crate::update::admin_ack::read(cluster));
-        (self.gates, self.acks) = self.kept(&["acknowledgements"], gates)?;
+        (self.gates, self.acks) = self.record_read(Fact::Acknowledgements, gates)?;
         Ok(())
     }
 
-    /// The value read, or the default. A denial is recorded for `checks`.
-    fn kept<T: Default>(
+    /// The value read, or the default. A denial is recorded in `unread`.
+    fn record_read<T: Default>(
         &mut self,
-        checks: &[&'static str],
+        fact: Fact,
         outcome: Result<T, CallError>,
     ) -> Result<T, ActivityError> {
         Ok(match OptionalRead::of(outcome)? {
             OptionalRead::Seen(seen) => seen,
             OptionalRead::Absent => T::default(),
             OptionalRead::Unreadable(why) => {
-                self.unread
-                    .extend(checks.iter().map(|check| (*check, why.clone())));
+                self.unread.insert(fact, why);
                 T::default()
             }
         })

@@ -9,7 +9,7 @@ use windlass_cluster::views::{
 use windlass_cluster::{CallError, Cluster, Query, lease};
 use windlass_engine::{Activity, ActivityContext, ActivityError, FailureKind};
 
-use super::{ComponentReplicas, Facts, OptionalRead, OwnImage, patiently};
+use super::{ComponentReplicas, Fact, Facts, OptionalRead, OwnImage, patiently};
 use crate::card::ClusterActivity as _;
 use crate::preflight::input::Preflight;
 use crate::rbac::{self, Permission};
@@ -48,11 +48,11 @@ impl Facts {
     ) -> Result<(), ActivityError> {
         let all = Query::default();
         let requests = patiently!(cx, cluster.list(&all));
-        self.signing_requests = self.kept(&["signing-requests"], requests)?;
+        self.signing_requests = self.record_read(Fact::SigningRequests, requests)?;
         let budgets = patiently!(cx, cluster.list(&all));
-        self.budgets = self.kept(&["budgets", "evictable"], budgets)?;
+        self.budgets = self.record_read(Fact::Budgets, budgets)?;
         let pods = patiently!(cx, cluster.list_pods_for_drains());
-        self.pods = self.kept(&["budgets", "capacity", "evictable", "webhooks"], pods)?;
+        self.pods = self.record_read(Fact::Pods, pods)?;
         self.volumes = listed(cx, cluster).await?;
         self.virtual_machines = listed(cx, cluster).await?;
         self.storage = listed(cx, cluster).await?;
@@ -69,7 +69,7 @@ impl Facts {
     ) -> Result<(), ActivityError> {
         let cluster = cx.world();
         let checks = patiently!(cx, health_checks(cluster));
-        self.health_checks = self.kept(&["health-checks"], checks)?;
+        self.health_checks = self.record_read(Fact::HealthChecks, checks)?;
         self.platform = one(cx, None, "cluster").await?;
         self.etcd = one(cx, None, "cluster").await?;
         self.etcd_endpoints =
@@ -80,7 +80,7 @@ impl Facts {
         self.failed_settings = OptionalRead::of(patiently!(cx, FailedSettings::list(cluster)))?;
         for pool in self.pools.clone() {
             let outdated = patiently!(cx, outdated_target(cluster, &self.version, &pool));
-            let outdated = self.kept(&["rendered-configs"], outdated)?;
+            let outdated = self.record_read(Fact::RenderedConfigs, outdated)?;
             self.outdated_targets.extend(outdated);
         }
         Ok(())
@@ -96,9 +96,9 @@ impl Facts {
         let counts = patiently!(cx, cluster.list(&all));
         if counts.as_ref().is_err_and(CallError::is_not_found) {
             let why = "the cluster does not serve APIRequestCounts".to_owned();
-            self.unread.insert("removed-apis", why);
+            self.unread.insert(Fact::RequestCounts, why);
         }
-        self.request_counts = self.kept(&["removed-apis"], counts)?;
+        self.request_counts = self.record_read(Fact::RequestCounts, counts)?;
         let originals = Query::original_csvs();
         self.installed = OptionalRead::of(patiently!(
             cx,

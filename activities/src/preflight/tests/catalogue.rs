@@ -5,21 +5,6 @@ use serde_json::json;
 use super::*;
 use crate::update::pool::PausePool;
 
-/// Changes a healthy cluster or the plan and compares one check: verdict, then evidence.
-pub(super) fn look(id: &str, edit: impl FnOnce(&mut Facts, &mut Preflight), expect: &str) {
-    let mut facts = facts();
-    let mut plan = Preflight::new("4.18".parse().unwrap(), 14);
-    edit(&mut facts, &mut plan);
-    let report = judge(&facts, &plan);
-    let check = report.checks.iter().find(|check| check.id == id).unwrap();
-    assert_eq!(
-        format!("{}: {}", check.verdict, check.evidence.join("; ")),
-        expect,
-        "{id}"
-    );
-    assert_eq!(check.remedy.is_some(), check.verdict != CheckVerdict::Pass);
-}
-
 pub(super) fn of<K: serde::de::DeserializeOwned>(object: serde_json::Value) -> K {
     serde_json::from_value(object).unwrap()
 }
@@ -48,6 +33,14 @@ fn the_catalogue_is_in_the_order_of_its_numbers_and_ids_are_unique() {
     assert_eq!(ids.len(), report.checks.len());
     assert!((1..=33).all(|n| numbers.contains(&format!("P{n:02}").as_str())));
     assert_eq!(report.drains.len(), 5);
+}
+
+#[test]
+fn each_row_is_in_order_and_says_what_it_reads() {
+    assert!(CHECKS.is_sorted_by_key(|row| row.number));
+    for row in CHECKS {
+        assert!(!row.needs.is_empty() || !row.reads.is_empty(), "{}", row.id);
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::catalogue::{look, of, seen};
+use super::catalogue::{of, seen};
 use super::*;
 
 #[test]

@@ -3,7 +3,6 @@
 use windlass_cluster::testing::fixtures::condition;
 use windlass_cluster::views::Condition;
 
-use super::catalogue::look;
 use super::*;
 
 fn objection(reason: &str) -> Condition {

@@ -71,10 +71,26 @@ async fn transient_read_failure_is_retried_individually() {
 }
 
 #[test]
+fn no_check_passes_without_a_fact_that_its_row_names() {
+    for (id, fact) in [
+        ("reconcilers", Fact::HealthChecks),
+        ("hosted-clusters", Fact::Pods),
+    ] {
+        let mut facts = facts();
+        facts.hosted = catalogue::seen(json!([{"metadata": {"name": "shop"}}]));
+        facts.unread.insert(fact, "denied".to_owned());
+        let report = judge(&facts, &Preflight::new("4.18".parse().unwrap(), 14));
+        let check = report.checks.iter().find(|check| check.id == id).unwrap();
+        assert_ne!(check.verdict, CheckVerdict::Pass, "{id}");
+        assert_eq!(check.evidence.last().unwrap(), "could not be read: denied");
+    }
+}
+
+#[test]
 fn forbidden_reads_are_reported_by_the_affected_checks() {
     let mut facts = facts();
     facts.unread.insert(
-        "budgets",
+        Fact::Budgets,
         "permission missing: list poddisruptionbudgets.policy".to_owned(),
     );
     let report = judge(&facts, &Preflight::new("4.18".parse().unwrap(), 14));

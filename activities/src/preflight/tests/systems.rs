@@ -2,7 +2,7 @@
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-use super::catalogue::{look, seen};
+use super::catalogue::seen;
 use super::*;
 
 /// upstream: os-image-overridden

@@ -38,7 +38,7 @@ fn cluster(patch: &Value, nodes: &[&str]) -> Facts {
 
 fn judged(facts: &Facts) -> Check {
     let plan = Preflight::new("4.18".parse().unwrap(), 14);
-    crate::preflight::webhooks::webhooks(facts, &plan)
+    table::WEBHOOKS.run(facts, &plan).unwrap()
 }
 
 fn rule(operation: &str, group: &str, resource: &str) -> Value {

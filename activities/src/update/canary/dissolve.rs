@@ -12,6 +12,7 @@ use super::wave::{CanaryNode, OWNER, Wave, collection, owner_of};
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{Reason, Verdict, configuring, not_ready};
 use crate::rbac::{EDIT_NODE, MACHINE_CONFIG, Permission, READ_WAVES, WAIT, on};
 use crate::text::plural::count;
@@ -223,13 +224,13 @@ fn unsettled(inside: &[&Node], target: &str) -> Option<String> {
     let reason = inside.iter().find_map(|node| {
         let behind = || {
             Reason::waiting(
-                format!("node {}", node.name()),
+                SubjectKind::Node.named(node.name()),
                 format!("is at {}, not {target}", node.current_config()),
             )
         };
         let cordoned = || {
             Reason::waiting(
-                format!("node {}", node.name()),
+                SubjectKind::Node.named(node.name()),
                 "is cordoned, and a cordoned node can't change pools",
             )
         };
@@ -439,7 +440,7 @@ fn dissolved(snapshot: &Snapshot, wave: &Wave) -> Verdict {
                 "node"
             )
         );
-        reasons.push(Reason::waiting(format!("pool {}", wave.pool), what));
+        reasons.push(Reason::waiting(SubjectKind::Pool.named(&wave.pool), what));
     }
     Verdict::from_reasons(reasons, || {
         format!(

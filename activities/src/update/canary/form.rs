@@ -8,6 +8,7 @@ use super::wave::Wave;
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{Concern, Reason, Verdict, configuring, pool_rolled_out, pool_troubles};
 use crate::rbac::{EDIT_NODE, Permission, WAIT};
 use crate::text::plural::count;
@@ -86,13 +87,13 @@ impl ClusterActivity for AwaitWaveRendered {
 fn rendered(snapshot: &Snapshot, wave: &Wave) -> Verdict {
     let Some(pool) = snapshot.pool(&wave.pool) else {
         return Verdict::not_yet(Reason::waiting(
-            format!("pool {}", wave.pool),
+            SubjectKind::Pool.named(&wave.pool),
             "does not exist yet",
         ));
     };
     let Some(source) = snapshot.pool(&wave.source) else {
         return Verdict::not_yet(
-            Reason::waiting(format!("pool {}", wave.source), "does not exist")
+            Reason::waiting(SubjectKind::Pool.named(&wave.source), "does not exist")
                 .graded(Concern::Broken),
         );
     };
@@ -103,7 +104,7 @@ fn rendered(snapshot: &Snapshot, wave: &Wave) -> Verdict {
     );
     if names.0.is_empty() || !pool.is_observed() {
         reasons.push(Reason::waiting(
-            format!("pool {}", wave.pool),
+            SubjectKind::Pool.named(&wave.pool),
             "has not rendered yet",
         ));
     }
@@ -372,7 +373,7 @@ fn formed(snapshot: &Snapshot, wave: &Wave) -> Verdict {
 pub(super) fn not_moved(snapshot: &Snapshot, name: &NodeName, pool: &PoolName) -> Option<Reason> {
     let node = snapshot.nodes.get(name.as_str())?;
     let pool = snapshot.pool(pool)?;
-    let subject = format!("node {name}");
+    let subject = SubjectKind::Node.named(name);
     let is_in = membership(node, snapshot.pools.values().map(AsRef::as_ref));
     if is_in.is_none_or(|is_in| is_in.name() != pool.name()) {
         return Some(Reason::waiting(
@@ -407,7 +408,7 @@ fn miscounted(snapshot: &Snapshot, wave: &Wave) -> Option<Reason> {
         None if count != expected => format!("has {count} of {expected} nodes"),
         None => return None,
     };
-    Some(Reason::waiting(format!("pool {}", wave.pool), what))
+    Some(Reason::waiting(SubjectKind::Pool.named(&wave.pool), what))
 }
 
 #[cfg(test)]

@@ -267,3 +267,18 @@ async fn deadlines_are_read_from_the_cluster() {
     );
     assert!(server.writes().is_empty());
 }
+
+#[test]
+fn deadlines_are_read_as_released() {
+    let since = Timestamp::from_micros(0);
+    let mut deadline = pause_limit(&PausedPool {
+        pool: PoolName::new("gpu-2"),
+        since,
+    });
+    assert!(deadline.what.starts_with("pool gpu-2 "));
+    assert!(deadline.is_of_pool("gpu-2") && !deadline.is_of_pool("gpu"));
+    assert!(!deadline.will_move(since));
+    deadline.what = expiry_of("a");
+    assert_eq!(deadline.what, "signer a expires");
+    assert!(deadline.will_move(since));
+}

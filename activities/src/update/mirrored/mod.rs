@@ -10,14 +10,14 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::path::Hop;
 use super::release::{Minor, Release, present};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
-use crate::preflight::{AcceptedCheck, Check, CheckFindings, OptionalRead, PlanFindings};
+use crate::preflight::{AcceptedCheck, Check, CheckFindings, OptionalRead, PlanFindings, table};
 use crate::rbac::{Permission, READ_VERSION};
 use crate::registry::{
     Image, MirrorRules, PullRestrictions, READ_RESTRICTIONS, READ_RULES, READ_SIGNATURES,
     RegistryAccess, SIGNATURE_NAMESPACE, find_signature,
 };
 pub(crate) use puller::{ImagePuller, MirrorSurvey, reaches_vendor};
-use puller::{PIN, not_pinned};
+use puller::{PIN, not_pinned, not_read};
 
 /// Asks the mirrors for every image, blob and sigstore signature, and the cluster for the GPG
 /// signatures.
@@ -145,29 +145,14 @@ async fn signatures(
 fn mirror_check(found: CheckFindings) -> Check {
     let remedy = "mirror the releases with `windlass start release-mirror` or oc-mirror, before \
          any pool is paused";
-    (found.judge(
-        "mirror",
-        "the mirror has every image of the releases",
-        remedy,
-    ))
-    .numbered("P20")
+    table::MIRROR.judge(found, remedy)
 }
 
 fn signature_check(found: CheckFindings) -> Check {
     let remedy = "run `windlass start release-mirror`, or `oc apply` oc-mirror's \
          signature-configmap.json; if the cluster does reach a signature store, add \
          --accept-check release-signature";
-    (found.judge(
-        "release-signature",
-        "the cluster can verify the releases",
-        remedy,
-    ))
-    .numbered("P20")
-}
-
-/// Its checks, as they judge nothing.
-pub(crate) fn catalogue() -> [Check; 2] {
-    [mirror_check, signature_check].map(|check| check(CheckFindings::default()))
+    table::RELEASE_SIGNATURE.judge(found, remedy)
 }
 
 /// A release has some two hundred images, and five times as many blobs.
@@ -259,8 +244,11 @@ impl MirrorFindings {
     ) -> Result<Option<String>, ActivityError> {
         let mut report = self.findings.report(accepted);
         // A person decides whether the run goes on without an answer.
-        let is_unread = |line: &String| self.unread.as_ref().is_some_and(|it| line.ends_with(it));
-        (report.checks).retain(|check| !check.evidence.first().is_some_and(is_unread));
+        if let Some(line) = self.unread.as_deref().map(not_read) {
+            report
+                .checks
+                .retain(|check| check.evidence.first() != Some(&line));
+        }
         let missing: Vec<String> = report.blockers().map(Check::line).collect();
         if missing.is_empty() {
             return Ok(self.unread);

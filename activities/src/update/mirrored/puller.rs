@@ -55,6 +55,10 @@ pub(super) fn not_pinned(minor: Minor) -> String {
     format!("{minor} is not pinned, so its release is left out until its hop")
 }
 
+pub(super) fn not_read(why: &str) -> String {
+    format!("the mirror was not read: {why}")
+}
+
 impl ImagePuller {
     /// `current` is the release image that the nodes run. Without a mirror, they got it from its
     /// source.
@@ -156,7 +160,7 @@ impl<'a> MirrorSurvey<'a> {
     }
 
     pub(crate) fn into_findings(self) -> CheckFindings {
-        let line = (self.unread()).map(|why| format!("the mirror was not read: {why}"));
+        let line = self.unread().as_deref().map(not_read);
         let mut found = self.found;
         match line {
             Some(line) if !self.is_required => found.unknown(
@@ -441,7 +445,7 @@ mod tests {
                 sigstore: Vec::new(),
             };
             survey.check_restrictions(&puller, "4.18.5", &repository);
-            let verdict = survey.found.judge("mirror", "", "").verdict;
+            let verdict = survey.found.conclude("").verdict;
             assert_eq!(verdict == CheckVerdict::Block, is_refused, "{allowed}");
         }
     }

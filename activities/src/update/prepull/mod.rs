@@ -20,9 +20,11 @@ use super::release::Release;
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
 };
-use crate::preflight::{Check, CheckVerdict, PlanFindings};
+use crate::preflight::{CheckRow, CheckVerdict, PlanFindings};
 use crate::rbac::{LIST_POOLS, MACHINE_CONFIG, Permission, on};
 use crate::windows::FindWindow;
+
+const CHECK: CheckRow = CheckRow::unnumbered("prepull", "images can be pulled ahead").only_warns();
 
 /// Our sets, and the roles by which pools select them.
 const SETS: [(&str, &str); 2] = [("windlass-master", "master"), ("windlass-worker", "worker")];
@@ -95,8 +97,7 @@ impl Activity for FindPinning {
         };
         let text = "--prepull: this cluster has no PinnedImageSets, which came with 4.20; no \
              images are pulled ahead of a hop that starts without them";
-        let title = "images can be pulled ahead";
-        let warning = Check::one_line("prepull", title, CheckVerdict::Warn, text.to_owned());
+        let warning = CHECK.line(CheckVerdict::Warn, text.to_owned());
         Ok(Pinning {
             is_served,
             findings: PlanFindings::of(Vec::from_iter((!is_served).then_some(warning))),

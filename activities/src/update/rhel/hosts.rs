@@ -17,11 +17,14 @@ use super::ad_hoc::{NO_ANSIBLE, hosts_without_oc, run_module};
 use super::nodes::{LIST_NODES, RhelNode, Surroundings};
 use super::playbook::{PLAYBOOK_LIMIT, await_earlier_playbook};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
-use crate::preflight::{Check, CheckVerdict, PlanFindings};
+use crate::preflight::{CheckRow, CheckVerdict, PlanFindings};
 use crate::rbac::{MACHINE_CONFIG, Permission, on};
 use crate::text::list::and_more;
 use crate::update::canary::owner_of;
 use crate::update::release::Minor;
+
+const CHECK: CheckRow =
+    CheckRow::unnumbered("rhel-hosts", "the playbook can update the RHEL nodes");
 
 /// Runs on each host. The lookup runs on this machine, with the kubeconfig that the playbook takes.
 const SCRIPT: &str = concat!(
@@ -237,11 +240,9 @@ impl Activity for FindRhelProblems {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PlanFindings, ActivityError> {
         let cluster = cx.world();
-        let title = "the playbook can update the RHEL nodes";
-        let line = |verdict, text| Check::one_line("rhel-hosts", title, verdict, text);
         let survey = match HostSurvey::take(cluster, &self.settings).await {
             Err(error) if error.code == NO_ANSIBLE => {
-                let blocker = line(CheckVerdict::Block, error.message);
+                let blocker = CHECK.line(CheckVerdict::Block, error.message);
                 return Ok(PlanFindings::of(vec![blocker]));
             }
             survey => survey?,
@@ -254,9 +255,9 @@ impl Activity for FindRhelProblems {
             let is_fips = is_fips(cluster, &found.pool).await?;
             let checks = match survey.host_of(node, cluster.id().as_str(), is_fips) {
                 Ok(host) => (host.unprepared(self.target).into_iter())
-                    .map(|text| line(CheckVerdict::Warn, text))
+                    .map(|text| CHECK.line(CheckVerdict::Warn, text))
                     .collect(),
-                Err(text) => vec![line(CheckVerdict::Block, text)],
+                Err(text) => vec![CHECK.line(CheckVerdict::Block, text)],
             };
             findings.merge(PlanFindings::of(checks));
         }

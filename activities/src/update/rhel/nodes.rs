@@ -15,6 +15,7 @@ use super::playbook_time;
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use crate::condition::recorded::SubjectKind;
 use crate::condition::{Reason, Verdict, moves, not_ready};
 use crate::rbac::{LIST_POOLS, Permission, WAIT, on};
 use crate::update::canary::{OWNER, Wave};
@@ -160,7 +161,7 @@ fn unfinished(node: &Node, wanted: Option<&Version>, boot: &str) -> Vec<Reason> 
     if node.spec.unschedulable {
         missing.push("is cordoned".to_owned());
     }
-    let reason = |what| Reason::waiting(format!("node {}", node.name()), what);
+    let reason = |what| Reason::waiting(SubjectKind::Node.named(node.name()), what);
     let missing = missing.into_iter().map(reason);
     not_ready(node).into_iter().chain(missing).collect()
 }

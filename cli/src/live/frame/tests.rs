@@ -94,6 +94,7 @@ const WAIT: &str = "wait until every node of pool worker is updated and back";
 fn plan() -> Event {
     let step = |summary: &str, gate: Option<&str>, p50: u64| PlannedStep {
         summary: summary.to_owned(),
+        reworded_from: None,
         class: Effect::Observe,
         gate: gate.map(str::to_owned),
         requests: Vec::new(),

@@ -1,7 +1,7 @@
 //! The options that all workflows on hosted clusters share.
 
 use serde::Serialize;
-use windlass_activities::hosted::checks::HostedCheck;
+use windlass_activities::hosted::checks;
 use windlass_cluster::HostedName;
 use windlass_engine::Json;
 use windlass_runner::{Failure, FailureClass, WorkflowInput};
@@ -60,7 +60,7 @@ impl HostedSettingsArgs {
         Ok(HostedSettings {
             cluster: self.cluster.clone().unwrap_or_default(),
             windows: self.calendar.calendar()?,
-            accepted_checks: self.accept.checks(HostedCheck::acceptable)?,
+            accepted_checks: self.accept.checks(checks::acceptable)?,
             extras: self.extras.extras()?,
             ..HostedSettings::default()
         })

@@ -116,7 +116,7 @@ impl ShortSteps<'_> {
 
     fn is_shown(&self, index: usize) -> bool {
         let step = &self.plan.steps[index];
-        step.is_gate() || is_key_change(self.activity(index), step.class, &step.summary)
+        step.is_gate() || is_key_change(self.activity(index), step.class)
     }
 
     /// No group spans a gate or a wait for a window.
@@ -128,7 +128,10 @@ impl ShortSteps<'_> {
                 groups.extend(grouped(std::mem::take(&mut stretch)));
             }
             if self.is_shown(index) {
-                stretch.push((likeness(self.activity(index), &step.summary), index));
+                stretch.push((
+                    likeness(self.activity(index), step.released_summary()),
+                    index,
+                ));
             }
         }
         groups.extend(grouped(stretch));

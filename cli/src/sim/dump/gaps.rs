@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
+use windlass_activities::preflight::{CHECKS, Check, CheckRow, CheckVerdict, PreflightReport};
 use windlass_sim::FrozenCluster;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, NODES, PDBS, PODS};
 
-use super::needs::{DumpPart, TO_JUDGE, TO_PASS};
+use super::needs::{DumpPart, LIVE_CHECKS, parts_of};
 
 const ADD_WORKLOADS: &str = "add the output of `oc get pod,pdb,service,namespace -A -o json` to \
      the dump; what it has shows no problem";
@@ -24,19 +24,36 @@ struct CheckGaps {
     voids_findings: bool,
 }
 
-impl DumpGaps {
-    pub(super) fn of(dump: &FrozenCluster) -> Self {
-        let mut by_check = BTreeMap::<_, CheckGaps>::new();
-        for (table, is_vital) in [(TO_JUDGE, true), (TO_PASS, false)] {
-            for (id, parts) in table {
-                let gaps = by_check.entry(*id).or_default();
-                for what in parts.iter().filter_map(|part| missing(dump, *part)) {
-                    gaps.voids_findings |= is_vital;
-                    if !gaps.missing.contains(&what) {
-                        gaps.missing.push(what);
-                    }
+impl CheckGaps {
+    fn of(row: &CheckRow, dump: &FrozenCluster) -> Self {
+        let mut gaps = Self::default();
+        for fact in row.needs.iter().chain(row.reads) {
+            for part in parts_of(*fact) {
+                let Some(what) = missing(dump, part) else {
+                    continue;
+                };
+                gaps.voids_findings |= row.needs.contains(fact);
+                if !gaps.missing.contains(&what) {
+                    gaps.missing.push(what);
                 }
             }
+        }
+        gaps
+    }
+}
+
+impl DumpGaps {
+    pub(super) fn of(dump: &FrozenCluster) -> Self {
+        let mut by_check = BTreeMap::new();
+        for row in CHECKS {
+            by_check.insert(row.id, CheckGaps::of(row, dump));
+        }
+        for &(id, what) in LIVE_CHECKS {
+            let gaps = CheckGaps {
+                missing: vec![what.to_owned()],
+                voids_findings: true,
+            };
+            by_check.insert(id, gaps);
         }
         let has_workloads = [&NODES, &PODS, &PDBS]
             .iter()

@@ -1,5 +1,6 @@
-//! What each check reads. The ClusterVersion goes without saying.
+//! Where a dump has the facts that checks read.
 
+use windlass_activities::preflight::Fact;
 use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources as r;
 
@@ -20,66 +21,69 @@ pub(super) enum DumpPart {
     Live(&'static str),
 }
 
-const POOLS: DumpPart = All(&r::MACHINECONFIGPOOLS);
-const NODES: DumpPart = All(&r::NODES);
-const PODS: DumpPart = All(&r::PODS);
-const PDBS: DumpPart = All(&r::PDBS);
-const PLATFORM: DumpPart = All(&r::INFRASTRUCTURES);
 const MACHINE_API: &str = "openshift-machine-api";
 const MANAGED: &str = "openshift-config-managed";
 const API_OPERATOR: &str = "openshift-kube-apiserver-operator";
-const GATES: DumpPart = Named(&r::CONFIGMAPS, MANAGED, "admin-gates");
-const ACKS: DumpPart = Named(&r::CONFIGMAPS, "openshift-config", "admin-acks");
-const MACHINE_CHECKS: DumpPart = Within(&r::MACHINEHEALTHCHECKS, MACHINE_API);
-const LOGIN: DumpPart = Live("the permissions of a login");
-const HOSTS: DumpPart = Live("whether the hosts can be reached");
+const HOSTS: &str = "whether the hosts can be reached";
 
-/// Without these, a check's findings mean nothing.
-pub(super) const TO_JUDGE: &[(&str, &[DumpPart])] = &[
-    ("access", &[LOGIN]),
-    ("acknowledgements", &[GATES, ACKS]),
-    ("alerts", &[Live("which alerts are firing")]),
-    ("capacity", &[NODES, POOLS]),
-    ("clock", &[Live("the cluster's clock")]),
-    (
-        "credentials",
-        &[
-            All(&r::CLOUDCREDENTIALS),
-            PLATFORM,
-            Within(&r::SECRETS, "kube-system"),
-        ],
-    ),
-    ("etcd-backup", &[HOSTS]),
-    ("hooks", &[Live("whether the hooks can use the cluster")]),
-    (
-        "lock",
-        &[Live("whether windlass is working on the cluster")],
-    ),
-    ("mirror", &[Live("what the mirror has")]),
-    ("nodes", &[NODES, POOLS]),
-    ("operators", &[All(&r::CLUSTEROPERATORS)]),
-    (
-        "out-of-band",
-        &[NODES, PLATFORM, Within(&r::BAREMETALHOSTS, MACHINE_API)],
-    ),
-    ("path", &[Updates]),
-    ("pools", &[POOLS]),
-    ("reboots", &[HOSTS]),
-    ("release-signature", &[Within(&r::CONFIGMAPS, MANAGED)]),
-    ("rhel-hosts", &[HOSTS]),
-    ("risks", &[Updates]),
-    ("token", &[Live("how long a login lasts")]),
-    ("tunnels", &[Live("the security groups of the cloud")]),
+/// The checks of options and migrations that ask a running system, each with what it asks.
+pub(super) const LIVE_CHECKS: &[(&str, &str)] = &[
+    ("etcd-backup", HOSTS),
+    ("hooks", "whether the hooks can use the cluster"),
+    ("reboots", HOSTS),
+    ("rhel-hosts", HOSTS),
+    ("token", "how long a login lasts"),
+    ("tunnels", "the security groups of the cloud"),
 ];
 
-/// Without these, its findings count, but it can't pass. Neither can a check that is in no list.
-pub(super) const TO_PASS: &[(&str, &[DumpPart])] = &[
-    ("backup", &[]),
-    ("budgets", &[PDBS, PODS, NODES]),
-    ("capacity", &[PODS]),
-    (
-        "certificates",
-        &[
+/// What a dump must have for this fact, apart from the ClusterVersion, which every dump has.
+pub(super) fn parts_of(fact: Fact) -> Vec<DumpPart> {
+    match fact {
+        Fact::Acknowledgements => vec![
+            Named(&r::CONFIGMAPS, MANAGED, "admin-gates"),
+            Named(&r::CONFIGMAPS, "openshift-config", "admin-acks"),
+        ],
+        Fact::Alerts => vec![Live("which alerts are firing")],
+        Fact::Budgets => vec![All(&r::PDBS)],
+        Fact::ClockSkew => vec![Live("the cluster's clock")],
+        Fact::Credentials => vec![
+            All(&r::CLOUDCREDENTIALS),
+            All(&r::INFRASTRUCTURES),
+            Within(&r::SECRETS, "kube-system"),
+        ],
+        Fact::Etcd => vec![
+            All(&r::ETCDS),
+            Named(&r::CONFIGMAPS, "openshift-etcd", "etcd-endpoints"),
+        ],
+        Fact::FailedSettings => vec![All(&r::KUBELETCONFIGS), All(&r::CONTAINERRUNTIMECONFIGS)],
+        Fact::FieldOwners => vec![FieldOwners],
+        Fact::HealthChecks => vec![Within(&r::MACHINEHEALTHCHECKS, MACHINE_API)],
+        Fact::Hosted => vec![All(&r::HOSTEDCLUSTERS)],
+        Fact::Hosts => vec![Within(&r::BAREMETALHOSTS, MACHINE_API)],
+        Fact::Installed => vec![All(&r::CLUSTERSERVICEVERSIONS)],
+        Fact::Lock => vec![Live("whether windlass is working on the cluster")],
+        Fact::Mirror => vec![Live("what the mirror has")],
+        Fact::Network => vec![All(&r::NETWORKS_CONFIG)],
+        Fact::NodeHealthChecks => vec![All(&r::NODEHEALTHCHECKS)],
+        Fact::Nodes => vec![All(&r::NODES)],
+        Fact::OfferedUpdates => vec![Updates],
+        Fact::Operators => vec![All(&r::CLUSTEROPERATORS)],
+        Fact::Options | Fact::Policies | Fact::Version => Vec::new(),
+        Fact::OwnImages | Fact::RenderedConfigs => vec![All(&r::MACHINECONFIGS)],
+        Fact::Permissions => vec![Live("the permissions of a login")],
+        Fact::Platform => vec![All(&r::INFRASTRUCTURES)],
+        Fact::Pods => vec![All(&r::PODS)],
+        Fact::Pools => vec![All(&r::MACHINECONFIGPOOLS)],
+        Fact::Replicas => vec![
+            Within(&r::DEPLOYMENTS, "openshift-image-registry"),
+            Within(&r::DEPLOYMENTS, "openshift-ingress"),
+            Within(&r::DEPLOYMENTS, "openshift-monitoring"),
+            Within(&r::STATEFULSETS, "openshift-monitoring"),
+        ],
+        Fact::RequestCounts => vec![All(&r::APIREQUESTCOUNTS)],
+        Fact::Services => vec![All(&r::SERVICES)],
+        Fact::Signatures => vec![Within(&r::CONFIGMAPS, MANAGED)],
+        Fact::Signers => vec![
             Named(
                 &r::SECRETS,
                 API_OPERATOR,
@@ -92,89 +96,10 @@ pub(super) const TO_PASS: &[(&str, &[DumpPart])] = &[
                 "csr-signer-signer",
             ),
         ],
-    ),
-    ("cordons", &[NODES]),
-    ("enforce-pause", &[]),
-    (
-        "etcd",
-        &[
-            NODES,
-            All(&r::ETCDS),
-            Named(&r::CONFIGMAPS, "openshift-etcd", "etcd-endpoints"),
-        ],
-    ),
-    (
-        "evictable",
-        &[
-            NODES,
-            PODS,
-            PDBS,
-            All(&r::PERSISTENTVOLUMES),
-            All(&r::VIRTUALMACHINEINSTANCES),
-        ],
-    ),
-    ("freeze", &[]),
-    (
-        "health-checks",
-        &[MACHINE_CHECKS, All(&r::NODEHEALTHCHECKS)],
-    ),
-    ("hosted-clusters", &[All(&r::HOSTEDCLUSTERS), PODS]),
-    ("images", &[NODES]),
-    ("installed-operators", &[All(&r::CLUSTERSERVICEVERSIONS)]),
-    ("kernel-modules", &[NODES]),
-    ("leftovers", &[NODES, POOLS]),
-    ("os-images", &[POOLS, All(&r::MACHINECONFIGS)]),
-    ("platform", &[PLATFORM, All(&r::NETWORKS_CONFIG)]),
-    ("reconcilers", &[POOLS, MACHINE_CHECKS, FieldOwners]),
-    ("removed-apis", &[All(&r::APIREQUESTCOUNTS)]),
-    (
-        "rendered-configs",
-        &[
-            NODES,
-            POOLS,
-            All(&r::MACHINECONFIGS),
-            All(&r::KUBELETCONFIGS),
-            All(&r::CONTAINERRUNTIMECONFIGS),
-        ],
-    ),
-    ("signing-requests", &[All(&r::CERTIFICATESIGNINGREQUESTS)]),
-    (
-        "single-replicas",
-        &[
-            NODES,
-            Within(&r::DEPLOYMENTS, "openshift-image-registry"),
-            Within(&r::DEPLOYMENTS, "openshift-ingress"),
-            Within(&r::DEPLOYMENTS, "openshift-monitoring"),
-            Within(&r::STATEFULSETS, "openshift-monitoring"),
-        ],
-    ),
-    (
-        "storage",
-        &[All(&r::CEPHCLUSTERS), All(&r::PERSISTENTVOLUMES)],
-    ),
-    ("upgradeable", &[All(&r::CLUSTEROPERATORS), POOLS]),
-    ("version", &[]),
-    (
-        "webhooks",
-        &[
-            All(&r::WEBHOOKS),
-            All(&r::MUTATINGWEBHOOKS),
-            All(&r::SERVICES),
-            PODS,
-        ],
-    ),
-    ("window", &[]),
-];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_check_of_an_update_says_what_it_reads() {
-        for check in windlass_activities::preflight::catalogue() {
-            let mut listed = TO_JUDGE.iter().chain(TO_PASS);
-            assert!(listed.any(|(id, _)| *id == check.id), "{}", check.id);
-        }
+        Fact::SigningRequests => vec![All(&r::CERTIFICATESIGNINGREQUESTS)],
+        Fact::Storage => vec![All(&r::CEPHCLUSTERS)],
+        Fact::VirtualMachines => vec![All(&r::VIRTUALMACHINEINSTANCES)],
+        Fact::Volumes => vec![All(&r::PERSISTENTVOLUMES)],
+        Fact::Webhooks => vec![All(&r::WEBHOOKS), All(&r::MUTATINGWEBHOOKS)],
     }
 }

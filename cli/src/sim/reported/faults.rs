@@ -1,10 +1,10 @@
 //! Turns the findings of a bug report into faults of the simulator.
-//!
-//! A history has a wait's diagnosis only as a sentence, so this reads its fixed words.
 
 use std::collections::HashSet;
 use std::mem::discriminant;
 
+use windlass_activities::condition::DrainObstacle;
+use windlass_activities::condition::recorded::{SubjectKind, Symptom};
 use windlass_runner::report::format::one_line;
 use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
 use windlass_sim::{ClusterShape, Scenario};
@@ -78,31 +78,31 @@ fn notes(label: &str, all: &[&Unexpected]) -> Vec<String> {
 
 /// A migration's outage degrades operators and delays drains. The simulator does that by itself.
 fn may_be_of_migration(found: &Unexpected, workflow: &str) -> bool {
-    let is_delay = found.what.starts_with("does not drain") && found.until.is_some();
+    let is_delay = Symptom::NoDrain.is_in(&found.what) && found.until.is_some();
     [SDN_TO_OVN, OVN_TO_SDN, KURYR_TO_OVN].contains(&workflow)
-        && (is_delay || found.subject.starts_with("operator "))
+        && (is_delay || SubjectKind::Operator.is_kind_of(&found.subject))
 }
 
 /// An operator is late because it is degraded, and `machine-config` because of a node.
 fn is_consequence(found: &Unexpected, carried: &[&Unexpected]) -> bool {
     carried.iter().any(|cause| {
-        let is_late = found.subject == cause.subject && found.what.starts_with("is progressing");
-        let waits =
-            found.subject == "operator machine-config" && cause.subject.starts_with("node ");
+        let is_late = found.subject == cause.subject && Symptom::Progressing.is_in(&found.what);
+        let waits = found.subject == SubjectKind::Operator.named("machine-config")
+            && SubjectKind::Node.is_kind_of(&cause.subject);
         (is_late || waits) && cause.until.is_none_or(|until| until >= found.at)
     })
 }
 
 /// The same blocked drain without its cause, or a timeout that quotes the fault.
 fn repeats(found: &Unexpected, cause: &Unexpected) -> bool {
-    let is_drain = found.subject == cause.subject && found.what.starts_with("does not drain");
+    let is_drain = found.subject == cause.subject && Symptom::NoDrain.is_in(&found.what);
     found.update == cause.update && (is_drain || found.what.contains(&cause.what))
 }
 
 fn fault(found: &Unexpected, shape: &ClusterShape) -> Option<WorldFault> {
-    match found.subject.split_once(' ')? {
-        ("node", node) => node_fault(found, node.to_owned(), shape),
-        ("operator", operator) => operator_fault(found, operator.to_owned()),
+    match SubjectKind::read(&found.subject) {
+        Some((SubjectKind::Node, node)) => node_fault(found, node.to_owned(), shape),
+        Some((SubjectKind::Operator, operator)) => operator_fault(found, operator.to_owned()),
         _ if found.code.as_deref() == Some("update-refused") => refusal(found),
         _ => None,
     }
@@ -113,19 +113,20 @@ fn node_fault(found: &Unexpected, node: String, shape: &ClusterShape) -> Option<
     let (pool, _) = pools.find(|(_, nodes)| nodes.contains(&node))?;
     let (when, minutes) = timing(found, pool != "master");
     let what = found.what.as_str();
-    if what.starts_with("does not drain: PDB") {
+    let obstacle = DrainObstacle::read(what);
+    if obstacle == Some(DrainObstacle::Budget) {
         Some(WorldFault::DrainBlocked {
             when,
             node,
             minutes,
         })
-    } else if what.starts_with("does not drain: pod") {
+    } else if obstacle == Some(DrainObstacle::TerminatingPod) {
         Some(WorldFault::PodStuck {
             when,
             node,
             minutes,
         })
-    } else if what.starts_with("has not come back") {
+    } else if Symptom::NotBack.is_in(what) {
         // These minutes count from the reboot.
         let minutes = lasted(found);
         Some(WorldFault::NodeStuck {
@@ -133,16 +134,14 @@ fn node_fault(found: &Unexpected, node: String, shape: &ClusterShape) -> Option<
             node,
             minutes,
         })
-    } else if what.starts_with("is cordoned") {
+    } else if Symptom::Cordoned.is_in(what) {
         Some(WorldFault::NodeCordoned {
             when,
             node,
             minutes,
         })
     } else {
-        let reason = what
-            .strip_prefix("cannot apply its configuration: ")?
-            .to_owned();
+        let reason = Symptom::ConfigFailed.cause_in(what)?.to_owned();
         Some(WorldFault::PoolDegraded {
             when,
             pool,
@@ -153,7 +152,7 @@ fn node_fault(found: &Unexpected, node: String, shape: &ClusterShape) -> Option<
 }
 
 fn operator_fault(found: &Unexpected, operator: String) -> Option<WorldFault> {
-    if found.what.starts_with("is progressing") {
+    if Symptom::Progressing.is_in(&found.what) {
         return Some(WorldFault::OperatorSlow {
             when: with_update(found),
             operator,
@@ -165,7 +164,7 @@ fn operator_fault(found: &Unexpected, operator: String) -> Option<WorldFault> {
         when,
         operator,
         reason: "Reported".to_owned(),
-        message: found.what.strip_prefix("is degraded: ")?.to_owned(),
+        message: Symptom::Degraded.cause_in(&found.what)?.to_owned(),
         minutes,
     })
 }

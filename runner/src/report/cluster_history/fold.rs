@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Deserialize;
+use windlass_activities::condition::recorded::SubjectKind;
 use windlass_activities::recorder::{
     ClusterChanges, Hold, HopState, NodeStage, NodeState, OperatorState, PoolCompletion,
 };
@@ -139,7 +140,11 @@ impl HistoryFold {
 
     fn operator(&mut self, state: &OperatorState, seen: Moment) {
         let moment = state.since.map_or(seen, exact);
-        let outdated = stale_holds(&self.holds, &format!("operator {}", state.name), moment);
+        let outdated = stale_holds(
+            &self.holds,
+            &SubjectKind::Operator.named(&state.name),
+            moment,
+        );
         let Some(operator) = self.operator_named(&state.name) else {
             return;
         };
@@ -181,7 +186,7 @@ impl HistoryFold {
             .back
             .filter(|_| !was_back && !update.holds.is_empty())
         {
-            let outdated = stale_holds(&self.holds, &format!("node {}", state.name), back);
+            let outdated = stale_holds(&self.holds, &SubjectKind::Node.named(&state.name), back);
             update.holds.retain(|hold| !outdated.contains(hold));
         }
         if state.stage == NodeStage::Settled {
@@ -199,15 +204,15 @@ impl HistoryFold {
             .hops
             .last()
             .is_some_and(|hop| hop.completed_at.is_none());
-        let holds = match subject.split_once(' ') {
-            Some(("node", name)) => {
+        let holds = match SubjectKind::read(&subject) {
+            Some((SubjectKind::Node, name)) => {
                 let update = self
                     .nodes
                     .get_mut(name)
                     .and_then(|track| track.update.as_mut());
                 update.map(|update| &mut update.holds)
             }
-            Some(("operator", name)) if is_in_hop => self
+            Some((SubjectKind::Operator, name)) if is_in_hop => self
                 .operator_named(name)
                 .map(|operator| &mut operator.holds),
             Some(_) | None => None,

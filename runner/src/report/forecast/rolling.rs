@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::update::return_pool::ReturnPool;
 use windlass_activities::update::round::{AwaitRound, OpenRound, PoolProgress, RoundGoal};
 use windlass_activities::windows::Calendar;
@@ -10,7 +11,7 @@ use windlass_engine::{Activity as _, Timestamp};
 use windlass_workflows::PlannedStep;
 use windlass_workflows::plan::PoolRounds;
 
-use crate::report::cause::Situation;
+use crate::report::cause::{Situation, released_summary};
 use crate::report::key_steps::activity_of;
 use crate::report::rounds::pool_before;
 
@@ -43,7 +44,12 @@ impl RollingPool {
         {
             return None;
         }
-        let first = pool_before(steps.iter().find(|step| step.summary == last.summary)?)?;
+        let opening = released_summary(last);
+        let first = pool_before(
+            steps
+                .iter()
+                .find(|step| opens(step) && released_summary(step) == opening)?,
+        )?;
         let recent = steps.iter().rev().filter_map(pool_after);
         let recent: Vec<PoolProgress> = recent
             .take_while(|seen| seen.pool == first.pool)
@@ -62,9 +68,12 @@ impl RollingPool {
             until: None,
             stall_seconds: None,
         };
-        let summary = follow.summary();
+        let summary = follow.released_summary();
         Some(Self {
-            step: run.planned.iter().position(|it| it.summary == summary)?,
+            step: run
+                .planned
+                .iter()
+                .position(|it| it.released_summary() == summary)?,
             total,
             latest,
             last_opened_at: last.started_at,

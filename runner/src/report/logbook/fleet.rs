@@ -3,7 +3,7 @@
 use windlass_engine::{Json, Timestamp};
 use windlass_workflows::fleet::{StepOutcome, step_outcome};
 
-use super::{Logbook, Tone};
+use super::{DONE, Logbook, Tone};
 
 impl Logbook {
     /// A fleet's step completes also if its cluster has failed.
@@ -17,7 +17,7 @@ impl Logbook {
         let (summary, took) = self.close(command, at);
         Some(match outcome {
             StepOutcome::Failed(why) => (Tone::Bad, format!("failed: {summary} ({took}): {why}")),
-            StepOutcome::Remark(text) => (Tone::Plain, format!("done: {summary} ({took}): {text}")),
+            StepOutcome::Remark(text) => (Tone::Plain, format!("{DONE}{summary} ({took}): {text}")),
         })
     }
 }

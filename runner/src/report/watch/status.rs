@@ -43,10 +43,7 @@ impl WatchStatus<'_> {
             return is_suspended.then(|| "the watch is paused or parked".to_owned());
         };
         let report = self.situation.report(step);
-        let login = report
-            .findings
-            .iter()
-            .find(|it| it.text.starts_with("the login "));
+        let login = report.findings.iter().find(|it| it.is_about_login());
         let why = report.blindness().or(login.map(|it| it.text.as_str()));
         why.map(str::to_owned)
     }
@@ -95,11 +92,12 @@ impl WatchStatus<'_> {
         if !self.sees_cluster() {
             return vec![format!("{seen}: {}", describe(self.stage))];
         }
-        let mut lines = self.situation.others();
-        if !self.stage.is_moving() && self.cause().is_none() {
+        let mut lines = if !self.stage.is_moving() && self.cause().is_none() {
             // The others repeat the stage.
-            lines.retain(|line| line.starts_with("note: "));
-        }
+            self.situation.notes()
+        } else {
+            self.situation.others()
+        };
         if self.situation.now.since(self.last_seen_at()) > FRESH {
             lines.insert(0, seen);
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Effect, Event, Record, Timestamp};
-use windlass_runner::report::cause::{is_shown, is_watch, not_started};
+use windlass_runner::report::cause::{is_shown, is_watch, not_started, released_summary};
 use windlass_runner::report::cluster_history::finished_unseen;
 use windlass_runner::report::forecast::{ExpectedStep, Forecast};
 use windlass_runner::report::logbook::park_reason;
@@ -71,7 +71,7 @@ impl TimelineRow {
 pub(super) fn past(run: &WatchedRun, records: &[Record], now: Timestamp) -> Vec<TimelineRow> {
     let planned = run.planned.iter().rev();
     let medians: HashMap<&str, u64> = planned
-        .map(|step| (step.summary.as_str(), step.p50_seconds))
+        .map(|step| (step.released_summary(), step.p50_seconds))
         .collect();
     let mut retries = retries(records, now);
     let is_background = |step: &StepView| is_watch(step) && step.attempts == 0;
@@ -185,7 +185,9 @@ fn of_step(step: &StepView, is_parked: bool, now: Timestamp) -> TimelineRow {
 fn planned_length(step: &StepView, medians: &HashMap<&str, u64>) -> Option<Duration> {
     let length = match step.kind {
         StepKind::Timer { due_at } if step.ended_at.is_none() => due_at.since(step.started_at),
-        StepKind::Activity { .. } => Duration::from_secs(*medians.get(step.summary.as_str())?),
+        StepKind::Activity { .. } => {
+            Duration::from_secs(*medians.get(released_summary(step).as_str())?)
+        }
         StepKind::Timer { .. } | StepKind::Signal { .. } | StepKind::Gate { .. } => return None,
     };
     (length > INSTANT).then_some(length)

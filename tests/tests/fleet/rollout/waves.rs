@@ -123,6 +123,7 @@ fn work_is_placed_in_the_windows_after_its_turn() {
         let step = "update".to_owned();
         plan.steps.push(PlannedStep {
             summary: step.clone(),
+            reworded_from: None,
             class: Effect::Once,
             gate: None,
             requests: Vec::new(),

@@ -12,6 +12,7 @@ use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
 use super::PoolRollout;
 use super::holds::{hold_key, record_hold};
+use crate::patch::Patch;
 use crate::run::{Basis, Change, Clearance, Rank, Reverted, Run};
 
 const UNDER_WAY: &str = "under-way";
@@ -134,7 +135,7 @@ impl PoolRollout<'_> {
 
 async fn resume(run: Run, step: impl ClusterActivity) -> WorkflowResult<Reverted> {
     let may_roll = run.has_left(Rank::Reboots) || run.has_left(Rank::Request);
-    if may_roll && run.patched_onward("health-checks-outlast-reboots") {
+    if may_roll && run.patched_onward(Patch::HealthChecksOutlastReboots) {
         return Ok(Reverted::Left);
     }
     run.step(step).await.map(|_| Reverted::Done)

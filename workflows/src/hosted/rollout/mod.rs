@@ -6,7 +6,7 @@ mod holds;
 mod pool;
 
 use windlass_activities::card::Spread;
-use windlass_activities::hosted::checks::HostedCheck;
+use windlass_activities::hosted::checks;
 use windlass_activities::hosted::config::{ConfigWork, PoolConfig};
 use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::hosted::health::AwaitHostedHealthy;
@@ -102,7 +102,7 @@ impl PoolRollout<'_> {
     /// A sound pool waits for all; two broken ones must not wait for each other.
     pub(crate) fn excused(&self, pool: Option<&str>) -> Vec<String> {
         let mut accepted = self.run.settings.accepted_checks.iter();
-        let is_repair = accepted.any(|it| it.check == HostedCheck::HEALTH.id)
+        let is_repair = accepted.any(|it| it.check == checks::HEALTH.id)
             || self
                 .config
                 .is_some_and(|work| work.pools.iter().any(PoolConfig::is_rolling));

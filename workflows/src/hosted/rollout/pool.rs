@@ -19,6 +19,7 @@ use super::changes::{is_at_rest, is_under_way};
 use super::holds::WHILE_HELD;
 use crate::duration::format_duration;
 use crate::hosted::steps::{Latest, p90, was_shown};
+use crate::patch::Patch;
 use crate::run::{Basis, Clearance, Rank};
 
 impl PoolRollout<'_> {
@@ -210,7 +211,7 @@ impl PoolRollout<'_> {
     /// The outdated machines that have no node, or have been down since the preflight. Nothing else
     /// would replace them: the pool's health check is paused.
     async fn broken_machines(&self, pool: &NodePoolSummary) -> WorkflowResult<Vec<PoolMachine>> {
-        if !self.run.patched_onward("broken-machines-first") {
+        if !self.run.patched_onward(Patch::BrokenMachinesFirst) {
             return Ok(Vec::new());
         }
         // Cluster API also calls a ready node unhealthy, so only the hosted API tells.
@@ -249,7 +250,7 @@ impl PoolRollout<'_> {
 
     /// A paused pool does not report the nodes that it has lost.
     async fn losses(&self, pool: &NodePoolSummary) -> WorkflowResult<Option<String>> {
-        if !self.run.patched_onward("held-pool-losses") {
+        if !self.run.patched_onward(Patch::HeldPoolLosses) {
             return Ok(None);
         }
         let machines = self.run.step(self.list_machines(pool)).await?;

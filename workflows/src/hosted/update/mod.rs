@@ -11,10 +11,12 @@ use windlass_activities::hosted::update::{CheckHostedUpdate, UpdateFindings};
 use windlass_activities::update::admin_ack::AcknowledgeGate;
 use windlass_activities::update::release::{Minor, Release};
 use windlass_cluster::HostedName;
-use windlass_engine::WorkflowResult;
+use windlass_engine::{Json, WorkflowResult};
 
 use super::steps::HostedRun;
-use crate::declaration::{Activities, Declaration, Purpose, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, InputForm, Purpose, RoleScope, cards};
+use crate::goal::Goal;
+use crate::inheritance::{HostedRollout, InheritsFrom, RolloutTarget};
 use crate::run::Run;
 use crate::steps::operators::{self, Operators};
 pub use run::HostedUpdate;
@@ -58,9 +60,32 @@ pub(crate) const HOSTED_UPDATE: Declaration = Declaration {
         ],
     ],
     scope: RoleScope::Hosted,
+    input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedUpdate>()?.into()),
+    goal: Some(goal_of),
+    inherits_from: Some(InheritsFrom::Rollout(rollout_of)),
     register: |declaration, registry| declaration.bind(registry, hosted_update),
 };
+
+fn goal_of(input: &Json) -> serde_json::Result<Goal> {
+    let input: HostedUpdate = input.to()?;
+    Ok(Goal::HostedRelease(Box::new(CheckHostedUpdate {
+        cluster: input.settings.target(),
+        query: input.query,
+        pools: input.pools,
+        updates_engine: false,
+        changes: input.changes,
+    })))
+}
+
+fn rollout_of(input: &Json) -> serde_json::Result<HostedRollout> {
+    let input: HostedUpdate = input.to()?;
+    Ok(HostedRollout {
+        cluster: input.settings.cluster,
+        pools: input.pools,
+        target: RolloutTarget::Minor(input.query.to.minor()),
+    })
+}
 
 async fn hosted_update(run: Run, input: HostedUpdate) -> WorkflowResult<HostedUpdateReport> {
     let run = HostedRun::new(run, &input.settings);

@@ -12,6 +12,7 @@ use windlass_engine::WorkflowResult;
 
 use super::Migration;
 use crate::network_migration::{NetworkMigrated, UNFINISHED_KEY};
+use crate::patch::Patch;
 
 /// The network operator resyncs every three minutes. On rollback it waits until OpenShift SDN knows
 /// every namespace.
@@ -41,7 +42,8 @@ impl Migration<'_> {
 
     /// The same for a run that began after the switch.
     pub(crate) async fn compare_old_egress(&self, copy: &str) -> WorkflowResult<()> {
-        if self.from == NetworkPlugin::Kuryr || !self.run.patched("egress-compared-after-switch") {
+        if self.from == NetworkPlugin::Kuryr || !self.run.patched(Patch::EgressComparedAfterSwitch)
+        {
             return Ok(());
         }
         let find = self.run.step(FindOldEgress { plugin: self.from });

@@ -15,6 +15,7 @@ use windlass_activities::update::verify::CheckHealth;
 use windlass_engine::{RetryPolicy, WorkflowError, WorkflowResult};
 
 use super::{Migration, count_nodes};
+use crate::patch::Patch;
 use crate::steps::backup::{back_up_etcd, check_backup};
 use crate::steps::health_checks::{Reboots, pause_health_checks};
 
@@ -52,7 +53,7 @@ impl Migration<'_> {
         blockers.extend(self.login_blockers().await?);
         if let Some(cloud) = self.cloud.map(str::to_owned)
             && self.to == NetworkPlugin::OvnKubernetes
-            && run.patched("tunnels-looked-at")
+            && run.patched(Patch::TunnelsLookedAt)
         {
             let port = input.settings.geneve_port;
             let tunnels = run.step(CheckTunnels { cloud, port }).await?;
@@ -78,7 +79,7 @@ impl Migration<'_> {
             check_backup(self.run, Some(settings)).await?;
             return back_up_etcd(self.run, settings, "before the migration").await;
         }
-        if !self.run.patched("etcd-backup-gate") {
+        if !self.run.patched(Patch::EtcdBackupGate) {
             return Ok(());
         }
         let question = "Is there a recent backup of etcd, outside the cluster?\nThe vendor \
@@ -99,7 +100,7 @@ impl Migration<'_> {
             Some(found) => found.egress.is_some(),
             // Adopted after the switch: the old plugin's objects exist until the migration is
             // ended.
-            None => from != NetworkPlugin::Kuryr && run.patched("egress-copied-after-switch"),
+            None => from != NetworkPlugin::Kuryr && run.patched(Patch::EgressCopiedAfterSwitch),
         };
         let back_up = BackUpNetwork {
             folder: run.run_id().to_string(),
@@ -124,7 +125,7 @@ impl Migration<'_> {
         };
         let end = EndMigration { applied: from };
         // Common before a rollback.
-        if leftover == from.name() && run.patched("finished-leftover") {
+        if leftover == from.name() && run.patched(Patch::FinishedLeftover) {
             let question = format!(
                 "End the earlier migration to {from} first?\nIt was carried out, but is still \
                  requested. No node reboots for this; the network operator deletes the objects \

@@ -8,6 +8,7 @@ use windlass_engine::WorkflowResult;
 
 use super::Migration;
 use crate::network_migration::UNFINISHED_KEY;
+use crate::patch::Patch;
 use crate::run::{Rank, Reverted};
 use crate::steps::health_checks::leave_health_checks;
 use crate::steps::pools::UNPAUSE;
@@ -67,7 +68,7 @@ impl Migration<'_> {
             let is_out = match unfinished {
                 Unfinished::Switch | Unfinished::Live => true,
                 Unfinished::Rollouts | Unfinished::Reboots => {
-                    run.patched_onward("health-checks-outlast-migration")
+                    run.patched_onward(Patch::HealthChecksOutlastMigration)
                 }
                 Unfinished::Boots(wait, limit) => {
                     run.status("waiting for rebooting nodes before health checks are resumed");

@@ -10,6 +10,7 @@ use windlass_activities::network::prepared::CheckPrepared;
 use windlass_engine::{Timestamp, WorkflowResult};
 
 use super::{Migration, Unfinished, count_nodes};
+use crate::patch::Patch;
 use crate::run::{Basis, Clearance, Disruption, Opening, Step};
 use crate::steps::health_checks::{Reboots, pause_health_checks};
 
@@ -107,7 +108,7 @@ impl Migration<'_> {
     /// adopted migration does not wait: its nodes may already be rebooting.
     pub(super) async fn await_first_window(&self) -> WorkflowResult<()> {
         let is_due = self.input.windows.is_some() && !self.seen().has_first_window;
-        if is_due && !self.input.adopt && self.run.patched("window-before-first-change") {
+        if is_due && !self.input.adopt && self.run.patched(Patch::WindowBeforeFirstChange) {
             let rollouts = self.rollouts_in_window().ready(Basis::Nothing).await?;
             self.await_health("in-first-window").await?;
             let mut seen = self.seen();

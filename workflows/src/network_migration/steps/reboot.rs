@@ -15,6 +15,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 use super::before::refuse;
 use super::prepare::FIRST_NODE_P90;
 use super::{Migration, Unfinished};
+use crate::patch::Patch;
 use crate::run::{Basis, Clearance};
 
 /// The vendor cites a 20-minute API outage; one bare-metal boot takes 20.
@@ -51,7 +52,7 @@ impl Migration<'_> {
     /// After approval, reboots nodes whose pods don't start. That is a disruption of its own.
     pub(crate) async fn reboot_again_where_pods_fail(&self) -> WorkflowResult<()> {
         let Self { run, input, .. } = *self;
-        if !run.patched("pods-after-reboots") {
+        if !run.patched(Patch::PodsAfterReboots) {
             return Ok(());
         }
         let look = |minutes| run.step(AwaitPods { minutes }).or_ask("pods");
@@ -77,7 +78,7 @@ impl Migration<'_> {
         let again = run.disruption(AGAIN, "reboot nodes once more").aside();
         let again = again.within(input.windows.as_ref(), FIRST_NODE_P90);
         let mut clearance = None;
-        if run.patched_onward("reboot-again-expires") {
+        if run.patched_onward(Patch::RebootAgainExpires) {
             clearance = Some(again.ready(Basis::Nothing).await?);
             let still = look(0).await?.stranded;
             (seen.stranded).retain(|one| still.iter().any(|it| it.node == one.node));
@@ -157,7 +158,7 @@ impl Migration<'_> {
             step.or_ask(format!("arm-{}", boot.node))
         };
         let requests: Vec<_> = boots.all().enumerate().map(arm).collect();
-        if run.patched("hosts-told-side-by-side") && starts.is_none() {
+        if run.patched(Patch::HostsToldSideBySide) && starts.is_none() {
             return run.side_by_side(requests).await;
         }
         for request in requests {

@@ -9,6 +9,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 use super::Migration;
 use super::early_end::NODES_OUT;
 use crate::network_migration::UNFINISHED_KEY;
+use crate::patch::Patch;
 use crate::run::{Change, Clearance, Rank, Reverted, Run};
 
 const REQUEST: &str = "unfinished/request/migration";
@@ -16,9 +17,6 @@ const REQUEST: &str = "unfinished/request/migration";
 pub(super) const BY_HAND: &str = "To withdraw it by hand, only while network.config has no \
      status.migration: oc patch network.operator cluster --type=merge -p \
      '{\"spec\":{\"migration\":null}}'";
-
-/// The patch for all of this.
-const WITHDRAWS: &str = "migration-requests-are-withdrawn";
 
 impl Migration<'_> {
     /// Requests the migration, and waits for its acceptance. Returns false without that wait in a
@@ -29,7 +27,7 @@ impl Migration<'_> {
         pools: &mut Vec<PoolState>,
     ) -> WorkflowResult<bool> {
         let Self { run, from, to, .. } = *self;
-        if !run.patched_onward(WITHDRAWS) {
+        if !run.patched_onward(Patch::MigrationRequestsAreWithdrawn) {
             self.start_rollouts(run.step(self.request()), rollouts)
                 .await?;
             return Ok(false);

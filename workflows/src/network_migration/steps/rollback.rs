@@ -14,6 +14,7 @@ use super::prepare::{FIRST_NODE_P90, PREPARE_GATE};
 use super::request::BY_HAND;
 use super::{Migration, count_nodes};
 use crate::network_migration::UNFINISHED_KEY;
+use crate::patch::Patch;
 use crate::run::{Basis, Rank, Reverted, Run};
 use crate::steps::health_checks::{Reboots, pause_health_checks};
 use crate::steps::pools::{hold_pool, name_unpause, pool_key};
@@ -24,7 +25,7 @@ impl Migration<'_> {
     /// Runs from earlier builds replay in the forward migration's order, and are stopped before
     /// requesting the rollback.
     pub(crate) fn is_rollback(&self) -> bool {
-        self.to.is_prepared_after_switch() && self.run.patched("pools-paused-for-the-way-back")
+        self.to.is_prepared_after_switch() && self.run.patched(Patch::PoolsPausedForTheWayBack)
     }
 
     /// In a window: pauses health checks and pools, requests the migration, and switches. Returns
@@ -146,7 +147,7 @@ fn leave_pools_on_early_end(run: &Run) {
 }
 
 async fn await_nodes(run: &Run, name: &str) -> WorkflowResult<()> {
-    if run.patched_onward("nodes-checked-while-paused") {
+    if run.patched_onward(Patch::NodesCheckedWhilePaused) {
         let name = format!("health-{name}");
         run.step(FindNodesReady {}).or_ask(name).await?;
     }

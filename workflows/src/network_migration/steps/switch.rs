@@ -10,6 +10,7 @@ use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
 use super::{Migration, Unfinished};
 use crate::network_migration::UNFINISHED_KEY;
+use crate::patch::Patch;
 use crate::run::{Basis, Clearance, Disruption, Opening};
 
 /// The Multus timeout from the vendor's tests. It can't roll out on nodes without a network.
@@ -46,7 +47,7 @@ impl Migration<'_> {
         let outage = self.await_time_for(outage).await?;
         let mut accepted = self.input.accepted_checks.iter();
         let plans_rollout = accepted.any(|it| it.check == PROXY_CHECK);
-        if !plans_rollout && self.run.patched("rollouts-after-switch-are-reported") {
+        if !plans_rollout && self.run.patched(Patch::RolloutsAfterSwitchAreReported) {
             Box::pin(self.accounts.begin(Opened::Reboots)).await?;
         }
         self.switch_plugin(approval, &outage).await

@@ -6,6 +6,7 @@ use std::time::Duration;
 use windlass_activities::hooks::{HookAction, HookOutput, HookPoint, HookStep, HookTask};
 use windlass_engine::{ActivityError, Effect, Either, Timestamp, WorkflowError, WorkflowResult};
 
+use crate::patch::Patch;
 use crate::run::Run;
 use crate::run::step::Traced;
 
@@ -28,7 +29,7 @@ impl Run {
     /// In a cancelled run, a step has a short timeout, and does not park the run if it is in doubt.
     pub(super) fn limited_if_cancelled(&self, step: &HookStep) -> HookStep {
         let mut step = step.clone();
-        if self.is_cancelled_for_hooks() && self.patched_onward("cancel-limits-hooks") {
+        if self.is_cancelled_for_hooks() && self.patched_onward(Patch::CancelLimitsHooks) {
             let limit = limit_after_cancel(&step).as_secs();
             step.work.timeout_seconds = step.work.timeout_seconds.min(limit);
             step.is_optional = true;
@@ -69,7 +70,7 @@ impl Run {
         let close = self.close_before_timeout(step);
         let outlasts_cancel = step.effect() != Effect::Observe && !self.is_cancelled_for_hooks();
         let is_watched = can_hang(step) && (close.is_some() || outlasts_cancel);
-        if !is_watched || !self.patched_onward("hooks-are-stopped") {
+        if !is_watched || !self.patched_onward(Patch::HooksAreStopped) {
             return pending().await;
         }
         if let Some(close) = close {

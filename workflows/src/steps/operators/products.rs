@@ -6,6 +6,7 @@ use windlass_cluster::PoolName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::Operators;
+use crate::patch::Patch;
 
 impl Operators<'_> {
     /// Comes before pools are paused: a product that drains nodes pauses and unpauses pools itself.
@@ -16,7 +17,7 @@ impl Operators<'_> {
         }
         for operator in self.all {
             let mut rules = operator.rules_at_start();
-            if rules != operator.rule.before && !self.run.patched("products-ready-at-start") {
+            if rules != operator.rule.before && !self.run.patched(Patch::ProductsReadyAtStart) {
                 rules.clone_from(&operator.rule.before);
             }
             self.await_product(operator, rules).await?;

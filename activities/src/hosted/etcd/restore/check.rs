@@ -9,7 +9,7 @@ use super::data::VOLUME_RESERVE;
 use super::pod::VolumePodTemplate;
 use super::volumes::EtcdVolumes;
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
-use crate::hosted::checks::HostedCheck;
+use crate::hosted::checks;
 use crate::hosted::etcd::check::UNMANAGED;
 use crate::hosted::etcd::file::{EtcdFile, SnapshotOrigin};
 use crate::hosted::etcd::layout::{POD_SELECTOR, STATEFUL_SET, bytes_text, claim_name};
@@ -17,7 +17,7 @@ use crate::hosted::etcd::next::NextRepair;
 use crate::hosted::etcd::observe::{is_paused, read_etcd};
 use crate::hosted::etcd::rbac::READ_ETCD;
 use crate::hosted::etcd::snapshot::encryption_key;
-use crate::hosted::etcd::status::{EtcdMember, EtcdStatus};
+use crate::hosted::etcd::status::{EtcdMember, EtcdStatus, UNSCHEDULED};
 use crate::hosted::limits;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
@@ -180,7 +180,7 @@ impl CheckEtcdRestore {
             let claim = claim_name(&member.name);
             format!("volume claim {claim} is missing or being deleted, so the run makes a new one")
         }));
-        HostedCheck::ETCD.judge(findings, &remedy)
+        checks::ETCD.judge(findings, &remedy)
     }
 }
 
@@ -201,7 +201,7 @@ fn obstacles(cluster: &HostedRef, set: &RawStatefulSet) -> Vec<String> {
 fn lost_node(member: &EtcdMember) -> Option<String> {
     let is_terminating = member.pod.as_ref().is_some_and(|pod| pod.terminating);
     let why = member.report.as_ref().err()?;
-    (is_terminating || why.contains("not scheduled") || why.contains("dialing backend")).then(|| {
+    (is_terminating || why.contains(UNSCHEDULED) || why.contains("dialing backend")).then(|| {
         format!(
             "the node of {} may be lost, and the run needs every volume: see \"A lost node\" in \
              docs/hosted-etcd.md",
@@ -236,7 +236,7 @@ fn pause_check(hosted: &HostedCluster) -> Check {
     }
     findings.fine("the hosted cluster is not paused");
     let remedy = "it stays paused, so the run can't restart its control plane";
-    HostedCheck::LEFTOVERS.judge(findings, remedy)
+    checks::LEFTOVERS.judge(findings, remedy)
 }
 
 fn content_check(examined: &Result<EtcdFile, String>) -> Check {
@@ -251,7 +251,7 @@ fn content_check(examined: &Result<EtcdFile, String>) -> Check {
     }
     let remedy = "use a file from `windlass start hosted-backup --etcd-only` or `etcdctl snapshot \
                   save`";
-    HostedCheck::BACKUP_CONTENT.judge(findings, remedy)
+    checks::BACKUP_CONTENT.judge(findings, remedy)
 }
 
 fn origin_check(hosted: &HostedCluster, origin: Option<&SnapshotOrigin>) -> Check {
@@ -274,7 +274,7 @@ fn origin_check(hosted: &HostedCluster, origin: Option<&SnapshotOrigin>) -> Chec
             findings.fine(format!("the snapshot is from {}", origin.cluster));
         }
     }
-    HostedCheck::COPY.judge(
+    checks::COPY.judge(
         findings,
         "use a snapshot of this cluster, with its current key",
     )

@@ -1,0 +1,205 @@
+//! The replay patches: each change to the commands of a workflow that already had recorded runs.
+//!
+//! A run that passed the place of a change before it was made replays the old commands. Histories
+//! hold a patch's id at the position of its call, so neither may change.
+
+macro_rules! patches {
+    ($(since $release:literal { $($(#[$doc:meta])+ $name:ident = $id:literal,)+ })+) => {
+        /// Each sentence says what a run does if it has the patch.
+        #[derive(Clone, Copy)]
+        pub(crate) enum Patch {
+            $($(
+                $(#[$doc])+
+                #[doc = concat!("Since release ", $release, ".")]
+                $name,
+            )+)+
+        }
+
+        impl Patch {
+            #[cfg(test)]
+            const ALL: &[Self] = &[$($(Self::$name,)+)+];
+
+            /// The name of its marker in a history.
+            pub(crate) fn id(self) -> &'static str {
+                match self {
+                    $($(Self::$name => $id,)+)+
+                }
+            }
+        }
+    };
+}
+
+patches! {
+    since "0.1" {
+        /// A migration schedules the reboots of all hosts at once, not one after another.
+        HostsToldSideBySide = "hosts-told-side-by-side",
+        /// After a migration's reboots, nodes whose pods don't start may reboot once more.
+        PodsAfterReboots = "pods-after-reboots",
+        /// An update lists the pools first, and pauses no health check of a single node.
+        PoolsBeforeHealthChecks = "pools-before-health-checks",
+        /// The preflight of an EUS update also checks the releases that its plan pinned.
+        PreflightOfReleases = "preflight-of-releases",
+        /// A migration on OpenStack checks that the cloud allows the tunnel port.
+        TunnelsLookedAt = "tunnels-looked-at",
+    }
+    since "0.2" {
+        /// A hosted restore compares the API's address with the one that its hosts call.
+        ApiAddress = "api-address",
+        /// A cancel that only a task beside the procedure has seen stops the procedure too.
+        CancelReachesTheWork = "cancel-reaches-the-work",
+        /// A health check that the run has paused is not paused a second time.
+        ChecksPausedOnce = "checks-paused-once",
+        /// A fleet tells a cluster's new run which earlier run it continues.
+        ContinueRuns = "continue-runs",
+        /// The gate before a kick counts the members that stay, instead of assuming all but one.
+        CountStayingMembers = "count-staying-members",
+        /// A clearance that has expired needs its window and its checks again.
+        DecisionsExpire = "decisions-expire",
+        /// A hosted restore lifts the pauses that would block the old cluster's deletion.
+        DeletionLiftsPauses = "deletion-lifts-pauses",
+        /// A pool's gate opens again if more drains would hang than at its approval.
+        DrainsAfterApproval = "drains-after-approval",
+        /// A pool's gate names the drains that would hang.
+        DrainsBeforeRelease = "drains-before-release",
+        /// A migration that is adopted after its switch still saves the old egress objects.
+        EgressCopiedAfterSwitch = "egress-copied-after-switch",
+        /// A migration that takes no etcd backup asks whether there is one.
+        EtcdBackupGate = "etcd-backup-gate",
+        /// Any failed wait for a hop tries to withdraw its request, not only a refusal.
+        FailedWaitsWithdraw = "failed-waits-withdraw",
+        /// An earlier migration that is finished, but still requested, is ended without reboots.
+        FinishedLeftover = "finished-leftover",
+        /// A pool that was paused before the run stays paused if the run ends early.
+        FoundPausedStaysPaused = "found-paused-stays-paused",
+        /// Health checks stay paused if a migration ends during its rollouts or reboots.
+        HealthChecksOutlastMigration = "health-checks-outlast-migration",
+        /// Health checks stay paused if a run ends while nodes may still reboot.
+        HealthChecksOutlastReboots = "health-checks-outlast-reboots",
+        /// Hosted and ovn-central runs first look for tools that would undo their changes.
+        Interference = "interference",
+        /// Kuryr's cleanup reports what it left, and the addresses of load balancers.
+        KuryrRemainsReported = "kuryr-remains-reported",
+        /// Layered products are checked after their gate is approved.
+        LayeredAnswersAreChecked = "layered-answers-are-checked",
+        /// An approval in advance does not cover layered products that are still behind.
+        LayeredAreChecked = "layered-are-checked",
+        /// An update with no pool left still takes over the health checks left paused.
+        LeftChecksWithoutPools = "left-checks-without-pools",
+        /// A run takes over the machine health checks that an earlier run left paused.
+        LeftHealthChecks = "left-health-checks",
+        /// A run takes over the node health checks that an earlier run left paused.
+        LeftNodeChecks = "left-node-checks",
+        /// The waves of an earlier run are probed and soaked, even without `--canary`.
+        LeftWavesSoak = "left-waves-soak",
+        /// A window that a run has missed goes on record.
+        MissedWindows = "missed-windows",
+        /// A gate with news waits for a person, even if it was approved in advance.
+        NewsAsksAnyway = "news-asks-anyway",
+        /// Node health checks are paused along with machine health checks.
+        NodeHealthChecks = "node-health-checks",
+        /// A rollback of the network checks that the nodes are ready while its pools are paused.
+        NodesCheckedWhilePaused = "nodes-checked-while-paused",
+        /// A hop without a pinned release waits until the cluster offers one of its minor.
+        OffersOfMinor = "offers-of-minor",
+        /// A fleet finishes only after its steps on clusters have ended.
+        OutlastChildren = "outlast-children",
+        /// An overdue run holds back the later waves of its fleet.
+        OverdueHoldsWave = "overdue-holds-wave",
+        /// An override of a window holds only for a limited time.
+        OverridesExpire = "overrides-expire",
+        /// An EUS update looks up its path in the update service that `--upstream` names.
+        PathFromUpstream = "path-from-upstream",
+        /// A hosted pause stays if another release was requested during it.
+        PauseOutlastsARequest = "pause-outlasts-a-request",
+        /// An update keeps the releases of its plan if the update graph can't be read.
+        PlanWithoutGraph = "plan-without-graph",
+        /// A replaced node pool is deleted only in a window.
+        PoolDeletionInWindow = "pool-deletion-in-window",
+        /// A rollback to OpenShift SDN pauses the pools, and rolls them after the switch.
+        PoolsPausedForTheWayBack = "pools-paused-for-the-way-back",
+        /// A migration's second reboot needs a clearance, and skips nodes that have recovered.
+        RebootAgainExpires = "reboot-again-expires",
+        /// An update request that the cluster has not accepted is withdrawn.
+        RequestsAreWithdrawn = "requests-are-withdrawn",
+        /// After a failed step, a suspended control plane must stop again before the retry.
+        StoppedAgain = "stopped-again",
+        /// A move waits until the target management cluster accepts the hosted cluster.
+        TargetAccepts = "target-accepts",
+        /// A run names the rendered configurations that its canary pools leave behind.
+        UnusedConfigsNamed = "unused-configs-named",
+        /// A wave's configuration is compared with its source pool's before its rollout.
+        WavesCompared = "waves-compared",
+        /// The nodes of a failed wave are drained only in a window.
+        WavesDrainInWindows = "waves-drain-in-windows",
+        /// A run with windows changes nothing before its first window.
+        WindowBeforeFirstChange = "window-before-first-change",
+        /// A fleet withdraws the run of a skipped cluster; the marker ends in that run's id.
+        WithdrawSkippedRun = "withdraw",
+        /// A fleet that ends early withdraws the open runs of its clusters.
+        WithdrawChildren = "withdraw-children",
+    }
+    since "0.3" {
+        /// The API servers of a hosted control plane stop only while the window is open.
+        ApiStopsInWindow = "api-stops-in-window",
+        /// A node pool's rollout first replaces the outdated machines that are broken.
+        BrokenMachinesFirst = "broken-machines-first",
+        /// A step that was cancelled before its first attempt does not count as started.
+        CancelBeforeStart = "cancel-before-start",
+        /// In a cancelled run, a hook has a short timeout and can't park the run.
+        CancelLimitsHooks = "cancel-limits-hooks",
+        /// The hooks for the close of a window run even while a gate is open.
+        CloseWinsOverHooks = "close-wins-over-hooks",
+        /// A run that is cancelled before its first step runs no failure hook.
+        DeclinedPlansRunNoHook = "declined-plans-run-no-hook",
+        /// A migration that is adopted after its switch still compares the egress settings.
+        EgressComparedAfterSwitch = "egress-compared-after-switch",
+        /// A GitOps freeze stays until a person has committed the new release.
+        FreezeOutlastsHops = "freeze-outlasts-hops",
+        /// An update's evidence about virtual hardware covers only the VMs that were found.
+        HardwareOfFoundVms = "hardware-of-found-vms",
+        /// A paused node pool's machines are counted, to report the nodes that it has lost.
+        HeldPoolLosses = "held-pool-losses",
+        /// A hook that hangs is stopped after a cancel, or when its window closes.
+        HooksAreStopped = "hooks-are-stopped",
+        /// After an expired clearance, hooks run before the step's pauses are made again.
+        HooksBeforeSafeguards = "hooks-before-safeguards",
+        /// A migration request that the operator has not accepted is withdrawn.
+        MigrationRequestsAreWithdrawn = "migration-requests-are-withdrawn",
+        /// The run's own unpauses do not count as another actor undoing a pause.
+        OwnUnpausesAreExcused = "own-unpauses-are-excused",
+        /// The pools are listed again before each hop and each slot of operators.
+        PoolsListedBeforeHops = "pools-listed-before-hops",
+        /// A product that is due for an update must be ready before the pools are paused.
+        ProductsReadyAtStart = "products-ready-at-start",
+        /// A node's Raft ports are tested before it joins ovn-central.
+        RaftPorts = "raft-ports",
+        /// A request that goes on without the run is put on record, and named in its error.
+        RequestsAreNamed = "requests-are-named",
+        /// A migration reports the nodes that roll out unasked after its switch.
+        RolloutsAfterSwitchAreReported = "rollouts-after-switch-are-reported",
+        /// An update asks if the machine-config controller leaves a pool out.
+        SkippedPoolsAreFound = "skipped-pools-are-found",
+        /// A hook whose undo fails does not hold up the undos of other hooks.
+        UndosGoOn = "undos-go-on",
+        /// An update also holds the pools for which its plan showed no rollout.
+        UnplannedPoolsArePaused = "unplanned-pools-are-paused",
+        /// A hop whose request was withdrawn does not hold up the close of its window.
+        WithdrawalCalms = "withdrawal-calms",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// Catches: a new patch reuses an id, so old runs with that marker take its new path.
+    #[test]
+    fn each_patch_has_its_own_id() {
+        let mut seen = BTreeSet::new();
+        for patch in Patch::ALL {
+            assert!(seen.insert(patch.id()), "{}", patch.id());
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! The texts of workflows that code reads back, because journals and plans hold nothing else.
+//!
+//! If you reword one, its reader must still accept the released words, which the tests have.
+
+/// What the timer between two readings of the deadlines waits for.
+pub(crate) const DEADLINE_CHECK: &str = "the next deadline check";
+const FORMER_DEADLINE_CHECK: &str = "the next look at the deadlines";
+
+/// The engine makes a timer's summary from these words and the timer's reason.
+const WAIT_FOR: &str = "wait for ";
+
+/// Whether a timer with this reason or summary only watches deadlines, which holds nothing up.
+pub fn is_deadline_timer(text: &str) -> bool {
+    let reason = text.strip_prefix(WAIT_FOR).unwrap_or(text);
+    reason == DEADLINE_CHECK || reason == FORMER_DEADLINE_CHECK
+}
+
+const WINDOW_TO: &str = "the window to ";
+
+/// The reason of the timer that waits for a window in which to do `what`.
+pub(crate) fn reason_to_wait(what: &str) -> String {
+    format!("{WINDOW_TO}{what}")
+}
+
+/// The summary of that wait, in a plan as in a history.
+pub fn window_step(what: &str) -> String {
+    format!("{WAIT_FOR}{}", reason_to_wait(what))
+}
+
+/// The inverse of [`window_step`].
+pub(crate) fn awaited_window(summary: &str) -> Option<&str> {
+    summary.strip_prefix(WAIT_FOR)?.strip_prefix(WINDOW_TO)
+}
+
+const TO_CONTINUE: &str = "To continue ";
+
+/// A line in the error of an update that leaves pools paused.
+pub(crate) fn how_to_continue(command: &str) -> String {
+    format!("{TO_CONTINUE}with the pools that are still paused: {command}")
+}
+
+/// The command in such a line.
+pub fn command_to_continue(line: &str) -> Option<&str> {
+    let (_, command) = line.strip_prefix(TO_CONTINUE)?.split_once(": ")?;
+    Some(command)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_watch_of_deadlines_has_their_timer() {
+        assert!(is_deadline_timer(DEADLINE_CHECK));
+        assert!(is_deadline_timer("wait for the next deadline check"));
+        assert!(is_deadline_timer("the next look at the deadlines"));
+        assert!(!is_deadline_timer(&window_step("unpause pool deadline")));
+    }
+
+    #[test]
+    fn texts_are_read_as_released() {
+        assert_eq!(window_step("reboot"), "wait for the window to reboot");
+        assert_eq!(awaited_window(&window_step("reboot")), Some("reboot"));
+        for line in [
+            how_to_continue("a").as_str(),
+            "To continue with the pools that are still paused: a",
+        ] {
+            assert_eq!(command_to_continue(line), Some("a"));
+        }
+        assert_eq!(crate::WINDOW_CLOSE, "the window to close");
+        assert_eq!(crate::NEWS, "An approval in advance does not cover this.");
+    }
+}

@@ -337,9 +337,15 @@ fn stuck_key(watched: &WatchedRun, step: CommandId) -> String {
     }
 }
 
-/// A watch starts a new step whenever any pool finishes, so its key has the release instead.
+/// A watch starts a new step whenever any pool finishes, so its key has the release instead,
+/// and whether the control plane or the pools move to it.
 fn stuck_key_of_watch(run: RunId, stage: &Stage) -> String {
-    format!("{run}/stuck/{}/", stage.version())
+    let part = if matches!(stage, Stage::ControlPlane { .. }) {
+        "control-plane"
+    } else {
+        "pools"
+    };
+    format!("{run}/stuck/{}/{part}/", stage.version())
 }
 
 /// The stable part of a reason. The text after the second colon varies over time.
@@ -379,6 +385,11 @@ mod tests {
         let key = stuck_key(&watched, CommandId(1));
         assert_eq!(stuck_key(&watched, CommandId(2)), key);
         assert!(is_of_open_step(&watched, &key));
+        watched.watch.stage = Some(Stage::Pools {
+            version: "4.17.11".to_owned(),
+            pools: Vec::new(),
+        });
+        assert!(!is_of_open_step(&watched, &key));
         watched.watch.stage = Some(Stage::ControlPlane {
             version: "4.18.5".to_owned(),
         });

@@ -248,6 +248,14 @@ fn full(source: &MachineConfigPool, nodes: &[Node], pools: &[MachineConfigPool])
         membership(node, pools.iter()).is_some_and(|pool| pool.name() == source.name())
     };
     let members: Vec<&Node> = nodes.iter().filter(is_in).collect();
+    // A degraded node keeps its slot although it is ready, so the wait for the wave might never end.
+    if let Some(node) = members.iter().find(|it| it.config_state() == "Degraded") {
+        return Some(format!(
+            "pool {} can't take nodes back while node {} is degraded",
+            source.name(),
+            node.name()
+        ));
+    }
     let away: Vec<&str> = members
         .iter()
         .filter(|node| node.spec.unschedulable || not_ready(node).is_some())

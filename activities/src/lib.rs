@@ -22,6 +22,7 @@ pub mod operators;
 pub mod ovn;
 mod owner;
 pub mod parse;
+pub mod poll;
 pub mod preflight;
 pub mod rbac;
 pub mod recorder;

@@ -12,6 +12,7 @@ use super::route::{RouteClient, THANOS};
 use super::settings::{AlertNote, AlertSettings};
 use super::silence::can_silence;
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
+use crate::poll::{self, Limit, Look};
 use crate::preflight::{Check, CheckFindings, PlanFindings, table};
 use crate::rbac::Permission;
 use crate::text::list;
@@ -310,17 +311,19 @@ impl Activity for FindBlockingAlerts {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<Objection>, ActivityError> {
         let patience = if self.settles { SETTLING } else { BLIND_SPELL };
-        let until = cx.now().plus(patience);
-        loop {
+        poll::until(&cx, POLL, Limit::After(patience), || async {
             let reading = connect_and_read(cx.world()).await;
             let (objections, awaited) = self.judge(reading, cx.world().time());
-            if awaited.is_empty() || cx.now() >= until {
-                return Ok(objections);
+            if awaited.is_empty() {
+                return Ok(Look::Done(objections));
             }
             let awaited = list::entries(&awaited, MOST_LISTED).join("; ");
-            cx.progress(format!("waiting for the alerts to settle: {awaited}"));
-            cx.sleep(POLL).await;
-        }
+            Ok(Look::NotYet {
+                why: format!("waiting for the alerts to settle: {awaited}"),
+                at_limit: Ok(objections),
+            })
+        })
+        .await
     }
 }
 

@@ -15,12 +15,14 @@ use super::BackupSettings;
 use crate::card::{ActivityOptions, ClusterActivity, HEALTH_LIMIT, Planning, card, minutes, slow};
 use crate::network::EXEC_ON_HOSTS;
 use crate::network::reboot::{Boot, NodeHost};
+use crate::poll::{self, Limit, Look};
 use crate::rbac::{CONFIG, Permission, on};
 use crate::text::bytes::bytes_text;
 
 /// A run's directory on the host is this, and the run's id.
 pub const SCRATCH: &str = "/var/lib/windlass-backup-";
 const DATABASE: &str = "/var/lib/etcd/member/snap/db";
+const PAUSE: Duration = Duration::from_secs(20);
 
 /// Each has an operator of the same name, and the script refuses while one of those progresses.
 pub(super) const STATIC_PODS: [&str; 4] = [
@@ -210,8 +212,7 @@ impl Activity for FindBackupHost {
 
     /// upstream: backup-script
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<BackupHost, ActivityError> {
-        let until = cx.now().plus(HEALTH_LIMIT);
-        loop {
+        poll::until(&cx, PAUSE, Limit::After(HEALTH_LIMIT), || async {
             let operators: Vec<ClusterOperator> = cx.world().list(&Query::default()).await?;
             let busy = operators.iter().filter(|operator| {
                 STATIC_PODS.contains(&operator.name())
@@ -222,16 +223,17 @@ impl Activity for FindBackupHost {
                 .collect::<Vec<_>>()
                 .join(", ");
             if busy.is_empty() {
-                return choose_host(cx.world(), &self.access, &self.failed).await;
+                return Ok(Look::Done(()));
             }
             let why = format!("a reliable etcd backup must wait for the rollout of {busy}");
-            if cx.now() >= until {
-                let message = format!("{why}; check `oc get clusteroperators`, then retry");
-                return Err(ActivityError::permanent("still-progressing", message));
-            }
-            cx.progress(why);
-            cx.sleep(Duration::from_secs(20)).await;
-        }
+            let message = format!("{why}; check `oc get clusteroperators`, then retry");
+            Ok(Look::NotYet {
+                why,
+                at_limit: Err(ActivityError::permanent("still-progressing", message)),
+            })
+        })
+        .await?;
+        choose_host(cx.world(), &self.access, &self.failed).await
     }
 }
 

@@ -16,6 +16,7 @@ use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
 };
 use crate::network::EXEC_ON_HOSTS;
+use crate::poll::{self, Limit, Look};
 use crate::rbac::{CONFIG, Permission, READ_VERSION, on};
 use crate::text::bytes::bytes_text;
 use crate::update::release::present;
@@ -26,6 +27,7 @@ const SCRIPT: &str = "/usr/local/bin/cluster-backup.sh";
 /// upstream: backup-proxy
 const PROXY: &str = "--property=EnvironmentFile=-/etc/mco/proxy.env";
 const SCRIPT_LIMIT: Duration = minutes(30);
+const PAUSE: Duration = Duration::from_secs(5);
 
 /// A backup that is complete on its host.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -218,7 +220,6 @@ async fn await_exit(
     unit: &str,
     dir: &str,
 ) -> Result<String, ActivityError> {
-    let until = cx.now().plus(SCRIPT_LIMIT);
     let show = [
         "systemctl",
         "show",
@@ -227,12 +228,15 @@ async fn await_exit(
         unit,
     ];
     cx.progress(format!("cluster-backup.sh runs on {}", shell.node));
-    while !matches!(shell.text(&show).await?.trim(), "inactive" | "failed") {
-        if cx.now() >= until {
-            return Err(failed(shell, "did not end within 30 min"));
+    poll::until(cx, PAUSE, Limit::After(SCRIPT_LIMIT), || async {
+        if matches!(shell.text(&show).await?.trim(), "inactive" | "failed") {
+            return Ok(Look::Done(()));
         }
-        cx.sleep(Duration::from_secs(5)).await;
-    }
+        Ok(Look::Silent {
+            at_limit: Err(failed(shell, "did not end within 30 min")),
+        })
+    })
+    .await?;
     let marker = format!("{dir}/exit");
     let read = shell
         .host

@@ -14,7 +14,7 @@ use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck, RunId};
 use super::command::refuse_placeholders;
 use super::context::{HookContext, HookOutput, Variables};
 use super::object::{HookObject, check_name};
-use super::wait::poll;
+use super::wait::await_result;
 use crate::parse::one_or_many;
 use crate::rbac::Permission;
 
@@ -230,7 +230,7 @@ impl HookJob {
                 },
             })
         };
-        let failure = poll(cx, limit + GRACE, look).await?;
+        let failure = await_result(cx, limit + GRACE, look).await?;
         let log = self.log(cx.world(), name).await;
         let log = log.unwrap_or_else(|why| format!("(no log: {why})").into_bytes());
         let output = HookOutput::of(&log);

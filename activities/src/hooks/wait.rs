@@ -12,6 +12,7 @@ use windlass_engine::{ActivityContext, ActivityError, FailureKind};
 use super::context::HookOutput;
 use super::object::HookObject;
 use super::patch::{contains, replaced};
+use crate::poll::{self, Limit, Look};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 
@@ -83,7 +84,9 @@ impl HookWait {
                 }),
             )
         };
-        poll(cx, limit, look).await.map(|()| HookOutput::default())
+        await_result(cx, limit, look)
+            .await
+            .map(|()| HookOutput::default())
     }
 
     /// Compares the field of `changes` with its `first` value, so that no two clocks are compared.
@@ -127,7 +130,7 @@ impl HookWait {
 }
 
 /// Repeats `look` until it has a result, also through an outage. Its inner error says why not yet.
-pub(super) async fn poll<T, F>(
+pub(super) async fn await_result<T, F>(
     cx: &ActivityContext<Cluster>,
     limit: Duration,
     look: impl Fn() -> F,
@@ -135,20 +138,19 @@ pub(super) async fn poll<T, F>(
 where
     F: Future<Output = Result<Result<T, String>, ActivityError>>,
 {
-    let end = cx.now().plus(limit);
-    loop {
+    poll::until(cx, INTERVAL, Limit::After(limit), || async {
         let why = match look().await {
-            Ok(Ok(result)) => return Ok(result),
+            Ok(Ok(result)) => return Ok(Look::Done(result)),
             Ok(Err(why)) => why,
             Err(error) if error.kind == FailureKind::Permanent => return Err(error),
             Err(error) => error.message,
         };
-        if cx.now() >= end {
-            let seconds = limit.as_secs();
-            let seen = HookOutput::of(why.as_bytes());
-            return Err(seen.failure(&format!("it timed out after {seconds} s")));
-        }
-        cx.progress(why);
-        cx.sleep(INTERVAL).await;
-    }
+        let seconds = limit.as_secs();
+        let seen = HookOutput::of(why.as_bytes());
+        Ok(Look::NotYet {
+            why,
+            at_limit: Err(seen.failure(&format!("it timed out after {seconds} s"))),
+        })
+    })
+    .await
 }

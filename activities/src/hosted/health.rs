@@ -12,11 +12,11 @@ use super::pools::observation::{
 };
 use super::state::{HostedObservation, about_hosted, state_permissions};
 use super::target::HostedRef;
-use super::wait::poll;
 use crate::card::{
     ActivityOptions, ClusterActivity, HEALTH_LIMIT, PlanState, Planning, Spread, card, waits,
 };
 use crate::condition::{Concern, Reason, Verdict};
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::plural::count;
 use crate::text::requests::ASSUMED;
@@ -136,7 +136,7 @@ impl Activity for AwaitHostedHealthy {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 3, &|| Box::pin(self.observe(cx.world()))).await
+        poll::until_met(&cx, 3, &|| Box::pin(self.observe(cx.world()))).await
     }
 }
 

@@ -25,6 +25,5 @@ pub(crate) mod tenants;
 #[cfg(test)]
 pub(crate) mod testing;
 pub mod update;
-pub mod wait;
 
 pub use target::{HostedRef, ManagementApi, PeerContext, ResolveHosted};

@@ -18,7 +18,7 @@ use crate::hosted::rbac::{
 };
 use crate::hosted::state::reconcile_reason;
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::{Permission, within};
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::undone;
@@ -280,7 +280,7 @@ impl Activity for AwaitHostedPause {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
     }
 }
 

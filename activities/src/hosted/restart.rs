@@ -16,10 +16,10 @@ use super::state::{
     add_new_subjects,
 };
 use super::target::HostedRef;
-use super::wait::poll;
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Reason, Verdict};
 use crate::hosted::limits;
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::machine_health::owner_of;
@@ -247,7 +247,7 @@ impl Activity for AwaitRestart {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 3, &|| Box::pin(self.observe(cx.world()))).await
+        poll::until_met(&cx, 3, &|| Box::pin(self.observe(cx.world()))).await
     }
 }
 

@@ -17,7 +17,7 @@ use crate::hosted::pods::stuck_pods;
 use crate::hosted::rbac::{CONTROL_PLANE, LIST_EVENTS};
 use crate::hosted::state::add_new_subjects;
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::{Permission, within};
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::undone;
@@ -278,7 +278,7 @@ impl Activity for AwaitPlaneStopped {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
     }
 }
 

@@ -8,7 +8,7 @@ use windlass_engine::{ActivityContext, ActivityError};
 
 use crate::condition::{Reason, Verdict};
 use crate::hosted::rbac::HYPERSHIFT;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::{Permission, on};
 
 pub(crate) const LIST_HOSTED: Permission = on("list", HYPERSHIFT, "hostedclusters");
@@ -38,7 +38,7 @@ pub(crate) fn etcd_shortage(hosted: &HostedCluster, pods: &[Pod]) -> Option<Stri
 /// Waits until every hosted etcd has all its members. Returns at once on any other cluster, and
 /// for a login that may not list hosted clusters: the preflight has reported that.
 pub(crate) async fn await_hosted_etcds(cx: &ActivityContext<Cluster>) -> Result<(), ActivityError> {
-    poll(cx, 1, &|| Box::pin(observe(cx.world())))
+    poll::until_met(cx, 1, &|| Box::pin(observe(cx.world())))
         .await
         .map(drop)
 }

@@ -17,6 +17,7 @@ use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use crate::kuryr::rbac::{LIST_SERVICES, READ_NETWORK};
+use crate::poll::{self, Limit, Look};
 use crate::rbac::Permission;
 
 /// The description of floating IPs allocated by Kuryr.
@@ -80,10 +81,10 @@ impl Activity for ReportRemains {
         let network: ClusterNetwork = cluster.must_get(None, "cluster").await?;
         let groups: Vec<SecurityGroup> = cloud.list(&[("tags", &tag)]).await?;
         let rules = node_rules(&self.cluster, groups.iter(), &self.pod_ranges, &network);
-        let deadline = cx.now().plus(Duration::from_secs(ADDRESS_MINUTES * 60));
+        let limit = Duration::from_secs(ADDRESS_MINUTES * 60);
         // Kuryr's load balancers are gone by now.
         let kuryr_ports = BTreeSet::new();
-        loop {
+        let (exposed, ips) = poll::until(&cx, PAUSE, Limit::After(limit), || async {
             let services: Vec<Service> = cluster.list(&Query::default()).await?;
             let ips: Vec<FloatingIp> = cloud.list(&[]).await?;
             let exposed = exposed(&services, &self.addresses, &ips, &kuryr_ports);
@@ -92,19 +93,23 @@ impl Activity for ReportRemains {
                 .filter(|one| one.after.is_none())
                 .map(|one| one.name.as_str())
                 .collect();
-            if pending.is_empty() || cx.now() >= deadline {
-                return Ok(KuryrRemains {
-                    floating_ips: unused_ips(&ips, &tag, &exposed, &kuryr_ports),
-                    exposed,
-                    rules,
-                });
+            if pending.is_empty() {
+                return Ok(Look::Done((exposed, ips)));
             }
-            cx.progress(format!(
-                "services without a working external address: {}",
-                pending.join(", ")
-            ));
-            cx.sleep(PAUSE).await;
-        }
+            Ok(Look::NotYet {
+                why: format!(
+                    "services without a working external address: {}",
+                    pending.join(", ")
+                ),
+                at_limit: Ok((exposed, ips)),
+            })
+        })
+        .await?;
+        Ok(KuryrRemains {
+            floating_ips: unused_ips(&ips, &tag, &exposed, &kuryr_ports),
+            exposed,
+            rules,
+        })
     }
 }
 

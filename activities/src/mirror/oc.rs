@@ -16,6 +16,7 @@ use super::disk::{MirrorDisk, remove, unblocked, unwritable};
 use super::inventory::{TaggedImage, bytes, files_of};
 use super::{CopyDestination, Transfer};
 use crate::card::minutes;
+use crate::poll;
 use crate::registry::Digest;
 
 pub(super) const OC: &str = "oc";
@@ -94,14 +95,16 @@ fn places(cx: &ActivityContext<Cluster>) -> Result<(PathBuf, PathBuf), ActivityE
 /// Waits for an oc that has outlived its worker. What it copies is then no longer missing.
 pub(super) async fn await_earlier(cx: &ActivityContext<Cluster>) -> Result<(), ActivityError> {
     let (_, log) = places(cx)?;
-    while cx.world().outside().is_running(&log).await? {
-        cx.progress(format!(
-            "waiting for an earlier oc, which writes to {}",
-            log.display()
-        ));
-        cx.sleep(POLL).await;
-    }
-    Ok(())
+    poll::until_clear(cx, POLL, || async {
+        let is_running = cx.world().outside().is_running(&log).await?;
+        Ok(is_running.then(|| {
+            format!(
+                "waiting for an earlier oc, which writes to {}",
+                log.display()
+            )
+        }))
+    })
+    .await
 }
 
 /// Reports `progress` while it waits. The log stays only after a failure.

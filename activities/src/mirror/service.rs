@@ -12,6 +12,7 @@ use super::MirroredRelease;
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
 };
+use crate::poll::{self, Limit, Look};
 use crate::rbac::{Permission, READ_GRAPH, READ_VERSION, on};
 use crate::registry::Image;
 use crate::update::graph::{GraphQuery, UpdateGraph, service};
@@ -20,6 +21,7 @@ use crate::update::release::{Release, present};
 
 /// The service scans the mirror every five minutes.
 const LIMIT: Duration = minutes(20);
+const PAUSE: Duration = Duration::from_secs(30);
 
 const GROUP: &str = "updateservice.operator.openshift.io";
 const SERVICES: ApiResource<'_> = ApiResource {
@@ -105,24 +107,23 @@ impl Activity for AwaitEdges {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
-        let until = cx.now().plus(LIMIT);
-        loop {
+        poll::until(&cx, PAUSE, Limit::After(LIMIT), || async {
             let lacking = match self.lacking(cx.world()).await? {
                 Some(lacking) if !lacking.is_empty() => lacking.join(", "),
-                found => return Ok(found.is_some()),
+                found => return Ok(Look::Done(found.is_some())),
             };
-            if cx.now() >= until {
-                let message = format!(
-                    "the update service does not offer the path in channel {}: {lacking}; give its \
-                     UpdateService a newer graphDataImage, and check that its `releases` is the \
-                     mirror's openshift/release-images",
-                    self.channel
-                );
-                return Err(ActivityError::permanent("not-offered", message));
-            }
-            cx.progress(format!("waiting for the update service: {lacking}"));
-            cx.sleep(Duration::from_secs(30)).await;
-        }
+            let message = format!(
+                "the update service does not offer the path in channel {}: {lacking}; give its \
+                 UpdateService a newer graphDataImage, and check that its `releases` is the \
+                 mirror's openshift/release-images",
+                self.channel
+            );
+            Ok(Look::NotYet {
+                why: format!("waiting for the update service: {lacking}"),
+                at_limit: Err(ActivityError::permanent("not-offered", message)),
+            })
+        })
+        .await
     }
 }
 

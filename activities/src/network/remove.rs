@@ -15,6 +15,7 @@ use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use crate::network::rbac::{PATCH_OPERATOR, READ_OPERATOR};
+use crate::poll;
 use crate::rbac::{Permission, on};
 use crate::text::requests::{ASSUMED, patch_line};
 
@@ -207,20 +208,21 @@ impl Activity for AwaitNamespaceGone {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NamespaceGone, ActivityError> {
-        loop {
+        poll::until_clear(&cx, PAUSE, || async {
             let found: Option<Namespace> = cx.world().get(None, &self.name).await?;
             let Some(found) = found.filter(|found| found.uid_text() == self.uid) else {
-                return Ok(NamespaceGone {
-                    evidence: format!("namespace {} does not exist", self.name),
-                });
+                return Ok(None);
             };
-            cx.progress(format!(
+            Ok(Some(format!(
                 "namespace {} is being deleted{}",
                 self.name,
                 what_holds(&found)
-            ));
-            cx.sleep(PAUSE).await;
-        }
+            )))
+        })
+        .await?;
+        Ok(NamespaceGone {
+            evidence: format!("namespace {} does not exist", self.name),
+        })
     }
 }
 

@@ -11,6 +11,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes};
 use crate::network::through_outage;
+use crate::poll::{self, Limit, Look};
 use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
 
@@ -72,20 +73,22 @@ impl Activity for AwaitPods {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PodsObservation, ActivityError> {
         let limit = Duration::from_secs(u64::from(self.minutes) * 60);
-        let begun = cx.now();
         let query = Query {
             fields: Some("status.phase!=Succeeded".to_owned()),
             ..Query::default()
         };
-        loop {
+        poll::until(&cx, PAUSE, Limit::After(limit), || async {
             let pods: Vec<Pod> = cx.world().list(&query).await?;
             let seen = judge(&pods);
-            if seen.stranded.is_empty() || cx.now().since(begun) >= limit {
-                return Ok(seen);
+            if seen.stranded.is_empty() {
+                return Ok(Look::Done(seen));
             }
-            cx.progress(seen.evidence);
-            cx.sleep(PAUSE).await;
-        }
+            Ok(Look::NotYet {
+                why: seen.evidence.clone(),
+                at_limit: Ok(seen),
+            })
+        })
+        .await
     }
 }
 

@@ -17,6 +17,7 @@ use super::{CLUSTER, NetworkPlugin};
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, slow};
 use crate::network::OPERATOR_LIMIT;
 use crate::network::rbac::{FIND_STALL, PATCH_CONFIG, READ_CONFIG};
+use crate::poll::{self, Limit, Look};
 use crate::rbac::{Permission, within};
 use crate::text::requests::{ASSUMED, patch_line};
 
@@ -180,28 +181,28 @@ impl Activity for AwaitMultus {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MultusObservation, ActivityError> {
         let limit = Duration::from_secs(u64::from(self.minutes) * 60);
-        let begun = cx.now();
-        loop {
+        poll::until(&cx, PAUSE, Limit::After(limit), || async {
             let evidence = match cx.world().get::<DaemonSet>(Some(MULTUS.0), MULTUS.1).await {
                 Ok(Some(set)) if is_rolled_out(&set) => {
-                    return Ok(MultusObservation {
+                    return Ok(Look::Done(MultusObservation {
                         complete: true,
                         evidence: describe(&set),
-                    });
+                    }));
                 }
                 Ok(Some(set)) => describe(&set),
                 Ok(None) => "there is no multus".to_owned(),
                 Err(error) => format!("the cluster can't be reached: {error}"),
             };
-            if cx.now().since(begun) >= limit {
-                return Ok(MultusObservation {
-                    complete: false,
-                    evidence: format!("{evidence}; stopped waiting"),
-                });
-            }
-            cx.progress(evidence);
-            cx.sleep(PAUSE).await;
-        }
+            let incomplete = MultusObservation {
+                complete: false,
+                evidence: format!("{evidence}; stopped waiting"),
+            };
+            Ok(Look::NotYet {
+                why: evidence,
+                at_limit: Ok(incomplete),
+            })
+        })
+        .await
     }
 }
 

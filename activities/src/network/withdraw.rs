@@ -11,6 +11,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::operator::EndMigration;
 use super::{CLUSTER, NetworkPlugin};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
+use crate::poll::{self, Limit, Look};
 use crate::rbac::Permission;
 
 /// An operator that works answers within seconds. Withdrawn before that, the request might be
@@ -48,19 +49,23 @@ impl Activity for WithdrawMigration {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
-        for polls_left in (0..POLLS).rev() {
+        let settled = poll::until(&cx, PAUSE, Limit::Looks(POLLS), || async {
             let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
             if network.status.migration.network_type == self.to.name() {
-                return Ok(false);
+                return Ok(Look::Done(Some(false)));
             }
             let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
             if operator.spec.migration.network_type != self.to.name() {
-                return Ok(true);
+                return Ok(Look::Done(Some(true)));
             }
-            if polls_left > 0 {
-                cx.progress("waiting for the network operator to accept the request");
-                cx.sleep(PAUSE).await;
-            }
+            Ok(Look::NotYet {
+                why: "waiting for the network operator to accept the request".to_owned(),
+                at_limit: Ok(None),
+            })
+        })
+        .await?;
+        if let Some(is_withdrawn) = settled {
+            return Ok(is_withdrawn);
         }
         EndMigration { applied: self.from }
             .run(cx)

@@ -15,6 +15,7 @@ use super::range::is_in;
 use super::rules::{Rule, Rules};
 use super::survey::{OlmState, in_scope};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
+use crate::poll::{self, Limit, Look};
 use crate::rbac::Permission;
 
 /// The package server may still show the previous catalog. So a result that falls short of the
@@ -78,15 +79,16 @@ impl Activity for PinOperators {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Pinned, ActivityError> {
-        let mut rereads = 0;
-        loop {
+        poll::until(&cx, REREAD_PAUSE, Limit::Looks(1 + REREADS), || async {
             let (pinned, falls_short) = self.pin(&OlmState::read(cx.world()).await?);
-            if !falls_short || rereads == REREADS {
-                return Ok(pinned);
+            if !falls_short {
+                return Ok(Look::Done(pinned));
             }
-            rereads += 1;
-            cx.sleep(REREAD_PAUSE).await;
-        }
+            Ok(Look::Silent {
+                at_limit: Ok(pinned),
+            })
+        })
+        .await
     }
 }
 

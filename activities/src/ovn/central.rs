@@ -19,6 +19,7 @@ use super::guard::allow_along;
 use super::observe::{CentralObservation, look};
 use super::template::AddressVariable;
 use super::{Central, Database, DisruptiveAction, OvnNamespace};
+use crate::poll::{self, Limit, Look};
 
 /// The Deployment's name, and its pods' `app` label.
 pub(super) const NAME: &str = "ovn-central";
@@ -38,20 +39,20 @@ pub(super) async fn permitted(
     act: DisruptiveAction,
     leaving: &[IpAddr],
 ) -> Result<CentralObservation, ActivityError> {
-    let mut looks = 1;
-    loop {
+    poll::until(cx, POLL_INTERVAL, Limit::Looks(POLLS), || async {
         let look = look(cx.world(), namespace).await?;
         match Database::BOTH
             .into_iter()
             .try_for_each(|database| allowed(&look.central, database, act, leaving))
         {
-            Ok(()) => return Ok(look),
-            Err(refusal) if looks == POLLS => return Err(refusal),
-            Err(refusal) => cx.progress(refusal.to_string()),
+            Ok(()) => Ok(Look::Done(look)),
+            Err(refusal) => Ok(Look::NotYet {
+                why: refusal.to_string(),
+                at_limit: Err(refusal),
+            }),
         }
-        looks += 1;
-        cx.sleep(POLL_INTERVAL).await;
-    }
+    })
+    .await
 }
 
 fn allowed(

@@ -22,6 +22,7 @@ use super::placement::{self, MemberPlacement};
 use super::{Database, OvnNamespace, Raft, RaftMember, RaftProblemKind};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::rbac::READ_CENTRAL;
+use crate::poll::{self, Limit, Look};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -259,30 +260,23 @@ impl KickServer {
 
     /// Polls until the guard allows it or the refusal persists.
     async fn next(&self, cx: &ActivityContext<Cluster>) -> Result<KickDecision, ActivityError> {
-        for _ in 1..POLLS {
-            match self.decide(
-                &look_at(
-                    cx.world(),
-                    &self.namespace,
-                    self.database,
-                    Some(self.cluster),
-                )
-                .await?,
-            ) {
-                Err(error) if error.kind == FailureKind::Transient => cx.progress(error.message),
-                decided => return decided,
-            }
-            cx.sleep(PAUSE).await;
-        }
-        self.decide(
-            &look_at(
+        poll::until(cx, PAUSE, Limit::Looks(POLLS), || async {
+            let raft = look_at(
                 cx.world(),
                 &self.namespace,
                 self.database,
                 Some(self.cluster),
             )
-            .await?,
-        )
+            .await?;
+            match self.decide(&raft) {
+                Err(error) if error.kind == FailureKind::Transient => Ok(Look::NotYet {
+                    why: error.message.clone(),
+                    at_limit: Err(error),
+                }),
+                decided => decided.map(Look::Done),
+            }
+        })
+        .await
     }
 
     /// Decides between no action, a removal request, and an error describing the mismatch.

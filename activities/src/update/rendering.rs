@@ -20,6 +20,7 @@ use super::pool::{RENDER_LIMIT, target};
 use super::release::{Minor, Release};
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, slow};
 use crate::condition::pool_troubles;
+use crate::poll::{self, Limit, Look};
 use crate::rbac::{LIST_POOLS, MACHINE_CONFIG, Permission, READ_VERSION, on};
 use crate::text::list;
 use crate::wait::STALL;
@@ -283,20 +284,18 @@ impl Activity for FindSkippedPools {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
         let limit = RENDER_LIMIT.max(STALL.mul_f64(cx.world().clock_speed()));
-        let began = cx.now();
-        loop {
+        poll::until(&cx, POLL, Limit::After(limit), || async {
             let found = self.look(cx.world()).await?.join("; ");
             if found.is_empty() {
-                return Ok(());
+                return Ok(Look::Done(()));
             }
-            if cx.now().since(began) >= limit {
-                let message =
-                    format!("{found}; correct or delete the cause, which is also in: {LOG}");
-                return Err(ActivityError::permanent(NOT_RENDERED, message));
-            }
-            cx.progress(found);
-            cx.sleep(POLL).await;
-        }
+            let message = format!("{found}; correct or delete the cause, which is also in: {LOG}");
+            Ok(Look::NotYet {
+                why: found,
+                at_limit: Err(ActivityError::permanent(NOT_RENDERED, message)),
+            })
+        })
+        .await
     }
 }
 

@@ -13,6 +13,7 @@ use crate::card::{
 use crate::condition::recorded::SubjectKind;
 use crate::condition::{Reason, Verdict, configuring, not_ready};
 use crate::network::reboot::Boot;
+use crate::poll;
 use crate::preflight::shared::{READ_ETCD, etcd_troubles};
 use crate::rbac::{Permission, WAIT, on};
 use crate::text::requests::ASSUMED;
@@ -82,14 +83,15 @@ impl Activity for AwaitQuorum {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        loop {
+        poll::until_clear(&cx, POLL, || async {
             let troubles = quorum_troubles(cx.world(), None).await?;
             if troubles.is_empty() {
-                return Ok("all members of etcd are healthy".to_owned());
+                return Ok(None);
             }
-            cx.progress(troubles.join("; "));
-            cx.sleep(POLL).await;
-        }
+            Ok(Some(troubles.join("; ")))
+        })
+        .await?;
+        Ok("all members of etcd are healthy".to_owned())
     }
 }
 

@@ -9,6 +9,7 @@ use super::client::{Call, Session};
 use super::login::VcenterName;
 use super::xml::{Element, Object, field};
 use crate::card::minutes;
+use crate::poll::{self, Limit, Look};
 
 pub(super) const KIND: &str = "VirtualMachine";
 pub(super) const POLL: Duration = Duration::from_secs(10);
@@ -149,16 +150,16 @@ impl Session<'_> {
 
     /// Outlasts a restart of the vCenter, so that the step can finish what it has started.
     pub(super) async fn vm(&self, wanted: &VmRef) -> Result<Vm, ActivityError> {
-        let until = self.cx.now().plus(PATIENCE);
-        let vm = loop {
+        let vm = poll::until(self.cx, POLL, Limit::After(PATIENCE), || async {
             match self.vm_at(&wanted.object()).await {
-                Err(error) if !is_final(&error) && self.cx.now() < until => {
-                    self.cx.progress(format!("trying again: {error}"));
-                    self.cx.sleep(POLL).await;
-                }
-                read => break read?,
+                Err(error) if !is_final(&error) => Ok(Look::NotYet {
+                    why: format!("trying again: {error}"),
+                    at_limit: Err(error),
+                }),
+                read => read.map(Look::Done),
             }
-        };
+        })
+        .await?;
         let found = &vm.reference;
         if found == wanted {
             return Ok(vm);

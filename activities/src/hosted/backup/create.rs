@@ -17,7 +17,7 @@ use crate::condition::Verdict;
 use crate::hosted::limits;
 use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -232,7 +232,7 @@ impl Activity for AwaitBackup {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.observe(&cx))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(&cx))).await
     }
 }
 

@@ -15,7 +15,7 @@ use crate::hosted::pools::hold::rolls_unless_paused;
 use crate::hosted::rbac::{GET_HOSTED, LIST_NODE_POOLS, PATCH_HOSTED};
 use crate::hosted::state::{HostedObservation, about_hosted, state_permissions};
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::{poll, samples_in};
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::requests::{ASSUMED, patch_line};
 
@@ -143,8 +143,8 @@ impl Activity for AwaitHostedConfig {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         // The control-plane operator notices another key only at its next round, once a minute.
         let has_key = self.spec.fields().contains(&"sshKey");
-        let samples = samples_in(minutes(if has_key { 3 } else { 1 }));
-        poll(&cx, samples, &|| Box::pin(self.observe(cx.world()))).await
+        let samples = poll::samples_in(minutes(if has_key { 3 } else { 1 }));
+        poll::until_met(&cx, samples, &|| Box::pin(self.observe(cx.world()))).await
     }
 }
 

@@ -21,7 +21,7 @@ use crate::hosted::rbac::GET_HOSTED;
 use crate::hosted::readiness::facts::OPERATOR_NAMESPACE;
 use crate::hosted::state::condition_text;
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::requests::{ASSUMED, patch_line};
 
@@ -220,7 +220,7 @@ impl Activity for AwaitPoolConfigValid {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let began = cx.now();
-        poll(&cx, 1, &|| {
+        poll::until_met(&cx, 1, &|| {
             Box::pin(self.observe(cx.world(), cx.now().since(began)))
         })
         .await

@@ -16,6 +16,7 @@ use super::status::{
 };
 use crate::condition::stays_unready;
 use crate::hosted::target::HostedRef;
+use crate::poll::{self, Limit, Look};
 
 const REVISION: &str = "controller-revision-hash";
 
@@ -42,14 +43,16 @@ pub(super) async fn read_settled(
     is_good: &(dyn Fn(&EtcdStatus) -> bool + Sync),
 ) -> Result<EtcdStatus, ActivityError> {
     let management = cluster.management(cx.world()).await?;
-    for _ in 1..SAMPLES {
+    poll::until(cx, PAUSE, Limit::Looks(SAMPLES), || async {
         let status = read_etcd(&management, cluster).await?;
         if is_good(&status) {
-            return Ok(status);
+            return Ok(Look::Done(status));
         }
-        cx.sleep(PAUSE).await;
-    }
-    read_etcd(&management, cluster).await
+        Ok(Look::Silent {
+            at_limit: Ok(status),
+        })
+    })
+    .await
 }
 
 /// The status without hashes, which take a member seconds to compute.

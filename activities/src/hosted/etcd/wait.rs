@@ -18,7 +18,7 @@ use crate::condition::{Concern, Reason, Verdict};
 use crate::hosted::pods::stuck_pods;
 use crate::hosted::rbac::{GET_HOSTED, LIST_EVENTS};
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -114,7 +114,7 @@ impl Activity for AwaitEtcdHealthy {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let began = cx.now();
-        poll(&cx, 1, &|| {
+        poll::until_met(&cx, 1, &|| {
             Box::pin(self.observe(cx.world(), cx.now().since(began)))
         })
         .await
@@ -196,7 +196,7 @@ impl Activity for AwaitEtcdRepair {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let began = cx.now();
-        poll(&cx, 1, &|| Box::pin(self.observe(&cx, began))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(&cx, began))).await
     }
 }
 

@@ -24,7 +24,7 @@ use crate::hosted::rbac::{GET_HOSTED, LIST_NODE_POOLS};
 use crate::hosted::readiness::facts::OPERATOR_NAMESPACE;
 use crate::hosted::state::is_paused;
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::undone;
@@ -242,7 +242,7 @@ impl Activity for AwaitPoolsPaused {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let began = cx.now();
-        poll(&cx, 1, &|| {
+        poll::until_met(&cx, 1, &|| {
             Box::pin(self.observe(cx.world(), cx.now().since(began)))
         })
         .await

@@ -24,7 +24,7 @@ use crate::hosted::guest::{CONNECT, GuestObjects, GuestState};
 use crate::hosted::limits;
 use crate::hosted::state::{condition_text, paused_reason};
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::{poll, samples_in};
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::plural::count;
 use crate::text::requests::ASSUMED;
@@ -448,8 +448,12 @@ impl Activity for AwaitNodePool {
         let memory = PoolWaitMemory::default();
         // An older operator passes a profile on only once the pool is unpaused.
         let is_tuned = matches!(&self.goal, NodePoolGoal::Configured(config) if config.is_tuned());
-        let samples = if is_tuned { samples_in(TUNING_TIME) } else { 2 };
-        poll(&cx, samples, &|| {
+        let samples = if is_tuned {
+            poll::samples_in(TUNING_TIME)
+        } else {
+            2
+        };
+        poll::until_met(&cx, samples, &|| {
             Box::pin(self.observe(cx.world(), cx.now().since(began), &memory))
         })
         .await

@@ -16,7 +16,7 @@ use crate::condition::{Reason, Verdict};
 use crate::hosted::rbac::GET_HOSTED;
 use crate::hosted::restore::serving::{ACCEPTANCE, refusals};
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -93,7 +93,7 @@ impl Activity for AwaitTargetAccepts {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let start = cx.now();
-        poll(&cx, 1, &|| Box::pin(self.observe(&cx, start))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(&cx, start))).await
     }
 }
 

@@ -19,7 +19,7 @@ use crate::hosted::rbac::HOSTED;
 use crate::hosted::restore::{TearDownHosted, writers};
 use crate::hosted::scale::AwaitPlaneStopped;
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -67,7 +67,7 @@ impl Activity for AwaitBackupSynced {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
     }
 }
 
@@ -183,7 +183,7 @@ impl Activity for DiscardCopy {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.settled(&cx))).await?;
+        poll::until_met(&cx, 1, &|| Box::pin(self.settled(&cx))).await?;
         let restores = self.restores(&cx).await?;
         let management = self.target.management(cx.world()).await?;
         let found = kinds::find_hosted(&management, &self.target).await?;

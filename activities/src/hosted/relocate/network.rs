@@ -12,7 +12,7 @@ use crate::condition::{Reason, Verdict};
 use crate::hosted::backup::kinds::{self, ROUTES, grants};
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED_API};
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -186,7 +186,7 @@ impl Activity for RestartNetworkPod {
         if network_pods(&hosted_api).await?.iter().any(is_old) {
             hosted_api.delete::<Pod>(Some(OVN), name, uid).await?;
         }
-        poll(&cx, 1, &|| Box::pin(self.observe(&hosted_api))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(&hosted_api))).await
     }
 }
 

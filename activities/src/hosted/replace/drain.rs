@@ -11,7 +11,7 @@ use crate::hosted::guest::{CONNECT, GuestState};
 use crate::hosted::limits;
 use crate::hosted::pools::drains::{explain_drain, pods_on};
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::list;
 use crate::text::requests::ASSUMED;
@@ -120,7 +120,7 @@ impl Activity for DrainHostedNodes {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let began = cx.world().time();
-        poll(&cx, 1, &|| Box::pin(self.round(cx.world(), began))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.round(cx.world(), began))).await
     }
 }
 

@@ -25,7 +25,7 @@ use crate::hosted::pools::{AwaitNodePool, NodePoolGoal, PoolWaitMemory};
 use crate::hosted::rbac::{HOSTED, HYPERSHIFT};
 use crate::hosted::state::paused_reason;
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::{Permission, within};
 use crate::text::requests::ASSUMED;
 
@@ -275,7 +275,7 @@ impl Activity for AwaitNodePoolGone {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
     }
 }
 

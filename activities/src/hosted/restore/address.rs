@@ -14,7 +14,7 @@ use crate::hosted::backup::kinds::{self, AGENT_CLUSTERS, HOSTED_CLUSTERS, SERVIC
 use crate::hosted::checks;
 use crate::hosted::rbac::{CONTROL_PLANE, GET_API_SERVICE, HOSTED};
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::preflight::{Check, CheckFindings};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
@@ -192,7 +192,7 @@ impl Activity for AwaitApiAddress {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ApiAddress, ActivityError> {
-        let evidence = poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await?;
+        let evidence = poll::until_met(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await?;
         let api = self.read(cx.world()).await?;
         let addresses = self.called.as_deref().zip(api.called());
         let has_moved = addresses.is_some_and(|(before, now)| before != now);

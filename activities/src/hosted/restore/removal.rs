@@ -17,7 +17,7 @@ use crate::hosted::backup::kinds::{self, DEPLOYMENTS, HOSTED_CLUSTERS, grants};
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED};
 use crate::hosted::state::reconcile_reason;
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
 
@@ -163,7 +163,7 @@ impl Activity for AwaitOperatorPause {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
     }
 }
 
@@ -225,7 +225,7 @@ impl Activity for AwaitHostedRemoved {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.observe(&cx))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(&cx))).await
     }
 }
 

@@ -26,7 +26,7 @@ use crate::hosted::backup::tool::{
 use crate::hosted::limits;
 use crate::hosted::rbac::{CONTROL_PLANE, HOSTED, LIST_STORAGE_CLASSES};
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::{Permission, on, within};
 use crate::text::plural::count;
 use crate::text::requests::ASSUMED;
@@ -358,7 +358,7 @@ impl Activity for AwaitRestore {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.observe(&cx))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(&cx))).await
     }
 }
 

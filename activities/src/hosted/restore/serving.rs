@@ -15,7 +15,7 @@ use crate::condition::{Concern, Reason, Verdict};
 use crate::hosted::pools::observation::{LIST_MACHINES, is_held, read_machines, unpause_advice};
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, LIST_NODE_POOLS};
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::{Permission, within};
 use crate::text::plural::count;
 use crate::text::requests::ASSUMED;
@@ -175,7 +175,7 @@ impl Activity for AwaitHostedServing {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, SAMPLES, &|| Box::pin(self.observe(cx.world()))).await
+        poll::until_met(&cx, SAMPLES, &|| Box::pin(self.observe(cx.world()))).await
     }
 }
 

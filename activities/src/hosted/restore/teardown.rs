@@ -27,7 +27,7 @@ use crate::hosted::backup::tool::{OADP, running_backups, velero};
 use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
 use crate::hosted::scale::{AwaitPlaneStopped, PlaneWorkload};
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -116,7 +116,7 @@ impl TearDownHosted {
                 management.delete_untyped(kind, &object).await?;
             }
         }
-        poll(cx, 1, &|| Box::pin(self.backups_ended(&management))).await?;
+        poll::until_met(cx, 1, &|| Box::pin(self.backups_ended(&management))).await?;
         if let Some(hosted) = doomed(&management, cluster, self.uid.as_deref()).await? {
             self.require_protected(&management, &hosted).await?;
             management.delete_untyped(HOSTED_CLUSTERS, &hosted).await?;

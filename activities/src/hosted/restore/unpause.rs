@@ -21,7 +21,7 @@ use crate::hosted::backup::kinds::{
 };
 use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -118,7 +118,7 @@ impl Activity for LiftDeletionPauses {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.lift(&cx))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.lift(&cx))).await
     }
 }
 

@@ -18,7 +18,7 @@ use crate::hosted::rbac::{GET_HOSTED, PATCH_HOSTED};
 use crate::hosted::readiness::cluster::FORCE_UPGRADE;
 use crate::hosted::state::about_hosted;
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::admin_ack::{self, AdminGates, open_gates, unknown_gates};
@@ -270,7 +270,7 @@ impl Activity for AwaitHostedOffer {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
     }
 }
 

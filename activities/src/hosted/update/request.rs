@@ -18,7 +18,7 @@ use crate::condition::{Concern, Reason, Verdict};
 use crate::hosted::pools::observation::{GET_POOL, NodePoolObservation, PATCH_POOL, READ_POOL};
 use crate::hosted::rbac::{GET_CONTROL_PLANE, GET_HOSTED, LIST_NODE_POOLS, PATCH_HOSTED};
 use crate::hosted::readiness::facts::OPERATOR_NAMESPACE;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -230,7 +230,7 @@ impl Activity for AwaitReleaseAccepted {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let began = cx.now();
-        poll(&cx, 1, &|| {
+        poll::until_met(&cx, 1, &|| {
             Box::pin(self.observe(cx.world(), cx.now().since(began)))
         })
         .await

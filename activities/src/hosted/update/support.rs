@@ -11,7 +11,7 @@ use crate::card::{
 use crate::condition::{Reason, Verdict};
 use crate::hosted::readiness::facts::OPERATOR_NAMESPACE;
 use crate::hosted::readiness::management::supported_minors;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::{Permission, within};
 use crate::text::requests::ASSUMED;
 use crate::update::release::Minor;
@@ -55,7 +55,7 @@ impl Activity for AwaitHostedSupport {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
     }
 }
 

@@ -13,7 +13,7 @@ use crate::hosted::state::{
     API_SERVER, HostedObservation, RELEASE_IMAGE, about_hosted, add_new_subjects, state_permissions,
 };
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::poll;
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 use crate::update::release::Release;
@@ -124,7 +124,7 @@ impl Activity for AwaitHostedControlPlane {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 3, &|| Box::pin(self.observe(cx.world()))).await
+        poll::until_met(&cx, 3, &|| Box::pin(self.observe(cx.world()))).await
     }
 }
 

@@ -11,6 +11,7 @@ use crate::network::OPERATOR_LIMIT;
 use crate::network::rbac::FIND_STALL;
 use crate::network::settings::Features;
 use crate::network::{CLUSTER, NetworkPlugin};
+use crate::poll::{self, Limit, Look};
 use crate::rbac::Permission;
 
 /// Poll interval.
@@ -52,20 +53,22 @@ impl Activity for AwaitEgress {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<EgressObservation, ActivityError> {
         refuse_stalled(cx.world()).await?;
         let limit = Duration::from_secs(u64::from(self.minutes) * 60);
-        let begun = cx.now();
-        loop {
+        poll::until(&cx, PAUSE, Limit::After(limit), || async {
             let astray = EgressObjects::read(cx.world(), self.plugin)
                 .await?
                 .astray(&self.expected);
-            if astray.is_empty() || cx.now().since(begun) >= limit {
-                return Ok(EgressObservation { astray });
+            if astray.is_empty() {
+                return Ok(Look::Done(EgressObservation { astray }));
             }
-            cx.progress(format!(
-                "not everything has been migrated yet: {}",
-                astray.join("; ")
-            ));
-            cx.sleep(PAUSE).await;
-        }
+            Ok(Look::NotYet {
+                why: format!(
+                    "not everything has been migrated yet: {}",
+                    astray.join("; ")
+                ),
+                at_limit: Ok(EgressObservation { astray }),
+            })
+        })
+        .await
     }
 }
 

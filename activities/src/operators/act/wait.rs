@@ -15,8 +15,8 @@ use crate::card::{
 };
 use crate::condition::recorded::SubjectKind;
 use crate::condition::{Concern, Reason, Verdict};
-use crate::hosted::wait::poll;
 use crate::operators::{ObjectRule, Slot, rule_permissions, unmet};
+use crate::poll;
 use crate::rbac::{Permission, WAIT};
 use crate::text::requests::ASSUMED;
 use crate::wait::{OUTAGE_BUDGET, WaitOptions, wait_for};
@@ -76,7 +76,7 @@ pub(super) async fn until<T: Send, F: Future<Output = Look<T>> + Send>(
         }
         Ok(Verdict::NotYet { reasons })
     };
-    poll(cx, samples, &|| Box::pin(observe())).await?;
+    poll::until_met(cx, samples, &|| Box::pin(observe())).await?;
     let result = result.lock().unwrap_or_else(PoisonError::into_inner).take();
     result.ok_or_else(|| ActivityError::transient("no-result", "the wait ended without a result"))
 }

@@ -14,6 +14,7 @@ use crate::ovn::rbac::{LIST_PODS, READ_DEPLOYMENT};
 use crate::ovn::rollout::{WorkloadProgress, of_deployment, troubles};
 use crate::ovn::template::AddressVariable;
 use crate::ovn::{OvnNamespace, list};
+use crate::poll::{self, Limit, Look};
 use crate::rbac::Permission;
 
 /// A member takes about ten seconds to come back.
@@ -52,13 +53,12 @@ impl Activity for AwaitCentralRollout {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<RolledOut, ActivityError> {
-        let until = cx.now().plus(LIMIT);
         let pods = Query {
             namespace: Some(self.namespace.to_string()),
             labels: Some(format!("app={DEPLOYMENT}")),
             fields: None,
         };
-        loop {
+        poll::until(&cx, POLL_INTERVAL, Limit::After(LIMIT), || async {
             let deployment: Deployment = cx
                 .world()
                 .must_get(Some(self.namespace.as_str()), DEPLOYMENT)
@@ -69,21 +69,22 @@ impl Activity for AwaitCentralRollout {
                 return Err(ActivityError::permanent("changed-by-other", message));
             }
             let pods: Vec<Pod> = cx.world().list(&pods).await?;
-            let why = match self.judge(&deployment, &pods) {
-                Ok(evidence) => return Ok(RolledOut { evidence }),
-                Err(RolloutBlocker {
-                    why,
-                    given_up: false,
-                }) if cx.now() < until => why,
-                Err(RolloutBlocker { why, .. }) => {
-                    let message =
-                        format!("ovn-central is not rolled out: {why}; check its pods, then retry");
-                    return Err(ActivityError::transient("rollout-stuck", message));
-                }
+            let RolloutBlocker { why, given_up } = match self.judge(&deployment, &pods) {
+                Ok(evidence) => return Ok(Look::Done(RolledOut { evidence })),
+                Err(blocker) => blocker,
             };
-            cx.progress(format!("ovn-central: {why}"));
-            cx.sleep(POLL_INTERVAL).await;
-        }
+            let message =
+                format!("ovn-central is not rolled out: {why}; check its pods, then retry");
+            let stuck = ActivityError::transient("rollout-stuck", message);
+            if given_up {
+                return Err(stuck);
+            }
+            Ok(Look::NotYet {
+                why: format!("ovn-central: {why}"),
+                at_limit: Err(stuck),
+            })
+        })
+        .await
     }
 }
 

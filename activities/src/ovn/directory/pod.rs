@@ -16,6 +16,7 @@ use super::location::DiskLocation;
 use super::path::DatabaseDirectory;
 use crate::ovn::OvnNamespace;
 use crate::ovn::rollout::troubles;
+use crate::poll::{self, Limit, Look};
 
 /// The image is usually present, but may need a slow pull. Shorter than the attempt timeout and pod
 /// eviction from a dead node, so this timeout fires first and gives the reason.
@@ -28,7 +29,7 @@ const LIFE_SECONDS: u32 = 600;
 const COMMAND_LIMIT: Duration = Duration::from_secs(20);
 /// Enough to list thousands of entries.
 const MAX_BYTES: u64 = 256 << 10;
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const PAUSE: Duration = Duration::from_secs(1);
 /// Deletion tries before leaving it to the next attempt.
 const DELETIONS: u32 = 3;
 
@@ -176,7 +177,7 @@ impl<'a> HostPod<'a> {
                     return Err(ActivityError { message, ..error });
                 }
             }
-            self.cx.sleep(POLL_INTERVAL).await;
+            self.cx.sleep(PAUSE).await;
         }
     }
 
@@ -201,23 +202,23 @@ impl<'a> HostPod<'a> {
 
     async fn await_gone(&self) -> Result<(), ActivityError> {
         let namespace = self.place.namespace;
-        let until = self.cx.now().plus(END_LIMIT);
-        while self.find().await?.is_some() {
-            if self.cx.now() >= until {
-                let message = format!(
-                    "pod {} in {namespace} is not gone yet; is {} up?",
-                    self.name, self.place.node
-                );
-                return Err(ActivityError::transient("host-pod-left", message));
+        poll::until(self.cx, PAUSE, Limit::After(END_LIMIT), || async {
+            if self.find().await?.is_none() {
+                return Ok(Look::Done(()));
             }
-            self.cx.sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
+            let message = format!(
+                "pod {} in {namespace} is not gone yet; is {} up?",
+                self.name, self.place.node
+            );
+            Ok(Look::Silent {
+                at_limit: Err(ActivityError::transient("host-pod-left", message)),
+            })
+        })
+        .await
     }
 
     async fn await_running(&self) -> Result<Pod, ActivityError> {
-        let until = self.cx.now().plus(START_LIMIT);
-        loop {
+        poll::until(self.cx, PAUSE, Limit::After(START_LIMIT), || async {
             let found = self.find().await?;
             let pod = found.ok_or_else(|| {
                 ActivityError::transient(
@@ -226,7 +227,7 @@ impl<'a> HostPod<'a> {
                 )
             })?;
             if pod.runs() {
-                return Ok(pod);
+                return Ok(Look::Done(pod));
             }
             let why = [&pod.status.message, &pod.status.reason]
                 .into_iter()
@@ -234,17 +235,20 @@ impl<'a> HostPod<'a> {
                 .next()
                 .cloned();
             let why = why.unwrap_or_else(|| troubles(std::slice::from_ref(&pod)).join("; "));
-            if pod.has_ended() || self.cx.now() >= until {
-                let message = format!(
-                    "the helper pod for the disk of {} does not start: {why}; fix that, then retry",
-                    self.place.node
-                );
-                return Err(ActivityError::transient("host-pod-stuck", message));
+            let message = format!(
+                "the helper pod for the disk of {} does not start: {why}; fix that, then retry",
+                self.place.node
+            );
+            let stuck = ActivityError::transient("host-pod-stuck", message);
+            if pod.has_ended() {
+                return Err(stuck);
             }
-            self.cx
-                .progress(format!("waiting for a pod on {}: {why}", self.place.node));
-            self.cx.sleep(POLL_INTERVAL).await;
-        }
+            Ok(Look::NotYet {
+                why: format!("waiting for a pod on {}: {why}", self.place.node),
+                at_limit: Err(stuck),
+            })
+        })
+        .await
     }
 
     fn owner(&self) -> (String, String) {

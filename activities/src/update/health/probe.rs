@@ -9,6 +9,7 @@ use super::finding::{ProbeFinding, ProbeState};
 use super::spec::HealthProbes;
 use super::{command, http_probe, prometheus};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
+use crate::poll::{self, Limit, Look};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -48,20 +49,22 @@ impl Activity for ProbeHealth {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ProbesPassed, ActivityError> {
-        let mut findings = look(&cx, &self).await;
-        for _ in 1..TRIES {
+        let findings = poll::until(&cx, BETWEEN_TRIES, Limit::Looks(TRIES), || async {
+            let findings = look(&cx, &self).await;
             let troubles = describe(
                 findings
                     .iter()
                     .filter(|finding| finding.state != ProbeState::Healthy),
             );
             if troubles.is_empty() {
-                break;
+                return Ok(Look::Done(findings));
             }
-            cx.progress(format!("retrying: {troubles}"));
-            cx.sleep(BETWEEN_TRIES).await;
-            findings = look(&cx, &self).await;
-        }
+            Ok(Look::NotYet {
+                why: format!("retrying: {troubles}"),
+                at_limit: Ok(findings),
+            })
+        })
+        .await?;
         judge(&findings)
     }
 }

@@ -5,7 +5,6 @@
 //! this machine needs neither.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use windlass_cluster::lease::NAMESPACE;
@@ -13,7 +12,8 @@ use windlass_cluster::views::{ClusterVersion, Node, Pod, View as _};
 use windlass_cluster::{CallError, Cluster, Query};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
-use super::{READ_LIMIT, delete};
+use super::{PAUSE, READ_LIMIT, delete};
+use crate::poll::{self, Limit, Look};
 use crate::rbac::{Permission, READ_VERSION, on, within};
 use crate::update::release::{Release, present};
 
@@ -128,7 +128,7 @@ async fn read_list(
         let message = format!("the image list of {} can't be read: {why}", release.title());
         ActivityError::permanent("no-image-list", message)
     };
-    let pod = loop {
+    let pod = poll::until(cx, PAUSE, Limit::At(until), || async {
         let pod: Pod = match cluster.get(Some(NAMESPACE), &name).await? {
             Some(pod) => pod,
             None => {
@@ -138,25 +138,20 @@ async fn read_list(
             }
         };
         if pod.has_ended() {
-            break pod;
+            return Ok(Look::Done(pod));
         }
         let statuses = pod.status.containers.iter();
         let mut waiting = statuses.filter_map(|it| it.state.waiting.as_ref());
         let why = waiting
             .next()
             .map_or(String::new(), |it| format!(" ({})", it.reason));
-        if cx.now() >= until {
-            return Err(unread(&format!(
-                "a pod of {} did not start{why}",
-                release.image
-            )));
-        }
-        cx.progress(format!(
-            "reading the image list of {}{why}",
-            release.title()
-        ));
-        cx.sleep(Duration::from_secs(5)).await;
-    };
+        let late = format!("a pod of {} did not start{why}", release.image);
+        Ok(Look::NotYet {
+            why: format!("reading the image list of {}{why}", release.title()),
+            at_limit: Err(unread(&late)),
+        })
+    })
+    .await?;
     let path = format!("{}/{name}/log", Pod::RESOURCE.path(Some(NAMESPACE)));
     let log = cluster.get_path("pods/log", path).await;
     let log = log.map_err(|error| ActivityError::transient("no-image-list", error))?;

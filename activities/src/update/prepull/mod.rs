@@ -20,6 +20,7 @@ use super::release::Release;
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
 };
+use crate::poll::{self, Limit, Look};
 use crate::preflight::{CheckRow, CheckVerdict, PlanFindings};
 use crate::rbac::{LIST_POOLS, MACHINE_CONFIG, Permission, on};
 use crate::windows::FindWindow;
@@ -32,6 +33,7 @@ const ROLE: &str = "machineconfiguration.openshift.io/role";
 
 /// For reading the lists of all releases.
 const READ_LIMIT: Duration = minutes(10);
+const PAUSE: Duration = Duration::from_secs(5);
 /// How long the pools get to let go of the sets.
 pub const UNPIN_TIME: Duration = minutes(2);
 
@@ -234,15 +236,15 @@ impl Activity for UnpinImages {
         }
         images::delete_pods(cluster).await?;
         // A pool that takes longer is a matter for the next health check.
-        let until = cx.now().plus(UNPIN_TIME);
-        loop {
+        poll::until(&cx, PAUSE, Limit::After(UNPIN_TIME), || async {
             let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
             let is_held = |pool| has_our_set(pool) || wait::degraded_by_pull(pool).is_some();
-            if !pools.iter().any(is_held) || cx.now() >= until {
-                return Ok(());
+            if !pools.iter().any(is_held) {
+                return Ok(Look::Done(()));
             }
-            cx.sleep(Duration::from_secs(5)).await;
-        }
+            Ok(Look::Silent { at_limit: Ok(()) })
+        })
+        .await
     }
 }
 

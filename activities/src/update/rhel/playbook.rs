@@ -20,6 +20,7 @@ use super::{RhelSettings, playbook_time, variables};
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use crate::poll;
 use crate::rbac::{Permission, WAIT, on};
 use crate::update::canary::owner_of;
 
@@ -290,11 +291,11 @@ pub(super) async fn await_earlier_playbook(
     node: &NodeName,
 ) -> Result<(), ActivityError> {
     let log = log_of(cx.world(), node);
-    while cx.world().outside().is_running(&log).await? {
-        cx.progress(running(node, &log));
-        cx.sleep(LOOK).await;
-    }
-    Ok(())
+    poll::until_clear(cx, LOOK, || async {
+        let is_running = cx.world().outside().is_running(&log).await?;
+        Ok(is_running.then(|| running(node, &log)))
+    })
+    .await
 }
 
 #[cfg(test)]

@@ -7,17 +7,18 @@ use serde_json::{Map, Value, json};
 use windlass_cluster::views::hosted::{RawPod, RawStatefulSet, VolumeClaim};
 use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{Cluster, HostedName};
-use windlass_engine::{ActivityContext, ActivityError, Timestamp};
+use windlass_engine::{ActivityContext, ActivityError};
 
 use crate::hosted::etcd::container::EtcdContainer;
 use crate::hosted::etcd::layout::{CONTAINER, SCRATCH, STATEFUL_SET, VOLUME, claim_name};
 use crate::hosted::etcd::observe::why_down;
 use crate::hosted::pods::stuck_pods;
 use crate::hosted::target::HostedRef;
+use crate::poll::{self, Limit, Look};
 
 /// A volume takes up to six minutes to detach from a dead node.
 const START_LIMIT: Duration = Duration::from_secs(10 * 60);
-const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const PAUSE: Duration = Duration::from_secs(2);
 /// A pod that is never deleted releases the volume after this long.
 const LIFE_SECONDS: u32 = 24 * 3600;
 
@@ -163,18 +164,17 @@ impl<'a> VolumePod<'a> {
         let cluster = self.cx.world();
         let namespace = Some(self.namespace.as_str());
         let name = claim_name(self.member);
-        let until = self.cx.now().plus(START_LIMIT);
-        let mut found = self.claim().await?;
-        // Our own pod would keep a claim that is being deleted.
-        while found
-            .as_ref()
-            .is_some_and(|it| it.metadata.deletion_timestamp.is_some())
-        {
-            self.delete().await?;
-            self.pause(until, format!("claim {name} is still being deleted"))
-                .await?;
-            found = self.claim().await?;
-        }
+        let found = poll::until(self.cx, PAUSE, Limit::After(START_LIMIT), || async {
+            match self.claim().await? {
+                Some(claim) if claim.metadata.deletion_timestamp.is_some() => {
+                    // Our own pod would keep a claim that is being deleted.
+                    self.delete().await?;
+                    Ok(self.not_yet(format!("claim {name} is still being deleted")))
+                }
+                found => Ok(Look::Done(found)),
+            }
+        })
+        .await?;
         if found.is_none() {
             let claim = json!({
                 "apiVersion": "v1",
@@ -189,14 +189,13 @@ impl<'a> VolumePod<'a> {
 
     pub(super) async fn open(&self, template: &VolumePodTemplate) -> Result<(), ActivityError> {
         self.create(template).await?;
-        let until = self.cx.now().plus(START_LIMIT);
-        loop {
+        poll::until(self.cx, PAUSE, Limit::After(START_LIMIT), || async {
             let Some(pod) = self.find().await?.filter(|pod| !pod.has_ended()) else {
                 let message = format!("pod {} has ended or was deleted", self.name);
                 return Err(ActivityError::transient("volume-pod-gone", message));
             };
             if pod.runs() {
-                return Ok(());
+                return Ok(Look::Done(()));
             }
             let down = why_down(&pod).unwrap_or_default();
             let why = match stuck_pods(&self.cluster, self.cx.world(), &[pod])
@@ -206,18 +205,21 @@ impl<'a> VolumePod<'a> {
                 Some(stuck) => format!("{} {}", stuck.subject, stuck.what),
                 None => format!("pod {} is not running yet: {down}", self.name),
             };
-            self.pause(until, why).await?;
-        }
+            Ok(self.not_yet(why))
+        })
+        .await
     }
 
     /// Deletes the pod, and waits until its commands have ended and it has released the volume.
     pub(super) async fn remove(&self) -> Result<(), ActivityError> {
-        let until = self.cx.now().plus(START_LIMIT);
-        while self.delete().await? {
-            let why = format!("pod {} is still terminating", self.name);
-            self.pause(until, why).await?;
-        }
-        Ok(())
+        poll::until(self.cx, PAUSE, Limit::After(START_LIMIT), || async {
+            let existed = self.delete().await?;
+            if !existed {
+                return Ok(Look::Done(()));
+            }
+            Ok(self.not_yet(format!("pod {} is still terminating", self.name)))
+        })
+        .await
     }
 
     /// Requests the deletion. Returns whether the pod existed.
@@ -238,20 +240,18 @@ impl<'a> VolumePod<'a> {
         Ok(true)
     }
 
-    async fn pause(&self, until: Timestamp, why: String) -> Result<(), ActivityError> {
-        if self.cx.now() >= until {
-            let message = format!(
-                "{why}; see `oc -n {0} describe pod {1}`. If its volume is lost, this gives the \
-                 member a new one: `oc -n {0} delete pvc/{2} pod/{1}`",
-                self.namespace,
-                self.name,
-                claim_name(self.member)
-            );
-            return Err(ActivityError::permanent("volume-pod-stuck", message));
+    fn not_yet<T>(&self, why: String) -> Look<T> {
+        let message = format!(
+            "{why}; see `oc -n {0} describe pod {1}`. If its volume is lost, this gives the \
+             member a new one: `oc -n {0} delete pvc/{2} pod/{1}`",
+            self.namespace,
+            self.name,
+            claim_name(self.member)
+        );
+        Look::NotYet {
+            why,
+            at_limit: Err(ActivityError::permanent("volume-pod-stuck", message)),
         }
-        self.cx.progress(why);
-        self.cx.sleep(POLL_INTERVAL).await;
-        Ok(())
     }
 
     async fn find(&self) -> Result<Option<Pod>, ActivityError> {

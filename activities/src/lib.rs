@@ -11,6 +11,7 @@ pub mod card;
 pub mod condition;
 pub mod drain;
 pub mod fleet;
+pub mod helper_pod;
 pub mod hooks;
 pub mod hosted;
 pub mod in_force;

@@ -14,8 +14,8 @@ use super::MirroredRelease;
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
 };
+use crate::helper_pod::{DELETE_PODS, delete_release_pods, ensure_release_pod, release_pod};
 use crate::rbac::{Permission, within};
-use crate::update::prepull::images::{DELETE_PODS, delete_pods, manifest};
 
 pub const REMOVE_PODS_BY_HAND: &str = "oc -n windlass delete pod -l windlass.dev/release-images";
 
@@ -36,7 +36,8 @@ impl PullRelease {
     }
 
     fn pod(&self) -> Value {
-        let mut pod = manifest(&self.name(), &self.release.image.to_string());
+        let image = self.release.image.to_string();
+        let mut pod = release_pod(&self.name(), &image, &["true"], LIMIT * 2);
         let spec = &mut pod["spec"];
         // The cluster-version operator runs there, but a default node selector may rule them out.
         let role = json!({"key": "node-role.kubernetes.io/master", "operator": "Exists"});
@@ -44,7 +45,6 @@ impl PullRelease {
         spec["affinity"] =
             json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}});
         spec["tolerations"] = json!([role]);
-        spec["activeDeadlineSeconds"] = (LIMIT * 2).as_secs().into();
         let sample = self.release.sample.iter().map(|it| ("component", it));
         let images = std::iter::once(("release", &self.release.image)).chain(sample);
         let containers = images.map(|(name, image)| {
@@ -52,7 +52,6 @@ impl PullRelease {
             container["name"] = name.into();
             container["image"] = image.to_string().into();
             container["imagePullPolicy"] = "Always".into();
-            container["command"] = json!(["true"]);
             container
         });
         let containers: Value = containers.collect();
@@ -85,10 +84,7 @@ impl Activity for PullRelease {
         let began = cx.now();
         let mut refused_since = None;
         loop {
-            let pod: Pod = match cluster.get(Some(NAMESPACE), &self.name()).await? {
-                Some(pod) => pod,
-                None => cluster.create(Some(NAMESPACE), &self.pod()).await?,
-            };
+            let pod = ensure_release_pod(cluster, &self.name(), &self.pod()).await?;
             let node = pod.spec.node_name.as_deref().unwrap_or("a node");
             let is_leaving = pod.metadata.deletion_timestamp.is_some();
             if pod.status.phase.as_deref() == Some("Succeeded") && !is_leaving {
@@ -109,7 +105,7 @@ impl Activity for PullRelease {
                 || refused_since.is_some_and(|since| cx.now().since(since) >= REFUSED_LIMIT)
             {
                 // The next try starts without the kubelet's back-off.
-                delete_pods(cluster).await?;
+                delete_release_pods(cluster).await?;
                 let message = format!(
                     "{node} can't pull {}: {why}; check that the cluster's pull secret has a login \
                      for the mirror, that additionalTrustedCA of image.config/cluster has its CA, \
@@ -165,7 +161,7 @@ impl Activity for RemovePullPods {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
-        Ok(delete_pods(cx.world()).await?)
+        Ok(delete_release_pods(cx.world()).await?)
     }
 }
 

@@ -9,11 +9,12 @@ use windlass_cluster::command::CommandOutput;
 use windlass_cluster::exec::{CommandEffect, Exec};
 use windlass_cluster::text::hex;
 use windlass_cluster::views::{Pod, View as _};
-use windlass_cluster::{CallError, Cluster, NodeName};
+use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{ActivityContext, ActivityError};
 
 use super::location::DiskLocation;
 use super::path::DatabaseDirectory;
+use crate::helper_pod::{self, OURS, RUN};
 use crate::ovn::OvnNamespace;
 use crate::ovn::rollout::troubles;
 use crate::poll::{self, Limit, Look};
@@ -34,10 +35,6 @@ const PAUSE: Duration = Duration::from_secs(1);
 const DELETIONS: u32 = 3;
 
 const CONTAINER: &str = "host";
-/// The label and value on all our pods.
-pub(super) const OURS: (&str, &str) = ("app.kubernetes.io/managed-by", "windlass");
-/// Identifies the owning run.
-pub(super) const RUN: &str = "windlass.dev/run";
 const STEP: &str = "windlass.dev/step";
 
 pub(super) struct HostPod<'a> {
@@ -76,7 +73,7 @@ impl<'a> HostPod<'a> {
         if let Some(left) = self.find().await? {
             self.cx
                 .progress(format!("deleting pod {} of an earlier attempt", self.name));
-            self.delete(&left).await?;
+            helper_pod::delete(self.cx.world(), &left).await?;
             self.await_gone().await?;
         }
         self.cx
@@ -161,12 +158,7 @@ impl<'a> HostPod<'a> {
         let namespace = self.place.namespace;
         let mut tried = 1;
         loop {
-            let swept = match self.find().await {
-                Ok(None) => Ok(()),
-                Ok(Some(pod)) => self.delete(&pod).await.map_err(ActivityError::from),
-                Err(error) => Err(error),
-            };
-            match swept {
+            match self.delete().await {
                 Ok(()) => return Ok(()),
                 Err(_) if tried < DELETIONS => tried += 1,
                 Err(error) => {
@@ -181,23 +173,11 @@ impl<'a> HostPod<'a> {
         }
     }
 
-    async fn delete(&self, pod: &Pod) -> Result<(), CallError> {
-        if pod.metadata.deletion_timestamp.is_some() {
-            return Ok(());
+    async fn delete(&self) -> Result<(), ActivityError> {
+        if let Some(pod) = self.find().await? {
+            helper_pod::delete(self.cx.world(), &pod).await?;
         }
-        match self
-            .cx
-            .world()
-            .delete::<Pod>(
-                Some(self.place.namespace.as_str()),
-                pod.name(),
-                pod.uid_text(),
-            )
-            .await
-        {
-            Err(error) if error.is_not_found() || error.is_precondition() => Ok(()),
-            outcome => outcome,
-        }
+        Ok(())
     }
 
     async fn await_gone(&self) -> Result<(), ActivityError> {
@@ -279,45 +259,39 @@ pub fn host_pod(
     image: &str,
     directory: &DatabaseDirectory,
 ) -> Value {
-    json!({
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {
-            "name": name,
-            "namespace": namespace,
-            "labels": {OURS.0: OURS.1},
-        },
-        "spec": {
-            "nodeName": node,
-            "hostNetwork": true,
-            "tolerations": [{"operator": "Exists"}],
-            "restartPolicy": "Never",
-            "activeDeadlineSeconds": LIFE_SECONDS,
-            "terminationGracePeriodSeconds": 0,
-            "automountServiceAccountToken": false,
-            "enableServiceLinks": false,
-            "containers": [{
-                "name": CONTAINER,
-                "image": image,
-                "imagePullPolicy": "IfNotPresent",
-                "command": ["sleep", LIFE_SECONDS.to_string()],
-                "volumeMounts": [{"name": "origin", "mountPath": HostPod::MOUNTED}],
-                "securityContext": {
-                    "runAsUser": 0,
-                    "runAsNonRoot": false,
-                    "allowPrivilegeEscalation": false,
-                    "readOnlyRootFilesystem": true,
-                    "capabilities": {"drop": ["ALL"], "add": ["DAC_OVERRIDE"]},
-                    "seLinuxOptions": {"type": "spc_t"},
-                },
-            }],
-            "volumes": [{
-                "name": "origin",
-                "hostPath": {
-                    "path": directory.parent(),
-                    "type": "DirectoryOrCreate",
-                },
-            }],
-        },
-    })
+    let metadata = json!({
+        "name": name,
+        "namespace": namespace,
+        "labels": {OURS.0: OURS.1},
+    });
+    let spec = json!({
+        "nodeName": node,
+        "hostNetwork": true,
+        "tolerations": [{"operator": "Exists"}],
+        "activeDeadlineSeconds": LIFE_SECONDS,
+        "terminationGracePeriodSeconds": 0,
+        "containers": [{
+            "name": CONTAINER,
+            "image": image,
+            "imagePullPolicy": "IfNotPresent",
+            "command": ["sleep", LIFE_SECONDS.to_string()],
+            "volumeMounts": [{"name": "origin", "mountPath": HostPod::MOUNTED}],
+            "securityContext": {
+                "runAsUser": 0,
+                "runAsNonRoot": false,
+                "allowPrivilegeEscalation": false,
+                "readOnlyRootFilesystem": true,
+                "capabilities": {"drop": ["ALL"], "add": ["DAC_OVERRIDE"]},
+                "seLinuxOptions": {"type": "spc_t"},
+            },
+        }],
+        "volumes": [{
+            "name": "origin",
+            "hostPath": {
+                "path": directory.parent(),
+                "type": "DirectoryOrCreate",
+            },
+        }],
+    });
+    helper_pod::manifest(&metadata, spec)
 }

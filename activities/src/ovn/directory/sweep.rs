@@ -5,8 +5,8 @@ use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
-use super::pod::{OURS, RUN};
 use crate::card::{ClusterActivity, Planning, card};
+use crate::helper_pod::{self, OURS, RUN};
 use crate::ovn::OvnNamespace;
 use crate::ovn::rbac::{DELETE_POD, LIST_PODS};
 use crate::rbac::Permission;
@@ -67,18 +67,9 @@ impl Activity for SweepHostPods {
         loop {
             let mut pods: Vec<Pod> = cx.world().list(&query).await?;
             pods.retain(|pod| pod.annotation(RUN) == Some(run.as_str()));
-            for pod in pods
-                .iter()
-                .filter(|pod| pod.metadata.deletion_timestamp.is_none())
-            {
-                match cx
-                    .world()
-                    .delete::<Pod>(Some(self.namespace.as_str()), pod.name(), pod.uid_text())
-                    .await
-                {
-                    Ok(()) => deleted.push(pod.name().to_owned()),
-                    Err(error) if error.is_not_found() || error.is_precondition() => {}
-                    Err(error) => return Err(error.into()),
+            for pod in &pods {
+                if helper_pod::delete(cx.world(), pod).await? {
+                    deleted.push(pod.name().to_owned());
                 }
             }
             clear = if pods.is_empty() { clear + 1 } else { 0 };

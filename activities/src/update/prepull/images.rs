@@ -6,13 +6,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use windlass_cluster::lease::NAMESPACE;
 use windlass_cluster::views::{ClusterVersion, Node, Pod, View as _};
 use windlass_cluster::{CallError, Cluster, Query};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 use super::{PAUSE, READ_LIMIT, delete};
+pub(super) use crate::helper_pod::DELETE_PODS;
+use crate::helper_pod::{ensure_release_pod, release_pod};
 use crate::poll::{self, Limit, Look};
 use crate::rbac::{Permission, READ_VERSION, on, within};
 use crate::update::release::{Release, present};
@@ -22,7 +24,6 @@ const LIST: &str = "/release-manifests/image-references";
 const OPERATING_SYSTEM: &str = "rhel-coreos";
 /// The API's limit for one set.
 const MOST_IMAGES: usize = 500;
-const LABEL: &str = "windlass.dev/release-images";
 
 pub(super) const READ_LISTS: &[Permission] = &[
     READ_VERSION,
@@ -31,10 +32,6 @@ pub(super) const READ_LISTS: &[Permission] = &[
     within(NAMESPACE, "create", "", "pods"),
     within(NAMESPACE, "get", "", "pods"),
     within(NAMESPACE, "get", "", "pods/log"),
-    within(NAMESPACE, "delete", "", "pods"),
-];
-pub(crate) const DELETE_PODS: &[Permission] = &[
-    on("list", "", "pods"),
     within(NAMESPACE, "delete", "", "pods"),
 ];
 
@@ -128,15 +125,9 @@ async fn read_list(
         let message = format!("the image list of {} can't be read: {why}", release.title());
         ActivityError::permanent("no-image-list", message)
     };
+    let manifest = release_pod(&name, &release.image, &["cat", LIST], READ_LIMIT);
     let pod = poll::until(cx, PAUSE, Limit::At(until), || async {
-        let pod: Pod = match cluster.get(Some(NAMESPACE), &name).await? {
-            Some(pod) => pod,
-            None => {
-                cluster
-                    .create(Some(NAMESPACE), &manifest(&name, &release.image))
-                    .await?
-            }
-        };
+        let pod = ensure_release_pod(cluster, &name, &manifest).await?;
         if pod.has_ended() {
             return Ok(Look::Done(pod));
         }
@@ -175,54 +166,10 @@ fn parse(list: &[u8]) -> Option<Components> {
     )
 }
 
-/// The cluster has not verified the image's signature yet, so the pod gets no right and no token.
-pub(crate) fn manifest(name: &str, image: &str) -> Value {
-    json!({
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {
-            "name": name,
-            "namespace": NAMESPACE,
-            "labels": {LABEL: ""},
-            "annotations": {"openshift.io/required-scc": "restricted-v2"},
-        },
-        "spec": {
-            "restartPolicy": "Never",
-            "activeDeadlineSeconds": READ_LIMIT.as_secs(),
-            "automountServiceAccountToken": false,
-            "enableServiceLinks": false,
-            "nodeSelector": {"kubernetes.io/os": "linux"},
-            "containers": [{
-                "name": "release",
-                "image": image,
-                "command": ["cat", LIST],
-                "resources": {"requests": {"cpu": "10m", "memory": "20Mi"}},
-                "securityContext": {
-                    "runAsNonRoot": true,
-                    "allowPrivilegeEscalation": false,
-                    "readOnlyRootFilesystem": true,
-                    "capabilities": {"drop": ["ALL"]},
-                    "seccompProfile": {"type": "RuntimeDefault"},
-                },
-            }],
-        },
-    })
-}
-
-pub(crate) async fn delete_pods(cluster: &Cluster) -> Result<(), CallError> {
-    let query = Query {
-        namespace: Some(NAMESPACE.to_owned()),
-        labels: Some(LABEL.to_owned()),
-        fields: None,
-    };
-    for pod in cluster.list::<Pod>(&query).await? {
-        delete(cluster, &pod).await?;
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn image(name: &str, release: u32) -> String {

@@ -3,7 +3,7 @@
 //!
 //! upstream: pinned-images-no-reboot
 
-pub(crate) mod images;
+mod images;
 mod wait;
 
 use std::time::Duration;
@@ -20,6 +20,7 @@ use super::release::Release;
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
 };
+use crate::helper_pod::delete_release_pods;
 use crate::poll::{self, Limit, Look};
 use crate::preflight::{CheckRow, CheckVerdict, PlanFindings};
 use crate::rbac::{LIST_POOLS, MACHINE_CONFIG, Permission, on};
@@ -234,7 +235,7 @@ impl Activity for UnpinImages {
         for set in sets.iter().filter(|set| is_ours(set.name())) {
             delete(cluster, set).await?;
         }
-        images::delete_pods(cluster).await?;
+        delete_release_pods(cluster).await?;
         // A pool that takes longer is a matter for the next health check.
         poll::until(&cx, PAUSE, Limit::After(UNPIN_TIME), || async {
             let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;

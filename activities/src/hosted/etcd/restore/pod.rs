@@ -9,6 +9,7 @@ use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{Cluster, HostedName};
 use windlass_engine::{ActivityContext, ActivityError};
 
+use crate::helper_pod::{self, OURS, REQUIRED_SCC, RUN};
 use crate::hosted::etcd::container::EtcdContainer;
 use crate::hosted::etcd::layout::{CONTAINER, SCRATCH, STATEFUL_SET, VOLUME, claim_name};
 use crate::hosted::etcd::observe::why_down;
@@ -22,10 +23,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// A pod that is never deleted releases the volume after this long.
 const LIFE_SECONDS: u32 = 24 * 3600;
 
-const OURS: (&str, &str) = ("app.kubernetes.io/managed-by", "windlass");
-const RUN: &str = "windlass.dev/run";
 const ADMITTED_BY: &str = "openshift.io/scc";
-const REQUIRED_SCC: &str = "openshift.io/required-scc";
 
 /// The settings of a member's pod that let ours pull its image and reach its volume.
 const INHERITED: [&str; 6] = [
@@ -227,16 +225,7 @@ impl<'a> VolumePod<'a> {
         let Some(pod) = self.find().await? else {
             return Ok(false);
         };
-        if pod.metadata.deletion_timestamp.is_none() {
-            let cluster = self.cx.world();
-            match cluster
-                .delete::<Pod>(Some(&self.namespace), &self.name, pod.uid_text())
-                .await
-            {
-                Err(error) if error.is_not_found() || error.is_precondition() => {}
-                outcome => outcome?,
-            }
-        }
+        helper_pod::delete(self.cx.world(), &pod).await?;
         Ok(true)
     }
 
@@ -275,11 +264,8 @@ impl<'a> VolumePod<'a> {
 
     fn manifest(&self, template: &VolumePodTemplate, run: &str) -> Value {
         let mut spec = json!({
-            "restartPolicy": "Never",
             // With 0, the pod would vanish from the API while its commands still run.
             "terminationGracePeriodSeconds": 1,
-            "automountServiceAccountToken": false,
-            "enableServiceLinks": false,
             "containers": [{
                 "name": CONTAINER,
                 "image": template.image,
@@ -299,17 +285,13 @@ impl<'a> VolumePod<'a> {
         for (field, value) in &template.pod {
             spec[field] = value.clone();
         }
-        json!({
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {
-                "name": self.name,
-                "namespace": self.namespace,
-                "labels": {OURS.0: OURS.1},
-                "annotations": {RUN: run, REQUIRED_SCC: template.scc},
-            },
-            "spec": spec,
-        })
+        let metadata = json!({
+            "name": self.name,
+            "namespace": self.namespace,
+            "labels": {OURS.0: OURS.1},
+            "annotations": {RUN: run, REQUIRED_SCC: template.scc},
+        });
+        helper_pod::manifest(&metadata, spec)
     }
 }
 

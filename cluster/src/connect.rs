@@ -16,6 +16,7 @@ mod pod;
 pub(crate) mod program;
 pub(crate) mod refusal;
 pub(crate) mod related;
+mod secret;
 
 use crate::client::Cluster;
 use crate::connect::access::ApiAccess;

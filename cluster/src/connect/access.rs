@@ -26,8 +26,9 @@ use crate::connect::http_client::{self, HttpClient, ServerRoute};
 use crate::connect::kubeconfig::{
     ClusterEntry, ProviderEntry, ResolvedContext, UserEntry, content,
 };
-use crate::connect::login::{TokenSource, known_secret};
+use crate::connect::login::TokenSource;
 use crate::connect::plugin::Interactivity;
+use crate::connect::secret::known_secret;
 
 /// The user agent, for the cluster's audit log and request counts.
 const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));

@@ -4,12 +4,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use secrecy::SecretString;
-use windlass_engine::secrets::remember;
 use windlass_input::limits::LOGIN;
 
 use crate::connect::error::{ConnectError, LoginError};
 use crate::connect::kubeconfig::{ClusterEntry, UserEntry};
 use crate::connect::plugin::{Interactivity, Plugin};
+use crate::connect::secret::known_secret;
 
 /// How often a token file is reloaded: the kubelet rotates a pod's token before it expires.
 const REREAD: Duration = Duration::from_secs(50);
@@ -69,12 +69,6 @@ impl TokenSource {
                 .clone()),
         }
     }
-}
-
-/// A token or password, which no text may show from now on.
-pub(super) fn known_secret(value: impl AsRef<str>) -> SecretString {
-    remember(value.as_ref());
-    SecretString::from(value.as_ref())
 }
 
 impl TokenFile {

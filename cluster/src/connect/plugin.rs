@@ -20,7 +20,7 @@ use windlass_input::limits::LOGIN;
 
 use crate::connect::error::{ConnectError, PluginError, UNATTENDED_LIMIT};
 use crate::connect::kubeconfig::{ClusterEntry, ExecEntry};
-use crate::connect::login::known_secret;
+use crate::connect::secret::known_secret;
 use crate::own_secrets;
 
 /// Credentials are renewed this long before expiry, so they cannot expire in flight.

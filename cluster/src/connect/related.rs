@@ -28,7 +28,7 @@ struct KubeconfigSecret {
     #[serde(deserialize_with = "nullable")]
     data: BTreeMap<String, ByteString>,
 }
-view!(KubeconfigSecret, Namespaced, "", "v1", "Secret", "secrets");
+view! { KubeconfigSecret: "v1", "secrets", Namespaced, kind = "Secret" }
 
 impl std::fmt::Debug for KubeconfigSecret {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

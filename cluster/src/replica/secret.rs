@@ -40,7 +40,7 @@ pub(super) struct ReplicaSecret {
     #[serde(deserialize_with = "crate::views::nullable")]
     data: BTreeMap<String, String>,
 }
-view!(ReplicaSecret, Namespaced, "", "v1", "Secret", "secrets");
+view! { ReplicaSecret: "v1", "secrets", Namespaced, kind = "Secret" }
 
 /// A replica's index.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -14,14 +14,7 @@ pub struct Budget {
     #[serde(deserialize_with = "super::nullable")]
     pub status: BudgetStatus,
 }
-view!(
-    Budget,
-    Namespaced,
-    "policy",
-    "v1",
-    "PodDisruptionBudget",
-    "poddisruptionbudgets"
-);
+view! { Budget: "policy/v1", "poddisruptionbudgets", Namespaced, kind = "PodDisruptionBudget" }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -11,7 +11,7 @@ pub struct TlsSecret {
     /// The annotations hold the certificate's expiry.
     pub metadata: ObjectMeta,
 }
-view!(TlsSecret, Namespaced, "", "v1", "Secret", "secrets");
+view! { TlsSecret: "v1", "secrets", Namespaced, kind = "Secret" }
 
 impl TlsSecret {
     pub fn not_after(&self) -> Option<DateTime<Utc>> {
@@ -41,14 +41,10 @@ pub struct SigningRequest {
     #[serde(deserialize_with = "super::nullable")]
     pub status: SigningRequestStatus,
 }
-view!(
-    SigningRequest,
-    Cluster,
-    "certificates.k8s.io",
-    "v1",
-    "CertificateSigningRequest",
-    "certificatesigningrequests"
-);
+view! {
+    SigningRequest: "certificates.k8s.io/v1", "certificatesigningrequests", Cluster,
+    kind = "CertificateSigningRequest"
+}
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -13,14 +13,7 @@ pub struct ClusterVersion {
     #[serde(deserialize_with = "super::nullable")]
     pub status: ClusterVersionStatus,
 }
-view!(
-    ClusterVersion,
-    Cluster,
-    "config.openshift.io",
-    "v1",
-    "ClusterVersion",
-    "clusterversions"
-);
+view! { ClusterVersion: "config.openshift.io/v1", "clusterversions", Cluster }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

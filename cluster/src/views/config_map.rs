@@ -12,7 +12,7 @@ pub struct ConfigMap {
     #[serde(deserialize_with = "super::nullable")]
     pub data: BTreeMap<String, String>,
 }
-view!(ConfigMap, Namespaced, "", "v1", "ConfigMap", "configmaps");
+view! { ConfigMap: "v1", "configmaps", Namespaced }
 
 /// A namespace; its uid identifies a cluster that has no ClusterVersion id.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -23,7 +23,7 @@ pub struct Namespace {
     #[serde(deserialize_with = "super::nullable")]
     pub status: NamespaceStatus,
 }
-view!(Namespace, Cluster, "", "v1", "Namespace", "namespaces");
+view! { Namespace: "v1", "namespaces", Cluster }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -13,14 +13,7 @@ pub struct CloudCredential {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: CloudCredentialSpec,
 }
-view!(
-    CloudCredential,
-    Cluster,
-    "operator.openshift.io",
-    "v1",
-    "CloudCredential",
-    "cloudcredentials"
-);
+view! { CloudCredential: "operator.openshift.io/v1", "cloudcredentials", Cluster }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -38,14 +31,7 @@ pub struct CredentialsRequest {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: CredentialsRequestSpec,
 }
-view!(
-    CredentialsRequest,
-    Namespaced,
-    "cloudcredential.openshift.io",
-    "v1",
-    "CredentialsRequest",
-    "credentialsrequests"
-);
+view! { CredentialsRequest: "cloudcredential.openshift.io/v1", "credentialsrequests", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -94,14 +80,7 @@ pub struct Infrastructure {
     #[serde(deserialize_with = "super::nullable")]
     pub status: InfrastructureStatus,
 }
-view!(
-    Infrastructure,
-    Cluster,
-    "config.openshift.io",
-    "v1",
-    "Infrastructure",
-    "infrastructures"
-);
+view! { Infrastructure: "config.openshift.io/v1", "infrastructures", Cluster }
 
 impl Infrastructure {
     pub fn platform(&self) -> Option<&str> {
@@ -144,14 +123,7 @@ pub struct Authentication {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: AuthenticationSpec,
 }
-view!(
-    Authentication,
-    Cluster,
-    "config.openshift.io",
-    "v1",
-    "Authentication",
-    "authentications"
-);
+view! { Authentication: "config.openshift.io/v1", "authentications", Cluster }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

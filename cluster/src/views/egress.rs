@@ -15,14 +15,7 @@ pub struct NetNamespace {
     #[serde(rename = "egressIPs", deserialize_with = "super::nullable")]
     pub egress_ips: Vec<String>,
 }
-view!(
-    NetNamespace,
-    Cluster,
-    "network.openshift.io",
-    "v1",
-    "NetNamespace",
-    "netnamespaces"
-);
+view! { NetNamespace: "network.openshift.io/v1", "netnamespaces", Cluster }
 
 /// OpenShift SDN's record for the node of the same name.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -37,14 +30,7 @@ pub struct HostSubnet {
     #[serde(rename = "egressCIDRs", deserialize_with = "super::nullable")]
     pub egress_cidrs: Vec<String>,
 }
-view!(
-    HostSubnet,
-    Cluster,
-    "network.openshift.io",
-    "v1",
-    "HostSubnet",
-    "hostsubnets"
-);
+view! { HostSubnet: "network.openshift.io/v1", "hostsubnets", Cluster }
 
 /// An egress firewall of OpenShift SDN.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -54,14 +40,7 @@ pub struct EgressNetworkPolicy {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: EgressRules,
 }
-view!(
-    EgressNetworkPolicy,
-    Namespaced,
-    "network.openshift.io",
-    "v1",
-    "EgressNetworkPolicy",
-    "egressnetworkpolicies"
-);
+view! { EgressNetworkPolicy: "network.openshift.io/v1", "egressnetworkpolicies", Namespaced }
 
 /// An egress firewall of OVN-Kubernetes, always named `default`.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -71,14 +50,7 @@ pub struct EgressFirewall {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: EgressRules,
 }
-view!(
-    EgressFirewall,
-    Namespaced,
-    "k8s.ovn.org",
-    "v1",
-    "EgressFirewall",
-    "egressfirewalls"
-);
+view! { EgressFirewall: "k8s.ovn.org/v1", "egressfirewalls", Namespaced }
 
 /// Egress firewall rules; the first match wins.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -133,14 +105,7 @@ pub struct EgressIp {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: EgressIpSpec,
 }
-view!(
-    EgressIp,
-    Cluster,
-    "k8s.ovn.org",
-    "v1",
-    "EgressIP",
-    "egressips"
-);
+view! { EgressIp: "k8s.ovn.org/v1", "egressips", Cluster, kind = "EgressIP" }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -5,23 +5,23 @@ use super::view;
 
 /// Defines a metadata-only view.
 macro_rules! bare {
-    ($(#[$doc:meta])* $name:ident, $group:literal, $kind:literal, $plural:literal) => {
+    ($(#[$doc:meta])* $name:ident: $api_version:literal, $plural:literal) => {
         $(#[$doc])*
         #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
         #[serde(default)]
         pub struct $name {
             pub metadata: ObjectMeta,
         }
-        view!($name, Namespaced, $group, "v1", $kind, $plural);
+        view! { $name: $api_version, $plural, Namespaced }
     };
 }
 
 bare! {
-    NetworkPolicy, "networking.k8s.io", "NetworkPolicy", "networkpolicies"
+    NetworkPolicy: "networking.k8s.io/v1", "networkpolicies"
 }
 bare! {
     /// Kuryr's record of a pod's cloud ports.
-    KuryrPort, "openstack.org", "KuryrPort", "kuryrports"
+    KuryrPort: "openstack.org/v1", "kuryrports"
 }
 
 /// Kuryr's record of a namespace's cloud network.
@@ -32,14 +32,7 @@ pub struct KuryrNetwork {
     #[serde(deserialize_with = "super::nullable")]
     pub status: KuryrNetworkStatus,
 }
-view!(
-    KuryrNetwork,
-    Namespaced,
-    "openstack.org",
-    "v1",
-    "KuryrNetwork",
-    "kuryrnetworks"
-);
+view! { KuryrNetwork: "openstack.org/v1", "kuryrnetworks", Namespaced }
 
 /// The ids of a namespace's network.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -61,14 +54,7 @@ pub struct KuryrLoadBalancer {
     #[serde(deserialize_with = "super::nullable")]
     pub status: KuryrLoadBalancerStatus,
 }
-view!(
-    KuryrLoadBalancer,
-    Namespaced,
-    "openstack.org",
-    "v1",
-    "KuryrLoadBalancer",
-    "kuryrloadbalancers"
-);
+view! { KuryrLoadBalancer: "openstack.org/v1", "kuryrloadbalancers", Namespaced }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -104,14 +90,7 @@ pub struct KuryrNetworkPolicy {
     #[serde(deserialize_with = "super::nullable")]
     pub status: KuryrNetworkPolicyStatus,
 }
-view!(
-    KuryrNetworkPolicy,
-    Namespaced,
-    "openstack.org",
-    "v1",
-    "KuryrNetworkPolicy",
-    "kuryrnetworkpolicies"
-);
+view! { KuryrNetworkPolicy: "openstack.org/v1", "kuryrnetworkpolicies", Namespaced }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

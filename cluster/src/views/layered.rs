@@ -12,14 +12,7 @@ pub struct CephCluster {
     #[serde(deserialize_with = "super::nullable")]
     pub status: CephClusterStatus,
 }
-view!(
-    CephCluster,
-    Namespaced,
-    "ceph.rook.io",
-    "v1",
-    "CephCluster",
-    "cephclusters"
-);
+view! { CephCluster: "ceph.rook.io/v1", "cephclusters", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -45,14 +38,7 @@ pub struct BareMetalHost {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: BareMetalHostSpec,
 }
-view!(
-    BareMetalHost,
-    Namespaced,
-    "metal3.io",
-    "v1alpha1",
-    "BareMetalHost",
-    "baremetalhosts"
-);
+view! { BareMetalHost: "metal3.io/v1alpha1", "baremetalhosts", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -80,14 +66,7 @@ pub struct NodeHealthCheck {
     #[serde(deserialize_with = "super::nullable")]
     pub status: NodeHealthCheckStatus,
 }
-view!(
-    NodeHealthCheck,
-    Cluster,
-    "remediation.medik8s.io",
-    "v1alpha1",
-    "NodeHealthCheck",
-    "nodehealthchecks"
-);
+view! { NodeHealthCheck: "remediation.medik8s.io/v1alpha1", "nodehealthchecks", Cluster }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -112,14 +91,7 @@ pub struct EtcdOperator {
     #[serde(deserialize_with = "super::nullable")]
     pub status: EtcdOperatorStatus,
 }
-view!(
-    EtcdOperator,
-    Cluster,
-    "operator.openshift.io",
-    "v1",
-    "Etcd",
-    "etcds"
-);
+view! { EtcdOperator: "operator.openshift.io/v1", "etcds", Cluster, kind = "Etcd" }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -136,14 +108,7 @@ pub struct Lease {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: LeaseSpec,
 }
-view!(
-    Lease,
-    Namespaced,
-    "coordination.k8s.io",
-    "v1",
-    "Lease",
-    "leases"
-);
+view! { Lease: "coordination.k8s.io/v1", "leases", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -164,11 +129,7 @@ pub struct LeaseSpec {
 pub struct RenderedConfig {
     pub metadata: ObjectMeta,
 }
-view!(
-    RenderedConfig,
-    Cluster,
-    "machineconfiguration.openshift.io",
-    "v1",
-    "MachineConfig",
-    "machineconfigs"
-);
+view! {
+    RenderedConfig: "machineconfiguration.openshift.io/v1", "machineconfigs", Cluster,
+    kind = "MachineConfig"
+}

@@ -13,14 +13,7 @@ pub struct Machine {
     #[serde(deserialize_with = "super::nullable")]
     pub status: MachineStatus,
 }
-view!(
-    Machine,
-    Namespaced,
-    "machine.openshift.io",
-    "v1beta1",
-    "Machine",
-    "machines"
-);
+view! { Machine: "machine.openshift.io/v1beta1", "machines", Namespaced }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -44,14 +37,7 @@ pub struct MachineHealthCheck {
     pub metadata: ObjectMeta,
     pub spec: MachineHealthCheckSpec,
 }
-view!(
-    MachineHealthCheck,
-    Namespaced,
-    "machine.openshift.io",
-    "v1beta1",
-    "MachineHealthCheck",
-    "machinehealthchecks"
-);
+view! { MachineHealthCheck: "machine.openshift.io/v1beta1", "machinehealthchecks", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

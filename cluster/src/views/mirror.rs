@@ -12,14 +12,10 @@ pub struct DigestMirrorSet {
     pub metadata: ObjectMeta,
     pub spec: DigestMirrorSpec,
 }
-view!(
-    DigestMirrorSet,
-    Cluster,
-    "config.openshift.io",
-    "v1",
-    "ImageDigestMirrorSet",
-    "imagedigestmirrorsets"
-);
+view! {
+    DigestMirrorSet: "config.openshift.io/v1", "imagedigestmirrorsets", Cluster,
+    kind = "ImageDigestMirrorSet"
+}
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -36,14 +32,10 @@ pub struct ContentSourcePolicy {
     pub metadata: ObjectMeta,
     pub spec: ContentSourceSpec,
 }
-view!(
-    ContentSourcePolicy,
-    Cluster,
-    "operator.openshift.io",
-    "v1alpha1",
-    "ImageContentSourcePolicy",
-    "imagecontentsourcepolicies"
-);
+view! {
+    ContentSourcePolicy: "operator.openshift.io/v1alpha1", "imagecontentsourcepolicies", Cluster,
+    kind = "ImageContentSourcePolicy"
+}
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -76,14 +68,7 @@ pub struct SignatureMap {
     #[serde(deserialize_with = "super::nullable")]
     pub binary_data: BTreeMap<String, String>,
 }
-view!(
-    SignatureMap,
-    Namespaced,
-    "",
-    "v1",
-    "ConfigMap",
-    "configmaps"
-);
+view! { SignatureMap: "v1", "configmaps", Namespaced, kind = "ConfigMap" }
 
 impl DigestMirrorSet {
     /// Each source with its mirrors.

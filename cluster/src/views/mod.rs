@@ -113,8 +113,8 @@ pub use raw::{RawClusterNetwork, RawNetworkOperator, RawNodeNetworkPolicy};
 pub use request_count::{
     ApiRequestCount, ApiRequestCountStatus, HourlyRequests, NodeRequests, UserRequests,
 };
-pub(crate) use resource::PageSummary;
 pub use resource::{ApiResource, ListPage};
+pub(crate) use resource::{PageSummary, group_and_version};
 pub use scheduling::{
     Affinity, ClaimReference, Container, EnvironmentVariable, NodeAffinity, NodeSelector,
     NodeSelectorTerm, Quantity, Requests, Resources, Toleration, Volume,
@@ -201,9 +201,18 @@ pub trait View:
     }
 }
 
-/// Declares a view's API resource.
+/// Declares a view's API version, plural and scope. Its kind is the name of its type, unless `kind`
+/// gives another.
+///
+/// ```text
+/// view! { Pod: "v1", "pods", Namespaced }
+/// view! { EtcdOperator: "operator.openshift.io/v1", "etcds", Cluster, kind = "Etcd" }
+/// ```
 macro_rules! view {
-    ($view:ident, $scope:ident, $group:literal, $version:literal, $kind:literal, $plural:literal) => {
+    ($view:ident: $api_version:literal, $plural:literal, $scope:ident) => {
+        crate::views::view! { $view: $api_version, $plural, $scope, kind = stringify!($view) }
+    };
+    ($view:ident: $api_version:literal, $plural:literal, $scope:ident, kind = $kind:expr) => {
         impl kube::Resource for $view {
             type DynamicType = ();
             type Scope = crate::views::scope::$scope;
@@ -213,11 +222,11 @@ macro_rules! view {
             }
 
             fn group((): &()) -> std::borrow::Cow<'_, str> {
-                $group.into()
+                crate::views::group_and_version($api_version).0.into()
             }
 
             fn version((): &()) -> std::borrow::Cow<'_, str> {
-                $version.into()
+                crate::views::group_and_version($api_version).1.into()
             }
 
             fn plural((): &()) -> std::borrow::Cow<'_, str> {
@@ -237,11 +246,7 @@ macro_rules! view {
 
         impl crate::views::View for $view {
             const RESOURCE: crate::views::ApiResource<'static> = crate::views::ApiResource {
-                api_version: if $group.is_empty() {
-                    $version
-                } else {
-                    concat!($group, "/", $version)
-                },
+                api_version: $api_version,
                 plural: $plural,
             };
 

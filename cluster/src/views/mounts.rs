@@ -12,14 +12,7 @@ pub struct DeploymentMounts {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: DeploymentMountsSpec,
 }
-view!(
-    DeploymentMounts,
-    Namespaced,
-    "apps",
-    "v1",
-    "Deployment",
-    "deployments"
-);
+view! { DeploymentMounts: "apps/v1", "deployments", Namespaced, kind = "Deployment" }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

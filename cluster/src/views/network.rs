@@ -13,14 +13,7 @@ pub struct ClusterNetwork {
     #[serde(deserialize_with = "super::nullable")]
     pub status: ClusterNetworkState,
 }
-view!(
-    ClusterNetwork,
-    Cluster,
-    "config.openshift.io",
-    "v1",
-    "Network",
-    "networks"
-);
+view! { ClusterNetwork: "config.openshift.io/v1", "networks", Cluster, kind = "Network" }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -101,14 +94,7 @@ pub struct NetworkOperator {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: NetworkOperatorSpec,
 }
-view!(
-    NetworkOperator,
-    Cluster,
-    "operator.openshift.io",
-    "v1",
-    "Network",
-    "networks"
-);
+view! { NetworkOperator: "operator.openshift.io/v1", "networks", Cluster, kind = "Network" }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -246,14 +232,7 @@ pub struct MachineConfig {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: MachineConfigSpec,
 }
-view!(
-    MachineConfig,
-    Cluster,
-    "machineconfiguration.openshift.io",
-    "v1",
-    "MachineConfig",
-    "machineconfigs"
-);
+view! { MachineConfig: "machineconfiguration.openshift.io/v1", "machineconfigs", Cluster }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -304,14 +283,10 @@ pub struct NodeNetworkPolicy {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: NodeNetworkPolicySpec,
 }
-view!(
-    NodeNetworkPolicy,
-    Cluster,
-    "nmstate.io",
-    "v1",
-    "NodeNetworkConfigurationPolicy",
-    "nodenetworkconfigurationpolicies"
-);
+view! {
+    NodeNetworkPolicy: "nmstate.io/v1", "nodenetworkconfigurationpolicies", Cluster,
+    kind = "NodeNetworkConfigurationPolicy"
+}
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -426,14 +401,7 @@ pub struct NodeNetworkState {
     #[serde(deserialize_with = "super::nullable")]
     pub status: NodeNetworkStatus,
 }
-view!(
-    NodeNetworkState,
-    Cluster,
-    "nmstate.io",
-    "v1beta1",
-    "NodeNetworkState",
-    "nodenetworkstates"
-);
+view! { NodeNetworkState: "nmstate.io/v1beta1", "nodenetworkstates", Cluster }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

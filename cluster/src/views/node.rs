@@ -23,7 +23,7 @@ pub struct Node {
     #[serde(skip)]
     at_rest: Option<String>,
 }
-view!(Node, Cluster, "", "v1", "Node", "nodes");
+view! { Node: "v1", "nodes", Cluster }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -14,14 +14,7 @@ pub struct KubeletConfig {
     #[serde(deserialize_with = "super::nullable")]
     pub status: NodeSettingsStatus,
 }
-view!(
-    KubeletConfig,
-    Cluster,
-    "machineconfiguration.openshift.io",
-    "v1",
-    "KubeletConfig",
-    "kubeletconfigs"
-);
+view! { KubeletConfig: "machineconfiguration.openshift.io/v1", "kubeletconfigs", Cluster }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -32,14 +25,10 @@ pub struct ContainerRuntimeConfig {
     #[serde(deserialize_with = "super::nullable")]
     pub status: NodeSettingsStatus,
 }
-view!(
-    ContainerRuntimeConfig,
-    Cluster,
-    "machineconfiguration.openshift.io",
-    "v1",
-    "ContainerRuntimeConfig",
-    "containerruntimeconfigs"
-);
+view! {
+    ContainerRuntimeConfig:
+    "machineconfiguration.openshift.io/v1", "containerruntimeconfigs", Cluster
+}
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -17,14 +17,10 @@ pub struct InstalledOperator {
     #[serde(deserialize_with = "super::nullable")]
     pub status: InstalledOperatorStatus,
 }
-view!(
-    InstalledOperator,
-    Namespaced,
-    "operators.coreos.com",
-    "v1alpha1",
-    "ClusterServiceVersion",
-    "clusterserviceversions"
-);
+view! {
+    InstalledOperator: "operators.coreos.com/v1alpha1", "clusterserviceversions", Namespaced,
+    kind = "ClusterServiceVersion"
+}
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -57,14 +53,7 @@ pub struct Subscription {
     #[serde(deserialize_with = "super::nullable")]
     pub status: SubscriptionStatus,
 }
-view!(
-    Subscription,
-    Namespaced,
-    "operators.coreos.com",
-    "v1alpha1",
-    "Subscription",
-    "subscriptions"
-);
+view! { Subscription: "operators.coreos.com/v1alpha1", "subscriptions", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -109,14 +98,7 @@ pub struct InstallPlan {
     #[serde(deserialize_with = "super::nullable")]
     pub status: InstallPlanStatus,
 }
-view!(
-    InstallPlan,
-    Namespaced,
-    "operators.coreos.com",
-    "v1alpha1",
-    "InstallPlan",
-    "installplans"
-);
+view! { InstallPlan: "operators.coreos.com/v1alpha1", "installplans", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -154,14 +136,7 @@ pub struct CatalogSource {
     #[serde(deserialize_with = "super::nullable")]
     pub status: CatalogSourceStatus,
 }
-view!(
-    CatalogSource,
-    Namespaced,
-    "operators.coreos.com",
-    "v1alpha1",
-    "CatalogSource",
-    "catalogsources"
-);
+view! { CatalogSource: "operators.coreos.com/v1alpha1", "catalogsources", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -195,14 +170,7 @@ pub struct PackageManifest {
     #[serde(deserialize_with = "super::nullable")]
     pub status: PackageManifestStatus,
 }
-view!(
-    PackageManifest,
-    Namespaced,
-    "packages.operators.coreos.com",
-    "v1",
-    "PackageManifest",
-    "packagemanifests"
-);
+view! { PackageManifest: "packages.operators.coreos.com/v1", "packagemanifests", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -261,14 +229,7 @@ pub struct OperatorCondition {
     #[serde(deserialize_with = "super::nullable")]
     pub status: OperatorConditionStatus,
 }
-view!(
-    OperatorCondition,
-    Namespaced,
-    "operators.coreos.com",
-    "v2",
-    "OperatorCondition",
-    "operatorconditions"
-);
+view! { OperatorCondition: "operators.coreos.com/v2", "operatorconditions", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -297,14 +258,7 @@ pub struct ClusterExtension {
     #[serde(deserialize_with = "super::nullable")]
     pub status: ClusterExtensionStatus,
 }
-view!(
-    ClusterExtension,
-    Cluster,
-    "olm.operatorframework.io",
-    "v1",
-    "ClusterExtension",
-    "clusterextensions"
-);
+view! { ClusterExtension: "olm.operatorframework.io/v1", "clusterextensions", Cluster }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -360,14 +314,7 @@ pub struct ClusterCatalog {
     #[serde(deserialize_with = "super::nullable")]
     pub status: ClusterCatalogStatus,
 }
-view!(
-    ClusterCatalog,
-    Cluster,
-    "olm.operatorframework.io",
-    "v1",
-    "ClusterCatalog",
-    "clustercatalogs"
-);
+view! { ClusterCatalog: "olm.operatorframework.io/v1", "clustercatalogs", Cluster }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

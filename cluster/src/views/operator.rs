@@ -11,14 +11,7 @@ pub struct ClusterOperator {
     #[serde(deserialize_with = "super::nullable")]
     pub status: ClusterOperatorStatus,
 }
-view!(
-    ClusterOperator,
-    Cluster,
-    "config.openshift.io",
-    "v1",
-    "ClusterOperator",
-    "clusteroperators"
-);
+view! { ClusterOperator: "config.openshift.io/v1", "clusteroperators", Cluster }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -13,14 +13,10 @@ pub struct MachineOsConfig {
     #[serde(deserialize_with = "super::nullable")]
     pub status: MachineOsConfigStatus,
 }
-view!(
-    MachineOsConfig,
-    Cluster,
-    "machineconfiguration.openshift.io",
-    "v1",
-    "MachineOSConfig",
-    "machineosconfigs"
-);
+view! {
+    MachineOsConfig: "machineconfiguration.openshift.io/v1", "machineosconfigs", Cluster,
+    kind = "MachineOSConfig"
+}
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -10,14 +10,7 @@ pub struct PinnedImageSet {
     pub metadata: ObjectMeta,
     pub spec: PinnedImageSetSpec,
 }
-view!(
-    PinnedImageSet,
-    Cluster,
-    "machineconfiguration.openshift.io",
-    "v1",
-    "PinnedImageSet",
-    "pinnedimagesets"
-);
+view! { PinnedImageSet: "machineconfiguration.openshift.io/v1", "pinnedimagesets", Cluster }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -37,14 +30,7 @@ pub struct MachineConfigNode {
     #[serde(deserialize_with = "super::nullable")]
     pub status: MachineConfigNodeStatus,
 }
-view!(
-    MachineConfigNode,
-    Cluster,
-    "machineconfiguration.openshift.io",
-    "v1",
-    "MachineConfigNode",
-    "machineconfignodes"
-);
+view! { MachineConfigNode: "machineconfiguration.openshift.io/v1", "machineconfignodes", Cluster }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]

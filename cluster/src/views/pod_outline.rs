@@ -21,7 +21,7 @@ pub(crate) struct PodOutline {
     #[serde(deserialize_with = "nullable")]
     status: PodHealth,
 }
-view!(PodOutline, Namespaced, "", "v1", "Pod", "pods");
+view! { PodOutline: "v1", "pods", Namespaced, kind = "Pod" }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

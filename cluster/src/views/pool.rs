@@ -15,14 +15,7 @@ pub struct MachineConfigPool {
     #[serde(deserialize_with = "super::nullable")]
     pub status: PoolStatus,
 }
-view!(
-    MachineConfigPool,
-    Cluster,
-    "machineconfiguration.openshift.io",
-    "v1",
-    "MachineConfigPool",
-    "machineconfigpools"
-);
+view! { MachineConfigPool: "machineconfiguration.openshift.io/v1", "machineconfigpools", Cluster }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -11,14 +11,7 @@ pub struct Proxy {
     #[serde(deserialize_with = "super::nullable")]
     pub status: ProxyStatus,
 }
-view!(
-    Proxy,
-    Cluster,
-    "config.openshift.io",
-    "v1",
-    "Proxy",
-    "proxies"
-);
+view! { Proxy: "config.openshift.io/v1", "proxies", Cluster }
 
 /// The proxies in use; fields are empty if unset.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use super::view;
 
 macro_rules! raw_view {
-    ($name:ident, $group:literal, $kind:literal, $plural:literal) => {
+    ($name:ident, $api_version:literal, $kind:literal, $plural:literal) => {
         #[derive(Clone, Debug, Default, Serialize, Deserialize)]
         #[serde(default)]
         pub struct $name {
@@ -15,25 +15,25 @@ macro_rules! raw_view {
             #[serde(flatten)]
             pub rest: Map<String, Value>,
         }
-        view!($name, Cluster, $group, "v1", $kind, $plural);
+        view! { $name: $api_version, $plural, Cluster, kind = $kind }
     };
 }
 
 raw_view!(
     RawClusterNetwork,
-    "config.openshift.io",
+    "config.openshift.io/v1",
     "Network",
     "networks"
 );
 raw_view!(
     RawNetworkOperator,
-    "operator.openshift.io",
+    "operator.openshift.io/v1",
     "Network",
     "networks"
 );
 raw_view!(
     RawNodeNetworkPolicy,
-    "nmstate.io",
+    "nmstate.io/v1",
     "NodeNetworkConfigurationPolicy",
     "nodenetworkconfigurationpolicies"
 );

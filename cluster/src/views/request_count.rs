@@ -15,14 +15,10 @@ pub struct ApiRequestCount {
     #[serde(deserialize_with = "super::nullable")]
     pub status: ApiRequestCountStatus,
 }
-view!(
-    ApiRequestCount,
-    Cluster,
-    "apiserver.openshift.io",
-    "v1",
-    "APIRequestCount",
-    "apirequestcounts"
-);
+view! {
+    ApiRequestCount: "apiserver.openshift.io/v1", "apirequestcounts", Cluster,
+    kind = "APIRequestCount"
+}
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -13,6 +13,11 @@ pub struct ApiResource<'a> {
     pub plural: &'a str,
 }
 
+/// Splits `apps/v1`. The core API, `v1`, has an empty group.
+pub(crate) fn group_and_version(api_version: &str) -> (&str, &str) {
+    api_version.split_once('/').unwrap_or(("", api_version))
+}
+
 impl ApiResource<'_> {
     /// The URL path of the collection.
     pub fn path(&self, namespace: Option<&str>) -> String {
@@ -36,10 +41,7 @@ impl ApiResource<'_> {
         namespace: Option<&str>,
         name: Option<&str>,
     ) -> ApiCall {
-        let group = self
-            .api_version
-            .split_once('/')
-            .map_or("", |(group, _)| group);
+        let (group, _) = group_and_version(self.api_version);
         ApiCall {
             verb,
             group: group.to_owned(),

@@ -12,14 +12,7 @@ pub struct PersistentVolume {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: PersistentVolumeSpec,
 }
-view!(
-    PersistentVolume,
-    Cluster,
-    "",
-    "v1",
-    "PersistentVolume",
-    "persistentvolumes"
-);
+view! { PersistentVolume: "v1", "persistentvolumes", Cluster }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

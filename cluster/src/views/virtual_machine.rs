@@ -14,14 +14,7 @@ pub struct VirtualMachineInstance {
     #[serde(deserialize_with = "super::nullable")]
     pub status: VirtualMachineInstanceStatus,
 }
-view!(
-    VirtualMachineInstance,
-    Namespaced,
-    "kubevirt.io",
-    "v1",
-    "VirtualMachineInstance",
-    "virtualmachineinstances"
-);
+view! { VirtualMachineInstance: "kubevirt.io/v1", "virtualmachineinstances", Namespaced }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

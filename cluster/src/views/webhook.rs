@@ -11,14 +11,10 @@ pub struct ValidatingWebhooks {
     #[serde(deserialize_with = "super::nullable")]
     pub webhooks: Vec<Webhook>,
 }
-view!(
-    ValidatingWebhooks,
-    Cluster,
-    "admissionregistration.k8s.io",
-    "v1",
-    "ValidatingWebhookConfiguration",
-    "validatingwebhookconfigurations"
-);
+view! {
+    ValidatingWebhooks: "admissionregistration.k8s.io/v1", "validatingwebhookconfigurations",
+    Cluster, kind = "ValidatingWebhookConfiguration"
+}
 
 /// A mutating admission webhook configuration.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -28,14 +24,10 @@ pub struct MutatingWebhooks {
     #[serde(deserialize_with = "super::nullable")]
     pub webhooks: Vec<Webhook>,
 }
-view!(
-    MutatingWebhooks,
-    Cluster,
-    "admissionregistration.k8s.io",
-    "v1",
-    "MutatingWebhookConfiguration",
-    "mutatingwebhookconfigurations"
-);
+view! {
+    MutatingWebhooks: "admissionregistration.k8s.io/v1", "mutatingwebhookconfigurations", Cluster,
+    kind = "MutatingWebhookConfiguration"
+}
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -156,14 +148,10 @@ pub struct AdmissionPolicy {
     pub metadata: ObjectMeta,
     pub spec: AdmissionPolicySpec,
 }
-view!(
-    AdmissionPolicy,
-    Cluster,
-    "admissionregistration.k8s.io",
-    "v1",
-    "ValidatingAdmissionPolicy",
-    "validatingadmissionpolicies"
-);
+view! {
+    AdmissionPolicy: "admissionregistration.k8s.io/v1", "validatingadmissionpolicies", Cluster,
+    kind = "ValidatingAdmissionPolicy"
+}
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -186,11 +174,7 @@ pub struct PolicyVariable {
 pub struct AdmissionPolicyBinding {
     pub metadata: ObjectMeta,
 }
-view!(
-    AdmissionPolicyBinding,
-    Cluster,
-    "admissionregistration.k8s.io",
-    "v1",
-    "ValidatingAdmissionPolicyBinding",
-    "validatingadmissionpolicybindings"
-);
+view! {
+    AdmissionPolicyBinding: "admissionregistration.k8s.io/v1", "validatingadmissionpolicybindings",
+    Cluster, kind = "ValidatingAdmissionPolicyBinding"
+}

@@ -14,14 +14,7 @@ pub struct Deployment {
     #[serde(deserialize_with = "super::nullable")]
     pub status: DeploymentStatus,
 }
-view!(
-    Deployment,
-    Namespaced,
-    "apps",
-    "v1",
-    "Deployment",
-    "deployments"
-);
+view! { Deployment: "apps/v1", "deployments", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -56,14 +49,7 @@ pub struct DaemonSet {
     #[serde(deserialize_with = "super::nullable")]
     pub status: DaemonSetStatus,
 }
-view!(
-    DaemonSet,
-    Namespaced,
-    "apps",
-    "v1",
-    "DaemonSet",
-    "daemonsets"
-);
+view! { DaemonSet: "apps/v1", "daemonsets", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -113,14 +99,7 @@ pub struct StatefulSet {
     #[serde(deserialize_with = "super::nullable")]
     pub status: StatefulSetStatus,
 }
-view!(
-    StatefulSet,
-    Namespaced,
-    "apps",
-    "v1",
-    "StatefulSet",
-    "statefulsets"
-);
+view! { StatefulSet: "apps/v1", "statefulsets", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -154,7 +133,7 @@ pub struct Service {
     #[serde(deserialize_with = "super::nullable")]
     pub status: k8s_openapi::api::core::v1::ServiceStatus,
 }
-view!(Service, Namespaced, "", "v1", "Service", "services");
+view! { Service: "v1", "services", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -12,14 +12,7 @@ pub struct HostAgent {
     #[serde(deserialize_with = "nullable")]
     pub status: HostAgentStatus,
 }
-view!(
-    HostAgent,
-    Namespaced,
-    "agent-install.openshift.io",
-    "v1beta1",
-    "Agent",
-    "agents"
-);
+view! { HostAgent: "agent-install.openshift.io/v1beta1", "agents", Namespaced, kind = "Agent" }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -17,7 +17,7 @@ pub struct PlaneEvent {
     pub message: String,
     pub last_timestamp: Option<DateTime<Utc>>,
 }
-view!(PlaneEvent, Namespaced, "", "v1", "Event", "events");
+view! { PlaneEvent: "v1", "events", Namespaced, kind = "Event" }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -36,14 +36,7 @@ pub struct VolumeAttachment {
     #[serde(deserialize_with = "nullable")]
     pub status: VolumeAttachmentStatus,
 }
-view!(
-    VolumeAttachment,
-    Cluster,
-    "storage.k8s.io",
-    "v1",
-    "VolumeAttachment",
-    "volumeattachments"
-);
+view! { VolumeAttachment: "storage.k8s.io/v1", "volumeattachments", Cluster }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

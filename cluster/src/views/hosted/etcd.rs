@@ -56,14 +56,7 @@ pub struct VolumeClaim {
     #[serde(deserialize_with = "nullable")]
     pub status: VolumeClaimStatus,
 }
-view!(
-    VolumeClaim,
-    Namespaced,
-    "",
-    "v1",
-    "PersistentVolumeClaim",
-    "persistentvolumeclaims"
-);
+view! { VolumeClaim: "v1", "persistentvolumeclaims", Namespaced, kind = "PersistentVolumeClaim" }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -87,7 +80,7 @@ pub struct BatchJob {
     #[serde(deserialize_with = "nullable")]
     pub status: BatchJobStatus,
 }
-view!(BatchJob, Namespaced, "batch", "v1", "Job", "jobs");
+view! { BatchJob: "batch/v1", "jobs", Namespaced, kind = "Job" }
 
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -110,7 +103,7 @@ pub struct RawPod {
     pub metadata: ObjectMeta,
     pub spec: Value,
 }
-view!(RawPod, Namespaced, "", "v1", "Pod", "pods");
+view! { RawPod: "v1", "pods", Namespaced, kind = "Pod" }
 
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -118,11 +111,4 @@ pub struct RawStatefulSet {
     pub metadata: ObjectMeta,
     pub spec: Value,
 }
-view!(
-    RawStatefulSet,
-    Namespaced,
-    "apps",
-    "v1",
-    "StatefulSet",
-    "statefulsets"
-);
+view! { RawStatefulSet: "apps/v1", "statefulsets", Namespaced, kind = "StatefulSet" }

@@ -15,14 +15,7 @@ pub struct HostedCluster {
     #[serde(deserialize_with = "nullable")]
     pub status: HostedClusterStatus,
 }
-view!(
-    HostedCluster,
-    Namespaced,
-    "hypershift.openshift.io",
-    "v1beta1",
-    "HostedCluster",
-    "hostedclusters"
-);
+view! { HostedCluster: "hypershift.openshift.io/v1beta1", "hostedclusters", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -181,14 +174,7 @@ pub struct HostedControlPlane {
     #[serde(deserialize_with = "nullable")]
     pub status: HostedControlPlaneStatus,
 }
-view!(
-    HostedControlPlane,
-    Namespaced,
-    "hypershift.openshift.io",
-    "v1beta1",
-    "HostedControlPlane",
-    "hostedcontrolplanes"
-);
+view! { HostedControlPlane: "hypershift.openshift.io/v1beta1", "hostedcontrolplanes", Namespaced }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -218,14 +204,7 @@ pub struct CapiCluster {
     pub metadata: ObjectMeta,
     pub spec: CapiClusterSpec,
 }
-view!(
-    CapiCluster,
-    Namespaced,
-    "cluster.x-k8s.io",
-    "v1beta1",
-    "Cluster",
-    "clusters"
-);
+view! { CapiCluster: "cluster.x-k8s.io/v1beta1", "clusters", Namespaced, kind = "Cluster" }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -242,14 +221,9 @@ pub struct ControlPlaneComponent {
     #[serde(deserialize_with = "nullable")]
     pub status: ControlPlaneComponentStatus,
 }
-view!(
-    ControlPlaneComponent,
-    Namespaced,
-    "hypershift.openshift.io",
-    "v1beta1",
-    "ControlPlaneComponent",
-    "controlplanecomponents"
-);
+view! {
+    ControlPlaneComponent: "hypershift.openshift.io/v1beta1", "controlplanecomponents", Namespaced
+}
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]

@@ -14,14 +14,7 @@ pub struct CapiMachine {
     #[serde(deserialize_with = "nullable")]
     pub status: CapiMachineStatus,
 }
-view!(
-    CapiMachine,
-    Namespaced,
-    "cluster.x-k8s.io",
-    "v1beta1",
-    "Machine",
-    "machines"
-);
+view! { CapiMachine: "cluster.x-k8s.io/v1beta1", "machines", Namespaced, kind = "Machine" }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -83,14 +76,10 @@ pub struct CapiMachineDeployment {
     #[serde(deserialize_with = "nullable")]
     pub status: MachineGroupStatus,
 }
-view!(
-    CapiMachineDeployment,
-    Namespaced,
-    "cluster.x-k8s.io",
-    "v1beta1",
-    "MachineDeployment",
-    "machinedeployments"
-);
+view! {
+    CapiMachineDeployment: "cluster.x-k8s.io/v1beta1", "machinedeployments", Namespaced,
+    kind = "MachineDeployment"
+}
 
 /// The one of an InPlace pool has the pool's name.
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
@@ -101,14 +90,7 @@ pub struct CapiMachineSet {
     #[serde(deserialize_with = "nullable")]
     pub status: MachineGroupStatus,
 }
-view!(
-    CapiMachineSet,
-    Namespaced,
-    "cluster.x-k8s.io",
-    "v1beta1",
-    "MachineSet",
-    "machinesets"
-);
+view! { CapiMachineSet: "cluster.x-k8s.io/v1beta1", "machinesets", Namespaced, kind = "MachineSet" }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -137,11 +119,7 @@ pub struct MachineGroupStatus {
 pub struct CapiHealthCheck {
     pub metadata: ObjectMeta,
 }
-view!(
-    CapiHealthCheck,
-    Namespaced,
-    "cluster.x-k8s.io",
-    "v1beta1",
-    "MachineHealthCheck",
-    "machinehealthchecks"
-);
+view! {
+    CapiHealthCheck: "cluster.x-k8s.io/v1beta1", "machinehealthchecks", Namespaced,
+    kind = "MachineHealthCheck"
+}

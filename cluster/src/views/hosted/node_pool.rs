@@ -13,14 +13,7 @@ pub struct NodePool {
     #[serde(deserialize_with = "nullable")]
     pub status: NodePoolStatus,
 }
-view!(
-    NodePool,
-    Namespaced,
-    "hypershift.openshift.io",
-    "v1beta1",
-    "NodePool",
-    "nodepools"
-);
+view! { NodePool: "hypershift.openshift.io/v1beta1", "nodepools", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -15,14 +15,7 @@ pub struct VeleroBackup {
     #[serde(deserialize_with = "nullable")]
     pub status: VeleroStatus,
 }
-view!(
-    VeleroBackup,
-    Namespaced,
-    "velero.io",
-    "v1",
-    "Backup",
-    "backups"
-);
+view! { VeleroBackup: "velero.io/v1", "backups", Namespaced, kind = "Backup" }
 
 /// An empty list of included namespaces or resources means all.
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
@@ -63,14 +56,7 @@ pub struct VeleroRestore {
     #[serde(deserialize_with = "nullable")]
     pub status: VeleroStatus,
 }
-view!(
-    VeleroRestore,
-    Namespaced,
-    "velero.io",
-    "v1",
-    "Restore",
-    "restores"
-);
+view! { VeleroRestore: "velero.io/v1", "restores", Namespaced, kind = "Restore" }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -126,14 +112,7 @@ pub struct DataUpload {
     #[serde(deserialize_with = "nullable")]
     pub status: TransferStatus,
 }
-view!(
-    DataUpload,
-    Namespaced,
-    "velero.io",
-    "v2alpha1",
-    "DataUpload",
-    "datauploads"
-);
+view! { DataUpload: "velero.io/v2alpha1", "datauploads", Namespaced }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -162,14 +141,7 @@ pub struct DataDownload {
     #[serde(deserialize_with = "nullable")]
     pub status: TransferStatus,
 }
-view!(
-    DataDownload,
-    Namespaced,
-    "velero.io",
-    "v2alpha1",
-    "DataDownload",
-    "datadownloads"
-);
+view! { DataDownload: "velero.io/v2alpha1", "datadownloads", Namespaced }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -212,14 +184,10 @@ pub struct StorageLocation {
     #[serde(deserialize_with = "nullable")]
     pub status: StorageLocationStatus,
 }
-view!(
-    StorageLocation,
-    Namespaced,
-    "velero.io",
-    "v1",
-    "BackupStorageLocation",
-    "backupstoragelocations"
-);
+view! {
+    StorageLocation: "velero.io/v1", "backupstoragelocations", Namespaced,
+    kind = "BackupStorageLocation"
+}
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -254,14 +222,10 @@ pub struct DataProtection {
     #[serde(deserialize_with = "nullable")]
     pub status: DataProtectionStatus,
 }
-view!(
-    DataProtection,
-    Namespaced,
-    "oadp.openshift.io",
-    "v1alpha1",
-    "DataProtectionApplication",
-    "dataprotectionapplications"
-);
+view! {
+    DataProtection: "oadp.openshift.io/v1alpha1", "dataprotectionapplications", Namespaced,
+    kind = "DataProtectionApplication"
+}
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]

@@ -13,19 +13,20 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use serde_json::Value;
-
-use crate::audit::AuditRecord;
-use crate::controllers::ledger::{Deleter, Ledger, MachineDeletion, Reboot};
-use crate::sim::Sim;
-use crate::store::Store;
-use crate::store::resources::{
+use windlass_sim_common::audit::AuditRecord;
+use windlass_sim_common::controllers::ledger::{Deleter, Ledger, MachineDeletion, Reboot};
+use windlass_sim_common::store::Store;
+use windlass_sim_common::store::resources::{
     CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NODEHEALTHCHECKS, NODES,
 };
-use crate::vsphere::Vcenter;
-use crate::world::json::{condition_is, cordoned, has_annotation, label, name, text};
-use crate::world::nodes::HEALTH_CHECK_PAUSED;
-use crate::world::rhel::is_rhel;
+use windlass_sim_common::world::json::{condition_is, cordoned, has_annotation, label, name, text};
+use windlass_sim_common::world::nodes::HEALTH_CHECK_PAUSED;
+use windlass_sim_common::world::rhel::is_rhel;
+use windlass_sim_vsphere::Vcenter;
+
+use crate::sim::Sim;
 use continued::EarlierRun;
+
 pub use hosted::HostedBaseline;
 pub use kuryr::CloudBaseline;
 pub use operators::{approved_once, operators_sound};
@@ -439,7 +440,7 @@ pub fn no_machine_deleted(ledger: &Ledger) -> Vec<Violation> {
 
 /// Checks that no NodeHealthCheck rebooted a node.
 pub fn no_node_remediated(ledger: &Ledger) -> Vec<Violation> {
-    let sentence = |r: &crate::controllers::ledger::Remediation| {
+    let sentence = |r: &windlass_sim_common::controllers::ledger::Remediation| {
         Violation(format!(
             "health check {} rebooted {} at {}",
             r.check, r.node, r.at

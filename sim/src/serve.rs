@@ -12,13 +12,12 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 use tokio_rustls::TlsAcceptor;
-
-use crate::api::ApiService;
-use crate::clock::SimClock;
-use crate::ingress::Ingress;
-use crate::openstack::Account;
-use crate::tls::{accept, acceptor, loopback_names};
-use crate::world::olm::render::RenderedCatalog;
+use windlass_sim_common::api::ApiService;
+use windlass_sim_common::clock::SimClock;
+use windlass_sim_common::ingress::Ingress;
+use windlass_sim_common::tls::{accept, acceptor, loopback_names};
+use windlass_sim_kuryr::openstack::Account;
+use windlass_sim_operators::RenderedCatalog;
 
 /// A served API server; dropping it closes its connections.
 #[derive(Debug)]

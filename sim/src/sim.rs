@@ -9,37 +9,40 @@ use std::sync::{Arc, Mutex, PoisonError};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
+use windlass_sim_common::api::{ApiService, UPDATE_SERVICE_PATH};
+use windlass_sim_common::audit::Audit;
+use windlass_sim_common::clock::SimClock;
+use windlass_sim_common::controllers::ledger::{Ledger, Reboot};
+use windlass_sim_common::controllers::{Controllers, FaultSource};
+use windlass_sim_common::disruption::Disruption;
+use windlass_sim_common::faults::{FaultInjector, FaultScript};
+use windlass_sim_common::ingress::{Ingress, publish_bundle};
+use windlass_sim_common::machine_daemon::{HostBackups, MachineDaemons, Units};
+use windlass_sim_common::monitoring::Monitoring;
+use windlass_sim_common::releases::{LOCAL_QUERY, SOURCE};
+use windlass_sim_common::scenario::{FaultLog, Scenario, WorldFault};
+use windlass_sim_common::seams::Backends;
+use windlass_sim_common::store::resources::{
+    CLUSTERVERSIONS, HOSTEDCLUSTERS, NAMESPACES, NODES, PROXIES,
+};
+use windlass_sim_common::store::{ApiError, Store};
+use windlass_sim_common::world::graph::{Release, UpdateGraph};
+use windlass_sim_common::world::json::{name, text};
+use windlass_sim_common::world::overlay;
+use windlass_sim_common::world::shape::{ClusterShape, NetworkPlugin, Platform};
+use windlass_sim_common::world::updates::retrieve;
+use windlass_sim_hosted::{Hosted, TARGET_PATH};
+use windlass_sim_kuryr::openstack::OpenStack;
+use windlass_sim_mirror::{Access, Registries};
+use windlass_sim_operators::{RenderedCatalog, catalogs, running_versions};
+use windlass_sim_ovn_central::{Backend, KUBELET, KubeOvn};
+use windlass_sim_update::rhel::RhelHosts;
+use windlass_sim_update::update_service;
+use windlass_sim_vsphere::Vcenter;
 
-use crate::api::{ApiService, UPDATE_SERVICE_PATH};
-use crate::audit::Audit;
-use crate::clock::SimClock;
-use crate::controllers::cvo::updates::retrieve;
-use crate::controllers::ledger::{Ledger, Reboot};
-use crate::controllers::{Backends, Controllers, FaultSource};
-use crate::disruption::Disruption;
-use crate::faults::{FaultInjector, FaultScript};
-use crate::hosted::{Hosted, TARGET_PATH};
-use crate::ingress::{Ingress, publish_bundle};
-use crate::kube_ovn::objects::KUBELET;
-use crate::kube_ovn::{self, Backend, KubeOvn};
-use crate::kuryr;
-use crate::machine_daemon::{HostBackups, MachineDaemons, Units};
-use crate::monitoring::Monitoring;
-use crate::openstack::OpenStack;
-use crate::registry::{Access, LOCAL_QUERY, Registries, SOURCE};
-use crate::rhel::RhelHosts;
-use crate::scenario::{FaultLog, Scenario, WorldFault};
+use crate::lineup::Lineup;
+use crate::populate::populate;
 use crate::serve::SimServer;
-use crate::store::resources::{CLUSTERVERSIONS, HOSTEDCLUSTERS, NAMESPACES, NODES, PROXIES};
-use crate::store::{ApiError, Store};
-use crate::update_service;
-use crate::vsphere::Vcenter;
-use crate::world::graph::{Release, UpdateGraph};
-use crate::world::json::{name, text};
-use crate::world::olm::objects::running_versions;
-use crate::world::olm::render::RenderedCatalog;
-use crate::world::shape::{ClusterShape, NetworkPlugin, Platform};
-use crate::world::{overlay, populate};
 
 /// A running simulated cluster; dropping it stops its controllers.
 #[derive(Debug)]
@@ -147,10 +150,10 @@ impl Sim {
         let units = Arc::new(Units::default());
         let on_openstack = shape.platform == Platform::OpenStack && shape.kube_ovn.is_none();
         let openstack = on_openstack
-            .then(|| kuryr::install(&store, shape, Arc::clone(&units)))
+            .then(|| windlass_sim_kuryr::install(&store, shape, Arc::clone(&units)))
             .transpose()?;
         if let Some(openstack) = &openstack {
-            service.serve_openstack(openstack.clone());
+            service.serve_cloud(Box::new(openstack.clone()));
         }
         let vsphere = Vcenter::install(&service, shape, Arc::clone(&units))?;
         let log = FaultLog::default();
@@ -175,25 +178,24 @@ impl Sim {
             let shape = shape.clone();
             let graph = Arc::clone(&graph);
             let ledger = Arc::clone(&ledger);
-            let kube_ovn = kube_ovn.clone();
-            let openstack = openstack.clone();
-            let rhel = rhel.clone();
-            let registries = registries.clone();
-            let vsphere = vsphere.clone();
+            let backends = backends(kube_ovn.as_ref(), registries.as_ref());
+            let lineup = Lineup {
+                kube_ovn: kube_ovn.clone(),
+                openstack: openstack.clone(),
+                rhel: rhel.clone(),
+                vsphere: vsphere.clone(),
+            };
             move || {
-                let backends = Backends {
-                    kube_ovn: kube_ovn.as_ref(),
-                    openstack: openstack.as_ref(),
-                };
                 let faults = FaultSource {
                     script,
                     later: more_faults,
                     log,
                 };
-                Controllers::new(service, shape, graph, faults, ledger, backends, units)
-                    .with_playbooks(rhel)
-                    .with_registries(registries)
-                    .on_vsphere(vsphere)
+                let seed = shape.seed;
+                let mut all =
+                    Controllers::new(service, shape, graph, faults, ledger, backends, units);
+                lineup.add_to(&mut all, seed);
+                all
             }
         };
         let sim = Self {
@@ -201,7 +203,7 @@ impl Sim {
             ledger,
             graph,
             cluster_id: cluster_id(&store),
-            catalogs: shape.catalogs(),
+            catalogs: catalogs(shape),
             registries,
             updates_apart,
             monitoring,
@@ -452,6 +454,17 @@ impl Drop for Sim {
     }
 }
 
+fn backends(kube_ovn: Option<&KubeOvn>, registries: Option<&Registries>) -> Backends {
+    let mut backends = Backends::default();
+    if let Some(kube_ovn) = kube_ovn {
+        backends.ovn_central = Some(Arc::new(kube_ovn.clone()));
+    }
+    if let Some(registries) = registries {
+        backends.mirror = Some(Arc::new(registries.clone()));
+    }
+    backends
+}
+
 /// A small, healthy management cluster at the release of the first.
 fn second_management(first: &ClusterShape) -> ClusterShape {
     ClusterShape {
@@ -492,7 +505,7 @@ fn run_containers(
     let installed = shape
         .kube_ovn
         .as_ref()
-        .map(|kube_ovn| kube_ovn::install(store, shape, kube_ovn, backend));
+        .map(|kube_ovn| windlass_sim_ovn_central::install(store, shape, kube_ovn, backend));
     let kube_ovn = installed.transpose()?.map(|(containers, handle)| {
         service.run_containers(containers);
         handle

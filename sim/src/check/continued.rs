@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use windlass_sim_common::store::Store;
+use windlass_sim_common::store::resources::{MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NODES};
+use windlass_sim_common::world::json::{annotation, name, text};
+use windlass_sim_common::world::nodes::HEALTH_CHECK_PAUSED;
+use windlass_sim_common::world::pools::mco;
+
 use super::ClusterBaseline;
-use crate::store::Store;
-use crate::store::resources::{MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NODES};
-use crate::world::json::{annotation, name, text};
-use crate::world::nodes::HEALTH_CHECK_PAUSED;
-use crate::world::pools::mco;
 
 /// How a run begins its signature on the pause of a health check.
 const RUN_MARK: &str = "windlass/";

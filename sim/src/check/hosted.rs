@@ -3,18 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-
-use super::{Violation, cordoned_nodes, pause_requests};
-use crate::hosted::{ClusterKey, Hosted};
-use crate::sim::Sim;
-use crate::store::resources::{
+use windlass_sim_common::store::resources::{
     AGENTCLUSTERS, AGENTMACHINES, CAPI_CLUSTERS, CAPI_MACHINEDEPLOYMENTS, CAPI_MACHINEHEALTHCHECKS,
     CAPI_MACHINES, CAPI_MACHINESETS, DEPLOYMENTS, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, NODEPOOLS,
     NODES, PERSISTENTVOLUMECLAIMS, STATEFULSETS,
 };
-use crate::store::{ResourceType, Store};
-use crate::world::json::{has_annotation, name, text};
-use crate::world::nodes::HEALTH_CHECK_PAUSED;
+use windlass_sim_common::store::{ResourceType, Store};
+use windlass_sim_common::world::json::{has_annotation, name, text};
+use windlass_sim_common::world::nodes::HEALTH_CHECK_PAUSED;
+use windlass_sim_hosted::{ClusterKey, Hosted};
+
+use super::{Violation, cordoned_nodes, pause_requests};
+use crate::sim::Sim;
 
 /// The resources in a control plane's namespace that a maintenance may change.
 const WATCHED: [&ResourceType; 11] = [

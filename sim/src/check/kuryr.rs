@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use windlass_sim_common::world::json::text;
+use windlass_sim_kuryr::openstack::{CloudKind, CloudObject, CloudOwner, OpenStack};
 
 use super::Violation;
-use crate::openstack::{CloudKind, CloudObject, CloudOwner, OpenStack};
-use crate::world::json::text;
 
 /// The cloud's state before the maintenance.
 #[derive(Clone, Debug, PartialEq)]

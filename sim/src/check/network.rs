@@ -1,13 +1,15 @@
 //! Invariants after a network migration.
 
 use serde_json::Value;
+use windlass_sim_common::store::resources::{
+    DAEMONSETS, NAMESPACES, NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES,
+};
+use windlass_sim_common::world::json::{condition_is, has_annotation, name, node_ready, text};
+use windlass_sim_common::world::network::{CLUSTER, IN_PROGRESS, LIVE_ANNOTATION};
+use windlass_sim_common::world::shape::NetworkPlugin;
 
 use super::{ClusterBaseline, Violation, no_machine_deleted, no_node_remediated, rebooted};
 use crate::sim::Sim;
-use crate::store::resources::{DAEMONSETS, NAMESPACES, NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES};
-use crate::world::json::{condition_is, has_annotation, name, node_ready, text};
-use crate::world::network::{CLUSTER, IN_PROGRESS, LIVE_ANNOTATION};
-use crate::world::shape::NetworkPlugin;
 
 /// Offline: one rollout, and one reboot into the new plugin. Live: two rollouts.
 const REBOOTS: usize = 2;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use windlass_sim_common::audit::AuditRecord;
+use windlass_sim_common::controllers::ledger::{CsvPair, Ledger};
+use windlass_sim_common::store::Store;
+use windlass_sim_common::store::resources::{CLUSTEREXTENSIONS, HYPERCONVERGEDS, SUBSCRIPTIONS};
+use windlass_sim_common::world::json::{name, text};
 
 use super::Violation;
-use crate::audit::AuditRecord;
-use crate::controllers::ledger::{CsvPair, Ledger};
-use crate::store::Store;
-use crate::store::resources::{CLUSTEREXTENSIONS, HYPERCONVERGEDS, SUBSCRIPTIONS};
-use crate::world::json::{name, text};
 
 /// Checks that no operator was downgraded, or ran in two versions.
 pub fn operators_sound(ledger: &Ledger) -> Vec<Violation> {

@@ -1,12 +1,13 @@
 //! Invariants of RHEL workers.
 
+use windlass_sim_common::store::resources::{CLUSTERVERSIONS, NODES};
+use windlass_sim_common::world::graph::{kubernetes, ordinal, parse};
+use windlass_sim_common::world::json::{name, node_ready, text};
+use windlass_sim_common::world::nodes::kubelet_minor;
+use windlass_sim_common::world::rhel::is_rhel;
+
 use super::Violation;
 use crate::sim::Sim;
-use crate::store::resources::{CLUSTERVERSIONS, NODES};
-use crate::world::graph::{kubernetes, ordinal, parse};
-use crate::world::json::{name, node_ready, text};
-use crate::world::nodes::kubelet_minor;
-use crate::world::rhel::is_rhel;
 
 /// Checks that each RHEL node is ready, with a kubelet of the cluster's minor release.
 pub fn rhel_updated(sim: &Sim) -> Vec<Violation> {

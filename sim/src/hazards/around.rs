@@ -1,9 +1,10 @@
 //! Hazards of what surrounds an update: alerts, the etcd backup and the pre-pull. F62 to F70.
 
+use windlass_sim_common::scenario::{BackupFailure, MonitoringFailure, Scenario, When, WorldFault};
+use windlass_sim_common::world::graph::{ordinal, parse};
+use windlass_sim_common::world::pools::PINNED_IMAGES_SINCE;
+
 use super::{Hazard, as_usual, of, on};
-use crate::scenario::{BackupFailure, MonitoringFailure, Scenario, When, WorldFault};
-use crate::world::graph::{ordinal, parse};
-use crate::world::pools::PINNED_IMAGES_SINCE;
 
 pub(super) const ALL: &[Hazard] = &[
     Hazard {

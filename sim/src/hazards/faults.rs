@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
+use windlass_sim_common::scenario::{Scenario, ScenarioError};
+use windlass_sim_common::world::shape::ClusterShape;
+
 use super::{
     AROUND_UPDATES, Hazard, KUBE_OVN, KUBE_OVN_UNSEEN, MIRROR, NETWORK, OPERATORS, SILENT, UNSEEN,
     all, numbered, of_hosted_clusters,
 };
-use crate::scenario::{Scenario, ScenarioError};
-use crate::world::shape::ClusterShape;
 
 /// All requested faults.
 #[derive(Clone, Debug, Default)]

@@ -2,12 +2,13 @@
 //! F103, F108, F111, F136 and F137.
 
 use serde_json::{Value, json};
+use windlass_sim_common::world::graph::{Release, parse};
+use windlass_sim_common::world::shape::ClusterShape;
+use windlass_sim_common::world::shape::hosted::{
+    HostedEvent, HostedMoment, HostedPlatform, NodePoolShape, UpgradeType, managed, target,
+};
 
 use super::{Hazard, no_faults, overlay};
-use crate::hosted::shape::{managed, target};
-use crate::hosted::{HostedEvent, HostedMoment, HostedPlatform, NodePoolShape, UpgradeType};
-use crate::world::graph::{Release, parse};
-use crate::world::shape::ClusterShape;
 
 const fn hazard(number: u8, title: &'static str, apply: fn(&mut ClusterShape)) -> Hazard {
     Hazard {

@@ -2,14 +2,18 @@
 //! to F107, F109 and F110.
 
 use serde_json::{Value, json};
+use windlass_sim_common::world::graph::{ordinal, parse};
+use windlass_sim_common::world::shape::ClusterShape;
+use windlass_sim_common::world::shape::hosted::{
+    HostedPlatform, HostedShape, VolumeReach, managed, target,
+};
+use windlass_sim_common::world::shape::hosted_backup::{
+    BackupFault, BackupShape, HypershiftPlugin,
+};
+use windlass_sim_hosted::ClusterKey;
 
 use super::hosted::inside;
 use super::{Hazard, no_faults, overlay};
-use crate::hosted::ClusterKey;
-use crate::hosted::backup::{BackupFault, BackupShape, HypershiftPlugin};
-use crate::hosted::shape::{HostedPlatform, HostedShape, VolumeReach, managed, target};
-use crate::world::graph::{ordinal, parse};
-use crate::world::shape::ClusterShape;
 
 pub(super) const ALL: &[Hazard] = &[
     Hazard {

@@ -1,9 +1,10 @@
 //! Hazards of a hosted cluster's etcd.
 
+use windlass_sim_common::world::shape::ClusterShape;
+use windlass_sim_common::world::shape::hosted::target;
+use windlass_sim_common::world::shape::hosted_etcd::{EtcdShape, EtcdState};
+
 use super::{Hazard, no_faults};
-use crate::hosted::etcd::{EtcdShape, EtcdState};
-use crate::hosted::shape::target;
-use crate::world::shape::ClusterShape;
 
 pub(super) const ALL: &[Hazard] = &[
     Hazard {

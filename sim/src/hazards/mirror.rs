@@ -1,12 +1,12 @@
 //! Hazards of a disconnected cluster's mirror: F126 to F131.
 
 use serde_json::json;
+use windlass_sim_common::releases::{MIRROR_RELEASES, Pruned, RELEASES};
+use windlass_sim_common::scenario::{Scenario, When, WorldFault};
+use windlass_sim_common::world::graph::{ordinal, parse};
+use windlass_sim_common::world::shape::ClusterShape;
 
 use super::{Hazard, no_faults, of, on, overlay};
-use crate::registry::{MIRROR_RELEASES, Pruned, RELEASES};
-use crate::scenario::{Scenario, When, WorldFault};
-use crate::world::graph::{ordinal, parse};
-use crate::world::shape::ClusterShape;
 
 pub(super) const ALL: &[Hazard] = &[
     Hazard {

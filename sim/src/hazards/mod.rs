@@ -2,7 +2,6 @@
 //! reproduces each.
 
 mod around;
-mod central;
 mod faults;
 mod hosted;
 mod hosted_backup;
@@ -11,15 +10,15 @@ mod mirror;
 mod network;
 mod nodes;
 mod operators;
+mod ovn_central;
 mod silent;
-mod updates;
+mod update;
 
 pub use faults::Faults;
 
 use serde_json::{Value, json};
-
-use crate::scenario::{Scenario, When, WorldFault};
-use crate::world::shape::ClusterShape;
+use windlass_sim_common::scenario::{Scenario, When, WorldFault};
+use windlass_sim_common::world::shape::ClusterShape;
 
 /// One failure mode, reproduced in a simulated cluster.
 #[derive(Clone, Copy, Debug)]
@@ -35,7 +34,7 @@ pub struct Hazard {
 }
 
 /// All hazards that a preflight or watchdog can detect, by number.
-pub const ALL: &[&[Hazard]] = &[nodes::ALL, updates::ALL];
+pub const ALL: &[&[Hazard]] = &[nodes::ALL, update::ALL];
 
 /// The remaining numbers, each with why no preflight or watchdog can detect it.
 pub const UNSEEN: [(u8, &str); 4] = [
@@ -65,7 +64,7 @@ pub const UNSEEN: [(u8, &str); 4] = [
 pub const AROUND_UPDATES: &[Hazard] = around::ALL;
 
 /// Kube-OVN hazards, by number. Each switches the cluster to Kube-OVN.
-pub const KUBE_OVN: &[Hazard] = central::ALL;
+pub const KUBE_OVN: &[Hazard] = ovn_central::ALL;
 
 /// Simulated network migration hazards, by number. Each switches the cluster to OpenShift SDN.
 pub const NETWORK: &[Hazard] = network::ALL;

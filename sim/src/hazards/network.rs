@@ -1,11 +1,11 @@
 //! Network migration hazards: F36 to F49.
 
 use serde_json::json;
+use windlass_sim_common::scenario::{When, WorldFault};
+use windlass_sim_common::world::shape::{ClusterShape, NetworkPlugin};
+use windlass_sim_network::LOST;
 
 use super::{Hazard, no_faults, of, overlay};
-use crate::scenario::{When, WorldFault};
-use crate::world::egress::LOST;
-use crate::world::shape::{ClusterShape, NetworkPlugin};
 
 pub(super) const ALL: &[Hazard] = &[
     Hazard {

@@ -1,11 +1,11 @@
 //! Hazards of node rollouts: F1 to F18.
 
 use serde_json::json;
+use windlass_sim_common::scenario::{Pressure, When, WorldFault};
+use windlass_sim_common::world::pools::mco;
+use windlass_sim_common::world::shape::ClusterShape;
 
 use super::{Hazard, as_usual, no_faults, of, on, overlay, overlay_node};
-use crate::scenario::{Pressure, When, WorldFault};
-use crate::world::pools::mco;
-use crate::world::shape::ClusterShape;
 
 pub(super) const ALL: &[Hazard] = &[
     Hazard {
@@ -270,14 +270,14 @@ fn config_gone(shape: &mut ClusterShape) {
 
 fn rhel_worker(shape: &mut ClusterShape) {
     let mut node = json!({});
-    crate::world::rhel::install(&mut node);
+    windlass_sim_common::world::rhel::install(&mut node);
     overlay_node(shape, "worker/1", node);
 }
 
 fn two_pools(shape: &mut ClusterShape) {
     shape
         .pools
-        .push(crate::world::shape::PoolShape::new("gpu", 1));
+        .push(windlass_sim_common::world::shape::PoolShape::new("gpu", 1));
     // One of the new pool's nodes carries the label of another custom pool, too.
     let other = shape
         .pools
@@ -287,7 +287,9 @@ fn two_pools(shape: &mut ClusterShape) {
     let other = other.unwrap_or_else(|| {
         shape
             .pools
-            .push(crate::world::shape::PoolShape::new("infra", 0));
+            .push(windlass_sim_common::world::shape::PoolShape::new(
+                "infra", 0,
+            ));
         "infra".to_owned()
     });
     overlay_node(

@@ -1,7 +1,8 @@
 //! Hazards of the operators that OLM manages: F112 to F125.
 
+use windlass_sim_common::world::shape::OlmTrouble;
+
 use super::{Hazard, no_faults};
-use crate::world::shape::OlmTrouble;
 
 macro_rules! hazards {
     ($($number:literal $trouble:ident $title:literal,)*) => {

@@ -1,10 +1,10 @@
 //! Failures that the usual status hides: F132 to F135.
 
 use serde_json::json;
+use windlass_sim_common::scenario::{PayloadFailure, When, WorldFault};
+use windlass_sim_common::world::shape::{ClusterShape, NetworkPlugin};
 
 use super::{Hazard, as_usual, no_faults, of, overlay};
-use crate::scenario::{PayloadFailure, When, WorldFault};
-use crate::world::shape::{ClusterShape, NetworkPlugin};
 
 pub(super) const ALL: &[Hazard] = &[
     Hazard {

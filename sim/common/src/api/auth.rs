@@ -1,0 +1,63 @@
+//! Bearer tokens.
+
+use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
+
+use http::{HeaderMap, header};
+
+use super::request::header_text;
+use crate::store::ApiError;
+
+/// Admits all in-memory clients, and HTTP clients with the token.
+#[derive(Debug, Default)]
+pub struct Authenticator(Mutex<Option<AcceptedToken>>);
+
+#[derive(Debug)]
+struct AcceptedToken {
+    current: String,
+    /// Where a new login is written.
+    file: PathBuf,
+}
+
+impl Authenticator {
+    /// Requires this token from now on; a new one in `file` replaces it.
+    pub fn require(&self, token: String, file: PathBuf) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(AcceptedToken {
+            current: token,
+            file,
+        });
+    }
+
+    /// Whether a request comes from the login. Until the cluster is served, that has no token.
+    pub(crate) fn is_login(&self, headers: &HeaderMap) -> bool {
+        let auth = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if auth.is_none() {
+            return !headers.contains_key(header::AUTHORIZATION);
+        }
+        drop(auth);
+        self.check(headers, false).is_ok()
+    }
+
+    /// Refuses a request without a valid token. When the login has `expired`, only a token that was
+    /// written since is valid.
+    pub(crate) fn check(&self, headers: &HeaderMap, expired: bool) -> Result<(), ApiError> {
+        let auth = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(token) = auth.as_ref() else {
+            return if expired { Err(unauthorized()) } else { Ok(()) };
+        };
+        let given = header_text(headers, header::AUTHORIZATION);
+        let given = given.strip_prefix("Bearer ").unwrap_or_default();
+        if given == token.current && !expired {
+            return Ok(());
+        }
+        let written = std::fs::read_to_string(&token.file).unwrap_or_default();
+        let renewed = !written.trim().is_empty()
+            && written.trim() != token.current
+            && given == written.trim();
+        if renewed { Ok(()) } else { Err(unauthorized()) }
+    }
+}
+
+fn unauthorized() -> ApiError {
+    ApiError::new(401, "Unauthorized", "Unauthorized")
+}

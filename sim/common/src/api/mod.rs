@@ -1,0 +1,48 @@
+//! The Kubernetes API, served from the store.
+
+mod accept;
+mod alertmanager;
+mod auth;
+mod body;
+mod defaults;
+mod discovery;
+mod eviction;
+mod exec;
+mod field_type;
+mod hosts;
+mod in_memory;
+mod incoming;
+mod jobs;
+mod openapi;
+mod outside;
+mod patch;
+mod prometheus;
+mod protobuf;
+mod query;
+mod read;
+mod refusal;
+mod reply;
+mod request;
+mod review;
+mod routes;
+mod scale;
+mod schema;
+mod selector;
+mod service;
+mod table;
+mod token;
+mod unknown;
+mod uptime;
+mod validate;
+mod watch;
+mod write;
+
+pub use body::ResponseBody;
+pub use eviction::BudgetAllowance;
+pub use eviction::evict_pod;
+pub use prometheus::PROMETHEUS_PATH;
+pub use request::Verb;
+pub use selector::Selector;
+pub use service::{ApiService, ConnectionLost, HOSTED_PATH, UPDATE_SERVICE_PATH};
+pub use validate::object as check_object;
+pub use write::empty_namespace;

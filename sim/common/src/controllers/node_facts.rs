@@ -1,0 +1,69 @@
+//! Frequently used node properties, parsed once per node change instead of on every use.
+
+use serde_json::Value;
+
+use crate::world::json::{annotation, cordoned, label, name, node_ready, text};
+use crate::world::nodes::kubelet_minor;
+use crate::world::pools::{WAITING_TAINT, mco};
+
+/// The fields used to count, compare and sort nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a question about the node by itself"
+)]
+pub struct NodeFacts {
+    pub name: String,
+    /// The order in which a pool updates its nodes: by zone, those without one last, then by age.
+    pub turn: (bool, String, String),
+    /// The minor version of its kubelet.
+    pub kubelet: Option<u64>,
+    pub is_master: bool,
+    pub is_arbiter: bool,
+    pub ready: bool,
+    pub cordoned: bool,
+    pub has_waiting_taint: bool,
+    /// Whether its machine-config daemon is idle.
+    pub done: bool,
+    /// The machine-config daemon's error, if degraded.
+    pub failure: Option<String>,
+    pub current_config: String,
+    pub desired_config: String,
+    pub desired_image: String,
+}
+
+impl NodeFacts {
+    pub fn read(node: &Value) -> Self {
+        let annotated = |key: &str| annotation(node, &mco(key));
+        let is = |role: &str| label(node, &format!("node-role.kubernetes.io/{role}")).is_some();
+        let same = |one: &str, other: &str| annotated(one) == annotated(other);
+        let zone = label(node, "topology.kubernetes.io/zone");
+        let mut taints = node["spec"]["taints"].as_array().into_iter().flatten();
+        Self {
+            name: name(node).to_owned(),
+            turn: (
+                zone.is_none(),
+                zone.unwrap_or_default().to_owned(),
+                text(node, "/metadata/creationTimestamp").to_owned(),
+            ),
+            kubelet: kubelet_minor(node),
+            is_master: is("master"),
+            is_arbiter: is("arbiter"),
+            ready: node_ready(node),
+            cordoned: cordoned(node),
+            has_waiting_taint: taints.any(|taint| taint["key"] == WAITING_TAINT),
+            done: annotated("state") == "Done"
+                && same("currentConfig", "desiredConfig")
+                && same("currentImage", "desiredImage"),
+            failure: (annotated("state") == "Degraded").then(|| annotated("reason").to_owned()),
+            current_config: annotated("currentConfig").to_owned(),
+            desired_config: annotated("desiredConfig").to_owned(),
+            desired_image: annotated("desiredImage").to_owned(),
+        }
+    }
+
+    /// Whether it is schedulable and not being updated.
+    pub fn is_available(&self) -> bool {
+        self.ready && !self.cordoned && self.done
+    }
+}

@@ -1,0 +1,119 @@
+//! Recent changes in order, for resuming watches and point-in-time lists.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::ResourceType;
+
+/// One write that changed something.
+#[derive(Clone, Debug)]
+pub struct StoreChange {
+    /// The resulting resourceVersion.
+    pub revision: u64,
+    pub resource: ResourceType,
+    pub kind: ChangeKind,
+    /// The object after the change; for a removal its last state, with the removal's
+    /// resourceVersion.
+    pub object: Arc<Value>,
+    /// The object before the change, unless it was created.
+    pub previous: Option<Arc<Value>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChangeKind {
+    Added,
+    Modified,
+    Deleted,
+}
+
+/// The newest changes. Revisions have no gaps, so a revision is an index.
+#[derive(Debug)]
+pub(super) struct ChangeLog {
+    changes: VecDeque<Arc<StoreChange>>,
+    revision: u64,
+    keep: usize,
+}
+
+/// The requested revision has been compacted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Compacted {
+    /// The oldest revision a reader can resume from.
+    pub(super) oldest: u64,
+}
+
+impl ChangeLog {
+    pub(super) fn new(keep: usize) -> Self {
+        // "0" means "any version" to clients, so an empty cluster is at 1.
+        Self {
+            changes: VecDeque::new(),
+            revision: 1,
+            keep,
+        }
+    }
+
+    pub(super) fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    pub(super) fn push(&mut self, change: StoreChange) {
+        assert_eq!(change.revision, self.revision + 1, "revisions have no gaps");
+        self.revision = change.revision;
+        self.changes.push_back(Arc::new(change));
+        self.compact_to(self.keep);
+    }
+
+    pub(super) fn keep(&mut self, keep: usize) {
+        self.keep = keep;
+        self.compact_to(keep);
+    }
+
+    pub(super) fn compact_to(&mut self, keep: usize) {
+        let surplus = self.changes.len().saturating_sub(keep);
+        self.changes.drain(..surplus);
+    }
+
+    /// Changes after `revision`, oldest first.
+    pub(super) fn since(
+        &self,
+        revision: u64,
+    ) -> Result<impl DoubleEndedIterator<Item = &Arc<StoreChange>>, Compacted> {
+        let oldest = self.revision - self.changes.len() as u64;
+        let skip = revision.checked_sub(oldest).ok_or(Compacted { oldest })?;
+        Ok(self
+            .changes
+            .iter()
+            .skip(usize::try_from(skip).unwrap_or(usize::MAX)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::resources::NODES;
+
+    #[test]
+    fn readers_resume_until_the_log_is_compacted() {
+        let mut log = ChangeLog::new(3);
+        for revision in 2..=6 {
+            let object = Arc::new(Value::Null);
+            log.push(StoreChange {
+                revision,
+                resource: NODES,
+                kind: ChangeKind::Added,
+                object,
+                previous: None,
+            });
+        }
+        let read = |from| {
+            log.since(from)
+                .map(|changes| changes.map(|c| c.revision).collect::<Vec<_>>())
+        };
+        assert_eq!(read(2), Err(Compacted { oldest: 3 }));
+        assert_eq!(read(3), Ok(vec![4, 5, 6]));
+        assert_eq!(read(5), Ok(vec![6]));
+        assert_eq!(read(6), Ok(vec![]));
+        assert_eq!(read(99), Ok(vec![]));
+    }
+}

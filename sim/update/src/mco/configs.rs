@@ -1,0 +1,102 @@
+//! Rendered configs that nodes reference: whether they exist, and what switching between them
+//! requires.
+
+use serde_json::Value;
+use windlass_sim_common::controllers::ReconcileContext;
+use windlass_sim_common::releases::rules::RegistriesConf;
+use windlass_sim_common::store::Preconditions;
+use windlass_sim_common::store::resources::{MACHINECONFIGS, NODES};
+use windlass_sim_common::world::json::{annotate, annotation, name};
+use windlass_sim_common::world::placement::is_windows;
+use windlass_sim_common::world::pools::mco;
+
+/// Suffix of a node's error for a missing config.
+const NOT_FOUND: &str = "not found";
+
+/// The action a node needs to switch configs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum ConfigChange {
+    /// Only the name changes; the contents are identical.
+    Rename,
+    /// Only the mirror rules change, so CRI-O is reloaded.
+    Reload { drains: bool },
+    /// Rewrite the OS and reboot.
+    Reboot,
+    /// Impossible: this config is missing.
+    Missing(String),
+}
+
+/// The action that takes a node from its current config to `target`.
+pub(super) fn change_on(cx: &ReconcileContext<'_>, node: &str, target: &str) -> ConfigChange {
+    let node = cx.informer.nodes.get(node);
+    let current = node.map_or("", |node| annotation(node, &mco("currentConfig")));
+    let config = |name: &str| {
+        cx.store
+            .get(&MACHINECONFIGS, None, name)
+            .ok_or_else(|| name.to_owned())
+    };
+    match (config(current), config(target)) {
+        (Err(missing), _) | (_, Err(missing)) => ConfigChange::Missing(missing),
+        (Ok(old), Ok(new)) if old["spec"] == new["spec"] => ConfigChange::Rename,
+        (Ok(old), Ok(new)) if RegistriesConf::is_only_change(&old, &new) => {
+            let drains =
+                RegistriesConf::of_config(&old).drains_for(&RegistriesConf::of_config(&new));
+            ConfigChange::Reload { drains }
+        }
+        (Ok(_), Ok(_)) => ConfigChange::Reboot,
+    }
+}
+
+/// A node's error for a missing config.
+pub(super) fn not_found(config: &str) -> String {
+    format!("machineconfig.machineconfiguration.openshift.io \"{config}\" {NOT_FOUND}")
+}
+
+/// Garbage-collects a deleted pool's rendered configs.
+pub(super) fn collect(cx: &ReconcileContext<'_>, pool_uid: &Value) {
+    delete_where(cx, |mc| {
+        mc.pointer("/metadata/ownerReferences/0/uid") == Some(pool_uid)
+    });
+}
+
+pub(super) fn delete_where(cx: &ReconcileContext<'_>, goes: impl Fn(&Value) -> bool) {
+    for config in cx.store.list(&MACHINECONFIGS).iter().filter(|mc| goes(mc)) {
+        if cx
+            .store
+            .delete(
+                &MACHINECONFIGS,
+                None,
+                name(config),
+                &Preconditions::default(),
+            )
+            .is_err()
+        {
+            tracing::debug!(config = name(config), "a machine config was already gone");
+        }
+    }
+}
+
+/// Flags nodes whose configs are missing, and recovers those whose configs are back.
+pub(super) fn check_node_configs(cx: &ReconcileContext<'_>) {
+    for (node, object) in cx
+        .informer
+        .nodes
+        .iter()
+        .filter(|(_, object)| !is_windows(object))
+    {
+        let named = ["currentConfig", "desiredConfig"].map(|key| annotation(object, &mco(key)));
+        let missing = named
+            .into_iter()
+            .find(|config| cx.store.get(&MACHINECONFIGS, None, config).is_none());
+        let is_missing = annotation(object, &mco("reason")).ends_with(NOT_FOUND);
+        let (state, reason) = match missing {
+            Some(config) => ("Degraded", not_found(config)),
+            None if is_missing => ("Done", String::new()),
+            None => continue,
+        };
+        cx.modify(&NODES, None, node, |n| {
+            annotate(n, &mco("state"), state);
+            annotate(n, &mco("reason"), &reason);
+        });
+    }
+}

@@ -1,0 +1,114 @@
+//! Pool membership of nodes, and the pools affected by node changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use windlass_sim_common::clock::rfc3339;
+use windlass_sim_common::controllers::ReconcileContext;
+use windlass_sim_common::store::resources::EVENTS;
+use windlass_sim_common::world::json::name;
+
+use super::pool::{pool_of, pools_selecting};
+
+/// Cached pool membership.
+#[derive(Debug, Default)]
+pub(super) struct PoolAssignments {
+    /// Each node's pool at the last sync; `None` before the first.
+    homes: Option<BTreeMap<String, String>>,
+    /// Nodes that two pools claim.
+    disputed: BTreeSet<String>,
+}
+
+impl PoolAssignments {
+    /// Records node moves and returns their old and new pools. `reshaped` means the pools
+    /// themselves changed.
+    pub(super) fn follow(
+        &mut self,
+        cx: &ReconcileContext<'_>,
+        pools: &[Arc<Value>],
+        reshaped: bool,
+    ) -> BTreeSet<String> {
+        let primed = self.homes.is_some();
+        let homes = self.homes.get_or_insert_default();
+        let mut touched = BTreeSet::new();
+        let all = reshaped
+            .then(|| cx.informer.nodes.keys())
+            .into_iter()
+            .flatten();
+        for node in cx.change_set.nodes.iter().chain(all) {
+            let object = cx.informer.nodes.get(node);
+            let home = object.and_then(|o| pool_of(pools, o)).map(str::to_owned);
+            let before = match &home {
+                Some(pool) => homes.insert(node.clone(), pool.clone()),
+                None => homes.remove(node),
+            };
+            match object.map(|o| (o, custom_pools(pools, o))) {
+                Some((object, claims @ 2..)) if home.is_none() => {
+                    if self.disputed.insert(node.clone()) {
+                        warn(cx, node, object, claims);
+                    }
+                }
+                _ => _ = self.disputed.remove(node),
+            }
+            if cx.change_set.nodes.contains(node) || (primed && home != before) {
+                touched.extend(home.into_iter().chain(before));
+            }
+        }
+        if !primed {
+            touched.extend(
+                pools
+                    .iter()
+                    .filter(|p| !counts(p, homes))
+                    .map(|p| name(p).to_owned()),
+            );
+        }
+        touched
+    }
+
+    /// The nodes of a pool by name.
+    pub(super) fn nodes_of<'a>(&'a self, pool: &'a str) -> impl Iterator<Item = &'a str> {
+        let homes = self.homes.iter().flatten();
+        homes
+            .filter(move |(_, home)| *home == pool)
+            .map(|(node, _)| node.as_str())
+    }
+}
+
+/// Whether a pool's status matches its actual node count.
+fn counts(pool: &Value, homes: &BTreeMap<String, String>) -> bool {
+    let members = homes.values().filter(|home| *home == name(pool)).count();
+    pool["status"]["machineCount"].as_u64() == u64::try_from(members).ok()
+}
+
+fn custom_pools(pools: &[Arc<Value>], node: &Value) -> usize {
+    pools_selecting(pools, node)
+        .into_iter()
+        .filter(|p| *p != "worker")
+        .count()
+}
+
+/// Emits an event for a node that has no pool because several claim it.
+fn warn(cx: &ReconcileContext<'_>, node: &str, object: &Value, claims: usize) {
+    let at = rfc3339(cx.now);
+    let involved = json!({
+        "apiVersion": "v1",
+        "kind": "Node",
+        "name": node,
+        "uid": object["metadata"]["uid"],
+    });
+    cx.create(
+        &EVENTS,
+        json!({
+            "metadata": { "generateName": format!("{node}."), "namespace": "default" },
+            "involvedObject": involved,
+            "type": "Warning",
+            "reason": "FailedToFindPool",
+            "count": 1,
+            "firstTimestamp": at,
+            "lastTimestamp": at,
+            "message": format!("node {node} belongs to {claims} custom roles, cannot proceed with this Node"),
+            "source": { "component": "machineconfigcontroller-nodecontroller" },
+        }),
+    );
+}

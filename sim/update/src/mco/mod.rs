@@ -1,0 +1,491 @@
+//! The machine-config operator: renders pools, and takes their nodes through drain, new image,
+//! reboot.
+
+mod configs;
+mod drain;
+mod generator;
+mod image;
+mod membership;
+mod operator;
+mod pinned;
+mod playbook;
+mod pool;
+mod registries;
+mod settings;
+mod sync;
+mod tickets;
+mod update;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use chrono::{DateTime, Utc};
+use serde_json::{Value, json};
+use windlass_sim_common::controllers::hosts::{add_taint, remove_taints};
+use windlass_sim_common::controllers::informer::ChangeSet;
+use windlass_sim_common::controllers::ledger::PoolLoad;
+use windlass_sim_common::controllers::node_facts::NodeFacts;
+use windlass_sim_common::controllers::systems::{find_release, system_of};
+use windlass_sim_common::controllers::{Controller, ReconcileContext, earlier};
+use windlass_sim_common::releases::rules::RULES;
+use windlass_sim_common::rng::Rng;
+use windlass_sim_common::store::resources::{
+    CLUSTEROPERATORS, CONFIGMAPS, MACHINECONFIGPOOLS, MACHINECONFIGS, MACHINEOSCONFIGS,
+    NETWORKS_CONFIG, NODES, PROXIES,
+};
+use windlass_sim_common::world::config::MCO_IMAGES;
+use windlass_sim_common::world::graph::Release;
+use windlass_sim_common::world::json::{
+    ConditionValue, annotate, annotation, name, set_condition, text,
+};
+use windlass_sim_common::world::network::{CLUSTER, Network, NodeNetworkConfig};
+use windlass_sim_common::world::pools::{
+    CERTIFICATES_SINCE, WAITING_TAINT, mco, spell_out_conditions,
+};
+use windlass_sim_common::world::render::{
+    GENERATED_BY, configuration, controller_version, rendered_object, selected,
+};
+
+use configs::ConfigChange;
+use generator::{Generator, is_outdated};
+use image::Image;
+use membership::PoolAssignments;
+use sync::{Choice, SYNC_DELAY, Step, Steps};
+use tickets::Refusal;
+use update::NodeUpdate;
+
+pub use pinned::PinnedImages;
+pub use playbook::Playbooks;
+
+/// Seconds that a pool's status stays stale (green) after a new config is rendered.
+const STALE_SECONDS: std::ops::Range<u64> = 10..60;
+
+pub struct Mco {
+    rng: Rng,
+    pools: BTreeMap<String, PoolSync>,
+    membership: PoolAssignments,
+    generator: Generator,
+    rolling: operator::Rolling,
+    /// Nodes that are being updated.
+    updates: BTreeMap<String, NodeUpdate>,
+    /// The first `status.noProxy` of the Proxy, which counts as part of the templates.
+    installed_no_proxy: String,
+}
+
+/// The operator's per-pool state.
+#[derive(Default)]
+struct PoolSync {
+    uid: Value,
+    /// The last observed `spec.machineConfigSelector` and `spec.nodeSelector`.
+    selectors: [Value; 2],
+    /// The pool's latest rendered config, as seen by the node controller.
+    target: String,
+    /// The last observed generation.
+    generation: Value,
+    /// When the next config is rendered.
+    render_at: Option<DateTime<Utc>>,
+    /// When the next sync begins, unless one is still under way.
+    sync_at: Option<DateTime<Utc>>,
+    steps: Steps,
+    /// Set if the last sync was refused a node.
+    refusal: Option<Refusal>,
+}
+
+impl PoolSync {
+    /// When a sync takes its next step, or else begins.
+    fn sync_due(&self) -> Option<DateTime<Utc>> {
+        let retry_at = self.refusal.as_ref().and_then(Refusal::retry_at);
+        self.steps.due().or(earlier(self.sync_at, retry_at))
+    }
+}
+
+impl Mco {
+    pub fn new(rng: Rng) -> Self {
+        Self {
+            generator: Generator::new(rng.fork("generator")),
+            rng,
+            pools: BTreeMap::new(),
+            membership: PoolAssignments::default(),
+            rolling: operator::Rolling::default(),
+            updates: BTreeMap::new(),
+            installed_no_proxy: String::new(),
+        }
+    }
+}
+
+impl Controller for Mco {
+    fn name(&self) -> &'static str {
+        "mco"
+    }
+
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        let tables = [
+            &MACHINECONFIGPOOLS,
+            &MACHINECONFIGS,
+            &MACHINEOSCONFIGS,
+            &PROXIES,
+            &CONFIGMAPS,
+            &CLUSTEROPERATORS,
+            &NETWORKS_CONFIG,
+        ];
+        let mut tables = tables.into_iter().chain(RULES.map(|(kind, _)| kind));
+        let is_refused = self.pools.values().any(|pool| pool.refusal.is_some());
+        !change_set.nodes.is_empty()
+            || tables.any(|r| change_set.of(r))
+            || settings::have_changed(change_set)
+            || is_refused && tickets::may_have_changed(change_set)
+    }
+
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        let release = release(cx);
+        let pools = cx.store.list(&MACHINECONFIGPOOLS);
+        let reshaped = self.forget_deleted(cx, &pools) | self.track_new_pools(&pools);
+        registries::sync(cx, &release);
+        let reconfigured = reshaped || settings::have_changed(cx.change_set);
+        if reconfigured || cx.change_set.of(&MACHINECONFIGPOOLS) {
+            settings::report(cx, &pools);
+        }
+        let recovered = self.generator.step(cx, &pools, &release);
+        if [&MACHINECONFIGS, &CONFIGMAPS, &NETWORKS_CONFIG, &PROXIES]
+            .iter()
+            .any(|r| cx.change_set.of(r))
+            || reconfigured
+            || recovered
+        {
+            self.plan_renders(cx, &pools, &release);
+            configs::check_node_configs(cx);
+        }
+        self.render_due(cx, &pools, &release);
+        let touched = self.membership.follow(cx, &pools, reshaped);
+        for pool in &pools {
+            self.queue_sync(cx, pool, &touched);
+            self.sync(cx, name(pool), &release);
+        }
+        self.step_updates(cx);
+        let timeout = operator::report(cx, &release, &mut self.rolling);
+        let due = earlier(timeout, self.generator.due());
+        let pools = self.pools.values().fold(due, |due, p| {
+            earlier(due, earlier(p.render_at, p.sync_due()))
+        });
+        self.updates
+            .values()
+            .fold(pools, |due, u| earlier(due, u.due()))
+    }
+}
+
+/// The release whose templates the operator renders from.
+fn release(cx: &ReconcileContext<'_>) -> Release {
+    let images = cx.store.get(&CONFIGMAPS, Some(MCO_IMAGES.0), MCO_IMAGES.1);
+    let version = images
+        .as_ref()
+        .map_or("", |m| text(m, "/data/releaseVersion"));
+    find_release(cx, version)
+}
+
+fn selectors(pool: &Value) -> [Value; 2] {
+    ["machineConfigSelector", "nodeSelector"].map(|key| pool["spec"][key].clone())
+}
+
+impl Mco {
+    /// Drops deleted pools and their rendered configs; returns whether there were any.
+    fn forget_deleted(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>]) -> bool {
+        let lives = |state: &PoolSync| pools.iter().any(|p| p["metadata"]["uid"] == state.uid);
+        let gone: Vec<Value> = self
+            .pools
+            .values()
+            .filter(|s| !lives(s))
+            .map(|s| s.uid.clone())
+            .collect();
+        self.pools.retain(|_, state| !gone.contains(&state.uid));
+        for uid in &gone {
+            configs::collect(cx, uid);
+        }
+        !gone.is_empty()
+    }
+
+    /// Records new pools and changed selectors; returns whether there were any.
+    fn track_new_pools(&mut self, pools: &[Arc<Value>]) -> bool {
+        let mut met = false;
+        for pool in pools {
+            let state = self.pools.entry(name(pool).to_owned()).or_default();
+            let selectors = selectors(pool);
+            if state.uid != pool["metadata"]["uid"] {
+                state.uid = pool["metadata"]["uid"].clone();
+                state.generation = pool["status"]["observedGeneration"].clone();
+                text(pool, "/spec/configuration/name").clone_into(&mut state.target);
+            } else if state.selectors == selectors {
+                continue;
+            }
+            state.selectors = selectors;
+            met = true;
+        }
+        met
+    }
+
+    fn network(&mut self, cx: &ReconcileContext<'_>) -> NodeNetworkConfig {
+        let mut network = Network::read(cx.store).rendered();
+        let proxy = cx.store.get(&PROXIES, None, CLUSTER).unwrap_or_default();
+        let no_proxy = text(&proxy, "/status/noProxy");
+        if self.installed_no_proxy.is_empty() {
+            no_proxy.clone_into(&mut self.installed_no_proxy);
+        } else if self.installed_no_proxy != no_proxy {
+            network.no_proxy = Some(blake3::hash(no_proxy.as_bytes()));
+        }
+        network
+    }
+
+    /// Detects pools whose sources or templates changed.
+    fn plan_renders(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: &Release) {
+        let configs = cx.store.list(&MACHINECONFIGS);
+        let network = self.network(cx);
+        for pool in pools {
+            let sources = selected(
+                &pool["spec"]["machineConfigSelector"],
+                configs.iter().map(|mc| &**mc),
+            );
+            let Some(state) = self.pools.get_mut(name(pool)) else {
+                continue;
+            };
+            if settings::hold_up(cx, pool, release) {
+                state.render_at = None;
+                continue;
+            }
+            let failure = render_failure(&sources, release);
+            show_render(cx, pool, failure.as_deref(), self.generator.is_recovering());
+            if failure.is_some() {
+                state.render_at = None;
+                continue;
+            }
+            let rendered = rendered_object(name(pool), &sources, release, network);
+            if configuration(&rendered, &sources) == pool["spec"]["configuration"] {
+                state.render_at = None;
+            } else if state.render_at.is_none() {
+                state.render_at = Some(cx.in_seconds(self.rng.range(5..20)));
+            }
+        }
+    }
+
+    /// Renders configs, even for paused pools, whose nodes then wait.
+    fn render_due(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: &Release) {
+        let network = self.network(cx);
+        for pool in pools {
+            let Some(state) = self.pools.get_mut(name(pool)) else {
+                continue;
+            };
+            if state.render_at.take_if(|at| *at <= cx.now).is_none() {
+                continue;
+            }
+            let configs = cx.store.list(&MACHINECONFIGS);
+            let sources = selected(
+                &pool["spec"]["machineConfigSelector"],
+                configs.iter().map(|mc| &**mc),
+            );
+            let mut rendered = rendered_object(name(pool), &sources, release, network);
+            rendered["metadata"]["ownerReferences"] = json!([{
+                "apiVersion": "machineconfiguration.openshift.io/v1",
+                "kind": "MachineConfigPool",
+                "name": name(pool),
+                "uid": pool["metadata"]["uid"],
+                "controller": true,
+                "blockOwnerDeletion": true,
+            }]);
+            let spec = configuration(&rendered, &sources);
+            cx.create(&MACHINECONFIGS, rendered);
+            cx.modify(&MACHINECONFIGPOOLS, None, name(pool), |p| {
+                p["spec"]["configuration"] = spec;
+            });
+        }
+    }
+
+    /// Schedules a pool's sync if the pool or one of its nodes has changed.
+    fn queue_sync(&mut self, cx: &ReconcileContext<'_>, pool: &Value, touched: &BTreeSet<String>) {
+        let Some(state) = self.pools.get_mut(name(pool)) else {
+            return;
+        };
+        let target = text(pool, "/spec/configuration/name");
+        if state.target != target {
+            // A pool that never had a config has no stale status.
+            state.sync_at = Some(if state.target.is_empty() {
+                cx.now + SYNC_DELAY
+            } else {
+                cx.in_seconds(self.rng.range(STALE_SECONDS))
+            });
+            target.clone_into(&mut state.target);
+        }
+        // A pool's image also depends on other objects.
+        let reimaged = cx.change_set.of(&MACHINEOSCONFIGS);
+        let respecified = state.generation != pool["metadata"]["generation"];
+        if respecified || reimaged || touched.contains(name(pool)) {
+            state.generation = pool["metadata"]["generation"].clone();
+            state.sync_at.get_or_insert(cx.now + SYNC_DELAY);
+        }
+        if let Some(refusal) = &mut state.refusal {
+            if tickets::may_have_changed(cx.change_set) {
+                refusal.schedule_retry(cx.now);
+            }
+            // A write to the metadata changes no generation, but also cuts the back-off short.
+            let mut written = cx.change_set.keys(&MACHINECONFIGPOOLS);
+            if written.any(|(_, written)| written == name(pool)) {
+                state.sync_at.get_or_insert(cx.now + SYNC_DELAY);
+            }
+        }
+    }
+
+    /// Begins a pool's sync if it is due, and takes the steps that are.
+    fn sync(&mut self, cx: &ReconcileContext<'_>, pool_name: &str, release: &Release) {
+        let Some(state) = self.pools.get_mut(pool_name) else {
+            return;
+        };
+        let begins = state.steps.due().is_none() && state.sync_due().is_some_and(|at| at <= cx.now);
+        if begins {
+            state.sync_at.take_if(|at| *at <= cx.now);
+            state.refusal = None;
+        }
+        let mut steps = std::mem::take(&mut state.steps);
+        let mut refusal = state.refusal.take();
+        if begins
+            && let Some(pool) = cx.store.get(&MACHINECONFIGPOOLS, None, pool_name)
+            && !text(&pool, "/spec/configuration/name").is_empty()
+        {
+            let nodes: Vec<_> = self.nodes_of(cx, pool_name).map(Arc::as_ref).collect();
+            let is_busy = |node: &str| self.updates.contains_key(node);
+            steps = Steps::plan(&pool, &nodes, &Image::of_pool(cx, &pool), is_busy, cx.now);
+        }
+        while let Some(step) = steps.take_due(cx.now) {
+            match step {
+                Step::Taint(nodes) => set_taints(cx, &nodes),
+                Step::Choose(choice) if tickets::refuses(cx, &choice) => {
+                    steps.stop_choosing(cx.now);
+                    refusal = Some(Refusal::new(cx.now));
+                }
+                Step::Choose(choice) => self.begin(cx, pool_name, choice),
+                Step::Count => {
+                    let nodes = self.nodes_of(cx, pool_name).cloned().collect();
+                    steps = Steps::report(nodes, release.ordinal(), cx.now);
+                }
+                Step::Report(nodes) => report(cx, pool_name, &nodes, release),
+            }
+        }
+        if let Some(state) = self.pools.get_mut(pool_name) {
+            state.steps = steps;
+            state.refusal = refusal;
+        }
+    }
+
+    fn nodes_of<'a>(
+        &'a self,
+        cx: &'a ReconcileContext<'_>,
+        pool: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<NodeFacts>> {
+        let names = self.membership.nodes_of(pool);
+        names.filter_map(|node| cx.informer.facts.get(node))
+    }
+
+    fn begin(&mut self, cx: &ReconcileContext<'_>, pool: &str, choice: Choice) {
+        // The node may have moved to another pool, which was quicker.
+        if self.updates.contains_key(&choice.node) {
+            return;
+        }
+        let rendered = cx.store.get(&MACHINECONFIGS, None, &choice.target);
+        let system = system_of(cx, rendered.as_deref().unwrap_or(&Value::Null));
+        let change = configs::change_on(cx, &choice.node, &choice.target);
+        if pool == "master" && change != (ConfigChange::Reload { drains: false }) {
+            // The drain of a control-plane node moves the controller's pod.
+            self.generator.restart(cx.now);
+        }
+        cx.modify(&NODES, None, &choice.node, |n| {
+            annotate(n, &mco("desiredConfig"), &choice.target);
+            choice.image.request_on(n);
+        });
+        let update = NodeUpdate::new(
+            pool,
+            &choice.target,
+            system,
+            cx.now,
+            cx.in_seconds(self.rng.range(2..6)),
+        );
+        self.updates.insert(choice.node, update);
+        cx.shared.ledger().pool_loads.push(PoolLoad {
+            pool: pool.to_owned(),
+            at: cx.now,
+            updating: self.updates.values().filter(|u| u.pool == pool).count(),
+            allowed: choice.allowed,
+        });
+    }
+
+    fn step_updates(&mut self, cx: &mut ReconcileContext<'_>) {
+        let nodes: Vec<String> = self.updates.keys().cloned().collect();
+        for node in nodes {
+            let gone = !cx.informer.nodes.contains_key(&node);
+            let Some(update) = self.updates.get_mut(&node) else {
+                continue;
+            };
+            if gone || update.step(cx, &node, &mut self.rng) {
+                let pool = update.pool.clone();
+                self.updates.remove(&node);
+                // The freed slot goes to the next node.
+                if let Some(state) = self.pools.get_mut(&pool) {
+                    state.sync_at.get_or_insert(cx.now + SYNC_DELAY);
+                }
+            }
+        }
+    }
+}
+
+fn set_taints(cx: &ReconcileContext<'_>, nodes: &[(String, bool)]) {
+    for (node, is_waiting) in nodes {
+        cx.modify(&NODES, None, node, |n| {
+            if *is_waiting {
+                add_taint(n, WAITING_TAINT, "PreferNoSchedule");
+            } else {
+                remove_taints(n, WAITING_TAINT);
+            }
+        });
+    }
+}
+
+/// Writes a pool's status.
+fn report(cx: &ReconcileContext<'_>, pool: &str, nodes: &[Arc<NodeFacts>], release: &Release) {
+    let Some(fresh) = cx.store.get(&MACHINECONFIGPOOLS, None, pool) else {
+        return;
+    };
+    let image = Image::of_pool(cx, &fresh);
+    let nodes: Vec<&NodeFacts> = nodes.iter().map(Arc::as_ref).collect();
+    cx.modify(&MACHINECONFIGPOOLS, None, pool, |p| {
+        pool::write_status(p, &nodes, &image, cx.now);
+        if release.ordinal() >= CERTIFICATES_SINCE {
+            p["status"]["certExpirys"] = cx.shared.client_ca.expirys();
+        }
+    });
+}
+
+/// Why a pool's sources do not render.
+fn render_failure(sources: &[&Value], release: &Release) -> Option<String> {
+    if sources.is_empty() {
+        return Some("no MachineConfigs found matching selector".to_owned());
+    }
+    let outdated = sources.iter().find(|mc| is_outdated(mc, release))?;
+    Some(format!(
+        "could not generate rendered MachineConfig: Ignoring MC {} generated by older version {} \
+         (my version: {})",
+        name(outdated),
+        annotation(outdated, GENERATED_BY),
+        controller_version(release)
+    ))
+}
+
+/// Reports whether a pool's sources rendered. If `Degraded` lingers, it outlasts the failure.
+fn show_render(cx: &ReconcileContext<'_>, pool: &Value, failure: Option<&str>, lingers: bool) {
+    let pool = name(pool);
+    let value = failure.map_or_else(ConditionValue::no, |why| {
+        let message = format!("Failed to render configuration for pool {pool}: {why}");
+        ConditionValue::new("True", "", message)
+    });
+    cx.modify(&MACHINECONFIGPOOLS, None, pool, |p| {
+        set_condition(p, "RenderDegraded", &value, cx.now);
+        if failure.is_some() || !lingers {
+            pool::show_degraded(p, cx.now);
+        }
+        spell_out_conditions(p);
+    });
+}

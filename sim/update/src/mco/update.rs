@@ -1,0 +1,327 @@
+//! The config update of a single node.
+
+use chrono::{DateTime, Utc};
+use serde_json::{Value, json};
+use windlass_sim_common::clock::{minutes, rfc3339};
+use windlass_sim_common::controllers::ReconcileContext;
+use windlass_sim_common::controllers::fault_schedule::differ_by_script;
+use windlass_sim_common::controllers::hosts::{add_taint, remove_taints};
+use windlass_sim_common::controllers::pulls::BACK_OFF;
+use windlass_sim_common::disruption::{Cause, Disruption, Kind};
+use windlass_sim_common::rng::Rng;
+use windlass_sim_common::store::resources::{MACHINECONFIGS, NODES};
+use windlass_sim_common::world::graph::Release;
+use windlass_sim_common::world::json::{annotate, annotation, cordoned, node_ready, put, text};
+use windlass_sim_common::world::pools::mco;
+
+use super::configs::{self, ConfigChange};
+use super::drain::Drain;
+use super::image;
+
+/// The taint that goes with a cordon.
+const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
+/// The spread of image write times.
+const SIGMA: f64 = 0.3;
+/// The mean time from the return of the kubelet to the uncordon.
+const MINUTES_AFTER_BOOT: f64 = 0.85;
+
+/// A node that is being updated.
+pub(super) struct NodeUpdate {
+    pub(super) pool: String,
+    target: String,
+    release: Release,
+    chosen: DateTime<Utc>,
+    /// Whether it drains for a mirror rule, without a reboot.
+    only_reloads: bool,
+    phase: NodeUpdatePhase,
+}
+
+/// The node's next step.
+#[derive(Clone, Copy, Debug)]
+enum NodeUpdatePhase {
+    /// When the daemon sees its new config.
+    Told(DateTime<Utc>),
+    /// When the controller cordons it.
+    Asked(DateTime<Utc>),
+    Draining(Drain),
+    /// When the new image is written.
+    Writing(DateTime<Utc>),
+    Booting,
+    /// When the daemon validates the boot.
+    Settling(DateTime<Utc>),
+    /// When the controller uncordons it.
+    Uncordoning(DateTime<Utc>),
+}
+
+impl NodeUpdate {
+    pub(super) fn new(
+        pool: &str,
+        target: &str,
+        release: Release,
+        chosen: DateTime<Utc>,
+        due: DateTime<Utc>,
+    ) -> Self {
+        Self {
+            pool: pool.to_owned(),
+            target: target.to_owned(),
+            release,
+            chosen,
+            only_reloads: false,
+            phase: NodeUpdatePhase::Told(due),
+        }
+    }
+
+    /// When the next timed step is due.
+    pub(super) fn due(&self) -> Option<DateTime<Utc>> {
+        match self.phase {
+            NodeUpdatePhase::Told(at)
+            | NodeUpdatePhase::Asked(at)
+            | NodeUpdatePhase::Writing(at)
+            | NodeUpdatePhase::Settling(at)
+            | NodeUpdatePhase::Uncordoning(at) => Some(at),
+            NodeUpdatePhase::Draining(drain) => Some(drain.next),
+            NodeUpdatePhase::Booting => None,
+        }
+    }
+
+    /// Advances if due; returns whether the node is done.
+    pub(super) fn step(
+        &mut self,
+        cx: &mut ReconcileContext<'_>,
+        node: &str,
+        rng: &mut Rng,
+    ) -> bool {
+        if self.due().is_some_and(|at| at > cx.now) {
+            return false;
+        }
+        match self.phase {
+            NodeUpdatePhase::Told(_) => return self.classify_change(cx, node, rng),
+            NodeUpdatePhase::Asked(_) => {
+                self.note(cx, Kind::Drain, node);
+                cordon(cx, node);
+                self.phase = NodeUpdatePhase::Draining(Drain::new(cx.now));
+            }
+            NodeUpdatePhase::Draining(drain) => self.drain(cx, node, drain, rng),
+            NodeUpdatePhase::Writing(_) if !self.has_system(cx, node) => {
+                self.phase = NodeUpdatePhase::Writing(cx.now + BACK_OFF);
+            }
+            NodeUpdatePhase::Writing(_) => {
+                self.note(cx, Kind::Reboot, node);
+                cx.shared.reboot(node, self.release.clone(), cx.now, rng);
+                self.phase = NodeUpdatePhase::Booting;
+            }
+            NodeUpdatePhase::Booting => {
+                let ready = cx.informer.nodes.get(node).is_some_and(|n| node_ready(n));
+                if ready && cx.shared.is_up(node) {
+                    self.phase = NodeUpdatePhase::Settling(cx.in_seconds(rng.range(5..20)));
+                }
+            }
+            NodeUpdatePhase::Settling(_) => {
+                let uncordon = format!("uncordon-{}", self.target);
+                set(cx, node, &[("desiredDrain", &uncordon)]);
+                self.phase = NodeUpdatePhase::Uncordoning(cx.in_seconds(rng.range(2..6)));
+            }
+            NodeUpdatePhase::Uncordoning(_) => {
+                uncordon(cx, node, &self.target);
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Pulls a new operating system. The node is degraded while that fails.
+    fn has_system(&self, cx: &ReconcileContext<'_>, node: &str) -> bool {
+        let object = cx.informer.nodes.get(node);
+        let runs = object.map_or("", |it| text(it, "/status/nodeInfo/kubeletVersion"));
+        if cx.shared.backends.mirror.is_none() || runs == self.release.kubelet() {
+            return true;
+        }
+        let pulled = cx.pull_system(&self.target, &self.release.image());
+        let state = if pulled.is_ok() {
+            "Working"
+        } else {
+            "Degraded"
+        };
+        let reason = pulled.as_ref().err().map_or("", String::as_str);
+        set(cx, node, &[("state", state), ("reason", reason)]);
+        pulled.is_ok()
+    }
+
+    fn note(&self, cx: &ReconcileContext<'_>, kind: Kind, node: &str) {
+        let config = |name: &str| cx.store.get(&MACHINECONFIGS, None, name);
+        let old = cx.informer.nodes.get(node);
+        let old = old.and_then(|node| config(annotation(node, &mco("currentConfig"))));
+        let cause = match (old, config(&self.target)) {
+            (Some(old), Some(new)) if differ_by_script(&old, &new) => Cause::Scenario,
+            _ if self.only_reloads => Cause::MirrorRule(self.target.clone()),
+            _ => Cause::Rollout(self.target.clone()),
+        };
+        cx.store.disruptions.push(Disruption {
+            at: cx.now,
+            chosen: Some(self.chosen),
+            hosted: None,
+            kind,
+            node: node.to_owned(),
+            pool: self.pool.clone(),
+            cause,
+        });
+    }
+
+    /// Evaluates the config change; returns whether the node is done.
+    fn classify_change(
+        &mut self,
+        cx: &mut ReconcileContext<'_>,
+        node: &str,
+        rng: &mut Rng,
+    ) -> bool {
+        // Another image is written and booted, even if the config is the same.
+        let reimaged = cx
+            .informer
+            .nodes
+            .get(node)
+            .is_some_and(|n| !image::is_done(n));
+        match configs::change_on(cx, node, &self.target) {
+            ConfigChange::Rename | ConfigChange::Reload { .. } if reimaged => {
+                self.request_drain(cx, node, rng);
+            }
+            ConfigChange::Reload { drains: true } if cx.shared.shape.control_plane > 1 => {
+                self.only_reloads = true;
+                self.request_drain(cx, node, rng);
+            }
+            ConfigChange::Missing(config) => {
+                set(
+                    cx,
+                    node,
+                    &[
+                        ("state", "Degraded"),
+                        ("reason", &configs::not_found(&config)),
+                    ],
+                );
+                return true;
+            }
+            ConfigChange::Rename | ConfigChange::Reload { .. } => {
+                set(cx, node, &[("state", "Working"), ("reason", "")]);
+                self.phase = NodeUpdatePhase::Settling(cx.in_seconds(rng.range(1..4)));
+            }
+            // There is nowhere for the pods of a single node to go.
+            ConfigChange::Reboot if cx.shared.shape.control_plane == 1 => {
+                set(cx, node, &[("state", "Working"), ("reason", "")]);
+                self.write(cx, node, rng);
+            }
+            ConfigChange::Reboot => self.request_drain(cx, node, rng),
+        }
+        false
+    }
+
+    fn request_drain(&mut self, cx: &ReconcileContext<'_>, node: &str, rng: &mut Rng) {
+        let drain = format!("drain-{}", self.target);
+        set(
+            cx,
+            node,
+            &[
+                ("state", "Working"),
+                ("reason", ""),
+                ("desiredDrain", &drain),
+            ],
+        );
+        self.phase = NodeUpdatePhase::Asked(cx.in_seconds(rng.range(1..4)));
+    }
+
+    fn write(&mut self, cx: &ReconcileContext<'_>, node: &str, rng: &mut Rng) {
+        if self.only_reloads {
+            self.phase = NodeUpdatePhase::Settling(cx.in_seconds(rng.range(1..4)));
+            return;
+        }
+        let shape = &cx.shared.shape;
+        let until = if shape.timing.uneven_workers && !cx.informer.masters.contains(node) {
+            let after = shape.timing.reboot_minutes + MINUTES_AFTER_BOOT;
+            self.chosen + minutes(uneven_minutes(shape.seed, node) - after)
+        } else {
+            cx.now + minutes(rng.lognormal(shape.timing.write_minutes, SIGMA))
+        };
+        self.phase = NodeUpdatePhase::Writing(until);
+    }
+
+    fn drain(
+        &mut self,
+        cx: &mut ReconcileContext<'_>,
+        node: &str,
+        mut drain: Drain,
+        rng: &mut Rng,
+    ) {
+        // Revert another actor's uncordon.
+        if cx.informer.nodes.get(node).is_some_and(|n| !cordoned(n)) {
+            cordon(cx, node);
+        }
+        if drain.request_evictions(cx, node) {
+            let applied = format!("drain-{}", self.target);
+            set(
+                cx,
+                node,
+                &[
+                    ("lastAppliedDrain", &applied),
+                    ("state", "Working"),
+                    ("reason", ""),
+                ],
+            );
+            self.write(cx, node, rng);
+            return;
+        }
+        if drain.is_overdue(cx.now) {
+            drain.reported = true;
+            let reason = format!(
+                "failed to drain node: {node} after 1 hour. Please see machine-config-controller \
+                 logs for more information"
+            );
+            set(cx, node, &[("state", "Degraded"), ("reason", &reason)]);
+        }
+        self.phase = NodeUpdatePhase::Draining(drain);
+    }
+}
+
+/// A worker's time from its choice to its uncordon, where speeds are uneven.
+fn uneven_minutes(seed: u64, node: &str) -> f64 {
+    let mut rng = Rng::new(seed).fork("pace").fork(node);
+    let slower = if rng.chance(0.1) { 20.0 } else { 0.0 };
+    8.0 + 4.0 * rng.uniform() + slower
+}
+
+fn set(cx: &ReconcileContext<'_>, node: &str, annotations: &[(&str, &str)]) {
+    cx.modify(&NODES, None, node, |n| {
+        for (key, value) in annotations {
+            annotate(n, &mco(key), value);
+        }
+    });
+}
+
+pub(super) fn cordon(cx: &ReconcileContext<'_>, node: &str) {
+    cx.modify(&NODES, None, node, |n| {
+        n["spec"]["unschedulable"] = json!(true);
+        add_taint(n, UNSCHEDULABLE, "NoSchedule");
+        let taints = n["spec"]["taints"].as_array_mut().into_iter().flatten();
+        for taint in taints.filter(|t| t["key"] == UNSCHEDULABLE) {
+            taint["timeAdded"] = json!(rfc3339(cx.now));
+        }
+    });
+}
+
+pub(super) fn make_schedulable(node: &mut Value) {
+    put(&mut node["spec"], "unschedulable", Value::Null);
+    remove_taints(node, UNSCHEDULABLE);
+}
+
+fn uncordon(cx: &ReconcileContext<'_>, node: &str, target: &str) {
+    cx.modify(&NODES, None, node, |n| {
+        make_schedulable(n);
+        let applied = n["metadata"]["annotations"][mco("desiredDrain")].clone();
+        annotate(
+            n,
+            &mco("lastAppliedDrain"),
+            applied.as_str().unwrap_or_default(),
+        );
+        annotate(n, &mco("currentConfig"), target);
+        image::arrive(n);
+        annotate(n, &mco("state"), "Done");
+        annotate(n, &mco("reason"), "");
+    });
+}

@@ -184,7 +184,7 @@ async fn in_cluster_update_service_is_trusted_through_configmaps() -> Result<()>
 async fn each_route_leads_to_its_own_loopback_port() -> Result<()> {
     let shape = ClusterShape {
         disconnected: true,
-        ..crate::world_support::small()
+        ..crate::support::small()
     };
     let sim = Sim::start(
         shape,

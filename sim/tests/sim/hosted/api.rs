@@ -15,7 +15,7 @@ use super::support::{
     CLUSTERS, attempt, cluster, hosted, inside, managing, object, only, pass, set, staged, state,
     status_of, until,
 };
-use crate::world_support::{calm, patch};
+use crate::support::{calm, patch};
 
 const SHOP_NODES: &str = "/hosted/clusters/shop/api/v1/nodes";
 

@@ -14,7 +14,7 @@ use super::support::{
     CLUSTERS, cluster, condition, hosted, inside, managing, object, only, pass, request, set,
     staged, state, until,
 };
-use crate::world_support::{patch, start};
+use crate::support::{patch, start};
 
 const SHOP: &str = "hostedclusters/shop";
 

@@ -7,7 +7,7 @@ use windlass_sim::store::resources::NODES;
 
 use super::pools::until_at;
 use super::support::{hosted, inside, managing, only, pass, pool, request, state, until};
-use crate::world_support::patch;
+use crate::support::patch;
 
 async fn allow_evictions(sim: &Sim, pods: usize) {
     let budget =

@@ -14,7 +14,7 @@ use windlass_sim::{ClusterShape, Sim};
 use super::support::{
     attempt, cluster, hosted, managing, object, only, pass, staged, state, until,
 };
-use crate::world_support::start;
+use crate::support::start;
 
 fn roll_workers(sim: &Sim) {
     sim.disturb(WorldFault::MachineConfigAdded {

@@ -16,7 +16,7 @@ use super::support::{
     CLUSTERS, condition, hosted, inside, managing, only, pass, pool, request, set, staged, state,
     until,
 };
-use crate::world_support::{patch, send};
+use crate::support::{patch, send};
 
 pub const CAPI: &str = "/apis/cluster.x-k8s.io/v1beta1/namespaces";
 

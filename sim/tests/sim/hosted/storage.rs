@@ -9,7 +9,7 @@ use windlass_sim::store::resources::{
 use windlass_sim::{ClusterShape, Sim};
 
 use super::support::{add_claim, condition, object, pass, set, until};
-use crate::world_support::start;
+use crate::support::start;
 
 const WEB: &str = "clusters-web";
 const HOSTNAME: &str = "kubernetes.io/hostname";

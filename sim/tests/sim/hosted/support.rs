@@ -11,7 +11,7 @@ use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::{HOSTEDCLUSTERS, NODEPOOLS, PERSISTENTVOLUMECLAIMS};
 use windlass_sim::{ClusterShape, Sim, Store, hazards};
 
-use crate::world_support::{patch, start};
+use crate::support::{patch, start};
 
 /// The API path of the namespace of the HostedClusters and NodePools.
 pub const CLUSTERS: &str = "/apis/hypershift.openshift.io/v1beta1/namespaces/clusters";

@@ -7,7 +7,7 @@ use windlass_sim::hosted::{HostedShape, UpgradeType};
 
 use super::pools::{CAPI, machines, name, ready_nodes};
 use super::support::{managing, pass, pool, request, set};
-use crate::world_support::{patch, send};
+use crate::support::{patch, send};
 
 const POOL: &str = "nodepools/web-a";
 

@@ -7,7 +7,7 @@ use windlass_sim::store::resources::{
 use windlass_sim::vsphere::{SERVER, TEMPLATE, VsphereShape};
 
 use super::{Admin, shape};
-use crate::world_support::{get, node};
+use crate::support::{get, node};
 
 const NOW: &str = "<CurrentTime xmlns='urn:vim25'>\
      <_this type='ServiceInstance'>ServiceInstance</_this></CurrentTime>";

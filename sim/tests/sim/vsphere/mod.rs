@@ -11,7 +11,7 @@ use windlass_sim::outside::{LOGIN, OutsideServer as _};
 use windlass_sim::vsphere::{SERVER, Vcenter, VsphereShape};
 use windlass_sim::{ClusterShape, Sim};
 
-use crate::world_support::{small, start};
+use crate::support::{small, start};
 
 fn shape(vsphere: VsphereShape) -> ClusterShape {
     let mut shape = small().with_vsphere();

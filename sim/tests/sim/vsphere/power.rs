@@ -9,9 +9,7 @@ use windlass_sim::store::resources::{CLUSTEROPERATORS, ETCDS, MACHINES, PODS};
 use windlass_sim::vsphere::{Power, TEMPLATE, UpgradeStatus, VsphereShape};
 
 use super::{Admin, shape};
-use crate::world_support::{
-    condition, condition_status, get, hop, node, patch, prepare, send, until,
-};
+use crate::support::{condition, condition_status, get, hop, node, patch, prepare, send, until};
 
 const AS_VM: &str = "<pool type='ResourcePool'>resgroup-9</pool>";
 const TO_19: &str = "<version>vmx-19</version>";

@@ -10,7 +10,7 @@ use windlass_sim::vsphere::{PASSWORD, TEMPLATE, USER, Vcenter, VsphereShape};
 use windlass_sim::{Scenario, Sim, SimClock};
 
 use super::shape;
-use crate::world_support::get;
+use crate::support::get;
 
 /// The interpreter that Debian's packages are installed for.
 const PYTHON: &str = "/usr/bin/python3";

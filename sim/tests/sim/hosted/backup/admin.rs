@@ -14,7 +14,7 @@ use windlass_sim::store::resources::{
 use windlass_sim::{Sim, Store};
 
 use crate::hosted::support::{condition, hosted, inside, managing, pass, until};
-use crate::world_support::{patch, send};
+use crate::support::{patch, send};
 
 pub const OADP: &str = "openshift-adp";
 pub const SHOP: &str = "clusters-shop";

@@ -12,7 +12,7 @@ use super::admin::{LAB, OADP, SiteAdmin, without_machines};
 use crate::hosted::support::{
     add_claim, condition, hosted, inside, managing, only, pass, staged, state,
 };
-use crate::world_support::start;
+use crate::support::start;
 
 const RESTORED: &str = "hypershift.openshift.io/restored-from-backup";
 const RECOVERED: &str = "HostedClusterRestoredFromBackup";

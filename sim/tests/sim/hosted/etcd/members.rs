@@ -6,7 +6,7 @@ use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::{PERSISTENTVOLUMECLAIMS, PODS};
 
 use super::support::{CONNECT, EtcdAdmin, peer_url, shape, unattended};
-use crate::world_support::send;
+use crate::support::send;
 
 #[tokio::test(start_paused = true)]
 async fn writes_to_the_hosted_api_reach_every_member() {

@@ -15,7 +15,7 @@ use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::{HOSTEDCLUSTERS, PODS, STATEFULSETS};
 use windlass_sim::{ClusterShape, Sim, hazards};
 
-use crate::world_support::{patch, send, start};
+use crate::support::{patch, send, start};
 
 pub const NS: &str = "clusters-shop";
 pub const MEMBERS: [&str; 3] = ["etcd-0", "etcd-1", "etcd-2"];

@@ -1,0 +1,15 @@
+//! Nodes, workloads, monitoring and time, as every cluster has them.
+
+mod add_ons;
+mod alerts;
+mod backup;
+mod control_plane;
+mod disruptions;
+mod drains;
+mod grace;
+mod jobs;
+mod monitoring;
+mod namespaces;
+mod nodes;
+mod scripted;
+mod time;

@@ -1,0 +1,4 @@
+//! A disconnected cluster and its registries.
+
+mod disconnected;
+mod registries;

@@ -1,0 +1,8 @@
+//! Kube-OVN's databases and workloads.
+
+mod files;
+mod hazards;
+mod joining;
+mod model;
+mod rollouts;
+mod support;

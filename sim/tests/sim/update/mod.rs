@@ -1,0 +1,12 @@
+//! The version operator, the pools and the RHEL playbook.
+
+mod access;
+mod delays;
+mod fault_free;
+mod kubelets;
+mod pinned_images;
+mod pools;
+mod refusals;
+mod rhel;
+mod rounds;
+mod tickets;

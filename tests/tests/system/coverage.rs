@@ -77,8 +77,8 @@ fn shape_and_input(workflow: &str) -> (ClusterShape, Value) {
         "ovn-central-replace" => central(json!({"node": "control-plane-2", "with": "worker-0"})),
         "ovn-to-sdn" => migration(to_sdn()),
         "release-mirror" => (
-            super::release_mirror::shape(""),
-            super::release_mirror::input(""),
+            crate::mirror::release::shape(""),
+            crate::mirror::release::input(""),
         ),
         "sdn-to-ovn" => migration(to_ovn()),
         "vsphere-hardware" => {

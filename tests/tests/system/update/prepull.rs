@@ -8,7 +8,7 @@ use windlass_sim::store::resources::{CLUSTERVERSIONS, PINNEDIMAGESETS, PODS};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Hooks, Proof, TestCluster, on_paused_time, proofs};
 
-use crate::etcd_backup::{
+use crate::update::etcd_backup::{
     assert_hosts_are_clean, gates, nights, notices, small, times_of, with_faults,
 };
 

@@ -20,12 +20,12 @@ const OURS: &str = "windlass-releases";
 /// The cluster has rules for the top of the mirror only.
 const ELSEWHERE: &str = "/other";
 
-pub(super) fn shape(add_ons: &str) -> ClusterShape {
+pub(crate) fn shape(add_ons: &str) -> ClusterShape {
     let add_ons = format!("stale-mirror{add_ons}");
     (ClusterShape::default().with_add_ons(&add_ons)).expect("known add-ons")
 }
 
-pub(super) fn input(path: &str) -> Value {
+pub(crate) fn input(path: &str) -> Value {
     json!({
         "terms": {},
         "releases": {"path": {"to": {"minor": "4.18"}}},
@@ -148,7 +148,7 @@ async fn the_path_is_mirrored_and_the_printed_update_is_by_digest() {
     assert!(store.get(&IMAGEDIGESTMIRRORSETS, None, OURS).is_none());
     assert_eq!(cluster.sim.disruptions(), []);
     assert_has(&cluster.progress_log().concat(), "iB copied");
-    super::rbac::assert_granted(RELEASE_MIRROR, &cluster.sim.audit().accesses());
+    crate::rbac::assert_granted(RELEASE_MIRROR, &cluster.sim.audit().accesses());
 }
 
 #[tokio::test(start_paused = true)]
@@ -222,7 +222,7 @@ async fn a_rule_that_drains_waits_for_its_gate() {
     cluster.approve(gate).await.unwrap();
     report(&cluster);
     assert_ne!(cluster.sim.disruptions(), []);
-    super::rbac::assert_granted(RELEASE_MIRROR, &cluster.sim.audit().accesses());
+    crate::rbac::assert_granted(RELEASE_MIRROR, &cluster.sim.audit().accesses());
 }
 
 #[tokio::test(start_paused = true)]

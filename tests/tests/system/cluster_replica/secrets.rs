@@ -11,7 +11,7 @@ use windlass_sim::api::Verb;
 use windlass_sim::faults::FaultEffect;
 use windlass_sim::store::resources::{LEASES, SECRETS};
 
-use crate::cluster_mirror::harness::{
+use crate::cluster_replica::harness::{
     ABOUT, Harness, JOURNAL, chunk, ended, numbered, record, refused, run,
 };
 

@@ -28,7 +28,7 @@ use windlass_tests::migration::{
 use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, cloud_access, on_paused_time, proofs};
 use windlass_workflows::plan::draft;
 
-/// `network_migration.rs` covers the steps before the first cloud request.
+/// `migration.rs` covers the steps before the first cloud request.
 fn proof() -> Proof {
     let mut proof = by_openstack(to_ovn());
     proof.hooks = Hooks {

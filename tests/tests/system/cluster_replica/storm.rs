@@ -11,7 +11,7 @@ use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::{FaultScript, Rng};
 use windlass_tests::seeds;
 
-use crate::cluster_mirror::harness::{Harness, new, run};
+use crate::cluster_replica::harness::{Harness, new, run};
 
 /// No fault may duplicate, lose or prematurely acknowledge a record. Catches: put errors are
 /// swallowed; uncommitted chunks are left in the way.

@@ -1,0 +1,4 @@
+//! Mirroring releases between registries.
+
+mod real;
+pub(crate) mod release;

@@ -1,0 +1,16 @@
+//! Migrations between OpenShift SDN and OVN-Kubernetes.
+
+mod adopted;
+mod away;
+mod cancel;
+mod command;
+mod egress;
+mod hazards;
+mod host_policies;
+mod live;
+mod migration;
+mod reboot_openstack;
+mod reboot_ssh;
+mod rollback;
+mod stall;
+mod vendor_text;

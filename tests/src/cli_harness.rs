@@ -1,7 +1,7 @@
 //! Runs the real CLI over HTTPS against a simulated cluster that audits it, and checks the result.
 #![expect(clippy::panic, reason = "a test fails by panicking, its helpers too")]
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -9,47 +9,16 @@ use tokio::process::{Child, Command};
 use windlass_engine::journal::{JournalReader, verify};
 use windlass_engine::{Event, Record};
 use windlass_sim::check::{ClusterBaseline, requested_targets};
-use windlass_sim::store::resources::CLUSTERVERSIONS;
-use windlass_sim::{AuditRecord, ClusterShape, Scenario, Sim, SimClock, SimServer};
+use windlass_sim::{AuditRecord, ClusterShape, Scenario, Sim, SimClock};
 
-use crate::windlass;
-
-/// A worker normally takes a few seconds; this long means it hung.
-pub const TIMEOUT: Duration = Duration::from_secs(300);
-
-/// Serves a cluster on loopback. Returns once the version operator has picked up the new update
-/// service address; preflight blocks until then.
-pub async fn serve(sim: &Sim, dir: &Path) -> SimServer {
-    let server = sim
-        .serve(dir, 0)
-        .await
-        .expect("loopback can be listened on");
-    let has_looked = || {
-        let version = sim
-            .store()
-            .get(&CLUSTERVERSIONS, None, "version")
-            .expect("every cluster has one");
-        version["status"]["observedGeneration"] == version["metadata"]["generation"]
-    };
-    let looking = async {
-        while !has_looked() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, looking)
-        .await
-        .expect("the cluster is at work");
-    server
-}
+use crate::fixture::{ServedCluster, TIMEOUT};
 
 /// An EUS update of a simulated cluster, with the journal on a dedicated disk.
 pub struct CliHarness {
-    scratch: tempfile::TempDir,
-    sim: Sim,
+    served: ServedCluster,
     before: ClusterBaseline,
     /// Added to the command that starts the update.
     pub options: Vec<String>,
-    _server: SimServer,
 }
 
 impl CliHarness {
@@ -64,32 +33,29 @@ impl CliHarness {
 
     /// The same for any cluster.
     pub async fn of(shape: ClusterShape, clock: SimClock) -> Self {
-        let scratch = tempfile::tempdir().expect("a temporary folder");
-        std::fs::create_dir(scratch.path().join("disk")).expect("a folder can be made");
         let sim = Sim::start(shape, Scenario::default(), clock).expect("the shape can be built");
         let before = ClusterBaseline::of(&sim);
-        let server = serve(&sim, &scratch.path().join("sim")).await;
+        let served = ServedCluster::ready(sim).await;
+        std::fs::create_dir(served.path("disk")).expect("a folder can be made");
         Self {
-            scratch,
-            sim,
+            served,
             before,
             options: Vec::new(),
-            _server: server,
         }
     }
 
     pub fn sim(&self) -> &Sim {
-        &self.sim
+        &self.served.sim
     }
 
     /// The folder that holds the journal and nothing else.
     pub fn disk(&self) -> PathBuf {
-        self.scratch.path().join("disk")
+        self.served.path("disk")
     }
 
     /// A file or folder beside the disk.
     pub fn beside(&self, name: &str) -> PathBuf {
-        self.scratch.path().join(name)
+        self.served.path(name)
     }
 
     pub fn journal(&self) -> PathBuf {
@@ -98,23 +64,14 @@ impl CliHarness {
 
     /// The command that starts the update, or resumes it if it is in the journal.
     pub fn command(&self) -> Command {
-        let mut command = Command::new(windlass());
-        command
-            .arg("--journal")
-            .arg(self.journal())
-            .arg("--kubeconfig")
-            .arg(self.beside("sim/kubeconfig"));
+        let mut command = self.served.command(&self.journal());
         if self.records().is_empty() {
             command.args(["start", "eus-update", "--to", "4.18", "--yes"]);
             command.args(&self.options);
         } else {
             command.args(["resume", "--yes"]);
         }
-        command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true);
+        command.stdout(Stdio::null()).stderr(Stdio::piped());
         command
     }
 
@@ -150,7 +107,7 @@ impl CliHarness {
 
     /// Checks the final invariants, however often the worker died. `known` holds earlier records.
     pub fn verify(&self, what: &str, known: &[Record]) {
-        let sim = &self.sim;
+        let sim = &self.served.sim;
         let audit = sim.audit().records();
         let hops = requested_targets(&audit);
         let hops: Vec<&str> = hops.iter().map(String::as_str).collect();

@@ -7,6 +7,7 @@ mod cli_harness;
 pub mod clusters;
 mod dying;
 pub mod etcd;
+mod fixture;
 pub mod heavy;
 pub mod ledger;
 pub mod migration;
@@ -22,12 +23,15 @@ mod seeds;
 pub mod served;
 pub mod shim;
 pub mod sshd;
-mod test_cluster;
 
 pub use binary::windlass;
 pub use bytes::{FuzzBudget, fuzz_reader};
-pub use cli_harness::{CliHarness, TIMEOUT, kill_after, serve};
+pub use cli_harness::{CliHarness, kill_after};
 pub use dying::DyingJournal;
+pub use fixture::{
+    ConnectedCluster, Fixture, RunOutcome, ServedCluster, SimulatedTime, TIMEOUT, TestCluster,
+    attempt, cloud_access, failing, failing_with, on_activity, serve,
+};
 pub use proof::{
     Baseline, Hooks, Proof, assert_judge_sees, assert_rule, cancel_after_every_rejection,
     cancel_at_every_append, crash_at_every_append, crash_before_every_effect, delay_every_step,
@@ -36,4 +40,3 @@ pub use proof::{
 };
 pub use sample::{prove_cases, proving_all};
 pub use seeds::{Seeds, seeds, soaking};
-pub use test_cluster::{RunOutcome, SimulatedTime, TestCluster, cloud_access};

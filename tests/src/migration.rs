@@ -15,9 +15,9 @@ use windlass_sim::store::resources::{
 };
 use windlass_sim::{ClusterShape, Scenario, Sim};
 
+use crate::fixture::{RunOutcome, TestCluster};
 use crate::proof::{Hooks, Proof, on_paused_time};
 use crate::sample::proving_all;
-use crate::test_cluster::{RunOutcome, TestCluster};
 
 /// API path of the cluster's network config.
 pub const CONFIG: &str = "/apis/config.openshift.io/v1/networks/cluster";

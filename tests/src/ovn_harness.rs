@@ -20,8 +20,8 @@ use windlass_sim::kube_ovn::{KubeOvn, KubeOvnShape};
 use windlass_sim::store::ApiError;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
+use crate::fixture::SimulatedTime;
 use crate::raft::until;
-use crate::test_cluster::SimulatedTime;
 
 /// The cluster and one worker's connection. With modelled Raft, create it on a paused
 /// current-thread runtime.

@@ -23,8 +23,8 @@ use windlass_judge::watch_and_judge;
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::{ClusterShape, Scenario};
 
+use crate::fixture::{RunOutcome, TestCluster};
 use crate::sample::prove_cases;
-use crate::test_cluster::{RunOutcome, TestCluster};
 pub use cancel::{cancel_after_every_rejection, cancel_at_every_append};
 use changes::Clusters;
 pub use delay::delay_every_step;
@@ -105,6 +105,30 @@ impl Proof {
         self
     }
 
+    /// The same without the approval of this gate, so that a run stops there.
+    #[must_use]
+    pub fn until_gate(mut self, gate: &str) -> Self {
+        self.approvals.retain(|approved| approved != gate);
+        self
+    }
+
+    /// A new cluster of this shape, which `hooks.before` has not set up.
+    pub fn cluster(&self) -> TestCluster {
+        self.test_cluster(Vec::new())
+    }
+
+    /// Drives a run on a new cluster as far as possible. Calls none of `hooks`.
+    pub async fn run(&self) -> TestCluster {
+        let cluster = self.cluster();
+        self.run_on(&cluster).await;
+        cluster
+    }
+
+    /// Like `run`, on a cluster that the test has prepared.
+    pub async fn run_on(&self, cluster: &TestCluster) {
+        cluster.run(&self.input, &self.approvals).await;
+    }
+
     fn test_cluster(&self, faults: Vec<ApiFault>) -> TestCluster {
         TestCluster::new(
             self.workflow,
@@ -125,7 +149,7 @@ impl Proof {
     }
 
     async fn set_up(&self) -> (TestCluster, Clusters) {
-        let cluster = self.test_cluster(Vec::new());
+        let cluster = self.cluster();
         (self.hooks.before)(&cluster).await;
         let clusters = Clusters::of(&cluster.sim);
         (cluster, clusters)
@@ -162,7 +186,7 @@ impl Proof {
 
     fn undisturbed(&self) -> Baseline {
         on_paused_time(async {
-            let cluster = self.test_cluster(Vec::new());
+            let cluster = self.cluster();
             let attempts = Arc::new(Attempts {
                 since: self.hooks.since,
                 journal: cluster.journal.clone(),

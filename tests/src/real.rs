@@ -21,8 +21,8 @@ use windlass_sim::kube_ovn::{Database, Health, KubeOvn, KubeOvnShape};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::NODES;
 
+use crate::fixture::{RunOutcome, TestCluster};
 use crate::raft::{real_raft, until};
-use crate::test_cluster::{RunOutcome, TestCluster};
 use data::{rows, write};
 pub use quorum::watch_quorum;
 pub use together::{Case, try_all};

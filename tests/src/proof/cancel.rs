@@ -6,8 +6,8 @@ use windlass_engine::control::{Action, Request};
 
 use super::changes::Clusters;
 use super::{Proof, on_paused_time};
+use crate::fixture::{RunOutcome, TestCluster};
 use crate::sample::{prove_cases, sample_of_gates};
-use crate::test_cluster::{RunOutcome, TestCluster};
 
 #[derive(Clone, Copy)]
 enum Moment {

@@ -11,8 +11,8 @@ use windlass_sim::SimClock;
 
 use super::changes::{Change, Clusters, MEDDLER};
 use super::{Proof, assert_completed, assert_rule, on_paused_time};
+use crate::fixture::{RunOutcome, TestCluster};
 use crate::sample::prove_cases;
-use crate::test_cluster::{RunOutcome, TestCluster};
 
 /// How long a change may stay undone while no node moves.
 const PATIENCE: Duration = Duration::from_secs(15 * 60);

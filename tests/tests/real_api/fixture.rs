@@ -14,9 +14,9 @@ use tokio::sync::Mutex;
 use windlass_engine::journal::JournalReader;
 use windlass_engine::{Event, Record};
 use windlass_sim::shape::Timing;
-use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
+use windlass_sim::{ClusterShape, Sim, SimServer};
 use windlass_tests::served::Daemon;
-use windlass_tests::{TIMEOUT, serve, windlass};
+use windlass_tests::{Fixture, TIMEOUT, serve, windlass};
 
 use crate::audit::{AuditEvent, AuditTail, STAND_IN, WINDLASS};
 use crate::bridge::Bridge;
@@ -68,8 +68,7 @@ impl RealCluster {
         };
         scratch.disable_cleanup(true);
         eprintln!("logs and journal: {}", scratch.path().display());
-        let clock = SimClock::new(chrono::Utc::now(), SPEED);
-        let sim = Sim::start(shape, Scenario::default(), clock)?;
+        let sim = Fixture::of(shape).beginning_now().speed(SPEED).sim();
         let server = serve(&sim, &scratch.path().join("sim")).await;
         let token = std::fs::read_to_string(scratch.path().join("sim/token"))?;
         kubelet::serve(&sim, &token).await?;

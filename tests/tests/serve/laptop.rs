@@ -12,9 +12,9 @@ use windlass_engine::view::RunView;
 use windlass_engine::{Event, RunId};
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::{MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, POLICIES};
-use windlass_sim::{ClusterShape, FaultScript, Scenario, Sim, SimClock, SimServer};
-use windlass_tests::serve;
+use windlass_sim::{FaultScript, Sim, SimServer};
 use windlass_tests::served::{Daemon, Served, poll, try_until};
+use windlass_tests::{Fixture, serve};
 
 const UPDATE: [&str; 3] = ["eus-update", "--to", "4.18"];
 const NOTIFY: &str = r#"echo "$WINDLASS_EVENT: $WINDLASS_TEXT" >> notified"#;
@@ -38,9 +38,7 @@ impl Site {
             .expect("a runtime");
         let mut laptop = Served::new();
         let (sim, server) = runtime.block_on(async {
-            let clock = SimClock::new(Utc::now(), speed);
-            let sim = Sim::start(ClusterShape::default(), Scenario::calm(), clock)
-                .expect("the shape can be built");
+            let sim = Fixture::default().beginning_now().speed(speed).sim();
             let server = serve(&sim, &laptop.path("sim")).await;
             (sim, server)
         });

@@ -6,9 +6,9 @@ use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::{
     DEPLOYMENTS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NODES, SUBSCRIPTIONS,
 };
-use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
-use windlass_tests::serve;
+use windlass_sim::{ClusterShape, Sim, SimServer};
 use windlass_tests::served::{Served, poll, synthetic, try_until};
+use windlass_tests::{Fixture, serve};
 
 use crate::metrics::{await_sample, started};
 
@@ -19,8 +19,7 @@ const ADVICE: &str =
 async fn cluster() -> (Served, Sim, SimServer) {
     let mut served = Served::new();
     let shape = ClusterShape::default().with_nodes("3+2").unwrap();
-    let clock = SimClock::new(chrono::Utc::now(), 100.0);
-    let sim = Sim::start(shape, Scenario::default(), clock).unwrap();
+    let sim = Fixture::of(shape).beginning_now().speed(100.0).sim();
     let api = serve(&sim, &served.path("sim")).await;
     served.env("KUBECONFIG", served.path("sim/kubeconfig"));
     (served, sim, api)

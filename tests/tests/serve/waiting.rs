@@ -19,7 +19,7 @@ use windlass_runner::{
 use windlass_server::{
     BoundServer, HttpOptions, NotifyTargets, RunningServer, ServedWorker, WorkerMetrics,
 };
-use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
+use windlass_tests::Fixture;
 use windlass_tests::served::{Served, try_until};
 
 #[global_allocator]
@@ -175,8 +175,7 @@ fn a_waiting_run_keeps_no_connection_and_little_memory() {
 /// Catches: watches linger on a cluster whose runs wait, or stop under a step that needs them.
 #[tokio::test(start_paused = true)]
 async fn a_resting_cluster_has_only_the_watches_that_are_in_use() {
-    let clock = SimClock::new(Utc::now(), 1.0);
-    let sim = Sim::start(ClusterShape::default(), Scenario::calm(), clock).unwrap();
+    let sim = Fixture::default().beginning_now().sim();
     let client = kube::Client::new(sim.service(), "default");
     let settings = Settings::simulated(Arc::new(SystemClock));
     let cluster = Cluster::from_client(client, settings).await.unwrap();

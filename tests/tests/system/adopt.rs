@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use tokio::process::Command;
 use windlass_cluster::replica::read_cluster;
-use windlass_cluster::{Cluster, Connection, Settings};
+use windlass_cluster::{Cluster, Settings};
 use windlass_engine::journal::JournalReader;
 use windlass_engine::replica::{Adoptable, adoptable, read_directory};
 use windlass_engine::{Event, Record};
 use windlass_sim::check::{ClusterBaseline, requested_targets};
-use windlass_sim::{ClusterShape, Rng, Scenario, Sim, SimClock};
-use windlass_tests::{seeds, serve, windlass};
+use windlass_sim::{ClusterShape, Rng};
+use windlass_tests::{Fixture, ServedCluster, seeds, windlass};
 
 /// Simulated seconds per second: a three-hour update takes about four seconds.
 const SPEED: f64 = 3_000.0;
@@ -32,16 +32,14 @@ enum ReplicaLocation {
 }
 
 /// Two laptops, a shared replica, and the cluster.
-struct Harness {
-    dir: tempfile::TempDir,
+struct TwoLaptops {
+    served: ServedCluster,
     mirror: ReplicaLocation,
-    sim: Sim,
     before: ClusterBaseline,
     seed: u64,
-    _server: windlass_sim::serve::SimServer,
 }
 
-impl Harness {
+impl TwoLaptops {
     async fn new(seed: u64, mirror: ReplicaLocation) -> Self {
         Self::at_speed(seed, SPEED, mirror).await
     }
@@ -52,28 +50,24 @@ impl Harness {
         tokio::task::spawn_blocking(windlass)
             .await
             .expect("the command is built");
-        let dir = tempfile::tempdir().expect("a temporary folder");
         let shape = ClusterShape {
             seed,
             ..ClusterShape::default()
         };
-        let clock = SimClock::new(chrono::Utc::now(), times);
-        let sim = Sim::start(shape, Scenario::default(), clock).expect("the shape can be built");
+        let sim = Fixture::of(shape).beginning_now().speed(times).sim();
         let before = ClusterBaseline::of(&sim);
-        let server = serve(&sim, &dir.path().join("sim")).await;
-        std::fs::create_dir(dir.path().join("share")).expect("a folder can be made");
+        let served = ServedCluster::ready(sim).await;
+        std::fs::create_dir(served.path("share")).expect("a folder can be made");
         Self {
-            dir,
+            served,
             mirror,
-            sim,
             before,
             seed,
-            _server: server,
         }
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
+        self.served.path(name)
     }
 
     /// The value for `--mirror` and `--from`.
@@ -89,10 +83,7 @@ impl Harness {
         let copies = match self.mirror {
             ReplicaLocation::Share => read_directory(&self.path("share")),
             ReplicaLocation::Cluster => {
-                let connection = Connection {
-                    kubeconfig: Some(self.path("sim/kubeconfig")),
-                    context: None,
-                };
+                let connection = self.served.connection();
                 let cluster = Cluster::connect_with(&connection, Settings::default())
                     .await
                     .expect("the cluster is there");
@@ -103,18 +94,11 @@ impl Harness {
     }
 
     fn command(&self, laptop: &str, args: &[&str]) -> Command {
-        let mut command = Command::new(windlass());
+        let mut command = self.served.command(&self.path(laptop));
         command
-            .arg("--journal")
-            .arg(self.path(laptop))
-            .arg("--kubeconfig")
-            .arg(self.path("sim/kubeconfig"))
-            .args(args);
-        command
-            .stdin(Stdio::null())
+            .args(args)
             .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true);
+            .stderr(Stdio::piped());
         command
     }
 
@@ -185,6 +169,7 @@ impl Harness {
 
     fn writes(&self) -> Vec<String> {
         let writes = self
+            .served
             .sim
             .audit()
             .records()
@@ -205,7 +190,7 @@ impl Harness {
     /// Checks that everything completed and no step ran twice.
     fn verify(&self, mirrored: &Adoptable) {
         let seed = self.seed;
-        let audit = self.sim.audit().records();
+        let audit = self.served.sim.audit().records();
         let hops = requested_targets(&audit);
         let hops: Vec<&str> = hops.iter().map(String::as_str).collect();
         let asked = audit
@@ -214,8 +199,8 @@ impl Harness {
             .count();
         assert_eq!(asked, 2, "seed {seed}: each hop is asked for once");
         let violations = [
-            self.before.check_update(&self.sim, &hops),
-            self.before.check_reverted(&self.sim),
+            self.before.check_update(&self.served.sim, &hops),
+            self.before.check_reverted(&self.served.sim),
         ]
         .concat();
         assert!(violations.is_empty(), "seed {seed}: {violations:?}");
@@ -266,22 +251,22 @@ async fn adoption_from_required_replica_resumes_without_repeating_steps() {
             (seed, ReplicaLocation::Cluster),
         ]
     }) {
-        let harness = Harness::new(seed, mirror).await;
-        let run = harness.first_laptop(&["--replica-required"]).await;
+        let laptops = TwoLaptops::new(seed, mirror).await;
+        let run = laptops.first_laptop(&["--replica-required"]).await;
         assert!(run.required, "seed {seed}");
-        let status = harness.run("a", &["status", &run.run.to_string()]).await;
+        let status = laptops.run("a", &["status", &run.run.to_string()]).await;
         assert!(
-            output_text(&status).contains(&format!("{}, required: ", harness.mirror())),
+            output_text(&status).contains(&format!("{}, required: ", laptops.mirror())),
             "seed {seed}: {}",
             output_text(&status)
         );
-        let adopted = harness
+        let adopted = laptops
             .run(
                 "b",
                 &[
                     "adopt",
                     "--from",
-                    &harness.mirror(),
+                    &laptops.mirror(),
                     "--reason",
                     "laptop a is lost",
                 ],
@@ -297,7 +282,7 @@ async fn adoption_from_required_replica_resumes_without_repeating_steps() {
             "seed {seed}: {}",
             output_text(&adopted)
         );
-        harness.verify(&run);
+        laptops.verify(&run);
     }
 }
 
@@ -309,14 +294,14 @@ async fn adoption_from_optional_replica_needs_manual_review() {
             (seed, ReplicaLocation::Cluster),
         ]
     }) {
-        let harness = Harness::new(seed, mirror).await;
-        let run = harness.first_laptop(&[]).await;
+        let laptops = TwoLaptops::new(seed, mirror).await;
+        let run = laptops.first_laptop(&[]).await;
         assert!(!run.required, "seed {seed}");
-        let before = harness.writes();
+        let before = laptops.writes();
         let id = run.run.to_string();
         for _ in 0..2 {
-            let adopted = harness
-                .run("b", &["adopt", "--from", &harness.mirror(), &id])
+            let adopted = laptops
+                .run("b", &["adopt", "--from", &laptops.mirror(), &id])
                 .await;
             assert_eq!(
                 adopted.status.code(),
@@ -331,11 +316,11 @@ async fn adoption_from_optional_replica_needs_manual_review() {
             );
         }
         assert_eq!(
-            harness.writes(),
+            laptops.writes(),
             before,
             "seed {seed}: nothing is changed before a person has looked"
         );
-        let unpaused = harness
+        let unpaused = laptops
             .run("b", &["unpause", &id, "--reason", "looked"])
             .await;
         assert!(
@@ -343,13 +328,13 @@ async fn adoption_from_optional_replica_needs_manual_review() {
             "seed {seed}: {}",
             output_text(&unpaused)
         );
-        let resumed = harness.run("b", &["resume", &id, "--yes"]).await;
+        let resumed = laptops.run("b", &["resume", &id, "--yes"]).await;
         assert!(
             resumed.status.success(),
             "seed {seed}: {}",
             output_text(&resumed)
         );
-        harness.verify(&run);
+        laptops.verify(&run);
     }
 }
 
@@ -357,9 +342,9 @@ async fn adoption_from_optional_replica_needs_manual_review() {
 /// work. Catches: the earlier adoption's marker is not checked.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replica_is_not_authoritative_after_another_adoption() {
-    let harness = Harness::new(1, ReplicaLocation::Cluster).await;
-    let run = harness.first_laptop(&["--replica-required"]).await;
-    let adopted = harness
+    let laptops = TwoLaptops::new(1, ReplicaLocation::Cluster).await;
+    let run = laptops.first_laptop(&["--replica-required"]).await;
+    let adopted = laptops
         .run(
             "b",
             &[
@@ -373,14 +358,14 @@ async fn replica_is_not_authoritative_after_another_adoption() {
         )
         .await;
     assert!(adopted.status.success(), "{}", output_text(&adopted));
-    let before = harness.writes();
+    let before = laptops.writes();
     let mark = format!(
         "has since been adopted into journal {}",
-        journal(&harness.path("b"))
+        journal(&laptops.path("b"))
     );
     for _ in 0..2 {
         let adopt = ["adopt", "--from", "cluster", "--replica", "none"];
-        let adopted = harness.run("c", &adopt).await;
+        let adopted = laptops.run("c", &adopt).await;
         assert_eq!(adopted.status.code(), Some(3), "{}", output_text(&adopted));
         assert!(
             output_text(&adopted).contains(&mark) && output_text(&adopted).contains(" unpause "),
@@ -389,7 +374,7 @@ async fn replica_is_not_authoritative_after_another_adoption() {
         );
     }
     // From here on, its own replica records its work.
-    let again = harness
+    let again = laptops
         .run(
             "c",
             &[
@@ -407,7 +392,7 @@ async fn replica_is_not_authoritative_after_another_adoption() {
         "{}",
         output_text(&again)
     );
-    let adopted = harness.run("d", &["adopt", "--from", "cluster"]).await;
+    let adopted = laptops.run("d", &["adopt", "--from", "cluster"]).await;
     assert_eq!(
         adopted.status.code(),
         Some(3),
@@ -419,8 +404,8 @@ async fn replica_is_not_authoritative_after_another_adoption() {
         "{}",
         output_text(&adopted)
     );
-    assert_eq!(harness.writes(), before);
-    let events: Vec<Event> = records(&harness.path("d"))
+    assert_eq!(laptops.writes(), before);
+    let events: Vec<Event> = records(&laptops.path("d"))
         .into_iter()
         .skip(run.records.len())
         .map(|record| record.event)
@@ -433,7 +418,7 @@ async fn replica_is_not_authoritative_after_another_adoption() {
     else {
         panic!("{events:?}")
     };
-    assert!(from.ends_with(&journal(&harness.path("c"))), "{from}");
+    assert!(from.ends_with(&journal(&laptops.path("c"))), "{from}");
 }
 
 fn journal(dir: &Path) -> String {
@@ -475,31 +460,31 @@ fn assert_exit(output: &Output, code: i32, message: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repaired_journal_behind_its_replica_must_adopt() {
     for mirror in [ReplicaLocation::Share, ReplicaLocation::Cluster] {
-        let harness = Harness::new(1, mirror).await;
-        let run = harness.first_laptop(&["--replica-required"]).await;
+        let laptops = TwoLaptops::new(1, mirror).await;
+        let run = laptops.first_laptop(&["--replica-required"]).await;
         let id = run.run.to_string();
-        let done = harness.writes();
-        damage(&harness.path("a"));
-        let repaired = harness.run("a", &["repair", "--yes"]).await;
+        let done = laptops.writes();
+        damage(&laptops.path("a"));
+        let repaired = laptops.run("a", &["repair", "--yes"]).await;
         assert!(repaired.status.success(), "{}", output_text(&repaired));
-        let unpaused = harness
+        let unpaused = laptops
             .run("a", &["unpause", &id, "--reason", "looked"])
             .await;
         assert!(unpaused.status.success(), "{}", output_text(&unpaused));
         let assert_suggests_adopt = |refused: &Output| {
             let next = format!(
                 " adopt --from {}`, or use another replica",
-                harness.mirror()
+                laptops.mirror()
             );
             assert_exit(refused, 1, &next);
         };
         for args in [&["resume", &id, "--yes"][..], &["resume", "--yes"]] {
-            assert_suggests_adopt(&harness.run("a", args).await);
+            assert_suggests_adopt(&laptops.run("a", args).await);
         }
         if mirror == ReplicaLocation::Share {
             // A cluster mid-update rejects a second update anyway, so use another cluster.
-            let other = Harness::new(2, mirror).await;
-            let a = harness.path("a").display().to_string();
+            let other = TwoLaptops::new(2, mirror).await;
+            let a = laptops.path("a").display().to_string();
             assert_suggests_adopt(
                 &other
                     .run(&a, &["start", "eus-update", "--to", "4.18", "--yes"])
@@ -508,22 +493,22 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
             assert!(other.writes().is_empty(), "{:?}", other.writes());
         }
         assert_eq!(
-            harness.writes(),
+            laptops.writes(),
             done,
             "nothing is changed beside the replica"
         );
-        assert_only_run(&harness.path("a"), &run);
+        assert_only_run(&laptops.path("a"), &run);
         assert_eq!(
-            harness.adoptable().await,
+            laptops.adoptable().await,
             std::slice::from_ref(&run),
             "the replica is as it was"
         );
         // The repair's record conflicts with the replica's.
-        let again = harness
-            .run("a", &["adopt", "--from", &harness.mirror()])
+        let again = laptops
+            .run("a", &["adopt", "--from", &laptops.mirror()])
             .await;
         assert_exit(&again, 1, "to adopt into an empty one, use --journal DIR");
-        let from = harness.mirror();
+        let from = laptops.mirror();
         let adopt = [
             "adopt",
             "--from",
@@ -531,9 +516,9 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
             "--reason",
             "laptop a was repaired",
         ];
-        let adopted = harness.run("b", &adopt).await;
+        let adopted = laptops.run("b", &adopt).await;
         assert!(adopted.status.success(), "{}", output_text(&adopted));
-        harness.verify(&run);
+        laptops.verify(&run);
     }
 }
 
@@ -543,8 +528,8 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_live_laptops_never_drive_the_same_run() {
     // Slow enough that the first laptop loses the lease before it finishes.
-    let harness = Harness::at_speed(1, 600.0, ReplicaLocation::Share).await;
-    let share = harness.mirror();
+    let laptops = TwoLaptops::at_speed(1, 600.0, ReplicaLocation::Share).await;
+    let share = laptops.mirror();
     let start = [
         "start",
         "eus-update",
@@ -555,9 +540,9 @@ async fn two_live_laptops_never_drive_the_same_run() {
         &share,
         "--replica-required",
     ];
-    let mut first = harness.command("a", &start).spawn().expect("it starts");
+    let mut first = laptops.command("a", &start).spawn().expect("it starts");
     let started = async {
-        while harness.writes().is_empty() {
+        while laptops.writes().is_empty() {
             let ended = first.try_wait().expect("a child can be asked");
             assert!(
                 ended.is_none(),
@@ -569,7 +554,7 @@ async fn two_live_laptops_never_drive_the_same_run() {
     tokio::time::timeout(TIMEOUT, started)
         .await
         .expect("the first laptop begins");
-    let refused = harness.run("b", &["adopt", "--from", &share]).await;
+    let refused = laptops.run("b", &["adopt", "--from", &share]).await;
     assert_exit(&refused, 5, "is driven by");
     let by_force = [
         "adopt",
@@ -580,28 +565,28 @@ async fn two_live_laptops_never_drive_the_same_run() {
         "laptop a must not go on",
     ];
     let ends = tokio::time::timeout(TIMEOUT, first.wait_with_output());
-    let (ousted, adopted) = tokio::join!(ends, harness.run("b", &by_force));
+    let (ousted, adopted) = tokio::join!(ends, laptops.run("b", &by_force));
     let ousted = ousted.expect("it stops by itself").expect("it ends");
     assert_exit(&ousted, 5, "this runner has stopped");
     assert!(adopted.status.success(), "{}", output_text(&adopted));
-    let done = harness.writes();
+    let done = laptops.writes();
     for (args, code) in [
         (&["resume", "latest", "--yes"][..], 5),
         (&["resume", "--yes"], 0),
     ] {
-        let back = harness.run("a", args).await;
+        let back = laptops.run("a", args).await;
         assert_exit(&back, code, "was adopted by");
     }
     assert_eq!(
-        harness.writes(),
+        laptops.writes(),
         done,
         "the first laptop came back and changed nothing"
     );
-    assert_updated_once(&harness);
+    assert_updated_once(&laptops);
 }
 
-fn assert_updated_once(harness: &Harness) {
-    let asked = harness.sim.audit().records();
+fn assert_updated_once(laptops: &TwoLaptops) {
+    let asked = laptops.served.sim.audit().records();
     assert_eq!(
         requested_targets(&asked).len(),
         2,
@@ -610,8 +595,8 @@ fn assert_updated_once(harness: &Harness) {
     let hops = requested_targets(&asked);
     let hops: Vec<&str> = hops.iter().map(String::as_str).collect();
     let violations = [
-        harness.before.check_update(&harness.sim, &hops),
-        harness.before.check_reverted(&harness.sim),
+        laptops.before.check_update(&laptops.served.sim, &hops),
+        laptops.before.check_reverted(&laptops.served.sim),
     ]
     .concat();
     assert!(violations.is_empty(), "{violations:?}");

@@ -42,7 +42,7 @@ async fn assert_blocked(cluster: &TestCluster, input: &Value, start: &str) {
         matches!(&blockers[..], [one] if one.starts_with(start)),
         "{blockers:?}"
     );
-    cluster.start(input, &[], None, None).await.unwrap();
+    cluster.run(input, &[]).await;
     let ending = cluster.ending();
     assert!(
         matches!(&ending, RunOutcome::Failed(error) if error.contains(start)),
@@ -61,7 +61,7 @@ async fn assert_accepted(cluster: &TestCluster, input: &Value, check: &str) {
         "{:?}",
         plan.warnings
     );
-    cluster.start(input, &[], None, None).await.unwrap();
+    cluster.run(input, &[]).await;
     let ending = cluster.ending();
     assert!(matches!(ending, RunOutcome::AtGates(_)), "{ending:?}");
 }

@@ -15,7 +15,7 @@ use windlass_sim::disruption::Kind;
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
+use windlass_tests::{TestCluster, on_paused_time};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -36,7 +36,7 @@ async fn start(cluster: &TestCluster) {
         "release-pool-worker",
     ];
     let approvals = gates.map(str::to_owned);
-    cluster.start(&input, &approvals, None, None).await.unwrap();
+    cluster.run(&input, &approvals).await;
 }
 
 fn history(cluster: &TestCluster) -> ClusterHistory {
@@ -99,7 +99,7 @@ fn every_node_operator_and_request_is_on_record() {
             });
         };
         tokio::join!(start(&cluster), block);
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         let history = history(&cluster);
 
         assert_eq!(history.nodes.len(), cluster.sim.reboots().len());
@@ -159,7 +159,7 @@ fn a_worker_that_was_away_records_the_times_of_the_cluster() {
         let left_at = cluster.clock().now();
         cluster.sim.clock().sleep(600 * MINUTE).await;
         cluster.resume(None).await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
 
         let history = history(&cluster);
         assert_eq!(history.nodes.len(), cluster.sim.reboots().len());
@@ -199,7 +199,7 @@ fn a_cancelled_wait_keeps_what_it_saw() {
         };
         let ((), answer) = tokio::join!(start(&cluster), cancel);
         answer.unwrap().unwrap();
-        assert!(matches!(cluster.ending(), RunOutcome::Failed(_)));
+        cluster.assert_failed();
         let history = history(&cluster);
         let [update] = workers(&history)[..] else {
             panic!("{history:?}")

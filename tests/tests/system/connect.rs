@@ -13,84 +13,62 @@ use windlass_activities::update::estimate::Estimates;
 use windlass_cluster::views::ClusterVersion;
 use windlass_cluster::{CallBudget, Cluster, Connection, Settings};
 use windlass_engine::{ActivityError, Json};
-use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
-use windlass_tests::TestCluster;
+use windlass_sim::{ClusterShape, Scenario};
+use windlass_tests::{Fixture, ServedCluster, TestCluster};
 use windlass_workflows::plan::draft;
 
-/// A served cluster, and a folder for kubeconfigs and plugins.
-struct Harness {
-    dir: tempfile::TempDir,
-    _sim: Sim,
-    server: SimServer,
+async fn start() -> Result<ServedCluster> {
+    let epoch = chrono::DateTime::from_timestamp(1_762_156_800, 0).context("an epoch")?;
+    Ok(Fixture::default().beginning_at(epoch).listening().await)
 }
 
-impl Harness {
-    async fn new() -> Result<Self> {
-        let dir = tempfile::tempdir()?;
-        let epoch = chrono::DateTime::from_timestamp(1_762_156_800, 0).context("an epoch")?;
-        let sim = Sim::start(
-            ClusterShape::default(),
-            Scenario::default(),
-            SimClock::new(epoch, 1.0),
-        )?;
-        let server = sim.serve(&dir.path().join("sim"), 0).await?;
-        Ok(Self {
-            dir,
-            _sim: sim,
-            server,
-        })
-    }
+fn read_token(served: &ServedCluster) -> Result<String> {
+    Ok(fs::read_to_string(served.path("sim/token"))?)
+}
 
-    fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
-    }
+/// Writes a shell script.
+fn write_script(served: &ServedCluster, name: &str, text: &str) -> Result<PathBuf> {
+    let path = served.path(name);
+    windlass_tests::sshd::write_program(&path, &format!("#!/bin/sh\n{text}\n"))?;
+    Ok(path)
+}
 
-    fn token(&self) -> Result<String> {
-        Ok(fs::read_to_string(self.path("sim/token"))?)
-    }
-
-    /// Writes a shell script.
-    fn program(&self, name: &str, text: &str) -> Result<PathBuf> {
-        let path = self.path(name);
-        windlass_tests::sshd::write_program(&path, &format!("#!/bin/sh\n{text}\n"))?;
-        Ok(path)
-    }
-
-    /// A kubeconfig with a custom `user`.
-    fn kubeconfig(&self, user: &str) -> Result<Connection> {
-        let own = fs::read_to_string(self.server.kubeconfig())?;
-        let path = self.path("kubeconfig");
-        fs::write(
-            &path,
-            own.replace(&format!("token: {}", self.token()?), user),
-        )?;
-        Ok(Connection {
-            kubeconfig: Some(path),
-            context: None,
-        })
-    }
+/// A kubeconfig with a custom `user`.
+fn write_kubeconfig(served: &ServedCluster, user: &str) -> Result<Connection> {
+    let own = fs::read_to_string(served.server.kubeconfig())?;
+    let path = served.path("kubeconfig");
+    fs::write(
+        &path,
+        own.replace(&format!("token: {}", read_token(served)?), user),
+    )?;
+    Ok(Connection {
+        kubeconfig: Some(path),
+        context: None,
+    })
 }
 
 /// Catches: an error leaks the plugin's environment, arguments or output; a recorded error includes
 /// its messages.
 #[tokio::test]
 async fn failing_plugin_shows_only_its_last_message_and_only_at_startup() -> Result<()> {
-    let harness = Harness::new().await?;
-    let fail = harness.path("fail");
+    let served = start().await?;
+    let fail = served.path("fail");
     let answer = format!(
         r#"{{"status":{{"token":"{}","expirationTimestamp":"'$(date -u +%FT%TZ)'"}}}}"#,
-        harness.token()?
+        read_token(&served)?
     );
     let text = format!(
         "[ -e {} ] && {{ echo MARK-OUT; echo one moment >&2; echo the session has expired, run: \
          sso login >&2; exit 3; }}\necho '{answer}'",
         fail.display()
     );
-    let plugin = harness.program("plugin", &text)?;
+    let plugin = write_script(&served, "plugin", &text)?;
     let exec = "{apiVersion: client.authentication.k8s.io/v1, interactiveMode: Never, args: \
          [MARK-ARG], env: [{name: KEY, value: MARK-ENV}]";
-    let connection =
-        harness.kubeconfig(&format!("exec: {exec}, command: {}}}", plugin.display()))?;
+    let connection = write_kubeconfig(
+        &served,
+        &format!("exec: {exec}, command: {}}}", plugin.display()),
+    )?;
 
     let cluster = Cluster::connect_with(&connection, Settings::default()).await?;
     assert!(
@@ -135,10 +113,10 @@ async fn failing_plugin_shows_only_its_last_message_and_only_at_startup() -> Res
 /// upstream: kubeconfig-as-kubectl
 #[tokio::test]
 async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
-    let harness = Harness::new().await?;
-    let own = fs::read_to_string(harness.server.kubeconfig())?;
-    let server = harness.server.address();
-    let token = harness.token()?;
+    let served = start().await?;
+    let own = fs::read_to_string(served.server.kubeconfig())?;
+    let address = served.server.address();
+    let token = read_token(&served)?;
     let field = |name: &str| {
         own.lines()
             .find_map(|line| Some(line.trim().strip_prefix(name)?.trim().to_owned()))
@@ -147,26 +125,31 @@ async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
     let authority = field("certificate-authority-data:")?;
     let pem = String::from_utf8(BASE64.decode(&authority)?)?;
     fs::write(
-        harness.path("ca.pem"),
+        served.path("ca.pem"),
         format!("the lab's\n{pem}\n-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"),
     )?;
-    fs::write(harness.path("token"), format!("{token}\n"))?;
-    harness.program(
+    fs::write(served.path("token"), format!("{token}\n"))?;
+    write_script(
+        &served,
         "json",
         &format!(r#"echo '{{"status": {{"token": "{token}"}}}}'"#),
     )?;
-    harness.program(
+    write_script(
+        &served,
         "yaml",
         &format!("printf 'apiVersion: v1\\nstatus:\\n  token: {token}\\n'"),
     )?;
-    harness.program(
+    write_script(
+        &served,
         "curious",
-        &format!(r#"case $KUBERNETES_EXEC_INFO in *"{server}"*) exec "$(dirname "$0")/json";; esac; exit 1"#),
+        &format!(
+            r#"case $KUBERNETES_EXEC_INFO in *"{address}"*) exec "$(dirname "$0")/json";; esac; exit 1"#
+        ),
     )?;
 
     let ca = format!("certificate-authority-data: {authority}");
     let cases = [
-        token_cases(&harness, &ca, &token),
+        token_cases(&served, &ca, &token),
         cluster_cases(&ca, &authority, &token),
         plugin_cases(&ca, &token),
     ]
@@ -175,10 +158,10 @@ async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
         let text = format!(
             "preferences: {{}}\ncurrent-context: lab\ncontexts:\n- {{name: old, context: \
              {{cluster: gone}}}}\n- {{name: lab, context: {{cluster: lab, user: me}}}}\n\
-             clusters:\n- name: lab\n  cluster:\n    server: https://{server}\n    {cluster}\n\
+             clusters:\n- name: lab\n  cluster:\n    server: https://{address}\n    {cluster}\n\
              users:\n- name: me\n  user:\n    {user}\n"
         );
-        let path = harness.path("kubeconfig");
+        let path = served.path("kubeconfig");
         fs::write(&path, text)?;
         let connected = Cluster::connect(&Connection {
             kubeconfig: Some(path),
@@ -200,7 +183,7 @@ async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
 /// A description, the kubeconfig's `cluster` fields, and its `user` fields.
 type KubeconfigCase = (&'static str, String, String);
 
-fn token_cases(harness: &Harness, ca: &str, token: &str) -> Vec<KubeconfigCase> {
+fn token_cases(served: &ServedCluster, ca: &str, token: &str) -> Vec<KubeconfigCase> {
     vec![
         (
             "as oc login writes it",
@@ -210,7 +193,7 @@ fn token_cases(harness: &Harness, ca: &str, token: &str) -> Vec<KubeconfigCase> 
         (
             "a token file with a newline",
             ca.to_owned(),
-            format!("tokenFile: {}", harness.path("token").display()),
+            format!("tokenFile: {}", served.path("token").display()),
         ),
         (
             "a token file beside the kubeconfig",
@@ -299,12 +282,12 @@ fn plugin_cases(ca: &str, token: &str) -> Vec<KubeconfigCase> {
 
 #[tokio::test]
 async fn a_plugin_that_is_missing_is_named_with_how_to_install_it() -> Result<()> {
-    let harness = Harness::new().await?;
+    let served = start().await?;
     let check = async |hint: &str, expect: &str| {
         let user = format!(
             "exec: {{apiVersion: client.authentication.k8s.io/v1, command: sso-login{hint}}}"
         );
-        let connection = harness.kubeconfig(&user)?;
+        let connection = write_kubeconfig(&served, &user)?;
         let Err(error) = Cluster::connect(&connection).await else {
             panic!("connected")
         };

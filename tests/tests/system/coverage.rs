@@ -255,7 +255,7 @@ async fn check(cluster: &TestCluster, input: &Value, id: &str) -> Check {
 
 /// The run fails with this check before any change.
 async fn assert_refused(cluster: &TestCluster, input: &Value, id: &str) {
-    cluster.start(input, &[], None, None).await.unwrap();
+    cluster.run(input, &[]).await;
     let ending = cluster.ending();
     assert!(
         matches!(&ending, RunOutcome::Failed(error) if error.contains(&format!("{id}: "))),

@@ -2,7 +2,6 @@
 //! repair is reported.
 
 use std::fs;
-use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,7 +13,7 @@ use windlass_engine::journal::{
 };
 use windlass_engine::{AttemptHook, AttemptInfo, Before, Event, Record};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::TestCluster;
+use windlass_tests::{TestCluster, on_paused_time};
 
 /// In the middle of the second hop.
 const CRASH_AT: usize = 20;
@@ -126,15 +125,6 @@ fn check(
         assert!(verify(dir.path()).unwrap().damage.is_none(), "{what}");
         output
     })
-}
-
-fn on_paused_time<T>(case: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .unwrap()
-        .block_on(case)
 }
 
 fn files_below(dir: &Path) -> Vec<PathBuf> {

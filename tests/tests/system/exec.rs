@@ -14,9 +14,10 @@ use serde_json::{Value, json};
 use windlass_cluster::command::CommandOutput;
 use windlass_cluster::exec::{CommandEffect, Exec};
 use windlass_cluster::{CallFailure, Cluster, Connection, Settings};
+use windlass_sim::Sim;
 use windlass_sim::containers::{Containers, Output};
 use windlass_sim::store::resources::PODS;
-use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
+use windlass_tests::Fixture;
 
 #[derive(Default)]
 struct Shell {
@@ -80,11 +81,7 @@ fn exec<'a>(words: &'a [&'a str]) -> Exec<'a> {
 
 fn start() -> Result<(Sim, Arc<Shell>)> {
     let epoch = chrono::DateTime::from_timestamp(1_762_156_800, 0).context("an epoch")?;
-    let sim = Sim::start(
-        ClusterShape::default(),
-        Scenario::default(),
-        SimClock::new(epoch, 1.0),
-    )?;
+    let sim = Fixture::default().beginning_at(epoch).sim();
     let shell = Arc::new(Shell::default());
     sim.service().run_containers(shell.clone());
     let pod = json!({

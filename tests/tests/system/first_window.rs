@@ -46,10 +46,7 @@ fn early_writes(
         let test_cluster =
             TestCluster::beginning_at(friday(), workflow, shape, Scenario::default());
         let approvals: Vec<String> = approvals.iter().map(|gate| (*gate).to_owned()).collect();
-        test_cluster
-            .start(input, &approvals, None, None)
-            .await
-            .expect("the worker runs");
+        test_cluster.run(input, &approvals).await;
         assert_eq!(
             test_cluster.ending(),
             RunOutcome::Completed,
@@ -153,14 +150,8 @@ fn gates_open_before_the_window_and_the_plan_shows_the_wait() {
             .iter()
             .find(|line| line.starts_with("pools stay paused for up to"));
         assert!(paused.is_some(), "{:?}", plan.warnings);
-        test_cluster
-            .start(&input, &[], None, None)
-            .await
-            .expect("the worker runs");
-        assert_eq!(
-            test_cluster.ending(),
-            RunOutcome::AtGates(vec!["credentials-hop-1".to_owned()])
-        );
+        test_cluster.run(&input, &[]).await;
+        test_cluster.assert_at_gate("credentials-hop-1");
         assert!(opened_at(&test_cluster.history(), "credentials-hop-1") < Some(sunday()));
     });
 }

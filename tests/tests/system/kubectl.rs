@@ -23,7 +23,8 @@ use self::objects::{conditions, populate};
 /// Virtual seconds per second, so a 30-second grace period passes almost instantly.
 const SPEED: f64 = 600.0;
 
-struct Harness {
+/// The real kubectl, and an API server without a cluster's controllers.
+struct Kubectl {
     store: Store,
     service: ApiService,
     server: SimServer,
@@ -36,7 +37,7 @@ struct CommandOutput {
     stderr: String,
 }
 
-impl Harness {
+impl Kubectl {
     async fn start() -> Result<Option<Self>> {
         if Command::new("kubectl")
             .args(["version", "--client"])
@@ -156,8 +157,8 @@ impl Harness {
 struct Follower(Child, BufReader<std::process::ChildStdout>);
 
 impl Follower {
-    fn start(harness: &Harness, args: &[&str]) -> Result<Self> {
-        let mut child = harness
+    fn start(kubectl: &Kubectl, args: &[&str]) -> Result<Self> {
+        let mut child = kubectl
             .command(args)
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
@@ -194,37 +195,37 @@ fn squeeze(text: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tables_and_other_outputs() -> Result<()> {
-    let Some(harness) = Harness::start().await? else {
+    let Some(kubectl) = Kubectl::start().await? else {
         return Ok(());
     };
-    check_tables(&harness)?;
+    check_tables(&kubectl)?;
     let json: Value =
-        serde_json::from_str(&harness.stdout(&["get", "node", "worker-0", "-o", "json"])?)?;
+        serde_json::from_str(&kubectl.stdout(&["get", "node", "worker-0", "-o", "json"])?)?;
     ensure!(
         json["kind"] == "Node" && json["status"]["nodeInfo"]["kubeletVersion"] == "v1.29.6",
         "{json}"
     );
     let path = "jsonpath={.status.conditions[?(@.type==\"Updated\")].status}";
-    ensure!(harness.stdout(&["get", "mcp", "worker", "-o", path])? == "True");
-    let raw: Value = serde_json::from_str(&harness.stdout(&[
+    ensure!(kubectl.stdout(&["get", "mcp", "worker", "-o", path])? == "True");
+    let raw: Value = serde_json::from_str(&kubectl.stdout(&[
         "get",
         "--raw",
         "/apis/config.openshift.io/v1/clusterversions/version",
     ])?)?;
     ensure!(raw["spec"]["channel"] == "eus-4.16", "{raw}");
     ensure!(
-        harness
+        kubectl
             .stdout(&["version"])?
             .contains("Server Version: v1.32.4")
     );
-    ensure!(harness.stdout(&["auth", "can-i", "patch", "nodes"])?.trim() == "yes");
+    ensure!(kubectl.stdout(&["auth", "can-i", "patch", "nodes"])?.trim() == "yes");
     ensure!(
-        harness
+        kubectl
             .refused(&["get", "mcp", "nothing"])?
             .contains("machineconfigpools.machineconfiguration.openshift.io \"nothing\" not found")
     );
     ensure!(
-        harness
+        kubectl
             .stdout(&[
                 "api-resources",
                 "--api-group=config.openshift.io",
@@ -236,17 +237,17 @@ async fn tables_and_other_outputs() -> Result<()> {
     Ok(())
 }
 
-fn check_tables(harness: &Harness) -> Result<()> {
+fn check_tables(kubectl: &Kubectl) -> Result<()> {
     let columns = "NAME CONFIG UPDATED UPDATING DEGRADED MACHINECOUNT READYMACHINECOUNT \
          UPDATEDMACHINECOUNT DEGRADEDMACHINECOUNT AGE";
-    let pools = squeeze(&harness.stdout(&["get", "mcp"])?);
+    let pools = squeeze(&kubectl.stdout(&["get", "mcp"])?);
     ensure!(
         pools.starts_with(&format!(
             "{columns}\nmaster rendered-1 True False False 3 3 3 0 "
         )),
         "{pools}"
     );
-    let operators = squeeze(&harness.stdout(&["get", "co"])?);
+    let operators = squeeze(&kubectl.stdout(&["get", "co"])?);
     ensure!(
         operators.starts_with(
             "NAME VERSION AVAILABLE PROGRESSING DEGRADED SINCE MESSAGE\netcd 4.16.3 True False \
@@ -254,20 +255,20 @@ fn check_tables(harness: &Harness) -> Result<()> {
         ),
         "{operators}"
     );
-    let version = squeeze(&harness.stdout(&["get", "clusterversion"])?);
+    let version = squeeze(&kubectl.stdout(&["get", "clusterversion"])?);
     ensure!(
         version.starts_with(
             "NAME VERSION AVAILABLE PROGRESSING SINCE STATUS\nversion 4.16.3 True False "
         ),
         "{version}"
     );
-    let nodes = squeeze(&harness.stdout(&["get", "nodes", "-o", "wide"])?);
+    let nodes = squeeze(&kubectl.stdout(&["get", "nodes", "-o", "wide"])?);
     ensure!(
         nodes.starts_with("NAME STATUS ROLES AGE VERSION INTERNAL-IP EXTERNAL-IP OS-IMAGE"),
         "{nodes}"
     );
     ensure!(nodes.contains("worker-0 Ready worker "), "{nodes}");
-    let pods = squeeze(&harness.stdout(&[
+    let pods = squeeze(&kubectl.stdout(&[
         "get",
         "pods",
         "-A",
@@ -280,7 +281,7 @@ fn check_tables(harness: &Harness) -> Result<()> {
         pods.starts_with("NAMESPACE NAME READY STATUS RESTARTS AGE\nshop web-1 1/1 Running 0 "),
         "{pods}"
     );
-    let budgets = squeeze(&harness.stdout(&["get", "pdb", "-n", "shop"])?);
+    let budgets = squeeze(&kubectl.stdout(&["get", "pdb", "-n", "shop"])?);
     ensure!(
         budgets.starts_with(
             "NAME MIN AVAILABLE MAX UNAVAILABLE ALLOWED DISRUPTIONS AGE\nweb 1 N/A 1 "
@@ -292,10 +293,10 @@ fn check_tables(harness: &Harness) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn patches_labels_and_annotations() -> Result<()> {
-    let Some(harness) = Harness::start().await? else {
+    let Some(kubectl) = Kubectl::start().await? else {
         return Ok(());
     };
-    harness.ok(&[
+    kubectl.ok(&[
         "patch",
         "mcp",
         "worker",
@@ -303,7 +304,7 @@ async fn patches_labels_and_annotations() -> Result<()> {
         "-p",
         r#"{"spec":{"paused":true}}"#,
     ])?;
-    harness.ok(&[
+    kubectl.ok(&[
         "patch",
         "clusterversion",
         "version",
@@ -311,17 +312,17 @@ async fn patches_labels_and_annotations() -> Result<()> {
         "-p",
         r#"[{"op":"replace","path":"/spec/channel","value":"eus-4.18"}]"#,
     ])?;
-    harness.ok(&[
+    kubectl.ok(&[
         "patch",
         "node",
         "worker-0",
         "-p",
         r#"{"spec":{"taints":[{"key":"a","effect":"NoSchedule"}]}}"#,
     ])?;
-    harness.ok(&["label", "node", "worker-0", "zone=a"])?;
-    harness.ok(&["annotate", "mcp", "worker", "note=held"])?;
-    harness.ok(&["cordon", "worker-0"])?;
-    let cordoned = harness
+    kubectl.ok(&["label", "node", "worker-0", "zone=a"])?;
+    kubectl.ok(&["annotate", "mcp", "worker", "note=held"])?;
+    kubectl.ok(&["cordon", "worker-0"])?;
+    let cordoned = kubectl
         .store
         .get(&NODES, None, "worker-0")
         .context("node")?;
@@ -330,8 +331,8 @@ async fn patches_labels_and_annotations() -> Result<()> {
         "{cordoned}"
     );
     ensure!(cordoned["metadata"]["labels"]["zone"] == "a");
-    harness.ok(&["uncordon", "worker-0"])?;
-    let node = harness
+    kubectl.ok(&["uncordon", "worker-0"])?;
+    let node = kubectl
         .store
         .get(&NODES, None, "worker-0")
         .context("node")?;
@@ -339,7 +340,7 @@ async fn patches_labels_and_annotations() -> Result<()> {
         node["spec"].get("unschedulable").is_none_or(|u| u == false),
         "{node}"
     );
-    let pool = harness
+    let pool = kubectl
         .store
         .get(&MACHINECONFIGPOOLS, None, "worker")
         .context("pool")?;
@@ -348,19 +349,19 @@ async fn patches_labels_and_annotations() -> Result<()> {
         "{pool}"
     );
     ensure!(pool["metadata"]["generation"] == 2, "{pool}");
-    let version = harness
+    let version = kubectl
         .store
         .get(&CLUSTERVERSIONS, None, "version")
         .context("version")?;
     ensure!(version["spec"]["channel"] == "eus-4.18");
-    check_invalid_patches_are_refused(&harness)?;
-    check_dry_run_changes_nothing(&harness)?;
-    check_patches_are_audited(&harness)?;
+    check_invalid_patches_are_refused(&kubectl)?;
+    check_dry_run_changes_nothing(&kubectl)?;
+    check_patches_are_audited(&kubectl)?;
     Ok(())
 }
 
-fn check_invalid_patches_are_refused(harness: &Harness) -> Result<()> {
-    let wrong = harness.refused(&[
+fn check_invalid_patches_are_refused(kubectl: &Kubectl) -> Result<()> {
+    let wrong = kubectl.refused(&[
         "patch",
         "mcp",
         "worker",
@@ -372,7 +373,7 @@ fn check_invalid_patches_are_refused(harness: &Harness) -> Result<()> {
         wrong.contains("spec.paused in body must be of type boolean"),
         "{wrong}"
     );
-    let strategic = harness.refused(&[
+    let strategic = kubectl.refused(&[
         "patch",
         "mcp",
         "worker",
@@ -383,9 +384,9 @@ fn check_invalid_patches_are_refused(harness: &Harness) -> Result<()> {
     Ok(())
 }
 
-fn check_dry_run_changes_nothing(harness: &Harness) -> Result<()> {
+fn check_dry_run_changes_nothing(kubectl: &Kubectl) -> Result<()> {
     let ack = r#"{"data":{"ack-4.16-x":"true"}}"#;
-    harness.ok(&[
+    kubectl.ok(&[
         "patch",
         "cm",
         "admin-acks",
@@ -397,7 +398,7 @@ fn check_dry_run_changes_nothing(harness: &Harness) -> Result<()> {
         "--dry-run=server",
     ])?;
     ensure!(
-        harness
+        kubectl
             .store
             .get(&CONFIGMAPS, Some("openshift-config"), "admin-acks")
             .context("acks")?["data"]
@@ -406,8 +407,8 @@ fn check_dry_run_changes_nothing(harness: &Harness) -> Result<()> {
     Ok(())
 }
 
-fn check_patches_are_audited(harness: &Harness) -> Result<()> {
-    let agents: Vec<String> = harness
+fn check_patches_are_audited(kubectl: &Kubectl) -> Result<()> {
+    let agents: Vec<String> = kubectl
         .service
         .audit()
         .records()
@@ -418,9 +419,9 @@ fn check_patches_are_audited(harness: &Harness) -> Result<()> {
         agents.contains(&"patch 200".to_owned()) && agents.contains(&"patch 422".to_owned()),
         "{agents:?}"
     );
-    let file = std::fs::read_to_string(harness.home.path().join("sim/audit.jsonl"))?;
+    let file = std::fs::read_to_string(kubectl.home.path().join("sim/audit.jsonl"))?;
     ensure!(
-        file.lines().count() == harness.service.audit().records().len()
+        file.lines().count() == kubectl.service.audit().records().len()
             && file.contains("kubectl/v1"),
         "{file}"
     );
@@ -429,14 +430,14 @@ fn check_patches_are_audited(harness: &Harness) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn watches_and_waits() -> Result<()> {
-    let Some(harness) = Harness::start().await? else {
+    let Some(kubectl) = Kubectl::start().await? else {
         return Ok(());
     };
-    let mut follower = Follower::start(&harness, &["get", "mcp", "worker", "-w"])?;
+    let mut follower = Follower::start(&kubectl, &["get", "mcp", "worker", "-w"])?;
     ensure!(follower.line()?.starts_with("NAME CONFIG UPDATED"));
     ensure!(follower.line()?.starts_with("worker rendered-1 True"));
     let update = |name: &str, status: &str| {
-        harness
+        kubectl
             .store
             .modify(&MACHINECONFIGPOOLS, None, name, |pool| {
                 pool["status"]["conditions"] = conditions(&[
@@ -448,7 +449,7 @@ async fn watches_and_waits() -> Result<()> {
     };
     // kubectl shows the first event of a watch on one object only if the object changed after the
     // watch began.
-    harness.watched(1).await?;
+    kubectl.watched(1).await?;
     update("master", "False")?;
     update("worker", "False")?;
     let changed = follower.line()?;
@@ -459,7 +460,7 @@ async fn watches_and_waits() -> Result<()> {
     drop(follower);
 
     let waiting = Follower::start(
-        &harness,
+        &kubectl,
         &[
             "wait",
             "--for=condition=Updated",
@@ -468,7 +469,7 @@ async fn watches_and_waits() -> Result<()> {
         ],
     )?;
     let other = Follower::start(
-        &harness,
+        &kubectl,
         &[
             "wait",
             "--for=jsonpath={.spec.paused}=true",
@@ -476,9 +477,9 @@ async fn watches_and_waits() -> Result<()> {
             "--timeout=30s",
         ],
     )?;
-    harness.watched(3).await?;
+    kubectl.watched(3).await?;
     update("worker", "True")?;
-    harness
+    kubectl
         .store
         .modify(&MACHINECONFIGPOOLS, None, "worker", |pool| {
             pool["spec"]["paused"] = json!(true);
@@ -494,12 +495,12 @@ async fn watches_and_waits() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn client_side_and_server_side_apply() -> Result<()> {
-    let Some(harness) = Harness::start().await? else {
+    let Some(kubectl) = Kubectl::start().await? else {
         return Ok(());
     };
-    check_client_side_apply(&harness)?;
-    check_server_side_apply(&harness)?;
-    harness.ok(&[
+    check_client_side_apply(&kubectl)?;
+    check_server_side_apply(&kubectl)?;
+    kubectl.ok(&[
         "create",
         "configmap",
         "typed",
@@ -508,20 +509,20 @@ async fn client_side_and_server_side_apply() -> Result<()> {
         "--from-literal=a=b",
     ])?;
     ensure!(
-        harness
+        kubectl
             .store
             .get(&CONFIGMAPS, Some("shop"), "typed")
             .context("created")?["data"]
             == json!({ "a": "b" })
     );
-    harness.ok(&["create", "namespace", "more"])?;
+    kubectl.ok(&["create", "namespace", "more"])?;
     ensure!(
-        harness
+        kubectl
             .stdout(&["scale", "deployment/web", "-n", "shop", "--replicas=5"])?
             .contains("scaled")
     );
     ensure!(
-        harness.stdout(&[
+        kubectl.stdout(&[
             "get",
             "deployment",
             "web",
@@ -534,7 +535,7 @@ async fn client_side_and_server_side_apply() -> Result<()> {
     Ok(())
 }
 
-fn check_client_side_apply(harness: &Harness) -> Result<()> {
+fn check_client_side_apply(kubectl: &Kubectl) -> Result<()> {
     let deployment = |image: &str, env: Value| {
         json!({
             "apiVersion": "apps/v1",
@@ -552,7 +553,7 @@ fn check_client_side_apply(harness: &Harness) -> Result<()> {
     };
     let apply = ["apply", "-f", "-"];
     ensure!(
-        harness
+        kubectl
             .feed_ok(
                 &apply,
                 &deployment(
@@ -562,20 +563,20 @@ fn check_client_side_apply(harness: &Harness) -> Result<()> {
             )?
             .contains("created")
     );
-    harness
+    kubectl
         .store
         .modify(&DEPLOYMENTS, Some("shop"), "web", |d| {
             d["spec"]["template"]["spec"]["containers"][0]["stdin"] = json!(true);
         })?;
     ensure!(
-        harness
+        kubectl
             .feed_ok(
                 &apply,
                 &deployment("web:2", json!([{ "name": "B", "value": "3" }]))
             )?
             .contains("configured")
     );
-    let container = harness
+    let container = kubectl
         .store
         .get(&DEPLOYMENTS, Some("shop"), "web")
         .context("deployment")?["spec"]["template"]["spec"]["containers"][0]
@@ -592,14 +593,14 @@ fn check_client_side_apply(harness: &Harness) -> Result<()> {
         json!({ "apiVersion": "machineconfiguration.openshift.io/v1", "kind": "MachineConfigPool",
         "metadata": { "name": "infra" }, "spec": { "paused": paused } })
     };
-    harness.feed_ok(&apply, &pool(false))?;
-    ensure!(harness.feed_ok(&apply, &pool(true))?.contains("configured"));
-    ensure!(harness.feed_ok(&apply, &pool(true))?.contains("unchanged"));
+    kubectl.feed_ok(&apply, &pool(false))?;
+    ensure!(kubectl.feed_ok(&apply, &pool(true))?.contains("configured"));
+    ensure!(kubectl.feed_ok(&apply, &pool(true))?.contains("unchanged"));
 
     Ok(())
 }
 
-fn check_server_side_apply(harness: &Harness) -> Result<()> {
+fn check_server_side_apply(kubectl: &Kubectl) -> Result<()> {
     let acks = |value: &str| {
         json!({
             "apiVersion": "v1",
@@ -610,30 +611,30 @@ fn check_server_side_apply(harness: &Harness) -> Result<()> {
     };
     let side = ["apply", "--server-side", "-f", "-", "--field-manager=one"];
     ensure!(
-        harness
+        kubectl
             .feed_ok(&side, &acks("1"))?
             .contains("serverside-applied")
     );
     let other = ["apply", "--server-side", "-f", "-", "--field-manager=two"];
-    let conflict = harness.feed(&other, &acks("2"))?;
+    let conflict = kubectl.feed(&other, &acks("2"))?;
     let stderr = String::from_utf8_lossy(&conflict.stderr).into_owned();
     ensure!(
         !conflict.status.success() && stderr.contains("conflict with \"one\""),
         "{stderr}"
     );
-    harness.feed_ok(
+    kubectl.feed_ok(
         &[other.as_slice(), &["--force-conflicts"]].concat(),
         &acks("2"),
     )?;
     ensure!(
-        harness
+        kubectl
             .store
             .get(&CONFIGMAPS, Some("openshift-config"), "mine")
             .context("applied")?["data"]["a"]
             == "2"
     );
     ensure!(
-        harness
+        kubectl
             .stdout(&["delete", "cm", "mine", "-n", "openshift-config"])?
             .contains("deleted")
     );
@@ -642,12 +643,12 @@ fn check_server_side_apply(harness: &Harness) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drain_waits_for_the_budget() -> Result<()> {
-    let Some(harness) = Harness::start().await? else {
+    let Some(kubectl) = Kubectl::start().await? else {
         return Ok(());
     };
     // One of two pods is not ready, so the budget of one leaves nothing to evict.
     let ready = |status: &str| {
-        harness.store.modify(&PODS, Some("shop"), "web-1", |p| {
+        kubectl.store.modify(&PODS, Some("shop"), "web-1", |p| {
             p["status"]["conditions"] = conditions(&[("Ready", status)]);
         })
     };
@@ -659,22 +660,22 @@ async fn a_drain_waits_for_the_budget() -> Result<()> {
         "--force",
         "--delete-emptydir-data",
     ];
-    let blocked = harness.refused(&[drain.as_slice(), &["--timeout=2s"]].concat())?;
+    let blocked = kubectl.refused(&[drain.as_slice(), &["--timeout=2s"]].concat())?;
     ensure!(
         blocked.contains("Cannot evict pod as it would violate the pod's disruption budget"),
         "{blocked}"
     );
     ready("True")?;
-    let drained = harness.ok(&[drain.as_slice(), &["--timeout=25s"]].concat())?;
+    let drained = kubectl.ok(&[drain.as_slice(), &["--timeout=25s"]].concat())?;
     ensure!(
         drained.stdout.contains("node/worker-0 drained"),
         "{} {}",
         drained.stdout,
         drained.stderr
     );
-    ensure!(harness.store.get(&PODS, Some("shop"), "web-0").is_none());
+    ensure!(kubectl.store.get(&PODS, Some("shop"), "web-0").is_none());
     ensure!(
-        harness
+        kubectl
             .store
             .get(&NODES, None, "worker-0")
             .context("node")?["spec"]["unschedulable"]
@@ -685,10 +686,10 @@ async fn a_drain_waits_for_the_budget() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_token_is_refused() -> Result<()> {
-    let Some(harness) = Harness::start().await? else {
+    let Some(kubectl) = Kubectl::start().await? else {
         return Ok(());
     };
-    let output = harness.refused(&["get", "nodes", "--token=wrong"])?;
+    let output = kubectl.refused(&["get", "nodes", "--token=wrong"])?;
     ensure!(
         output.contains("Unauthorized") || output.contains("provide credentials"),
         "{output}"
@@ -697,14 +698,14 @@ async fn a_wrong_token_is_refused() -> Result<()> {
         use std::os::unix::fs::PermissionsExt;
         std::fs::metadata(path).map(|m| m.permissions().mode() & 0o777)
     };
-    ensure!(mode(harness.server.kubeconfig())? == 0o600);
-    ensure!(mode(&harness.home.path().join("sim/audit.jsonl"))? == 0o600);
+    ensure!(mode(kubectl.server.kubeconfig())? == 0o600);
+    ensure!(mode(&kubectl.home.path().join("sim/audit.jsonl"))? == 0o600);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_default_cluster_looks_realistic() -> Result<()> {
-    let Some(harness) = Harness::start().await? else {
+    let Some(kubectl) = Kubectl::start().await? else {
         return Ok(());
     };
     let clock = SimClock::new(
@@ -712,10 +713,10 @@ async fn the_default_cluster_looks_realistic() -> Result<()> {
         SPEED,
     );
     let sim = Sim::start(ClusterShape::default(), Scenario::default(), clock)?;
-    let server = sim.serve(&harness.home.path().join("default"), 0).await?;
+    let server = sim.serve(&kubectl.home.path().join("default"), 0).await?;
     let kubeconfig = format!("--kubeconfig={}", server.kubeconfig().display());
     let rows = |resource: &str| -> Result<usize> {
-        Ok(harness
+        Ok(kubectl
             .stdout(&[&kubeconfig, "get", resource, "--no-headers"])?
             .lines()
             .count())
@@ -723,7 +724,7 @@ async fn the_default_cluster_looks_realistic() -> Result<()> {
     ensure!(rows("nodes")? == sim.store().list(&NODES).len() && rows("nodes")? == 9);
     ensure!(rows("co")? == 33);
     ensure!(rows("mcp")? == 3);
-    let updated = harness.stdout(&[
+    let updated = kubectl.stdout(&[
         &kubeconfig,
         "wait",
         "mcp",
@@ -732,7 +733,7 @@ async fn the_default_cluster_looks_realistic() -> Result<()> {
         "--timeout=20s",
     ])?;
     ensure!(updated.lines().count() == 3, "{updated}");
-    let channel = harness.stdout(&[
+    let channel = kubectl.stdout(&[
         &kubeconfig,
         "get",
         "clusterversion",

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use chrono::{DateTime, TimeDelta};
+use chrono::TimeDelta;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tower::ServiceExt as _;
@@ -22,7 +22,7 @@ use windlass_engine::{
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::{LEASES, MACHINECONFIGPOOLS};
 use windlass_sim::{ClusterShape, FaultScript, Rng, Scenario, Sim, SimClock};
-use windlass_tests::{RunOutcome, SimulatedTime, TestCluster, seeds};
+use windlass_tests::{Fixture, RunOutcome, SimulatedTime, TestCluster, seeds};
 
 /// The cluster's time on a machine with clock skew.
 struct SkewedClock {
@@ -150,16 +150,6 @@ async fn write(cluster: &Cluster, note: &str) -> Result<(), ActivityError> {
         .map(drop)?)
 }
 
-fn healthy_sim() -> Sim {
-    let epoch = DateTime::from_timestamp(1_772_431_200, 0).expect("a time");
-    Sim::start(
-        ClusterShape::default(),
-        Scenario::calm(),
-        SimClock::new(epoch, 1.0),
-    )
-    .expect("the shape can be built")
-}
-
 /// The notes that reached the cluster, in order.
 fn notes(sim: &Sim) -> Vec<String> {
     let pools = sim
@@ -210,7 +200,7 @@ fn sleep(seconds: u64) -> tokio::time::Sleep {
 async fn second_worker_is_refused_only_while_the_first_is_alive() {
     for (of_ana, of_bo) in [(0, 0), (-2, 0), (2, 0), (0, -2), (0, 2), (-2, 2), (2, -2)] {
         let what = format!("clocks {of_ana} h and {of_bo} h off");
-        let sim = healthy_sim();
+        let sim = Fixture::default().sim();
         let ana = Laptop::new(&sim, "ana@laptop-1", of_ana).await;
         let bo = Laptop::new(&sim, "bo@laptop-2", of_bo).await;
         let held = ana.start().await.expect("it is free");
@@ -254,7 +244,7 @@ async fn second_worker_is_refused_only_while_the_first_is_alive() {
 /// Catches, as do five other tests here: the lease is checked after sending; the fence is missing.
 #[tokio::test(start_paused = true)]
 async fn worker_that_lost_the_lease_cannot_write() {
-    let sim = healthy_sim();
+    let sim = Fixture::default().sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let bo = Laptop::new(&sim, "bo@laptop-2", 0).await;
     let of_ana = ana.start().await.expect("it is free");
@@ -282,7 +272,7 @@ async fn worker_that_lost_the_lease_cannot_write() {
 /// a backup is restored. Catches: the epoch is not compared.
 #[tokio::test(start_paused = true)]
 async fn an_older_epoch_of_the_same_holder_is_refused() {
-    let sim = healthy_sim();
+    let sim = Fixture::default().sim();
     let first = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let second = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let of_first = first.start().await.expect("it is free");
@@ -299,7 +289,7 @@ async fn an_older_epoch_of_the_same_holder_is_refused() {
 /// Catches: the takeover does not wait, so the write lands after the new holder starts.
 #[tokio::test(start_paused = true)]
 async fn a_takeover_waits_until_the_last_write_of_the_other_has_landed() {
-    let sim = healthy_sim();
+    let sim = Fixture::default().sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let bo = Laptop::new(&sim, "bo@laptop-2", 0).await;
     let held = ana.start().await.expect("it is free");
@@ -340,7 +330,7 @@ async fn a_takeover_waits_until_the_last_write_of_the_other_has_landed() {
 /// Catches: API downtime counts against the holder.
 #[tokio::test(start_paused = true)]
 async fn exactly_one_worker_continues_after_a_shared_outage() {
-    let sim = healthy_sim();
+    let sim = Fixture::default().sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let bo = Laptop::new(&sim, "bo@laptop-2", 0).await;
     let held = ana.start().await.expect("it is free");
@@ -377,7 +367,7 @@ async fn exactly_one_worker_continues_after_a_shared_outage() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lease_that_can_not_be_read_stops_writes_and_nothing_else() {
-    let sim = healthy_sim();
+    let sim = Fixture::default().sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let held = ana.start().await.expect("it is free");
     let looks = Match {
@@ -431,7 +421,7 @@ async fn a_lease_that_can_not_be_read_stops_writes_and_nothing_else() {
 #[tokio::test(start_paused = true)]
 async fn lease_is_rechecked_after_a_sleep_between_check_and_write() {
     for seized in [false, true] {
-        let sim = healthy_sim();
+        let sim = Fixture::default().sim();
         let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
         let held = ana.start().await.expect("it is free");
         let store = sim.store().clone();
@@ -452,7 +442,7 @@ async fn lease_is_rechecked_after_a_sleep_between_check_and_write() {
 /// Even after others have held and released the lease. Catches: the marker is not checked.
 #[tokio::test(start_paused = true)]
 async fn run_adopted_elsewhere_cannot_be_resumed() {
-    let sim = healthy_sim();
+    let sim = Fixture::default().sim();
     let [ana, bo, eve] = ["ana@laptop-1", "bo@laptop-2", "eve@laptop-3"];
     let ana = Laptop::new(&sim, ana, 0).await;
     let bo = Laptop::new(&sim, bo, 0).await;
@@ -484,7 +474,7 @@ async fn run_adopted_elsewhere_cannot_be_resumed() {
 
 #[tokio::test(start_paused = true)]
 async fn same_journal_reacquires_immediately_but_a_copy_does_not() {
-    let sim = healthy_sim();
+    let sim = Fixture::default().sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let mut again = Laptop::new(&sim, "ana@laptop-1", 0).await;
     drop(ana.start().await.expect("it is free"));
@@ -503,7 +493,7 @@ async fn same_journal_reacquires_immediately_but_a_copy_does_not() {
 /// Catches: the lease is always released.
 #[tokio::test(start_paused = true)]
 async fn lease_is_not_released_while_a_write_may_still_land() {
-    let sim = healthy_sim();
+    let sim = Fixture::default().sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let cut = |effect| {
         let on = Match {
@@ -548,7 +538,7 @@ async fn lease_is_not_released_while_a_write_may_still_land() {
 
 #[tokio::test(start_paused = true)]
 async fn a_missing_permission_is_named() {
-    let sim = healthy_sim();
+    let sim = Fixture::default().sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let on = Match {
         resource: Some(LEASES.qualified()),
@@ -619,7 +609,7 @@ async fn fenced_worker_stops_and_its_successor_finishes() {
     let calm = TestCluster::new("eus-update", shape.clone(), Scenario::calm());
     let ana = Laptop::new(&calm.sim, "ana@laptop-1", 0).await;
     drive(&calm, &ana, &ana.start().await.expect("it is free"), true).await;
-    assert_eq!(calm.ending(), RunOutcome::Completed);
+    calm.assert_completed();
     let expect = effects(&calm);
     for seed in seeds(1) {
         let after = Rng::new(seed).range(1..expect.len() as u64);
@@ -705,12 +695,7 @@ fn effects(test_cluster: &TestCluster) -> Vec<String> {
 /// Catches: a move and another run of one server keep taking a lease from each other.
 #[tokio::test(start_paused = true)]
 async fn a_worker_holds_each_lease_only_once() {
-    let sim = Sim::start(
-        ClusterShape::default(),
-        Scenario::calm(),
-        SimClock::new(chrono::Utc::now(), 1.0),
-    )
-    .unwrap();
+    let sim = Fixture::default().beginning_now().sim();
     let connect = async || {
         let client = kube::Client::new(sim.service(), "default");
         let settings = Settings::simulated(Arc::new(SimulatedTime(sim.clock().clone())));

@@ -9,7 +9,7 @@ use windlass_cluster::{Cluster, Settings};
 use windlass_engine::dry_run::DryRunStep;
 use windlass_engine::{Effect, Event, Json, Registry};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
+use windlass_tests::{TestCluster, on_paused_time};
 use windlass_workflows::plan::{Draft, draft};
 
 /// A draft's mutating steps and their planned requests.
@@ -124,11 +124,8 @@ fn check(workflow: &'static str, input: &Value, shape: ClusterShape) {
         assert!(draft.dry_run.end.is_ok(), "{:?}", draft.dry_run.end);
         assert!(test_cluster.effects().is_empty(), "a plan changes nothing");
         let shown = shown(&draft, &registry);
-        test_cluster
-            .start(input, &gates(&draft), None, None)
-            .await
-            .expect("the worker runs");
-        assert_eq!(test_cluster.ending(), RunOutcome::Completed);
+        test_cluster.run(input, &gates(&draft)).await;
+        test_cluster.assert_completed();
         assert_eq!(
             known(&done(&test_cluster)),
             known(&shown.steps),

@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use windlass_sim::audit::AuditedAccess;
 use windlass_sim::kube_ovn::KubeOvnShape;
 use windlass_sim::shape::NetworkPlugin;
-use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
+use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::migration::{by_openstack, to_ovn};
-use windlass_tests::{RunOutcome, TestCluster, windlass};
+use windlass_tests::{Fixture, RunOutcome, TestCluster, windlass};
 
 /// Grants that these runs don't use, by description prefix, and when each is needed.
 const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
@@ -237,10 +237,7 @@ async fn used(
 ) -> BTreeSet<AuditedAccess> {
     let cluster = TestCluster::new(workflow, shape, Scenario::calm());
     let approvals: Vec<String> = approvals.iter().map(|gate| (*gate).to_owned()).collect();
-    cluster
-        .start(&input, &approvals, None, None)
-        .await
-        .expect("the worker runs");
+    cluster.run(&input, &approvals).await;
     assert_eq!(cluster.ending(), RunOutcome::Completed, "{workflow}");
     let mut used = cluster.sim.audit().accesses();
     // The simulated server picks the verb by what a command does; a real one may require either.
@@ -545,12 +542,7 @@ async fn kuryr_migration_roles_match_usage() {
 
 /// The real CLI's accesses to a served cluster, including its plan and lease.
 async fn used_by_command(args: &str) -> BTreeSet<AuditedAccess> {
-    let sim = Sim::start(
-        ClusterShape::default(),
-        Scenario::calm(),
-        SimClock::new(chrono::Utc::now(), 1500.0),
-    )
-    .expect("a cluster");
+    let sim = Fixture::default().beginning_now().speed(1500.0).sim();
     let home = tempfile::tempdir().expect("a folder");
     let server = windlass_tests::serve(&sim, &home.path().join("sim")).await;
     let mut command = tokio::process::Command::new(windlass());

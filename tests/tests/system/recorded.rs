@@ -4,15 +4,14 @@
 use std::time::Duration;
 
 use windlass_activities::ovn::OvnNamespace;
-use windlass_sim::Scenario;
 use windlass_tests::migration::{from_kuryr, live, to_ovn, to_sdn};
-use windlass_tests::{Proof, TestCluster, on_paused_time};
+use windlass_tests::{Proof, on_paused_time};
 use windlass_workflows::{CATALOGUE, Plan, roles};
 
 /// Compares the plan of a proof's run with the snapshot `name`. Call it beside the proof.
 pub(crate) fn assert_plan(name: &str, proof: &Proof) {
     on_paused_time(async {
-        let cluster = TestCluster::new(proof.workflow, proof.shape.clone(), Scenario::default());
+        let cluster = proof.cluster();
         (proof.hooks.before)(&cluster).await;
         // The operators take a minute for their first reconcile.
         tokio::time::sleep(Duration::from_secs(120)).await;

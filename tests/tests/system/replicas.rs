@@ -1,7 +1,7 @@
 //! Setting, changing and removing replicas, and their `status` output. Uses the real CLI over
 //! HTTPS.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use windlass_cluster::{Cluster, Connection, Settings};
 use windlass_engine::replica::{ReplicaCopy, read_directory};
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::LEASES;
-use windlass_sim::{ClusterShape, FaultScript, Scenario, Sim, SimClock, SimServer};
-use windlass_tests::{serve, windlass};
+use windlass_sim::{ClusterShape, FaultScript, Scenario, Sim, SimClock};
+use windlass_tests::{Fixture, ServedCluster, serve, windlass};
 
 /// Simulated seconds per second.
 const SPEED: f64 = 3_000.0;
@@ -21,130 +21,113 @@ const SPEED: f64 = 3_000.0;
 /// A command takes a second or two; this long means it hung.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A cluster, and a journal with a run waiting for its first approval.
-struct Harness {
-    dir: tempfile::TempDir,
-    sim: Sim,
-    _server: SimServer,
+/// A cluster, two shares, and a run with these flags that waits for its first approval.
+async fn waiting_run(flags: &[&str]) -> ServedCluster {
+    let served = Fixture::default()
+        .beginning_now()
+        .speed(SPEED)
+        .served()
+        .await;
+    for share in ["one", "two"] {
+        std::fs::create_dir(served.path(share)).expect("a folder can be made");
+    }
+    start(&served, "sim/kubeconfig", flags).await;
+    served
 }
 
-impl Harness {
-    /// The run is started with these flags.
-    async fn new(flags: &[&str]) -> Self {
-        let dir = tempfile::tempdir().expect("a temporary folder");
-        let sim = Sim::start(
-            ClusterShape::default(),
-            Scenario::calm(),
-            SimClock::new(chrono::Utc::now(), SPEED),
-        )
-        .expect("a shape");
-        let server = serve(&sim, &dir.path().join("sim")).await;
-        let harness = Self {
-            dir,
-            sim,
-            _server: server,
-        };
-        for share in ["one", "two"] {
-            std::fs::create_dir(harness.path(share)).expect("a folder can be made");
-        }
-        harness.start("sim/kubeconfig", flags).await;
-        harness
-    }
+/// Runs an update on the given cluster up to its first gate.
+async fn start(served: &ServedCluster, kubeconfig: &str, flags: &[&str]) {
+    let update = ["eus-update", "--to", "4.18"];
+    let plan = expect_exit_on(served, 0, kubeconfig, &[&["plan"], &update[..]].concat()).await;
+    let digest = plan
+        .split("plan digest ")
+        .nth(1)
+        .and_then(|rest| rest.split_whitespace().next())
+        .expect("a plan has a digest");
+    expect_exit_on(
+        served,
+        3,
+        kubeconfig,
+        &[&["start", "--digest", digest], &update[..], flags].concat(),
+    )
+    .await;
+}
 
-    /// Runs an update on the given cluster up to its first gate.
-    async fn start(&self, kubeconfig: &str, flags: &[&str]) {
-        let update = ["eus-update", "--to", "4.18"];
-        let plan = self
-            .expect_on(0, kubeconfig, &[&["plan"], &update[..]].concat())
-            .await;
-        let digest = plan
-            .split("plan digest ")
-            .nth(1)
-            .and_then(|rest| rest.split_whitespace().next())
-            .expect("a plan has a digest");
-        self.expect_on(
-            3,
-            kubeconfig,
-            &[&["start", "--digest", digest], &update[..], flags].concat(),
-        )
-        .await;
-    }
+/// Runs a command in the shares' directory, asserts its exit code, and returns its output.
+async fn expect_exit(served: &ServedCluster, code: i32, args: &[&str]) -> String {
+    expect_exit_on(served, code, "sim/kubeconfig", args).await
+}
 
-    fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
-    }
+/// The same on the given cluster.
+async fn expect_exit_on(
+    served: &ServedCluster,
+    code: i32,
+    kubeconfig: &str,
+    args: &[&str],
+) -> String {
+    let mut command = Command::new(windlass());
+    command
+        .arg("--journal")
+        .arg(served.path("journal"))
+        .arg("--kubeconfig")
+        .arg(served.path(kubeconfig))
+        .args(args);
+    command
+        .current_dir(served.home())
+        .stdin(Stdio::null())
+        .kill_on_drop(true);
+    let output: Output = tokio::time::timeout(TIMEOUT, command.output())
+        .await
+        .expect("it does not hang")
+        .expect("it runs");
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert_eq!(output.status.code(), Some(code), "{args:?}: {printed}");
+    printed
+}
 
-    /// Runs a command in the shares' directory, asserts its exit code, and returns its output.
-    async fn expect(&self, code: i32, args: &[&str]) -> String {
-        self.expect_on(code, "sim/kubeconfig", args).await
-    }
+/// The replica's `status` output, as text and JSON.
+async fn replica_status(served: &ServedCluster) -> (String, Value) {
+    let table = expect_exit(served, 0, &["status"]).await;
+    let row = table
+        .lines()
+        .find_map(|line| line.strip_prefix("replica "))
+        .unwrap_or_default()
+        .trim()
+        .to_owned();
+    let status: Value =
+        serde_json::from_str(&expect_exit(served, 0, &["status", "-o", "json"]).await)
+            .expect("JSON");
+    (row, status["mirror"].clone())
+}
 
-    /// The same on the given cluster.
-    async fn expect_on(&self, code: i32, kubeconfig: &str, args: &[&str]) -> String {
-        let mut command = Command::new(windlass());
-        command
-            .arg("--journal")
-            .arg(self.path("journal"))
-            .arg("--kubeconfig")
-            .arg(self.path(kubeconfig))
-            .args(args);
-        command
-            .current_dir(self.dir.path())
-            .stdin(Stdio::null())
-            .kill_on_drop(true);
-        let output: Output = tokio::time::timeout(TIMEOUT, command.output())
-            .await
-            .expect("it does not hang")
-            .expect("it runs");
-        let printed =
-            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{args:?}: {printed}");
-        printed
-    }
+/// Whether a share's replica is authoritative, and its run count.
+fn in_share(served: &ServedCluster, name: &str) -> (bool, usize) {
+    required_and_count(&read_directory(&served.path(name)).expect("it is readable"))
+}
 
-    /// The replica's `status` output, as text and JSON.
-    async fn mirror(&self) -> (String, Value) {
-        let table = self.expect(0, &["status"]).await;
-        let row = table
-            .lines()
-            .find_map(|line| line.strip_prefix("replica "))
-            .unwrap_or_default()
-            .trim()
-            .to_owned();
-        let status: Value =
-            serde_json::from_str(&self.expect(0, &["status", "-o", "json"]).await).expect("JSON");
-        (row, status["mirror"].clone())
-    }
+/// The same for the in-cluster replica.
+async fn in_cluster(served: &ServedCluster) -> (bool, usize) {
+    in_cluster_of(served, "sim/kubeconfig").await
+}
 
-    /// Whether a share's replica is authoritative, and its run count.
-    fn share(&self, name: &str) -> (bool, usize) {
-        required_and_count(&read_directory(&self.path(name)).expect("it is readable"))
-    }
+async fn in_cluster_of(served: &ServedCluster, kubeconfig: &str) -> (bool, usize) {
+    let connection = Connection {
+        kubeconfig: Some(served.path(kubeconfig)),
+        context: None,
+    };
+    let cluster = Cluster::connect_with(&connection, Settings::default())
+        .await
+        .expect("the cluster is there");
+    required_and_count(&read_cluster(&cluster).await.expect("it is readable"))
+}
 
-    /// The same for the in-cluster replica.
-    async fn in_cluster(&self) -> (bool, usize) {
-        self.in_cluster_of("sim/kubeconfig").await
-    }
-
-    async fn in_cluster_of(&self, kubeconfig: &str) -> (bool, usize) {
-        let connection = Connection {
-            kubeconfig: Some(self.path(kubeconfig)),
-            context: None,
-        };
-        let cluster = Cluster::connect_with(&connection, Settings::default())
-            .await
-            .expect("the cluster is there");
-        required_and_count(&read_cluster(&cluster).await.expect("it is readable"))
-    }
-
-    fn is_free(&self) -> bool {
-        let lease = self
-            .sim
-            .store()
-            .get(&LEASES, Some("windlass"), "windlass")
-            .expect("it was taken");
-        lease["spec"]["holderIdentity"] == ""
-    }
+fn is_free(served: &ServedCluster) -> bool {
+    let lease = served
+        .sim
+        .store()
+        .get(&LEASES, Some("windlass"), "windlass")
+        .expect("it was taken");
+    lease["spec"]["holderIdentity"] == ""
 }
 
 fn required_and_count(copies: &[ReplicaCopy]) -> (bool, usize) {
@@ -162,10 +145,10 @@ fn moved(from: &Path, to: &Path) {
 /// lease is kept after a refusal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_replica_is_not_authoritative_after_a_switch() {
-    let harness = Harness::new(&["--replica", "one", "--replica-required"]).await;
-    assert_eq!(harness.share("one"), (true, 1));
-    let one = harness.path("one").display().to_string();
-    let (row, object) = harness.mirror().await;
+    let served = waiting_run(&["--replica", "one", "--replica-required"]).await;
+    assert_eq!(in_share(&served, "one"), (true, 1));
+    let one = served.path("one").display().to_string();
+    let (row, object) = replica_status(&served).await;
     assert_eq!(row, format!("{one}, required: up to date"));
     let expect = json!({
         "target": one,
@@ -177,17 +160,20 @@ async fn old_replica_is_not_authoritative_after_a_switch() {
         "refused": false,
     });
     assert_eq!(object, expect);
-    harness
-        .expect(3, &["resume", "--replica", "two", "--replica-required"])
-        .await;
+    expect_exit(
+        &served,
+        3,
+        &["resume", "--replica", "two", "--replica-required"],
+    )
+    .await;
     assert_eq!(
-        (harness.share("one"), harness.share("two")),
+        (in_share(&served, "one"), in_share(&served, "two")),
         ((false, 1), (true, 1))
     );
-    moved(&harness.path("two"), &harness.path("away"));
+    moved(&served.path("two"), &served.path("away"));
     for place in ["cluster", "one", "none"] {
-        let output = harness.expect(1, &["resume", "--replica", place]).await;
-        let two = harness.path("two").display().to_string();
+        let output = expect_exit(&served, 1, &["resume", "--replica", place]).await;
+        let two = served.path("two").display().to_string();
         let expect = format!(
             "the replica {two} is still marked as required, and that can't be changed: there is no \
              such directory"
@@ -198,30 +184,34 @@ async fn old_replica_is_not_authoritative_after_a_switch() {
             "{place}: {output}"
         );
         assert_eq!(
-            harness.mirror().await.1["target"],
+            replica_status(&served).await.1["target"],
             two,
             "{place}: it is still the replica"
         );
-        assert!(harness.is_free(), "{place}");
+        assert!(is_free(&served), "{place}");
     }
-    assert_eq!(harness.in_cluster().await, (false, 0));
-    moved(&harness.path("away"), &harness.path("two"));
-    harness
-        .expect(3, &["resume", "--replica", "cluster", "--replica-required"])
-        .await;
+    assert_eq!(in_cluster(&served).await, (false, 0));
+    moved(&served.path("away"), &served.path("two"));
+    expect_exit(
+        &served,
+        3,
+        &["resume", "--replica", "cluster", "--replica-required"],
+    )
+    .await;
     assert_eq!(
-        (harness.share("two"), harness.in_cluster().await),
+        (in_share(&served, "two"), in_cluster(&served).await),
         ((false, 1), (true, 1))
     );
-    assert_eq!(harness.mirror().await.0, "cluster, required: up to date");
-    // The replica and its settings are remembered.
-    harness.expect(3, &["resume"]).await;
-    assert_eq!(harness.in_cluster().await, (true, 1));
-    harness
-        .expect(1, &["resume", "--replica", "./cluster"])
-        .await;
     assert_eq!(
-        harness.in_cluster().await,
+        replica_status(&served).await.0,
+        "cluster, required: up to date"
+    );
+    // The replica and its settings are remembered.
+    expect_exit(&served, 3, &["resume"]).await;
+    assert_eq!(in_cluster(&served).await, (true, 1));
+    expect_exit(&served, 1, &["resume", "--replica", "./cluster"]).await;
+    assert_eq!(
+        in_cluster(&served).await,
         (false, 1),
         "a directory of that name is no cluster, and is not there"
     );
@@ -230,39 +220,42 @@ async fn old_replica_is_not_authoritative_after_a_switch() {
 /// Catches: no command gets the run past a share that is gone; the override leaves no record.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_required_replica_is_given_up_with_a_reason() {
-    let harness = Harness::new(&["--replica", "one", "--replica-required"]).await;
-    moved(&harness.path("one"), &harness.path("away"));
+    let served = waiting_run(&["--replica", "one", "--replica-required"]).await;
+    moved(&served.path("one"), &served.path("away"));
     for (code, args) in [
         (3, &["resume"][..]),
         (1, &["resume", "--replica", "two"]),
         (2, &["cancel", "--abandon", "--reason", "gone"]),
     ] {
-        let output = harness.expect(code, args).await;
+        let output = expect_exit(&served, code, args).await;
         assert!(output.contains("--replica-lost"), "{args:?}: {output}");
     }
     let replace = ["resume", "--replica", "two", "--replica-required"];
     let lost = |why| [&replace[..], &["--replica-lost", why]].concat();
-    harness.expect(2, &lost(" ")).await;
-    harness.expect(3, &lost("the filer burned")).await;
-    assert_eq!(harness.share("two"), (true, 1));
-    let history = harness.expect(0, &["history"]).await;
+    expect_exit(&served, 2, &lost(" ")).await;
+    expect_exit(&served, 3, &lost("the filer burned")).await;
+    assert_eq!(in_share(&served, "two"), (true, 1));
+    let history = expect_exit(&served, 0, &["history"]).await;
     assert!(history.contains("the filer burned"), "{history}");
 }
 
 /// Catches: `explain` says "in progress"; the step that waits keeps the cancelled run open.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_run_that_waits_for_a_lost_replica_says_so_and_can_be_cancelled() {
-    let harness = Harness::new(&["--replica", "one", "--replica-required"]).await;
-    moved(&harness.path("one"), &harness.path("away"));
-    harness.expect(0, &["approve", "latest", "ack-hop-2"]).await;
+    let served = waiting_run(&["--replica", "one", "--replica-required"]).await;
+    moved(&served.path("one"), &served.path("away"));
+    expect_exit(&served, 0, &["approve", "latest", "ack-hop-2"]).await;
     let cancel_when_held_up = async {
         let held_up = "Held up: no change begins until the required replica works";
-        while !harness.expect(0, &["explain"]).await.contains(held_up) {}
-        harness.expect(0, &["cancel", "--reason", "gone"]).await;
+        while !expect_exit(&served, 0, &["explain"])
+            .await
+            .contains(held_up)
+        {}
+        expect_exit(&served, 0, &["cancel", "--reason", "gone"]).await;
     };
-    let both = async { tokio::join!(harness.expect(1, &["resume"]), cancel_when_held_up) };
+    let both = async { tokio::join!(expect_exit(&served, 1, &["resume"]), cancel_when_held_up) };
     tokio::time::timeout(TIMEOUT, both).await.expect("it ends");
-    let explained = harness.expect(0, &["explain", "latest"]).await;
+    let explained = expect_exit(&served, 0, &["explain", "latest"]).await;
     assert!(explained.contains("\nCancelled at"), "{explained}");
 }
 
@@ -270,44 +263,45 @@ async fn a_run_that_waits_for_a_lost_replica_says_so_and_can_be_cancelled() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn none_disables_the_replica() {
     for place in ["one", "cluster"] {
-        let harness = Harness::new(&["--replica", place, "--replica-required"]).await;
-        let output = harness
-            .expect(2, &["resume", "--replica", "none", "--replica-required"])
-            .await;
+        let served = waiting_run(&["--replica", place, "--replica-required"]).await;
+        let output = expect_exit(
+            &served,
+            2,
+            &["resume", "--replica", "none", "--replica-required"],
+        )
+        .await;
         assert!(
             output.contains("--replica-required needs a replica"),
             "{output}"
         );
-        harness.expect(3, &["resume", "--replica", "none"]).await;
+        expect_exit(&served, 3, &["resume", "--replica", "none"]).await;
         let vouches = if place == "one" {
-            harness.share("one").0
+            in_share(&served, "one").0
         } else {
-            harness.in_cluster().await.0
+            in_cluster(&served).await.0
         };
         assert!(
             !vouches
-                && !harness.path("journal/mirror.json").exists()
-                && !harness.path("none").exists(),
+                && !served.path("journal/mirror.json").exists()
+                && !served.path("none").exists(),
             "{place}"
         );
         assert_eq!(
-            harness.mirror().await,
+            replica_status(&served).await,
             (String::new(), Value::Null),
             "{place}"
         );
-        harness.expect(3, &["resume"]).await;
-        assert_eq!(harness.mirror().await.1, Value::Null, "{place}");
+        expect_exit(&served, 3, &["resume"]).await;
+        assert_eq!(replica_status(&served).await.1, Value::Null, "{place}");
     }
 }
 
 /// Catches: the error is not saved.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_reports_replica_lag_and_its_cause() {
-    let harness = Harness::new(&["--replica", "one"]).await;
-    harness
-        .expect(0, &["note", "latest", "not replicated yet"])
-        .await;
-    let (row, object) = harness.mirror().await;
+    let served = waiting_run(&["--replica", "one"]).await;
+    expect_exit(&served, 0, &["note", "latest", "not replicated yet"]).await;
+    let (row, object) = replica_status(&served).await;
     assert!(row.contains(": 1 record behind for "), "{row}");
     assert_eq!(
         (
@@ -317,13 +311,13 @@ async fn status_reports_replica_lag_and_its_cause() {
         ),
         (&json!(1), &Value::Null, true)
     );
-    moved(&harness.path("one"), &harness.path("away"));
-    let output = harness.expect(3, &["resume"]).await;
+    moved(&served.path("one"), &served.path("away"));
+    let output = expect_exit(&served, 3, &["resume"]).await;
     assert!(
         output.contains("there is no such directory; it will be updated later"),
         "{output}"
     );
-    let (row, object) = harness.mirror().await;
+    let (row, object) = replica_status(&served).await;
     assert!(
         row.contains(" records behind for ") && row.ends_with(": there is no such directory"),
         "{row}"
@@ -333,9 +327,9 @@ async fn status_reports_replica_lag_and_its_cause() {
         "{object}"
     );
     assert_eq!(object["error"], "there is no such directory");
-    moved(&harness.path("away"), &harness.path("one"));
-    harness.expect(3, &["resume"]).await;
-    let (row, object) = harness.mirror().await;
+    moved(&served.path("away"), &served.path("one"));
+    expect_exit(&served, 3, &["resume"]).await;
+    let (row, object) = replica_status(&served).await;
     assert!(row.ends_with(": up to date"), "{row}");
     assert_eq!(
         (&object["behind"], &object["error"]),
@@ -346,13 +340,13 @@ async fn status_reports_replica_lag_and_its_cause() {
 /// Catches: the missing permission is treated as a refusal; the lease is kept.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn in_cluster_replica_without_permission_is_refused_or_lags() {
-    let harness = Harness::new(&["--replica", "cluster"]).await;
+    let served = waiting_run(&["--replica", "cluster"]).await;
     let on = Match {
         resource: Some("secrets".to_owned()),
         namespace: Some("windlass".to_owned()),
         ..Match::default()
     };
-    harness.sim.faults().add(FaultScript {
+    served.sim.faults().add(FaultScript {
         api: vec![ApiFault {
             on,
             when: FaultTrigger::default(),
@@ -360,19 +354,19 @@ async fn in_cluster_replica_without_permission_is_refused_or_lags() {
         }],
     });
     let missing = "permission missing: list secrets in namespace windlass";
-    let output = harness.expect(1, &["resume", "--replica", "cluster"]).await;
+    let output = expect_exit(&served, 1, &["resume", "--replica", "cluster"]).await;
     let next =
         "next: `windlass rbac WORKFLOW --replica cluster` prints the roles that this login needs";
     assert!(
-        output.contains(missing) && output.contains(next) && harness.is_free(),
+        output.contains(missing) && output.contains(next) && is_free(&served),
         "{output}"
     );
-    let output = harness.expect(3, &["resume"]).await;
+    let output = expect_exit(&served, 3, &["resume"]).await;
     assert!(
         output.contains(missing) && output.contains("it will be updated later"),
         "{output}"
     );
-    let (row, object) = harness.mirror().await;
+    let (row, object) = replica_status(&served).await;
     assert!(
         row.starts_with("cluster: ") && row.contains(missing),
         "{row}"
@@ -381,17 +375,15 @@ async fn in_cluster_replica_without_permission_is_refused_or_lags() {
         object["behind"].as_u64().is_some_and(|behind| behind > 0),
         "{object}"
     );
-    let output = harness.expect(1, &["adopt", "--from", "cluster"]).await;
+    let output = expect_exit(&served, 1, &["adopt", "--from", "cluster"]).await;
     assert!(
         output.contains(missing) && output.contains(next),
         "{output}"
     );
-    harness.sim.faults().clear();
-    harness.expect(3, &["resume"]).await;
-    assert_eq!(harness.mirror().await.0, "cluster: up to date");
-    let output = harness
-        .expect(0, &["rbac", "eus-update", "--replica", "cluster"])
-        .await;
+    served.sim.faults().clear();
+    expect_exit(&served, 3, &["resume"]).await;
+    assert_eq!(replica_status(&served).await.0, "cluster: up to date");
+    let output = expect_exit(&served, 0, &["rbac", "eus-update", "--replica", "cluster"]).await;
     assert!(output.contains("- secrets"), "{output}");
 }
 
@@ -400,41 +392,39 @@ async fn in_cluster_replica_without_permission_is_refused_or_lags() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn journal_restored_from_backup_catches_up_from_its_replica() {
     for place in ["one", "cluster"] {
-        let harness = Harness::new(&["--replica", place]).await;
-        let journal = harness.path("journal");
-        let old = harness.path("old");
+        let served = waiting_run(&["--replica", place]).await;
+        let journal = served.path("journal");
+        let old = served.path("old");
         let copied = std::process::Command::new("cp")
             .arg("-r")
             .args([&journal, &old])
             .status()
             .expect("cp runs");
         assert!(copied.success());
-        harness
-            .expect(0, &["note", "latest", "this is not in the copy"])
-            .await;
-        harness.expect(3, &["resume"]).await;
+        expect_exit(&served, 0, &["note", "latest", "this is not in the copy"]).await;
+        expect_exit(&served, 3, &["resume"]).await;
         std::fs::remove_dir_all(&journal).expect("it can be removed");
         moved(&old, &journal);
-        let output = harness.expect(1, &["resume"]).await;
+        let output = expect_exit(&served, 1, &["resume"]).await;
         assert!(
             output.contains("adopt the run from it first")
                 && output.contains("next: take over its runs with `windlass --journal ")
                 && output.contains(" adopt --from "),
             "{place}: {output}"
         );
-        harness
-            .expect(
-                3,
-                &["adopt", "--from", place, "--reason", "put back from a copy"],
-            )
-            .await;
-        let history = harness.expect(0, &["history", "latest"]).await;
+        expect_exit(
+            &served,
+            3,
+            &["adopt", "--from", place, "--reason", "put back from a copy"],
+        )
+        .await;
+        let history = expect_exit(&served, 0, &["history", "latest"]).await;
         assert!(
             history.contains("this is not in the copy"),
             "{place}: {history}"
         );
         assert!(
-            harness.mirror().await.0.ends_with(": up to date"),
+            replica_status(&served).await.0.ends_with(": up to date"),
             "{place}"
         );
     }
@@ -443,19 +433,19 @@ async fn journal_restored_from_backup_catches_up_from_its_replica() {
 /// Catches: `adopt` finds no open run, and the only way on, `--mirror none`, goes on with the run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_journal_gets_the_end_of_a_cancelled_run_from_its_replica() {
-    let harness = Harness::new(&["--replica", "one"]).await;
-    let journal = harness.path("journal");
-    let old = harness.path("old");
+    let served = waiting_run(&["--replica", "one"]).await;
+    let journal = served.path("journal");
+    let old = served.path("old");
     let mut copy = Command::new("cp");
     let copied = copy.arg("-r").args([&journal, &old]).status().await;
     assert!(copied.expect("cp runs").success());
-    harness.expect(0, &["cancel", "--reason", "not now"]).await;
-    harness.expect(1, &["resume"]).await;
+    expect_exit(&served, 0, &["cancel", "--reason", "not now"]).await;
+    expect_exit(&served, 1, &["resume"]).await;
     std::fs::remove_dir_all(&journal).expect("it can be removed");
     moved(&old, &journal);
-    let adopted = harness.expect(0, &["adopt", "--from", "one"]).await;
+    let adopted = expect_exit(&served, 0, &["adopt", "--from", "one"]).await;
     assert!(adopted.contains("has ended since"), "{adopted}");
-    let explained = harness.expect(0, &["explain", "latest"]).await;
+    let explained = expect_exit(&served, 0, &["explain", "latest"]).await;
     assert!(explained.contains("\nCancelled at"), "{explained}");
 }
 
@@ -463,7 +453,7 @@ async fn a_restored_journal_gets_the_end_of_a_cancelled_run_from_its_replica() {
 /// replicas are forgotten, or mistaken for this cluster's.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_cluster_replicates_only_its_own_runs() {
-    let harness = Harness::new(&["--replica", "cluster", "--replica-required"]).await;
+    let served = waiting_run(&["--replica", "cluster", "--replica-required"]).await;
     let shape = ClusterShape {
         seed: 2,
         ..ClusterShape::default()
@@ -474,44 +464,44 @@ async fn each_cluster_replicates_only_its_own_runs() {
         SimClock::new(chrono::Utc::now(), SPEED),
     )
     .expect("a shape");
-    let _server = serve(&other, &harness.path("sim2")).await;
-    assert_ne!(other.cluster_id(), harness.sim.cluster_id());
+    let _server = serve(&other, &served.path("sim2")).await;
+    assert_ne!(other.cluster_id(), served.sim.cluster_id());
     let on_other =
-        async |code, args: &[&str]| harness.expect_on(code, "sim2/kubeconfig", args).await;
+        async |code, args: &[&str]| expect_exit_on(&served, code, "sim2/kubeconfig", args).await;
     // Remembered and still required; the first cluster's replica is untouched.
-    harness.start("sim2/kubeconfig", &[]).await;
+    start(&served, "sim2/kubeconfig", &[]).await;
     assert_eq!(
         (
-            harness.in_cluster().await,
-            harness.in_cluster_of("sim2/kubeconfig").await
+            in_cluster(&served).await,
+            in_cluster_of(&served, "sim2/kubeconfig").await
         ),
         ((true, 1), (true, 1))
     );
-    let runs: Value =
-        serde_json::from_str(&harness.expect(0, &["list", "-o", "json"]).await).expect("JSON");
+    let runs: Value = serde_json::from_str(&expect_exit(&served, 0, &["list", "-o", "json"]).await)
+        .expect("JSON");
     for run in runs.as_array().expect("a list") {
         let run = run["run"].as_str().expect("an id");
-        let status = harness.expect(0, &["status", run]).await;
+        let status = expect_exit(&served, 0, &["status", run]).await;
         assert!(status.contains("cluster, required: up to date"), "{status}");
     }
     // Switch replicas here. The other cluster's stays authoritative until a worker connects there.
     on_other(3, &["resume", "--replica", "one"]).await;
     assert_eq!(
         (
-            harness.in_cluster().await,
-            harness.in_cluster_of("sim2/kubeconfig").await
+            in_cluster(&served).await,
+            in_cluster_of(&served, "sim2/kubeconfig").await
         ),
         ((true, 1), (false, 1))
     );
     on_other(3, &["resume", "--replica", "none"]).await;
-    harness.expect(3, &["resume"]).await;
+    expect_exit(&served, 3, &["resume"]).await;
     assert_eq!(
-        harness.in_cluster().await,
+        in_cluster(&served).await,
         (false, 1),
         "nothing goes on here without its being told"
     );
     assert!(
-        !harness.path("journal/mirror.json").exists(),
+        !served.path("journal/mirror.json").exists(),
         "and then there is nothing left to remember"
     );
 }

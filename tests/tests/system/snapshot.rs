@@ -6,71 +6,66 @@ use std::process::{Command, Output, Stdio};
 use anyhow::{Context, Result, ensure};
 use chrono::Utc;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 use windlass_sim::snapshot::SnapshotFile;
 use windlass_sim::store::resources::{
     CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NODES, PDBS, PODS, SECRETS,
 };
 use windlass_sim::store::{ResourceType, Store};
-use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
+use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
+use windlass_tests::{Fixture, ServedCluster};
 
 /// Must not appear in any file.
 const SECRET: &str = "hunter2-correct-horse";
 
-struct Harness {
-    sim: Sim,
-    server: SimServer,
-    home: TempDir,
+async fn start(shape: ClusterShape) -> ServedCluster {
+    start_at(shape, 1.0).await
 }
 
-impl Harness {
-    async fn start(shape: ClusterShape) -> Result<Self> {
-        Self::start_at(shape, 1.0).await
-    }
+async fn start_at(shape: ClusterShape, speed: f64) -> ServedCluster {
+    let now = shape
+        .copied
+        .as_ref()
+        .map_or_else(Utc::now, |copied| copied.taken);
+    Fixture::of(shape)
+        .beginning_at(now)
+        .speed(speed)
+        .listening()
+        .await
+}
 
-    async fn start_at(shape: ClusterShape, speed: f64) -> Result<Self> {
-        let now = shape
-            .copied
-            .as_ref()
-            .map_or_else(Utc::now, |copied| copied.taken);
-        let sim = Sim::start(shape, Scenario::calm(), SimClock::new(now, speed))?;
-        let home = tempfile::tempdir()?;
-        let server = sim.serve(&home.path().join("sim"), 0).await?;
-        Ok(Self { sim, server, home })
-    }
+async fn windlass(served: &ServedCluster, args: &[&str]) -> Result<Output> {
+    let mut command = Command::new(windlass_tests::windlass());
+    command
+        .args(args)
+        .arg("--kubeconfig")
+        .arg(served.server.kubeconfig())
+        .arg("--journal")
+        .arg(served.path("journal"));
+    command.env("HOME", served.home()).stdin(Stdio::null());
+    Ok(tokio::task::spawn_blocking(move || command.output()).await??)
+}
 
-    async fn windlass(&self, args: &[&str]) -> Result<Output> {
-        let mut command = Command::new(windlass_tests::windlass());
-        command
-            .args(args)
-            .arg("--kubeconfig")
-            .arg(self.server.kubeconfig())
-            .arg("--journal")
-            .arg(self.home.path().join("journal"));
-        command.env("HOME", self.home.path()).stdin(Stdio::null());
-        Ok(tokio::task::spawn_blocking(move || command.output()).await??)
-    }
+/// Takes a snapshot and returns its path.
+async fn take_snapshot(served: &ServedCluster) -> Result<PathBuf> {
+    let output = windlass(served, &["snapshot"]).await?;
+    ensure!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    let path = served.path("cluster.yaml");
+    std::fs::write(&path, &output.stdout)?;
+    Ok(path)
+}
 
-    /// Takes a snapshot and returns its path.
-    async fn snapshot(&self) -> Result<PathBuf> {
-        let output = self.windlass(&["snapshot"]).await?;
-        ensure!(
-            output.status.success(),
-            "{}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        let path = self.home.path().join("cluster.yaml");
-        std::fs::write(&path, &output.stdout)?;
-        Ok(path)
-    }
-
-    async fn plan(&self) -> Result<Value> {
-        let output = self
-            .windlass(&["plan", "eus-update", "--to", "4.18", "-o", "json"])
-            .await?;
-        serde_json::from_slice(&output.stdout)
-            .with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
-    }
+async fn plan(served: &ServedCluster) -> Result<Value> {
+    let output = windlass(
+        served,
+        &["plan", "eus-update", "--to", "4.18", "-o", "json"],
+    )
+    .await?;
+    serde_json::from_slice(&output.stdout)
+        .with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
 /// Puts the secret wherever careless people put theirs.
@@ -143,9 +138,9 @@ async fn cluster_round_trips_through_its_snapshot() -> Result<()> {
         ..ClusterShape::default()
     };
     shape.pools[0].max_unavailable = "50%".to_owned();
-    let real = Harness::start(shape).await?;
+    let real = start(shape).await;
     plant(real.sim.store())?;
-    let path = real.snapshot().await?;
+    let path = take_snapshot(&real).await?;
     let file = std::fs::read_to_string(&path)?;
     assert!(
         !file.contains(SECRET)
@@ -154,7 +149,7 @@ async fn cluster_round_trips_through_its_snapshot() -> Result<()> {
         "it leaks"
     );
 
-    let copy = Harness::start(SnapshotFile::load(&path)?.shape(99)).await?;
+    let copy = start(SnapshotFile::load(&path)?.shape(99)).await;
     let same = |resource: &ResourceType, paths: &[&str]| {
         let one = fields(real.sim.store(), resource, paths);
         let other = fields(copy.sim.store(), resource, paths);
@@ -200,8 +195,8 @@ async fn cluster_round_trips_through_its_snapshot() -> Result<()> {
         ],
     );
     same(&MACHINEHEALTHCHECKS, &["/metadata/name", "/spec"]);
-    let one = real.plan().await?;
-    let other = copy.plan().await?;
+    let one = plan(&real).await?;
+    let other = plan(&copy).await?;
     assert_eq!(one["cluster"], other["cluster"]);
     assert_eq!(steps_from_the_first(&one), steps_from_the_first(&other));
     Ok(())
@@ -209,11 +204,12 @@ async fn cluster_round_trips_through_its_snapshot() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
-    let real = Harness::start(ClusterShape::default().with_nodes("3+59")?).await?;
-    let path = real.snapshot().await?;
+    let real = start(ClusterShape::default().with_nodes("3+59")?).await;
+    let path = take_snapshot(&real).await?;
     let from = path.to_string_lossy();
-    let output = real
-        .windlass(&[
+    let output = windlass(
+        &real,
+        &[
             "rehearse",
             "--from",
             &from,
@@ -222,8 +218,9 @@ async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
             "eus-update",
             "-o",
             "json",
-        ])
-        .await?;
+        ],
+    )
+    .await?;
     let talk = String::from_utf8_lossy(&output.stderr);
     let report: Value =
         serde_json::from_slice(&output.stdout).with_context(|| talk.clone().into_owned())?;
@@ -243,7 +240,7 @@ async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
 }
 
 /// Updates a cluster with a different seed and a paused pool until a node drains.
-async fn in_the_middle_of_an_update() -> Result<Harness> {
+async fn in_the_middle_of_an_update() -> Result<ServedCluster> {
     let version = "4.16.21-rc.1".to_owned();
     let channel = "eus-4.18".to_owned();
     let mut shape = ClusterShape {
@@ -254,9 +251,9 @@ async fn in_the_middle_of_an_update() -> Result<Harness> {
     };
     shape.timing.operators_minutes = 5.0;
     shape.pools[1].paused = true;
-    let harness = Harness::start_at(shape, 900.0).await?;
+    let served = start_at(shape, 900.0).await;
     let release = |version: &str| {
-        harness.sim.update_document("eus-4.18")["nodes"]
+        served.sim.update_document("eus-4.18")["nodes"]
             .as_array()
             .into_iter()
             .flatten()
@@ -265,21 +262,21 @@ async fn in_the_middle_of_an_update() -> Result<Harness> {
             .context("the release")
     };
     let update = json!({ "version": "4.17.11", "image": release("4.17.11")? });
-    harness
+    served
         .sim
         .store()
         .modify(&CLUSTERVERSIONS, None, "version", |version| {
             version["spec"]["desiredUpdate"] = update;
         })?;
     let worker_drains = || {
-        harness.sim.store().list(&NODES).iter().any(|node| {
+        served.sim.store().list(&NODES).iter().any(|node| {
             text(node, "/metadata/name").starts_with("worker-")
                 && node["spec"]["unschedulable"] == true
         })
     };
     for _ in 0..600 {
         if worker_drains() {
-            return Ok(harness);
+            return Ok(served);
         }
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
@@ -289,7 +286,7 @@ async fn in_the_middle_of_an_update() -> Result<Harness> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_taken_during_an_update_starts_with_the_control_plane_done() -> Result<()> {
     let real = in_the_middle_of_an_update().await?;
-    let path = real.snapshot().await?;
+    let path = take_snapshot(&real).await?;
     let mut taken = SnapshotFile::load(&path)?;
     for version in taken
         .objects
@@ -362,23 +359,25 @@ async fn a_snapshot_taken_during_an_update_starts_with_the_control_plane_done() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_any_id_is_rehearsed_from_its_snapshot() -> Result<()> {
-    let real = Harness::start(ClusterShape {
+    let real = start(ClusterShape {
         seed: 2,
         version: "4.16.0-rc.4".to_owned(),
         ..ClusterShape::default()
     })
-    .await?;
-    let path = real.snapshot().await?;
-    let output = real
-        .windlass(&[
+    .await;
+    let path = take_snapshot(&real).await?;
+    let output = windlass(
+        &real,
+        &[
             "rehearse",
             "--from",
             &path.to_string_lossy(),
             "cluster-update",
             "--to",
             "latest",
-        ])
-        .await?;
+        ],
+    )
+    .await?;
     assert_eq!(
         output.status.code(),
         Some(0),
@@ -414,8 +413,8 @@ fn assert_required_objects(path: &Path, good: &Value) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_snapshot_is_refused_with_the_error_location() -> Result<()> {
-    let real = Harness::start(ClusterShape::default()).await?;
-    let good: Value = serde_json::to_value(SnapshotFile::load(&real.snapshot().await?)?)?;
+    let real = start(ClusterShape::default()).await;
+    let good: Value = serde_json::to_value(SnapshotFile::load(&take_snapshot(&real).await?)?)?;
     let dir = tempfile::tempdir()?;
     let path = dir.path().join("cluster.yaml");
     let check = |content: &str, expect: &[&str]| assert_refused(&path, content, expect);

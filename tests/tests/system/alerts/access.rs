@@ -3,74 +3,49 @@
 use std::sync::Arc;
 
 use windlass_activities::alerts::{AlertsSeen, FindNewAlerts};
-use windlass_cluster::{Cluster, Connection, PlainHttp};
-use windlass_engine::{Activity, ActivityContext, Attempt, CommandId, RunId, SystemClock};
+use windlass_cluster::{Cluster, PlainHttp};
+use windlass_engine::{Activity, SystemClock};
 use windlass_sim::monitoring::TOKEN_MARK;
 use windlass_sim::store::resources::{CONFIGMAPS, ROUTES};
-use windlass_sim::{SimClock, SimServer};
+use windlass_tests::{Fixture, ServedCluster, attempt};
 
 use super::*;
 
 /// A cluster on loopback, in real time.
-pub(super) struct ServedCluster {
-    pub(super) sim: Sim,
-    server: SimServer,
-    folder: tempfile::TempDir,
+pub(super) async fn served_cluster() -> ServedCluster {
+    Fixture::default().beginning_now().listening().await
 }
 
-impl ServedCluster {
-    pub(super) async fn new() -> Self {
-        let folder = tempfile::tempdir().expect("a folder can be made");
-        let clock = SimClock::new(Utc::now(), 1.0);
-        let sim = Sim::start(ClusterShape::default(), Scenario::default(), clock);
-        let sim = sim.expect("the shape can be built");
-        let server = sim.serve(&folder.path().join("sim"), 0).await;
-        let server = server.expect("loopback can be listened on");
-        Self {
-            sim,
-            server,
-            folder,
-        }
-    }
+pub(super) async fn connect(served: &ServedCluster, plain_http: &[&str]) -> Arc<Cluster> {
+    let cluster = Cluster::connect(&served.connection())
+        .await
+        .expect("it is there");
+    let hosts = plain_http.iter().map(ToString::to_string).collect();
+    Arc::new(cluster.allowing(PlainHttp(hosts)))
+}
 
-    pub(super) async fn connect(&self, plain_http: &[&str]) -> Arc<Cluster> {
-        let connection = Connection {
-            kubeconfig: Some(self.server.kubeconfig().to_owned()),
-            context: None,
-        };
-        let cluster = Cluster::connect(&connection).await.expect("it is there");
-        let hosts = plain_http.iter().map(ToString::to_string).collect();
-        Arc::new(cluster.allowing(PlainHttp(hosts)))
-    }
-
-    /// Makes a route plain HTTP, and moves it if there is a `host`. Returns its host.
-    pub(super) fn reroute(&self, name: &str, host: Option<&str>) -> String {
-        let mut found = String::new();
-        let change = |route: &mut Value| {
-            route["spec"]["tls"] = Value::Null;
-            let stored = &mut route["status"]["ingress"][0]["host"];
-            found = host.or(stored.as_str()).unwrap_or_default().to_owned();
-            *stored = json!(found);
-        };
-        let store = self.sim.store();
-        let changed = store.modify(&ROUTES, Some("openshift-monitoring"), name, change);
-        changed.expect("the route exists");
-        found
-    }
+/// Makes a route plain HTTP, and moves it if there is a `host`. Returns its host.
+pub(super) fn reroute(served: &ServedCluster, name: &str, host: Option<&str>) -> String {
+    let mut found = String::new();
+    let change = |route: &mut Value| {
+        route["spec"]["tls"] = Value::Null;
+        let stored = &mut route["status"]["ingress"][0]["host"];
+        found = host.or(stored.as_str()).unwrap_or_default().to_owned();
+        *stored = json!(found);
+    };
+    let store = served.sim.store();
+    let changed = store.modify(&ROUTES, Some("openshift-monitoring"), name, change);
+    changed.expect("the route exists");
+    found
 }
 
 pub(super) async fn run<A: Activity<World = Cluster>>(
     cluster: &Arc<Cluster>,
     step: A,
 ) -> A::Output {
-    let attempt = Attempt {
-        run: RunId::from_bytes([7; 16]),
-        command: CommandId(0),
-        number: 1,
-    };
-    let clock = Arc::new(SystemClock);
-    let cx = ActivityContext::new(cluster.clone(), attempt, clock, Arc::new(|_| {}));
-    step.run(cx).await.expect("these steps never fail")
+    attempt(cluster, SystemClock, step)
+        .await
+        .expect("these steps never fail")
 }
 
 async fn why_unread(cluster: &Arc<Cluster>) -> String {
@@ -82,8 +57,8 @@ async fn why_unread(cluster: &Arc<Cluster>) -> String {
 /// upstream: monitoring-routes
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_logins_token_goes_only_to_its_own_cluster_and_a_verified_route() {
-    let served = ServedCluster::new().await;
-    let cluster = served.connect(&[]).await;
+    let served = served_cluster().await;
+    let cluster = connect(&served, &[]).await;
     let other = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     for name in ["trusted-ca-bundle", "default-ingress-cert"] {
         assert_eq!(why_unread(&cluster).await, "");
@@ -94,22 +69,22 @@ async fn the_logins_token_goes_only_to_its_own_cluster_and_a_verified_route() {
     }
     assert_has(&why_unread(&cluster).await, "certificate");
 
-    served.reroute("thanos-querier", None);
+    reroute(&served, "thanos-querier", None);
     assert_has(&why_unread(&cluster).await, "unencrypted");
-    let cluster = served.connect(&["127.0.0.1"]).await;
+    let cluster = connect(&served, &["127.0.0.1"]).await;
     assert_eq!(why_unread(&cluster).await, "");
 
-    let another = ServedCluster::new().await;
+    let another = served_cluster().await;
     std::fs::copy(another.server.kubeconfig(), served.server.kubeconfig()).unwrap();
     assert_has(&why_unread(&cluster).await, "leads to another server");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_command_warns_by_default_and_refuses_contradictions() {
-    let served = ServedCluster::new().await;
+    let served = served_cluster().await;
     let fault = json!({"kind": "alert-fires", "name": "etcdNoLeader", "severity": "critical"});
     served.sim.disturb(serde_json::from_value(fault).unwrap());
-    let cluster = served.connect(&[]).await;
+    let cluster = connect(&served, &[]).await;
     let firing = async || run(&cluster, FindNewAlerts { since: None }).await.firing;
     while firing().await.expect("they are read").is_empty() {
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -117,7 +92,7 @@ async fn the_command_warns_by_default_and_refuses_contradictions() {
     let preflight = async |options: &str| {
         let mut command = tokio::process::Command::new(windlass_tests::windlass());
         command.args(format!("preflight eus-update --to 4.18 {options}").split_whitespace());
-        command.env_clear().env("HOME", served.folder.path());
+        command.env_clear().env("HOME", served.home());
         let output = command
             .env("KUBECONFIG", served.server.kubeconfig())
             .output();

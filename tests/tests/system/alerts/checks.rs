@@ -136,7 +136,7 @@ fn after_a_hop_a_pending_alert_is_waited_out() {
         let cluster = update(json!([]));
         let sim = &cluster.sim;
         let input = input(&json!({"mode": "block"}));
-        cluster.start(&input, &[], None, None).await.unwrap();
+        cluster.run(&input, &[]).await;
         assert_eq!(cluster.ending(), at_gate("release-pool-worker"));
         // The checks before the gate expire.
         sim.clock().sleep(MINUTE * 16).await;
@@ -156,12 +156,11 @@ fn block_stops_a_migration_too() {
     on_paused_time(async {
         let mut proof = windlass_tests::migration::to_ovn();
         proof.input["extras"] = json!({"alerts": {"mode": "block"}});
-        let cluster = TestCluster::new(proof.workflow, proof.shape, Scenario::default());
+        let cluster = proof.cluster();
         let sim = &cluster.sim;
         sim.disturb(serde_json::from_value(fires("Down", "", &json!({}), None)).unwrap());
         sim.clock().sleep(MINUTE).await;
-        let started = cluster.start(&proof.input, &proof.approvals, None, None);
-        started.await.unwrap();
+        proof.run_on(&cluster).await;
         assert_has(&format!("{:?}", cluster.ending()), "AtGates([\"alerts-");
         assert!(sim.disruptions().is_empty());
     });

@@ -52,8 +52,7 @@ fn nightly(alerts: &Value, until: &str) -> Value {
 async fn start(cluster: &TestCluster, input: &Value) {
     // An approval in advance must not cover alerts.
     let gates = ["release-pool-worker", "alerts-hop-1"].map(str::to_owned);
-    let started = cluster.start(input, &gates, None, None);
-    started.await.expect("the worker runs");
+    cluster.run(input, &gates).await;
 }
 
 fn drains(sim: &Sim) -> Vec<DateTime<Utc>> {

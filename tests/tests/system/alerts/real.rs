@@ -12,7 +12,7 @@ use windlass_cluster::Cluster;
 use windlass_cluster::http_get::HttpGet;
 use windlass_tests::TIMEOUT;
 
-use super::access::{ServedCluster, run};
+use super::access::{connect, reroute, run, served_cluster};
 use super::*;
 
 /// If set, a missing server fails a test instead of skipping it.
@@ -115,9 +115,9 @@ async fn prometheus_is_blind_without_rules_and_remembers_what_has_resolved() {
     let Some(server) = launch("prometheus", &args, folder.path()).await else {
         return;
     };
-    let fixture = ServedCluster::new().await;
-    fixture.reroute("thanos-querier", Some(&server.host));
-    let cluster = fixture.connect(&["127.0.0.1"]).await;
+    let fixture = served_cluster().await;
+    reroute(&fixture, "thanos-querier", Some(&server.host));
+    let cluster = connect(&fixture, &["127.0.0.1"]).await;
     let since = Some(Baseline {
         stage: "hop-1".to_owned(),
         at: Utc::now().into(),
@@ -161,10 +161,10 @@ async fn a_lease_keeps_its_id_drops_duplicates_and_survives_a_killed_alertmanage
     let Some(mut server) = alertmanager(folder.path()).await else {
         return;
     };
-    let fixture = ServedCluster::new().await;
-    let cluster = fixture.connect(&["127.0.0.1"]).await;
+    let fixture = served_cluster().await;
+    let cluster = connect(&fixture, &["127.0.0.1"]).await;
     let set = async |host: &str, goal: SilenceGoal| {
-        fixture.reroute("alertmanager-main", Some(host));
+        reroute(&fixture, "alertmanager-main", Some(host));
         let names = Vec::new();
         assert_eq!(run(&cluster, SilenceAlerts { names, goal }).await, None);
         unexpired(&cluster, host).await
@@ -279,9 +279,9 @@ async fn the_simulated_alertmanager_answers_as_the_real_one() {
     let Some(real) = alertmanager(folder.path()).await else {
         return;
     };
-    let fixture = ServedCluster::new().await;
-    let simulated = fixture.reroute("alertmanager-main", None);
-    let cluster = fixture.connect(&["127.0.0.1"]).await;
+    let fixture = served_cluster().await;
+    let simulated = reroute(&fixture, "alertmanager-main", None);
+    let cluster = connect(&fixture, &["127.0.0.1"]).await;
     let expected = transcript(&cluster, &real.host).await;
     assert_eq!(expected[0], "renewed: 200, same id true, 1 left");
     assert_eq!(transcript(&cluster, &simulated).await, expected);

@@ -3,9 +3,9 @@
 use chrono::Timelike as _;
 use futures::FutureExt as _;
 use windlass_engine::control::Action;
-use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, Event};
+use windlass_engine::{ActivityError, Event};
 use windlass_tests::migration::to_ovn;
-use windlass_tests::{Hooks, Proof, proofs};
+use windlass_tests::{Hooks, Proof, failing_with, proofs};
 
 use super::*;
 
@@ -26,7 +26,7 @@ fn minutes_left(sim: &Sim) -> i64 {
 
 fn assert_covered_and_ended(cluster: &TestCluster) {
     let sim = &cluster.sim;
-    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    cluster.assert_completed();
     for disruption in sim.disruptions() {
         let covering = sim.monitoring().silences_at(disruption.at);
         assert!(!covering.is_empty(), "{disruption:?}");
@@ -109,19 +109,6 @@ fn paging_returns_while_a_drain_is_stuck_and_a_lost_silence_is_made_again() {
     });
 }
 
-/// Fails every wait for the control plane, permanently or not.
-struct FailingWaits(ActivityError);
-
-impl AttemptHook for FailingWaits {
-    fn before(&self, attempt: &AttemptInfo) -> Before {
-        if attempt.activity == "await-control-plane" {
-            Before::Fail(self.0.clone())
-        } else {
-            Before::Proceed
-        }
-    }
-}
-
 #[test]
 fn a_gate_and_a_parked_run_leave_only_the_tail_and_a_cancel_nothing() {
     on_paused_time(async {
@@ -130,9 +117,9 @@ fn a_gate_and_a_parked_run_leave_only_the_tail_and_a_cancel_nothing() {
         for (error, ending) in [(gate, "AtGates"), (park, "Parked")] {
             let cluster = update(json!([]));
             let sim = &cluster.sim;
-            let hook = std::sync::Arc::new(FailingWaits(error));
+            let hook = failing_with("await-control-plane", error);
             let input = silenced();
-            cluster.start(&input, &[], None, Some(hook)).await.unwrap();
+            cluster.run_with(&input, &[], hook).await;
             assert_has(&format!("{:?}", cluster.ending()), ending);
             assert!((1..=10).contains(&minutes_left(sim)), "{ending}");
             cluster.send(Action::Cancel).unwrap().unwrap();
@@ -162,7 +149,7 @@ fn no_silence_outlasts_the_tail_of_a_window_and_the_plan_ignores_the_nights() {
         ];
         assert_eq!([listed("00:50").await, listed("23:00").await], [expect; 2]);
         start(&cluster, &nightly(&json!({"silence": []}), "00:50")).await;
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         let silences = cluster.sim.monitoring().silences();
         assert!(silences.len() > 1, "{silences:?}");
         for end in silences.iter().map(|it| it.ends_at) {
@@ -196,9 +183,8 @@ fn a_migration_is_checked_and_silenced_too() {
             world: serde_json::from_value(fault).unwrap(),
             ..Scenario::default()
         };
-        let cluster = TestCluster::new(proof.workflow, proof.shape, scenario);
-        let started = cluster.start(&proof.input, &proof.approvals, None, None);
-        started.await.unwrap();
+        let cluster = TestCluster::new(proof.workflow, proof.shape.clone(), scenario);
+        proof.run_on(&cluster).await;
         assert_has(&result(&cluster), "PodsDown (critical), firing at its end");
         let sim = &cluster.sim;
         assert!(!sim.monitoring().silences_at(drains(sim)[0]).is_empty());

@@ -16,10 +16,7 @@ fn cluster() -> TestCluster {
 async fn start(cluster: &TestCluster) {
     let terms = json!({"guards_cluster": true, "no_enforce_pause": true});
     let input = json!({"wanted": "newest", "pause_days": 14, "terms": terms});
-    cluster
-        .start(&input, &[], None, None)
-        .await
-        .expect("the worker runs");
+    cluster.run(&input, &[]).await;
 }
 
 /// What the history says about nodes that drained or rebooted unasked.
@@ -78,7 +75,7 @@ fn a_pool_that_is_created_during_the_hop_is_paused_and_goes_on_record() {
             if !is_cancelled {
                 cluster.approve(GATE).await.unwrap();
                 cluster.approve("release-pool-gpu").await.unwrap();
-                assert_eq!(cluster.ending(), RunOutcome::Completed);
+                cluster.assert_completed();
             }
             assert_rule(&cluster, "in the end").await;
             assert_eq!(reported(&cluster), [""; 0]);

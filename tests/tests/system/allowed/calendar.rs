@@ -54,7 +54,7 @@ async fn less_time_applies_at_once() {
         },
     )
     .await;
-    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    cluster.assert_completed();
     assert!(first_request(sim).unwrap() >= midnight(sim, 3));
 }
 
@@ -72,11 +72,11 @@ async fn more_time_waits_for_its_approval() {
         },
     )
     .await;
-    assert_eq!(cluster.ending(), at_gate("calendar-1"));
+    cluster.assert_at_gate("calendar-1");
     assert_eq!(first_request(sim), None);
 
     cluster.approve("calendar-1").await.unwrap();
-    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    cluster.assert_completed();
     let requested = first_request(sim).unwrap();
     assert!((midnight(sim, 2)..midnight(sim, 3)).contains(&requested));
 }
@@ -109,6 +109,6 @@ async fn an_override_that_waited_behind_a_gate_does_not_beat_a_newer_calendar() 
     send(&cluster, Action::Signal { signal, payload }).await;
     send(&cluster, change_to(nights(sim, &[5]))).await;
     cluster.resume(None).await.unwrap();
-    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    cluster.assert_completed();
     assert!(first_request(sim).unwrap() >= midnight(sim, 5));
 }

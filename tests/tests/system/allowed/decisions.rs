@@ -49,7 +49,7 @@ fn a_run_paused_in_its_last_health_check_waits_for_the_next_window() {
         until(sim, || sim.clock().now().hour() == 11).await;
         send(&cluster, Action::Unpause).await;
         cluster.resume(None).await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         let reboots = sim.reboots().into_iter();
         let workers: Vec<_> = reboots.filter(|it| it.node.starts_with("worker")).collect();
         assert!(!workers.is_empty() && workers.iter().all(|it| it.at.hour() < 6));
@@ -78,7 +78,7 @@ fn an_approval_in_advance_does_not_cover_a_drain_that_hangs_since() {
         let cluster = update(Scenario::default());
         cluster.sim.disturb(late_budget(5));
         drive(&cluster, json!({}), &GATES, async {}).await;
-        assert_eq!(cluster.ending(), at_gate("release-pool-worker"));
+        cluster.assert_at_gate("release-pool-worker");
         let text = cluster.gate_text("release-pool-worker");
         assert!(text.contains("These drains hang") && text.contains("in advance"));
         assert!(!rebooted_workers(&cluster.sim).join(" ").contains("worker"));
@@ -95,7 +95,7 @@ fn a_drain_that_starts_to_hang_between_approval_and_window_asks_again() {
         assert!(!cluster.gate_text("release-pool-worker").contains("hang"));
         sim.disturb(late_budget(0));
         cluster.approve("release-pool-worker").await.unwrap();
-        assert_eq!(cluster.ending(), at_gate("release-pool-worker"));
+        cluster.assert_at_gate("release-pool-worker");
         assert!(cluster.gate_text("release-pool-worker").contains("hang"));
     });
 }
@@ -113,7 +113,7 @@ fn an_approval_in_advance_does_not_cover_a_product_that_is_still_behind() {
         drive(&cluster, settings, &["ack-hop-1", "layered-hop-1"], async {
         })
         .await;
-        assert_eq!(cluster.ending(), at_gate("layered-hop-1"));
+        cluster.assert_at_gate("layered-hop-1");
         let text = cluster.gate_text("layered-hop-1");
         assert!(text.contains("Foundation is still at 4.16"), "{text}");
     });
@@ -132,13 +132,13 @@ fn an_answer_that_the_products_are_updated_is_checked() {
             .unwrap();
         let settings = json!({"layered": ["shop"], "operators": {}});
         drive(&cluster, settings, &["ack-hop-1"], async {}).await;
-        assert_eq!(cluster.ending(), at_gate("layered-hop-1"));
+        cluster.assert_at_gate("layered-hop-1");
         cluster.approve("layered-hop-1").await.unwrap();
-        assert_eq!(cluster.ending(), at_gate("layered-hop-1-again"));
+        cluster.assert_at_gate("layered-hop-1-again");
         let text = cluster.gate_text("layered-hop-1-again");
         assert!(text.contains("shop.v1.0.0 supports up to 4.17"), "{text}");
         cluster.approve("layered-hop-1-again").await.unwrap();
-        assert_eq!(cluster.ending(), at_gate("ack-hop-2"));
+        cluster.assert_at_gate("ack-hop-2");
     });
 }
 
@@ -163,7 +163,7 @@ fn a_wave_that_fails_after_its_window_is_cordoned_but_not_drained() {
                 cluster.sim.disturb(serde_json::from_value(fault).unwrap());
             })
             .await;
-            assert_eq!(cluster.ending(), at_gate("canary-first"));
+            cluster.assert_at_gate("canary-first");
             let text = cluster.gate_text("canary-first");
             assert_eq!(text.contains("but not drained"), !is_drained, "{text}");
             assert_eq!(is_open(&cluster, "drain-node"), is_drained);

@@ -28,7 +28,7 @@ fn a_cancel_during_a_hop_leaves_pools_and_health_checks_paused_for_the_next_run(
             send(&cluster, Action::Cancel).await;
         })
         .await;
-        let error = error(&cluster);
+        let error = cluster.assert_failed();
         assert!(error.contains("goes on updating to 4.17.11"), "{error}");
         assert_eq!(
             held(&cluster),
@@ -40,7 +40,7 @@ fn a_cancel_during_a_hop_leaves_pools_and_health_checks_paused_for_the_next_run(
 
         let next = cluster.next_run("eus-update");
         drive(&next, json!({}), &GATES, async {}).await;
-        assert_eq!(next.ending(), RunOutcome::Completed);
+        next.assert_completed();
         assert!(paused_checks(next.sim.store()).is_empty());
     });
 }
@@ -54,7 +54,11 @@ fn a_cancel_during_a_rollout_leaves_the_health_checks_paused() {
             send(&cluster, Action::Cancel).await;
         })
         .await;
-        assert!(error(&cluster).contains("pool infra goes on rolling out"));
+        assert!(
+            cluster
+                .assert_failed()
+                .contains("pool infra goes on rolling out")
+        );
         assert_eq!(held(&cluster), [HEALTH_CHECK, "pool/worker/paused"]);
     });
 }
@@ -65,14 +69,14 @@ fn a_refused_request_is_withdrawn_before_its_gate_opens_and_made_again_on_approv
     on_paused_time(async {
         let cluster = refusing();
         drive(&cluster, json!({}), &GATES, async {}).await;
-        assert_eq!(cluster.ending(), at_gate("retry-hop-1"));
+        cluster.assert_at_gate("retry-hop-1");
         let text = cluster.gate_text("retry-hop-1");
         assert!(text.contains("the request was withdrawn"), "{text}");
         assert_eq!(version(&cluster.sim)["spec"]["desiredUpdate"], Value::Null);
         cluster.sim.clock().sleep(DAY).await;
         assert!(cluster.sim.reboots().is_empty());
         cluster.approve("retry-hop-1").await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
     });
 }
 
@@ -92,8 +96,7 @@ fn a_request_whose_wait_fails_is_withdrawn_before_its_gate_opens() {
         let cluster = refusing();
         let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
         let gates = GATES.map(str::to_owned);
-        let started = cluster.start(&input, &gates, None, Some(Arc::new(FailWaits)));
-        started.await.unwrap();
+        cluster.run_with(&input, &gates, Arc::new(FailWaits)).await;
         let text = cluster.gate_text("retry-hop-1");
         assert!(text.contains("broken; the request was withdrawn"), "{text}");
         cluster.sim.clock().sleep(DAY).await;
@@ -111,7 +114,7 @@ fn a_refused_request_is_withdrawn_by_a_cancel() {
             send(&cluster, Action::Cancel).await;
         })
         .await;
-        assert_eq!(error(&cluster), "cancelled");
+        assert_eq!(cluster.assert_failed(), "cancelled");
         assert_eq!(held(&cluster), [""; 0]);
         sim.clock().sleep(DAY).await;
         assert!(sim.reboots().is_empty());
@@ -141,7 +144,7 @@ fn neither_a_cancel_nor_a_failed_revert_holds_back_the_other_reverts() {
         };
         cluster.sim.faults().add(FaultScript { api: vec![fault] });
         cluster.resume(None).await.unwrap();
-        let error = error(&cluster);
+        let error = cluster.assert_failed();
         for part in ["rejected gate ack-hop-2", "Not everything", "To continue"] {
             assert!(error.contains(part), "{error}");
         }
@@ -173,7 +176,7 @@ fn a_cancel_during_a_write_ends_a_run_that_watches_deadlines() {
             send(&cluster, Action::Cancel).await;
         });
         approved.unwrap();
-        assert!(!error(&cluster).is_empty());
+        assert!(!cluster.assert_failed().is_empty());
         assert!(!is_updating(&cluster.sim));
     });
 }

@@ -38,14 +38,8 @@ fn input(has_windows: bool) -> Value {
 /// Drives the update to the gate of its pool.
 async fn start(cluster: &TestCluster, has_windows: bool) {
     let input = input(has_windows);
-    let started = cluster.start(&input, &[], None, None);
-    started.await.expect("the worker runs");
-    assert_eq!(
-        cluster.ending(),
-        at_gate(GATE),
-        "{}",
-        cluster.last_failure()
-    );
+    cluster.run(&input, &[]).await;
+    cluster.assert_at_gate(GATE);
 }
 
 fn is_paused(sim: &Sim, pool: &str) -> bool {
@@ -70,8 +64,7 @@ fn assert_guard_is_gone(sim: &Sim) {
 }
 
 async fn assert_each_rebooted_once(cluster: &TestCluster) {
-    let failure = cluster.last_failure();
-    assert_eq!(cluster.ending(), RunOutcome::Completed, "{failure}");
+    cluster.assert_completed();
     assert_rule(cluster, "in the end").await;
     assert_eq!(rebooted_workers(&cluster.sim).len(), WORKERS);
     assert!(held(cluster).is_empty());
@@ -181,7 +174,7 @@ fn a_pool_that_is_created_during_the_hop_waits_for_a_gate_of_its_own() {
         });
         assert_eq!(rebooted_workers(sim), [""; 0]);
         cluster.approve(GATE).await.unwrap();
-        assert_eq!(cluster.ending(), at_gate("release-pool-gpu"));
+        cluster.assert_at_gate("release-pool-gpu");
         assert_eq!(rebooted_workers(sim).len(), WORKERS - 1);
         cluster.approve("release-pool-gpu").await.unwrap();
         assert_each_rebooted_once(&cluster).await;
@@ -247,9 +240,8 @@ fn the_next_run_finds_and_lifts_the_guard_of_one_that_was_lost_in_its_last_rollo
         let mut input = input(false);
         input["wanted"] = json!({"version": release});
         input["terms"]["left_guard"] = json!(true);
-        cluster.start(&input, &[], None, None).await.unwrap();
-        let failure = cluster.last_failure();
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{failure}");
+        cluster.run(&input, &[]).await;
+        cluster.assert_completed();
         assert_guard_is_gone(&cluster.sim);
     });
 }
@@ -312,7 +304,7 @@ fn a_login_that_may_not_write_tickets_is_told_the_role_and_can_still_cancel() {
         assert!(text.contains("--with enforce-pause"), "{text}");
         send(&cluster, Action::Cancel).await;
         cluster.resume(None).await.unwrap();
-        assert!(error(&cluster).contains("--with enforce-pause"));
+        assert!(cluster.assert_failed().contains("--with enforce-pause"));
         assert!(held(&cluster).iter().any(|it| it.ends_with(TICKETS)));
         assert_eq!(rebooted_workers(&cluster.sim), [""; 0]);
     });
@@ -332,14 +324,11 @@ fn the_policies_outlast_the_commit_of_a_managed_version() {
             let mut input = input(false);
             input["terms"]["accepted_checks"] =
                 json!([{"check": "reconcilers", "reason": "a test", "by": "tester"}]);
-            cluster
-                .start(&input, &[GATE.to_owned()], None, None)
-                .await
-                .unwrap();
+            cluster.run(&input, &[GATE.to_owned()]).await;
             if is_cancelled {
                 send(&cluster, Action::Cancel).await;
                 cluster.resume(None).await.unwrap();
-                assert!(error(&cluster).contains("Commit clusterversion"));
+                assert!(cluster.assert_failed().contains("Commit clusterversion"));
                 return;
             }
             let (approved, ()) = tokio::join!(cluster.approve("commit-version"), async {

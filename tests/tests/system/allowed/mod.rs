@@ -89,17 +89,6 @@ async fn send(cluster: &TestCluster, what: Action) {
     sent.expect("it is recorded").expect("it is accepted");
 }
 
-fn error(cluster: &TestCluster) -> String {
-    match cluster.ending() {
-        RunOutcome::Failed(error) => error,
-        other => panic!("it has not failed: {other:?}"),
-    }
-}
-
-fn at_gate(gate: &str) -> RunOutcome {
-    RunOutcome::AtGates(vec![gate.to_owned()])
-}
-
 fn held(cluster: &TestCluster) -> Vec<String> {
     let state = cluster.state().expect("the run exists");
     state.held.into_keys().collect()

@@ -155,12 +155,11 @@ fn an_extra_reboot_asks_despite_an_approval_in_advance_and_waits_for_a_window() 
             when: When::default(),
             node: "worker-0".to_owned(),
         });
-        let start = cluster.start(&proof.input, &proof.approvals, None, None);
-        start.await.unwrap();
-        assert_eq!(cluster.ending(), at_gate("reboot-again"));
+        proof.run_on(&cluster).await;
+        cluster.assert_at_gate("reboot-again");
         until_noon(&cluster).await;
         cluster.approve("reboot-again").await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         assert_eq!(hours_of(&cluster, "arm-reboot")[5..], [0]);
     });
 }
@@ -177,8 +176,7 @@ fn a_late_approval_is_followed_by_a_new_health_check_without_windows_too() {
             let cluster = at_midnight(&proof);
             let mut others = proof.approvals.clone();
             others.retain(|it| it != gate);
-            let start = cluster.start(&proof.input, &others, None, None);
-            start.await.unwrap();
+            cluster.run(&proof.input, &others).await;
             until_noon(&cluster).await;
             let writes = cluster.sim.audit().records().len();
             cluster.approve(gate).await.unwrap();
@@ -198,7 +196,7 @@ fn a_cancel_right_after_the_request_leaves_the_health_checks_paused() {
         start_until(&cluster, &proof, "await-network-operator").await;
         cluster.send(Action::Cancel).unwrap().unwrap();
         cluster.resume(None).await.unwrap();
-        let error = error(&cluster);
+        let error = cluster.assert_failed();
         assert!(error.contains("adopt-procedure sdn-to-ovn"), "{error}");
         assert!(!paused_checks(cluster.sim.store()).is_empty());
     });
@@ -235,7 +233,7 @@ fn a_pool_that_is_unpaused_during_a_rollback_is_paused_again() {
             assert!(paused_pools(sim.store())["worker"]);
         });
         started.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         assert_eq!(undone(&cluster.history()).len(), 1);
         (proof.hooks.after)(&cluster).await;
     });
@@ -267,7 +265,7 @@ fn a_migration_that_the_operator_has_not_accepted_is_withdrawn() {
                 assert_eq!(held(&cluster), [""; 0]);
             } else {
                 cluster.approve("retry-operator-accepted").await.unwrap();
-                assert_eq!(cluster.ending(), RunOutcome::Completed);
+                cluster.assert_completed();
             }
         });
     }
@@ -295,7 +293,7 @@ fn the_command_that_a_cancelled_run_names_withdraws_its_request() {
                 send(&cluster, Action::Cancel).await;
             });
             resumed.unwrap();
-            let error = error(&cluster);
+            let error = cluster.assert_failed();
             let (_, patch) = error
                 .split_once("network.config cluster --type=merge -p '")
                 .unwrap();

@@ -4,11 +4,10 @@ use serde_json::{Value, json};
 use windlass_engine::control::Action;
 use windlass_sim::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, NODES};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
+use windlass_tests::{TestCluster, on_paused_time};
 
 use super::{
-    GATES, MINUTE, at_gate, drive, is_open, is_updating, patch_as, rebooted_workers, until, update,
-    version,
+    GATES, MINUTE, drive, is_open, is_updating, patch_as, rebooted_workers, until, update, version,
 };
 
 const WAVE: &str = "workerpool-first";
@@ -27,11 +26,6 @@ fn has_said(cluster: &TestCluster, words: &str) -> bool {
     cluster.progress_log().iter().any(|it| it.contains(words))
 }
 
-fn assert_completed(cluster: &TestCluster) {
-    let why = cluster.last_failure();
-    assert_eq!(cluster.ending(), RunOutcome::Completed, "{why}");
-}
-
 fn disturb(cluster: &TestCluster, fault: Value) {
     let fault = serde_json::from_value(fault).expect("it is a fault");
     cluster.sim.disturb(fault);
@@ -44,7 +38,7 @@ fn a_canary_boots_once_and_with_the_kubelet_settings_of_the_workers() {
         let cluster = with_large_workers();
         let gates = [&GATES[..], &[WAVE_GATE]].concat();
         drive(&cluster, canary(), &gates, async {}).await;
-        assert_completed(&cluster);
+        cluster.assert_completed();
         let boots = cluster.sim.reboots().into_iter();
         let own = boots.filter(|it| it.node == "worker-1");
         assert_eq!(own.map(|it| it.max_pods).collect::<Vec<_>>(), [500]);
@@ -74,7 +68,7 @@ fn a_wave_that_renders_differently_after_the_hops_does_not_boot() {
             select(json!(["worker", WAVE])).await;
         })
         .await;
-        assert_eq!(cluster.ending(), at_gate("retry-config-of-first"));
+        cluster.assert_at_gate("retry-config-of-first");
         assert_eq!(rebooted_workers(&cluster.sim), [""; 0]);
         let text = cluster.gate_text("retry-config-of-first");
         assert!(text.contains("oc patch mcp workerpool-first"), "{text}");
@@ -82,7 +76,7 @@ fn a_wave_that_renders_differently_after_the_hops_does_not_boot() {
         select(json!(["worker"])).await;
         cluster.sim.clock().sleep(MINUTE).await;
         cluster.approve("retry-config-of-first").await.unwrap();
-        assert_completed(&cluster);
+        cluster.assert_completed();
         assert_eq!(cluster.sim.reboot_counts()["worker-1"], 1);
     });
 }
@@ -100,7 +94,7 @@ fn a_wave_that_was_left_between_the_hops_goes_first_soaks_and_is_dissolved() {
             settings["left_waves"] = json!(cluster.run_alone(find, drop).await.unwrap());
             let gates = [&GATES[..], &[WAVE_GATE]].concat();
             drive(&cluster, settings, &gates, async {}).await;
-            assert_completed(&cluster);
+            cluster.assert_completed();
             assert_eq!(rebooted_workers(&cluster.sim)[0], "worker-1");
             assert!(is_open(&cluster, "await-wave-healthy"));
             let store = cluster.sim.store();
@@ -141,7 +135,7 @@ fn a_short_outage_of_registry_or_signature_store_is_named_and_waited_out() {
                 ..Scenario::default()
             });
             drive(&cluster, json!({}), &GATES, async {}).await;
-            assert_completed(&cluster);
+            cluster.assert_completed();
             assert!(has_said(&cluster, words), "{reason}");
         });
     }
@@ -188,7 +182,7 @@ fn neither_an_acknowledgement_nor_a_restarting_controller_raises_an_alarm() {
         drive(&cluster, json!({}), &gates, until(sim, is_degraded)).await;
         sim.clock().sleep(MINUTE * 20).await;
         cluster.approve("ack-hop-2").await.unwrap();
-        assert_completed(&cluster);
+        cluster.assert_completed();
         assert!(has_said(&cluster, "AdminAckRequired"));
         let mut alarms = cluster.progress_log();
         alarms.retain(|it| it.contains("!! pool") || it.contains("!! the cluster version"));
@@ -214,6 +208,6 @@ fn a_cordon_that_stops_a_pool_is_a_problem_until_it_is_lifted() {
             sim.store().modify(&NODES, None, node, lift).unwrap();
         })
         .await;
-        assert_completed(&cluster);
+        cluster.assert_completed();
     });
 }

@@ -58,7 +58,7 @@ fn a_day_between_windows_takes_few_requests_and_an_unpause_is_still_undone_in_a_
             assert!(paused_pools(sim.store())["worker"]);
         })
         .await;
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
     });
 }
 
@@ -76,7 +76,7 @@ fn the_second_unpause_stops_the_run_before_its_next_hop() {
             }
         })
         .await;
-        assert_eq!(cluster.ending(), at_gate("undone-1"));
+        cluster.assert_at_gate("undone-1");
         assert!(
             cluster
                 .gate_text("undone-1")
@@ -84,7 +84,7 @@ fn the_second_unpause_stops_the_run_before_its_next_hop() {
         );
         assert_eq!(version(sim)["spec"]["desiredUpdate"]["version"], "4.17.11");
         cluster.approve("undone-1").await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
     });
 }
 
@@ -103,7 +103,7 @@ fn a_resumed_health_check_is_paused_again_within_a_minute() {
             assert!(!paused_checks(sim.store()).is_empty());
         })
         .await;
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         let undone = undone(&cluster.history());
         assert!(undone[0].starts_with("machine health check worker-health was resumed"));
     });
@@ -117,7 +117,7 @@ fn an_unpause_while_no_worker_ran_is_found_before_the_next_step() {
         unpause_workers(&cluster.sim).await;
         cluster.sim.clock().sleep(MINUTE).await;
         cluster.approve("release-pool-worker").await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         assert_eq!(undone(&cluster.history()).len(), 1);
     });
 }

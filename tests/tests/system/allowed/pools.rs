@@ -63,11 +63,11 @@ async fn a_pool_that_was_empty_waits_for_its_gate() {
         move_node_to_gpu(sim).await;
     };
     drive(&cluster, json!({}), &[&GATES[..], &[GPU]].concat(), join).await;
-    assert_eq!(cluster.ending(), at_gate(GPU));
+    cluster.assert_at_gate(GPU);
     assert!(cluster.gate_text(GPU).contains(NEWS));
     assert_eq!(rebooted_workers(sim), ["worker-0"]);
     cluster.approve(GPU).await.unwrap();
-    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    cluster.assert_completed();
     assert_eq!(rebooted_workers(sim), ["worker-0", "worker-1"]);
     assert_eq!(held(&cluster), [""; 0]);
     assert_rule(&cluster, "in the end").await;
@@ -82,7 +82,7 @@ async fn a_new_pool_is_paused_before_the_next_hop_and_needs_no_gate_if_it_stays_
     cluster.approve("ack-hop-2").await.unwrap();
     assert!(is_gpu_paused(sim));
     cluster.approve("release-pool-worker").await.unwrap();
-    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    cluster.assert_completed();
     assert!(!is_gpu_paused(sim));
     assert_eq!(held(&cluster), [""; 0]);
 }

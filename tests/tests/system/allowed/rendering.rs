@@ -49,10 +49,7 @@ async fn break_during_the_hop(cluster: &TestCluster) {
         break_settings(&cluster.sim).await;
     });
     started.unwrap();
-    assert_eq!(
-        cluster.ending(),
-        at_gate("retry-configs-before-pool-worker")
-    );
+    cluster.assert_at_gate("retry-configs-before-pool-worker");
 }
 
 /// upstream: render-skips-pools
@@ -92,12 +89,12 @@ fn settings_that_fail_in_the_first_hop_hold_the_second_until_they_are_corrected(
         })
         .await;
         let gate = "retry-configs-before-hop-2";
-        assert_eq!(cluster.ending(), at_gate(gate));
+        cluster.assert_at_gate(gate);
         assert!(cluster.gate_text(gate).contains(CAUSE));
         correct_settings(sim).await;
         assert_eq!(rebooted_workers(sim), [""; 0]);
         cluster.approve(gate).await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         assert_eq!(rebooted_workers(sim).len(), 2);
     });
 }
@@ -119,8 +116,8 @@ fn a_skipped_pool_stays_paused_after_a_cancel_and_the_next_run_finishes_it() {
         correct_settings(&cluster.sim).await;
         assert_eq!(rebooted_workers(&cluster.sim), [""; 0]);
         let gates = ["release-pool-worker".to_owned()];
-        cluster.start(&input, &gates, None, None).await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.run(&input, &gates).await;
+        cluster.assert_completed();
         assert_eq!(rebooted_workers(&cluster.sim).len(), 2);
     });
 }
@@ -168,10 +165,10 @@ fn a_pool_that_is_paused_for_the_repair_as_advised_reboots_once_and_behind_its_g
         correct_settings(sim).await;
         input["terms"] =
             json!({"accepted_checks": [{"check": "pools", "reason": "repair", "by": "ana"}]});
-        cluster.start(&input, &[], None, None).await.unwrap();
+        cluster.run(&input, &[]).await;
         assert_eq!(rebooted_workers(sim), [""; 0]);
         cluster.approve("release-pool-worker").await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         assert_eq!(rebooted_workers(sim).len(), 2);
     });
 }

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use chrono::{Datelike as _, Timelike as _};
-use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before};
+use windlass_engine::{ActivityError, AttemptHook, Before};
 use windlass_judge::judge;
 use windlass_sim::check::{paused_checks, paused_pools};
 use windlass_sim::disruption::Kind;
 use windlass_sim::store::resources::MACHINECONFIGPOOLS;
-use windlass_tests::{assert_rule, on_paused_time};
+use windlass_tests::{assert_rule, failing_with, on_activity, on_paused_time};
 
 use super::*;
 
@@ -37,8 +37,7 @@ fn input(node_minutes: u64) -> Value {
 
 async fn start(cluster: &TestCluster, input: &Value) {
     let gates = [GATE.to_owned()];
-    let started = cluster.start(input, &gates, None, None);
-    started.await.expect("the worker runs");
+    cluster.run(input, &gates).await;
 }
 
 /// When each worker's drain began.
@@ -69,8 +68,7 @@ async fn until_open(sim: &Sim) {
 
 async fn assert_each_once_in_a_window(cluster: &TestCluster) {
     let sim = &cluster.sim;
-    let failure = cluster.last_failure();
-    assert_eq!(cluster.ending(), RunOutcome::Completed, "{failure}");
+    cluster.assert_completed();
     assert_rule(cluster, "in the end").await;
     assert_eq!(rebooted_workers(sim).len(), WORKERS);
     assert!(
@@ -209,13 +207,13 @@ fn a_new_target_asks_although_the_pool_was_approved_in_advance() {
             );
             begun(sim).len()
         });
-        assert_eq!(cluster.ending(), at_gate(GATE));
+        cluster.assert_at_gate(GATE);
         assert!(cluster.gate_text(GATE).contains("reboot again"));
         assert_eq!(sim.clock().now().hour(), 12, "it asks by day");
         assert_eq!(begun(sim).len(), done);
         assert!(paused_checks(sim.store()).is_empty());
         cluster.approve(GATE).await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         assert_eq!(rebooted_workers(sim).len(), WORKERS + done);
     });
 }
@@ -285,7 +283,7 @@ fn one_override_rolls_the_rest_of_a_pool_outside_the_windows() {
             let payload = windlass_engine::Json::of(&now).unwrap();
             send(&cluster, Action::Signal { signal, payload }).await;
         });
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         assert!(begun(sim).iter().filter(|at| at.hour() >= 12).count() > 1);
         assert_rule(&cluster, "after the override").await;
     });
@@ -437,29 +435,18 @@ fn a_window_must_have_time_for_the_checks_before_its_round() {
     });
 }
 
-/// Makes the attempts of an activity fail, whenever the function has an error for them.
-struct Failing<F>(&'static str, F);
-
-impl<F: Fn() -> Option<ActivityError> + Send + Sync + 'static> AttemptHook for Failing<F> {
-    fn before(&self, info: &AttemptInfo) -> Before {
-        let error = (info.activity == self.0).then(&self.1).flatten();
-        error.map_or(Before::Proceed, Before::Fail)
-    }
-}
-
-async fn start_with(cluster: &TestCluster, input: &Value, hook: impl AttemptHook) {
+async fn start_with(cluster: &TestCluster, input: &Value, hook: Arc<dyn AttemptHook>) {
     let gates = [GATE.to_owned()];
-    let started = cluster.start(input, &gates, None, Some(Arc::new(hook)));
-    started.await.expect("the worker runs");
+    cluster.run_with(input, &gates, hook).await;
 }
 
 #[test]
 fn a_pool_that_is_opened_in_vain_asks_at_rest() {
     on_paused_time(async {
         let cluster = cluster();
-        let in_vain = || Some(ActivityError::permanent("none-chosen", "it chose no node"));
-        start_with(&cluster, &input(12), Failing("open-round", in_vain)).await;
-        assert_eq!(cluster.ending(), at_gate("retry-rollout-worker"));
+        let in_vain = ActivityError::permanent("none-chosen", "it chose no node");
+        start_with(&cluster, &input(12), failing_with("open-round", in_vain)).await;
+        cluster.assert_at_gate("retry-rollout-worker");
         assert!(paused_checks(cluster.sim.store()).is_empty());
         cluster.approve("retry-rollout-worker").await.unwrap();
         assert_each_once_in_a_window(&cluster).await;
@@ -476,17 +463,20 @@ fn a_probe_that_fails_between_rounds_asks_at_rest() {
         let is_down = Arc::new(AtomicBool::new(false));
         let seen = is_down.clone();
         let fails = move || {
-            let error = || ActivityError::permanent("probe-failed", "the shop is down");
-            seen.load(Ordering::Relaxed).then(error)
+            if seen.load(Ordering::Relaxed) {
+                Before::Fail(ActivityError::permanent("probe-failed", "the shop is down"))
+            } else {
+                Before::Proceed
+            }
         };
         tokio::join!(
-            start_with(&cluster, &input, Failing("probe-health", fails)),
+            start_with(&cluster, &input, on_activity("probe-health", fails)),
             async {
                 until(&cluster.sim, || !begun(&cluster.sim).is_empty()).await;
                 is_down.store(true, Ordering::Relaxed);
             }
         );
-        assert_eq!(cluster.ending(), at_gate("retry-probes-before-pool-worker"));
+        cluster.assert_at_gate("retry-probes-before-pool-worker");
         assert_eq!(begun(&cluster.sim).len(), 1);
         assert!(paused_checks(cluster.sim.store()).is_empty());
     });
@@ -497,8 +487,8 @@ fn a_new_target_after_the_last_node_asks_too() {
     on_paused_time(async {
         let cluster = cluster();
         let sim = &cluster.sim;
-        let away = || Some(ActivityError::transient("away", "not now"));
-        start_with(&cluster, &input(12), Failing("return-pool", away)).await;
+        let away = ActivityError::transient("away", "not now");
+        start_with(&cluster, &input(12), failing_with("return-pool", away)).await;
         disturb(
             sim,
             json!({"kind": "machine-config-added", "pool": "worker"}),
@@ -506,7 +496,7 @@ fn a_new_target_after_the_last_node_asks_too() {
         sim.clock().sleep(MINUTE * 10).await;
         send(&cluster, Action::Unpark).await;
         cluster.resume(None).await.unwrap();
-        assert_eq!(cluster.ending(), at_gate(GATE));
+        cluster.assert_at_gate(GATE);
         assert!(is_paused(sim) && begun(sim).len() == WORKERS);
     });
 }
@@ -588,7 +578,7 @@ fn an_interrupted_round_does_not_count_as_a_second_unpause_by_another_actor() {
         }
         cluster.resume(None).await.unwrap();
         assert_eq!(undone(&cluster.history()).len(), 2);
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
     });
 }
 
@@ -609,7 +599,7 @@ fn a_continuing_plan_and_its_gate_count_only_the_nodes_that_wait() {
             .iter()
             .filter_map(|it| it.step.split(' ').nth(1)?.parse::<u32>().ok());
         assert_eq!(counts.sum::<u32>(), 10, "{placements:?}");
-        cluster.start(&input, &[], None, None).await.unwrap();
+        cluster.run(&input, &[]).await;
         let text = cluster.gate_text(GATE);
         assert!(text.contains("10 of its 12 nodes will drain"), "{text}");
     });

@@ -1,5 +1,5 @@
 //! The in-cluster replica: writing, reading back, and tampering with its Secrets.
 
-mod harness;
+mod leased;
 mod secrets;
 mod storm;

@@ -11,15 +11,15 @@ use windlass_sim::api::Verb;
 use windlass_sim::faults::FaultEffect;
 use windlass_sim::store::resources::{LEASES, SECRETS};
 
-use crate::cluster_replica::harness::{
-    ABOUT, Harness, JOURNAL, chunk, ended, numbered, record, refused, run,
+use crate::cluster_replica::leased::{
+    ABOUT, JOURNAL, LeasedCluster, chunk, ended, numbered, record, refused, run,
 };
 
 /// Catches: a full chunk is rewritten.
 #[tokio::test(start_paused = true)]
 async fn records_go_into_small_secrets_and_come_back() {
-    let harness = Harness::new().await;
-    let mut mirror = harness.opened().await;
+    let leased = LeasedCluster::new().await;
+    let mut mirror = leased.opened().await;
     let mut all = Vec::new();
     let mut closed: BTreeMap<String, Value> = BTreeMap::new();
     // Includes records larger than the Secret size limit.
@@ -29,8 +29,8 @@ async fn records_go_into_small_secrets_and_come_back() {
         let next = record(1, all.len() as u64 + 1, bytes);
         mirror.put(vec![next.clone()]).await.expect("it takes it");
         all.push(next);
-        assert_eq!(harness.copy().await.open[&run(1)], all);
-        let now = harness.secrets();
+        assert_eq!(leased.copy().await.open[&run(1)], all);
+        let now = leased.secrets();
         for (name, secret) in &closed {
             assert_eq!(secret, &now[name], "{name} is full and never written again");
         }
@@ -40,7 +40,7 @@ async fn records_go_into_small_secrets_and_come_back() {
         });
         closed = full.collect();
     }
-    for (name, secret) in harness.secrets() {
+    for (name, secret) in leased.secrets() {
         assert_eq!(secret["type"], "windlass.dev/mirror");
         assert_eq!(
             secret["metadata"]["labels"]["app.kubernetes.io/managed-by"], "windlass",
@@ -53,7 +53,7 @@ async fn records_go_into_small_secrets_and_come_back() {
             data.len()
         );
     }
-    let held = harness.mirror().open(true).await.expect("it opens");
+    let held = leased.mirror().open(true).await.expect("it opens");
     assert_eq!(held.last_seq(run(1)), all.len() as u64);
     let mut expect = ReplicaContents::default();
     for record in &all {
@@ -65,37 +65,37 @@ async fn records_go_into_small_secrets_and_come_back() {
 /// Catches: a Secret's digest is not checked; a missing Secret is treated as the end.
 #[tokio::test(start_paused = true)]
 async fn manually_changed_secret_is_named_in_the_error() {
-    type Change = fn(&Harness);
+    type Change = fn(&LeasedCluster);
     let changes: [(Change, String); 8] = [
         (
-            |harness| harness.edit(&chunk(1, 2), |s| s["data"]["records"] = json!("e30K")),
+            |leased| leased.edit(&chunk(1, 2), |s| s["data"]["records"] = json!("e30K")),
             chunk(1, 2),
         ),
         (
-            |harness| harness.edit(&chunk(1, 3), |s| s["data"]["records"] = json!("no base64")),
+            |leased| leased.edit(&chunk(1, 3), |s| s["data"]["records"] = json!("no base64")),
             chunk(1, 3),
         ),
         (
-            |harness| {
-                harness.edit(&chunk(1, 3), |s| {
+            |leased| {
+                leased.edit(&chunk(1, 3), |s| {
                     s["metadata"]["annotations"]["windlass.dev/digest"] = json!("00");
                 });
             },
             chunk(1, 3),
         ),
-        (|harness| harness.delete(&chunk(1, 2)), chunk(1, 2)),
-        (|harness| harness.delete(&chunk(1, 3)), chunk(1, 3)),
-        (|harness| harness.delete(ABOUT), ABOUT.to_owned()),
+        (|leased| leased.delete(&chunk(1, 2)), chunk(1, 2)),
+        (|leased| leased.delete(&chunk(1, 3)), chunk(1, 3)),
+        (|leased| leased.delete(ABOUT), ABOUT.to_owned()),
         (
-            |harness| harness.edit(ABOUT, |s| s["data"]["about"] = json!("e30K")),
+            |leased| leased.edit(ABOUT, |s| s["data"]["about"] = json!("e30K")),
             ABOUT.to_owned(),
         ),
         (
-            |harness| {
-                let one = harness.secrets()[&chunk(1, 1)].clone();
-                let other = harness.secrets()[&chunk(1, 2)].clone();
+            |leased| {
+                let one = leased.secrets()[&chunk(1, 1)].clone();
+                let other = leased.secrets()[&chunk(1, 2)].clone();
                 for (name, from) in [(chunk(1, 1), other), (chunk(1, 2), one)] {
-                    harness.edit(&name, |s| {
+                    leased.edit(&name, |s| {
                         s["data"] = from["data"].clone();
                         s["metadata"]["annotations"] = from["metadata"]["annotations"].clone();
                     });
@@ -105,35 +105,35 @@ async fn manually_changed_secret_is_named_in_the_error() {
         ),
     ];
     for (number, (change, expect)) in changes.into_iter().enumerate() {
-        let harness = Harness::new().await;
-        let mut mirror = harness.opened().await;
+        let leased = LeasedCluster::new().await;
+        let mut mirror = leased.opened().await;
         mirror
             .put(numbered(1, 1..=5, 30_000))
             .await
             .expect("it takes them");
-        assert_eq!(harness.secrets().len(), 4, "three chunks and what there is");
-        change(&harness);
-        let before = harness.secrets();
+        assert_eq!(leased.secrets().len(), 4, "three chunks and what there is");
+        change(&leased);
+        let before = leased.secrets();
         let expect = format!("secret {expect} ");
-        let error = harness
+        let error = leased
             .mirror()
             .open(true)
             .await
             .expect_err("it is not as it was");
         assert!(refused(&error).starts_with(&expect), "{number}: {error}");
-        let error = read_cluster(&harness.cluster)
+        let error = read_cluster(&leased.cluster)
             .await
             .expect_err("it is not as it was");
         assert!(refused(&error).starts_with(&expect), "{number}: {error}");
-        assert_eq!(harness.secrets(), before, "{number}: it is left as it is");
+        assert_eq!(leased.secrets(), before, "{number}: it is left as it is");
     }
 }
 
 /// Catches: chunks of ended runs are kept; an ended run's events are accepted again.
 #[tokio::test(start_paused = true)]
 async fn ended_run_keeps_only_an_end_marker() {
-    let harness = Harness::new().await;
-    let mut mirror = harness.opened().await;
+    let leased = LeasedCluster::new().await;
+    let mut mirror = leased.opened().await;
     mirror
         .put([numbered(1, 1..=4, 30_000), numbered(2, 1..=2, 10)].concat())
         .await
@@ -142,9 +142,9 @@ async fn ended_run_keeps_only_an_end_marker() {
         .put(vec![ended(1, 5), record(2, 3, 10)])
         .await
         .expect("it takes them");
-    let names = |harness: &Harness| harness.secrets().into_keys().collect::<Vec<_>>();
-    assert_eq!(names(&harness), [ABOUT.to_owned(), chunk(2, 1)]);
-    let copy = harness.copy().await;
+    let names = |leased: &LeasedCluster| leased.secrets().into_keys().collect::<Vec<_>>();
+    assert_eq!(names(&leased), [ABOUT.to_owned(), chunk(2, 1)]);
+    let copy = leased.copy().await;
     assert_eq!(
         (copy.ended, copy.open.len(), copy.open[&run(2)].len()),
         (BTreeSet::from([run(1)]), 1, 3)
@@ -158,21 +158,21 @@ async fn ended_run_keeps_only_an_end_marker() {
         .put(vec![record(1, 6, 10)])
         .await
         .expect("it is of no concern");
-    assert_eq!(names(&harness), [ABOUT.to_owned(), chunk(2, 1)]);
+    assert_eq!(names(&leased), [ABOUT.to_owned(), chunk(2, 1)]);
     // Ended before the replica was attached, so only the journal has it.
     let gone = mirror
         .release_ended(BTreeSet::from([run(2), run(3)]))
         .await
         .expect("it lets them go");
-    assert_eq!((gone.len(), names(&harness)), (2, vec![ABOUT.to_owned()]));
-    assert_eq!(harness.copy().await.ended.len(), 3);
+    assert_eq!((gone.len(), names(&leased)), (2, vec![ABOUT.to_owned()]));
+    assert_eq!(leased.copy().await.ended.len(), 3);
 }
 
 /// Catches: the limit is one too high; chunks of ended runs are counted.
 #[tokio::test(start_paused = true)]
 async fn replica_reports_full_until_a_run_ends() {
-    let harness = Harness::new().await;
-    let mut mirror = harness.opened().await;
+    let leased = LeasedCluster::new().await;
+    let mut mirror = leased.opened().await;
     // One event per chunk.
     let most = u64::from(MOST_CHUNKS);
     mirror
@@ -203,19 +203,19 @@ async fn replica_reports_full_until_a_run_ends() {
         .put(vec![record(1, most, 60_000)])
         .await
         .expect("there is room again");
-    assert_eq!(harness.copy().await.open[&run(1)].len() as u64, most);
+    assert_eq!(leased.copy().await.open[&run(1)].len() as u64, most);
 }
 
 /// Catches: updates omit the version and overwrite the other writer's records.
 #[tokio::test(start_paused = true)]
 async fn concurrent_writer_is_refused_and_rereads() {
-    let harness = Harness::new().await;
-    let mut one = harness.opened().await;
-    let mut other = harness.mirror();
+    let leased = LeasedCluster::new().await;
+    let mut one = leased.opened().await;
+    let mut other = leased.mirror();
     one.put(numbered(1, 1..=2, 10))
         .await
         .expect("it takes them");
-    let mut same = harness.opened().await;
+    let mut same = leased.opened().await;
     other.open(true).await.expect("it opens");
     other
         .put(vec![record(1, 3, 10), record(2, 1, 10)])
@@ -232,12 +232,12 @@ async fn concurrent_writer_is_refused_and_rereads() {
             3
         );
     }
-    let error = { harness.mirror() }
+    let error = { leased.mirror() }
         .put(vec![record(1, 4, 10)])
         .await
         .expect_err("it is not open");
     assert_eq!(error.to_string(), "it is not open");
-    assert_eq!(harness.copy().await.open[&run(1)], numbered(1, 1..=3, 10));
+    assert_eq!(leased.copy().await.open[&run(1)], numbered(1, 1..=3, 10));
 }
 
 /// The laptop died between creating a chunk and committing it. Catches: the chunk is read, or left
@@ -252,19 +252,19 @@ async fn uncommitted_chunk_is_ignored_and_deleted() {
             applied: false,
         },
     ] {
-        let harness = Harness::new().await;
-        let mut mirror = harness.opened().await;
+        let leased = LeasedCluster::new().await;
+        let mut mirror = leased.opened().await;
         mirror
             .put(vec![record(1, 1, 10)])
             .await
             .expect("it takes it");
-        harness.fault(Verb::Patch, Some(ABOUT), effect);
+        leased.fault(Verb::Patch, Some(ABOUT), effect);
         mirror
             .put(numbered(1, 2..=3, 60_000))
             .await
             .expect_err("it can't be counted");
-        assert!(harness.secrets().contains_key(&chunk(1, 2)));
-        let count = harness.copy().await.open[&run(1)].len();
+        assert!(leased.secrets().contains_key(&chunk(1, 2)));
+        let count = leased.copy().await.open[&run(1)].len();
         assert!(count < 3, "{count}");
         // A foreign Secret with our label is kept.
         let copy = json!({
@@ -279,7 +279,7 @@ async fn uncommitted_chunk_is_ignored_and_deleted() {
                 },
             },
         });
-        harness
+        leased
             .sim
             .store()
             .create(&SECRETS, copy)
@@ -289,20 +289,20 @@ async fn uncommitted_chunk_is_ignored_and_deleted() {
             .put(numbered(1, held.last_seq(run(1)) + 1..=4, 60_000))
             .await
             .expect("it takes them");
-        let open = harness.copy().await.open;
+        let open = leased.copy().await.open;
         assert_eq!(
             open[&run(1)],
             [numbered(1, 1..=1, 10), numbered(1, 2..=4, 60_000)].concat()
         );
-        assert!(harness.secrets().contains_key("a-copy"));
+        assert!(leased.secrets().contains_key("a-copy"));
     }
 }
 
 /// Catches: replica writes bypass the fence.
 #[tokio::test(start_paused = true)]
 async fn losing_the_lease_stops_replica_writes() {
-    let harness = Harness::new().await;
-    let mut mirror = harness.opened().await;
+    let leased = LeasedCluster::new().await;
+    let mut mirror = leased.opened().await;
     mirror
         .put(numbered(1, 1..=2, 10))
         .await
@@ -312,12 +312,12 @@ async fn losing_the_lease_stops_replica_writes() {
         lease["spec"]["leaseTransitions"] = json!(2);
         lease["metadata"]["annotations"]["windlass.dev/who"] = json!("bo@laptop-2");
     };
-    harness
+    leased
         .sim
         .store()
         .modify(&LEASES, Some("windlass"), "windlass", seize)
         .expect("the lease is there");
-    let before = harness.secrets();
+    let before = leased.secrets();
     let error = mirror
         .put(vec![record(1, 3, 10)])
         .await
@@ -326,27 +326,27 @@ async fn losing_the_lease_stops_replica_writes() {
         refused(&error).contains("is now driven by bo@laptop-2"),
         "{error}"
     );
-    let error = harness.mirror().open(false).await.map(|_| ());
+    let error = leased.mirror().open(false).await.map(|_| ());
     assert_eq!(error, Ok(()), "a look is no write");
-    let mut mirror = harness.mirror();
+    let mut mirror = leased.mirror();
     mirror.open(true).await.expect("a look is no write");
     assert!(
         mirror.vouch().await.is_err()
-            && harness
+            && leased
                 .mirror()
                 .release_ended(BTreeSet::new())
                 .await
                 .is_err()
     );
-    assert_eq!(harness.secrets(), before);
+    assert_eq!(leased.secrets(), before);
 }
 
 /// Catches: the throttle is missing, or also applies to a required replica.
 #[tokio::test(start_paused = true)]
 async fn replica_is_written_once_per_second_unless_required() {
     for (required, seconds) in [(false, 4), (true, 0)] {
-        let harness = Harness::new().await;
-        let mut mirror = harness.mirror();
+        let leased = LeasedCluster::new().await;
+        let mut mirror = leased.mirror();
         mirror.open(required).await.expect("it opens");
         let began = Instant::now();
         for seq in 1..=5 {
@@ -362,10 +362,10 @@ async fn replica_is_written_once_per_second_unless_required() {
 /// Catches: the server's raw error is shown.
 #[tokio::test(start_paused = true)]
 async fn missing_permission_is_reported_with_the_command_to_fix_it() {
-    let harness = Harness::new().await;
+    let leased = LeasedCluster::new().await;
     for (verb, expect) in [(Verb::List, "list"), (Verb::Create, "create")] {
-        harness.fault(verb, None, FaultEffect::Forbidden);
-        let error = harness.mirror().open(true).await.expect_err("it may not");
+        leased.fault(verb, None, FaultEffect::Forbidden);
+        let error = leased.mirror().open(true).await.expect_err("it may not");
         let expect = format!(
             "permission missing: {expect} secrets in namespace windlass; `windlass rbac WORKFLOW \
              --replica cluster` prints "
@@ -381,8 +381,8 @@ async fn missing_permission_is_reported_with_the_command_to_fix_it() {
 /// Catches: a permission is omitted.
 #[tokio::test(start_paused = true)]
 async fn printed_permissions_match_replica_requests() {
-    let harness = Harness::new().await;
-    let mut mirror = harness.opened().await;
+    let leased = LeasedCluster::new().await;
+    let mut mirror = leased.opened().await;
     mirror
         .put(numbered(1, 1..=3, 50_000))
         .await
@@ -392,7 +392,7 @@ async fn printed_permissions_match_replica_requests() {
         .await
         .expect("it takes it");
     mirror.put(vec![ended(1, 5)]).await.expect("it takes it");
-    let audit = harness.sim.audit();
+    let audit = leased.sim.audit();
     let mut asked: BTreeSet<String> = audit
         .reads()
         .into_keys()

@@ -11,7 +11,7 @@ use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::{FaultScript, Rng};
 use windlass_tests::seeds;
 
-use crate::cluster_replica::harness::{Harness, new, run};
+use crate::cluster_replica::leased::{LeasedCluster, new, run};
 
 /// No fault may duplicate, lose or prematurely acknowledge a record. Catches: put errors are
 /// swallowed; uncommitted chunks are left in the way.
@@ -23,7 +23,7 @@ async fn conflicts_and_lost_answers_neither_double_nor_lose_a_record() {
 }
 
 async fn storm(seed: u64) {
-    let harness = Harness::new().await;
+    let leased = LeasedCluster::new().await;
     let dir = tempfile::tempdir().expect("a folder");
     let mut rng = Rng::new(seed);
     let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from_micros(
@@ -31,11 +31,11 @@ async fn storm(seed: u64) {
     )));
     let mut journal =
         DiskJournal::open(dir.path(), &clock, JournalOptions::default()).expect("it opens");
-    inject_faults(&harness);
-    let ours = Selection::OfCluster(harness.cluster.id().to_string());
+    inject_faults(&leased);
+    let ours = Selection::OfCluster(leased.cluster.id().to_string());
     let follower = Follower::new(
         journal.tail(),
-        Box::new(harness.mirror()),
+        Box::new(leased.mirror()),
         ours,
         &ReplicaState::default(),
         clock,
@@ -51,15 +51,15 @@ async fn storm(seed: u64) {
         assert!(!watch.state().refused, "seed {seed}: {:?}", watch.state());
         // Anything acknowledged now must be readable later.
         let claims = acknowledged(&watch, seqs);
-        harness.sim.faults().clear();
-        let there = read_cluster(&harness.cluster)
+        leased.sim.faults().clear();
+        let there = read_cluster(&leased.cluster)
             .await
             .expect("it is readable at every moment");
         let there = there
             .first()
             .map(|copy| copy.open.clone())
             .unwrap_or_default();
-        inject_faults(&harness);
+        inject_faults(&leased);
         for (run, last, claimed) in claims {
             let held = there.get(&run).map_or(0, Vec::len) as u64;
             assert!(
@@ -68,7 +68,7 @@ async fn storm(seed: u64) {
             );
         }
     }
-    harness.sim.faults().clear();
+    leased.sim.faults().clear();
     let last: u64 = seqs.iter().sum();
     let all = tokio::time::timeout(Duration::from_secs(3_600), async {
         while watch.state().held_to < last {
@@ -85,10 +85,10 @@ async fn storm(seed: u64) {
         .await
         .expect("it ends")
         .expect("no panic");
-    assert_fully_replicated(&harness, seqs, seed).await;
+    assert_fully_replicated(&leased, seqs, seed).await;
 }
 
-fn inject_faults(harness: &Harness) {
+fn inject_faults(leased: &LeasedCluster) {
     let effects = [
         FaultEffect::ResetBefore,
         FaultEffect::ResetAfter,
@@ -119,7 +119,7 @@ fn inject_faults(harness: &Harness) {
         },
         effect,
     });
-    harness.sim.faults().add(FaultScript {
+    leased.sim.faults().add(FaultScript {
         api: faults.to_vec(),
     });
 }
@@ -157,8 +157,8 @@ fn acknowledged(watch: &ReplicaWatch, seqs: [u64; 3]) -> Vec<(RunId, u64, u64)> 
     .collect()
 }
 
-async fn assert_fully_replicated(harness: &Harness, seqs: [u64; 3], seed: u64) {
-    let copy = harness.copy().await;
+async fn assert_fully_replicated(leased: &LeasedCluster, seqs: [u64; 3], seed: u64) {
+    let copy = leased.copy().await;
     let lengths: Vec<u64> = copy
         .open
         .values()

@@ -5,9 +5,9 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use windlass_sim::store::resources::{NAMESPACES, ROUTES};
-use windlass_sim::{Scenario, Sim, SimClock, SimServer};
-use windlass_tests::serve;
+use windlass_sim::{Sim, SimServer};
 use windlass_tests::served::{Daemon, Served, poll};
+use windlass_tests::{Fixture, serve};
 
 use super::gitops::{FREEZE, create_application, is_frozen};
 use super::*;
@@ -29,8 +29,10 @@ fn home_with(hooks: &str) -> Served {
 }
 
 async fn served_cluster(home: &mut Served) -> (Sim, SimServer) {
-    let clock = SimClock::new(chrono::Utc::now(), 600.0);
-    let sim = Sim::start(small_cluster(1), Scenario::default(), clock).expect("a cluster");
+    let sim = Fixture::of(small_cluster(1))
+        .beginning_now()
+        .speed(600.0)
+        .sim();
     let server = serve(&sim, &home.path("sim")).await;
     home.env("KUBECONFIG", server.kubeconfig());
     (sim, server)

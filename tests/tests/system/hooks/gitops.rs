@@ -42,8 +42,7 @@ async fn update(file: &str) -> TestCluster {
     let settings = json!({"extras": extras(file, Path::new("/"))});
     let input = json!({"wanted": "newest", "pause_days": 14, "terms": settings});
     let gates = ["release-pool-worker", COMMIT].map(str::to_owned);
-    let started = cluster.start(&input, &gates, None, None);
-    started.await.expect("the worker runs");
+    cluster.run(&input, &gates).await;
     cluster
 }
 

@@ -78,16 +78,14 @@ fn timeline(cluster: &TestCluster) -> String {
 }
 
 async fn assert_completed(cluster: &TestCluster) {
-    let failure = cluster.last_failure();
-    assert_eq!(cluster.ending(), RunOutcome::Completed, "{failure}");
+    cluster.assert_completed();
     assert_eq!(held(cluster), [""; 0]);
     assert_rule(cluster, "in the end").await;
 }
 
 async fn complete(cluster: &TestCluster, input: &Value) -> String {
     let gates = cluster.plan(input).await.expect("a plan").gates();
-    let started = cluster.start(input, &gates, None, None);
-    started.await.expect("the worker runs");
+    cluster.run(input, &gates).await;
     assert_completed(cluster).await;
     timeline(cluster)
 }
@@ -124,7 +122,7 @@ async fn a_pool_over_two_nights_has_no_hook_in_force_in_between() {
 async fn a_gate_that_outlasts_a_window_does_not_keep_its_hooks_in_force() {
     let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
     let input = nightly(&rehearsed(FILE));
-    cluster.start(&input, &[], None, None).await.unwrap();
+    cluster.run(&input, &[]).await;
     serve_for_a_day(&cluster).await;
     assert_eq!(cluster.ending(), at_gate("release-pool-worker"));
     assert!(!held(&cluster).join(" ").contains("hook/night"));
@@ -142,7 +140,7 @@ async fn a_hop_that_a_hook_makes_late_is_postponed_with_its_hooks_undone() {
     let input = nightly(&extras(&format!("{FILE}{late}"), folder.path()));
     let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
     let gates = ["release-pool-worker".to_owned()];
-    cluster.start(&input, &gates, None, None).await.unwrap();
+    cluster.run(&input, &gates).await;
     assert_eq!(cluster.ending(), at_gate("retry-hook-late"));
     std::fs::write(folder.path().join("fixed"), "").unwrap();
     cluster.sim.clock().sleep(DAY / 2).await;
@@ -207,7 +205,7 @@ async fn the_close_wins_over_a_failed_hook_and_over_its_failed_undo() {
     let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
     let gates = ["release-pool-worker".to_owned()];
     let input = logging(hook, folder.path());
-    cluster.start(&input, &gates, None, None).await.unwrap();
+    cluster.run(&input, &gates).await;
     assert_eq!(cluster.ending(), at_gate("retry-hook-x"));
     assert_eq!(log(folder.path()), "night before\n");
     serve_for_a_day(&cluster).await;
@@ -233,7 +231,7 @@ async fn the_close_undoes_the_hooks_of_an_update_that_was_refused() {
     };
     let cluster = TestCluster::new("cluster-update", small_cluster(1), scenario);
     let input = logging("", folder.path());
-    cluster.start(&input, &[], None, None).await.unwrap();
+    cluster.run(&input, &[]).await;
     serve_for_a_day(&cluster).await;
     assert_eq!(cluster.ending(), at_gate("retry-hop-1"));
     assert_eq!(log(folder.path()), "night before\nnight undo\n");
@@ -245,7 +243,7 @@ async fn a_shorter_window_is_left_at_its_new_close() {
     let folder = tempfile::tempdir().unwrap();
     let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
     let input = logging("", folder.path());
-    cluster.start(&input, &[], None, None).await.unwrap();
+    cluster.run(&input, &[]).await;
     let mut windows = input["terms"]["windows"].clone();
     windows["slots"][0]["until"] = json!("00:50");
     cluster
@@ -269,7 +267,7 @@ async fn the_close_stops_a_hook_that_hangs() {
                 resource: configmaps, namespace: default, name: never, condition: Ready}}";
     let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
     let input = logging(hook, folder.path());
-    cluster.start(&input, &[], None, None).await.unwrap();
+    cluster.run(&input, &[]).await;
     assert_eq!(cluster.ending(), at_gate("retry-hook-x"));
     assert_eq!(log(folder.path()), "night before\nnight undo\n");
     let now = cluster.sim.clock().now();
@@ -356,8 +354,7 @@ async fn upset(fields: &str, times: u32, minutes: i64, code: Option<&'static str
     });
     let gates = ["release-pool-worker".to_owned()];
     let input = nightly(&rehearsed(&file));
-    let started = cluster.start(&input, &gates, None, Some(upset));
-    started.await.expect("the worker runs");
+    cluster.run_with(&input, &gates, upset).await;
     cluster
 }
 

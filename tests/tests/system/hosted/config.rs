@@ -7,7 +7,7 @@ use windlass_sim::ClusterShape;
 use windlass_sim::hosted::shape::{managed, target};
 use windlass_sim::hosted::{NodePoolShape, UpgradeType};
 use windlass_sim::store::resources::{CONFIGMAPS, NODEPOOLS};
-use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, assert_rule, proofs};
+use windlass_tests::{Hooks, Proof, TestCluster, assert_rule, proofs};
 
 use super::roles::assert_within_roles;
 use super::update::proxy::{paused, rolled};
@@ -303,7 +303,7 @@ async fn a_pool_that_gets_nodes_after_the_checks_stops_the_change_of_the_cluster
         &["roll the nodes of shop-a"],
     );
     trial.reject("retry-config").await;
-    assert!(matches!(trial.cluster.ending(), RunOutcome::Failed(_)));
+    trial.cluster.assert_failed();
     assert_eq!(paused(&trial.cluster), NONE);
 }
 

@@ -8,7 +8,7 @@ use windlass_engine::control::Action;
 use windlass_sim::check::HostedBaseline;
 use windlass_sim::hosted::backup::HypershiftPlugin;
 use windlass_sim::{ClusterShape, Sim};
-use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, proofs};
+use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, failing, proofs};
 
 use super::backup::fixture::{
     self, all_three, assert_at_gate, assert_completed, assert_failed, assert_says, edit, gates,
@@ -377,7 +377,7 @@ async fn going_back_asks_if_the_target_does_not_answer() {
     let cluster = stage(WORKFLOW, movable(only("shop")));
     run(&cluster, &input("shop"), &["outage"]).await;
     cluster.send(Action::Cancel).unwrap().unwrap();
-    let hook = std::sync::Arc::new(fixture::FailActivity("check-move-copy"));
+    let hook = failing("check-move-copy");
     cluster.resume(Some(hook)).await.unwrap();
     assert_at_gate(&cluster, "start-source");
     cluster.approve("start-source").await.unwrap();
@@ -392,7 +392,7 @@ async fn no_health_check_acts_while_the_names_have_not_moved() {
     }
     let cluster = stage(WORKFLOW, shape);
     run(&cluster, &input("web"), &["outage"]).await;
-    let hook = std::sync::Arc::new(fixture::FailActivity("await-hosted-serving"));
+    let hook = failing("await-hosted-serving");
     let withdrawn = fixture::objects(&cluster.sim, "routes", "clusters-web");
     let gate = "switch-names".to_owned();
     let approve = Action::Approve {

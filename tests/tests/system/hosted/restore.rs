@@ -4,19 +4,17 @@ mod deletion;
 mod nodes;
 mod volumes;
 
-use std::sync::Arc;
-
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
 use windlass_sim::check::HostedBaseline;
-use windlass_tests::{Hooks, Proof, proofs};
+use windlass_tests::{Hooks, Proof, failing, proofs};
 use windlass_tests::{RunOutcome, TestCluster};
 
 use super::backup::fixture::{
-    self, FailActivity, all_three, assert_at_gate, assert_completed, assert_failed, assert_says,
-    delete, edit, gates, hosted, hosted_shape, names, object, objects, only, pass_minutes, paused,
-    pending, repeatable, run, stage, with_hazard, writes,
+    self, all_three, assert_at_gate, assert_completed, assert_failed, assert_says, delete, edit,
+    gates, hosted, hosted_shape, names, object, objects, only, pass_minutes, paused, pending,
+    repeatable, run, stage, with_hazard, writes,
 };
 use super::roles::{assert_within_roles, bind_roles};
 
@@ -222,11 +220,8 @@ async fn a_second_run_finishes_an_interrupted_restore() {
         let cluster = stage(WORKFLOW, with_nightly(only(name)));
         let input = input(name, "nightly");
         let approved = [format!("destroy-{name}"), format!("recreate-{name}")];
-        let hook = Arc::new(FailActivity(activity));
-        cluster
-            .start(&input, &approved, None, Some(hook))
-            .await
-            .unwrap();
+        let hook = failing(activity);
+        cluster.run_with(&input, &approved, hook).await;
         if let RunOutcome::AtGates(open) = cluster.ending() {
             fixture::reject(&cluster, &open[0]).await;
         }
@@ -236,7 +231,7 @@ async fn a_second_run_finishes_an_interrupted_restore() {
             "the API ran before etcd was checked"
         );
         let cluster = cluster.next_run(WORKFLOW);
-        cluster.start(&input, &approved, None, None).await.unwrap();
+        cluster.run(&input, &approved).await;
         assert_restored(&cluster, name);
         assert!(name == "web" || hosted(&cluster).ledger().destroyed.is_empty());
     }

@@ -345,7 +345,7 @@ async fn a_template_that_is_left_as_a_machine_must_be_on_record() {
     }
     let input = json!({"goal": {"version": 19, "vcenters": [SERVER]}});
     let gates = ["upgrade-templates".to_owned()];
-    cluster.start(&input, &gates, None, None).await.unwrap();
+    cluster.run(&input, &gates).await;
     vcenter.change_vm(TEMPLATE, |vm| vm.is_template = false);
     let found = watch_and_judge(&cluster.sim, &cluster.ledger())
         .await
@@ -375,7 +375,7 @@ async fn a_template_that_is_left_as_a_machine_must_be_on_record() {
 async fn a_pool_that_is_unpaused_hours_after_the_run_is_found() {
     let cluster = TestCluster::new("cluster-update", ClusterShape::default(), Scenario::calm());
     let input = json!({"wanted": "newest", "pause_days": 14});
-    cluster.start(&input, &[], None, None).await.unwrap();
+    cluster.run(&input, &[]).await;
     cluster.send(Action::Cancel).unwrap().unwrap();
     cluster.resume(None).await.unwrap();
     let ledger = cluster.ledger();

@@ -11,11 +11,11 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Json, RunEnd};
+use windlass_sim::ClusterShape;
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::openstack::{CloudKind, CloudObject, CloudOwner, OpenStack};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{KURYRNETWORKS, NETWORKS_CONFIG, NETWORKS_OPERATOR};
-use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::migration::{assert_migrated_from_kuryr, from_kuryr};
 use windlass_tests::{Proof, RunOutcome, TestCluster, on_paused_time, proofs};
 
@@ -58,22 +58,13 @@ proofs!(kuryr, from_kuryr(), |cluster, what| {
 fn it_survives_the_loss_of_every_reply_of_the_cloud() {
     let run = |lost: Option<usize>| {
         on_paused_time(async {
-            let Proof {
-                workflow,
-                input,
-                approvals,
-                shape,
-                ..
-            } = from_kuryr();
-            let cluster = TestCluster::new(workflow, shape, Scenario::default());
+            let proof = from_kuryr();
+            let cluster = proof.cluster();
             cloud(&cluster).audit();
             if let Some(nth) = lost {
                 cloud(&cluster).lose_reply(nth);
             }
-            cluster
-                .start(&input, &approvals, None, None)
-                .await
-                .expect("the worker runs");
+            proof.run_on(&cluster).await;
             assert_eq!(
                 cluster.ending(),
                 RunOutcome::Completed,
@@ -101,19 +92,9 @@ fn nova_status_is_reported_in_api_outage_with_any_reboot_method() {
         json!({"openstack": {"cloud": "openstack"}}),
     ] {
         on_paused_time(async {
-            let Proof {
-                workflow,
-                mut input,
-                approvals,
-                shape,
-                ..
-            } = from_kuryr();
-            input["migration"] = json!({"reboot_by": way});
-            let cluster = TestCluster::new(workflow, shape, Scenario::default());
-            cluster
-                .start(&input, &approvals, None, None)
-                .await
-                .expect("the worker runs");
+            let mut proof = from_kuryr();
+            proof.input["migration"] = json!({"reboot_by": way});
+            let cluster = proof.run().await;
             assert_eq!(
                 cluster.ending(),
                 RunOutcome::Completed,
@@ -158,24 +139,12 @@ async fn approve(cluster: &TestCluster, gates: Vec<String>) {
 
 /// Drives a run to its clean-up gate.
 async fn at_the_gate(shape: ClusterShape) -> TestCluster {
-    let Proof {
-        workflow,
-        input,
-        mut approvals,
-        ..
-    } = from_kuryr();
-    let cluster = TestCluster::new(workflow, shape, Scenario::default());
-    approvals.retain(|gate| gate != "clean-up-kuryr");
-    cluster
-        .start(&input, &approvals, None, None)
-        .await
-        .expect("the worker runs");
-    assert_eq!(
-        cluster.ending(),
-        RunOutcome::AtGates(vec!["clean-up-kuryr".to_owned()]),
-        "{}",
-        cluster.last_failure()
-    );
+    let proof = Proof {
+        shape,
+        ..from_kuryr()
+    };
+    let cluster = proof.until_gate("clean-up-kuryr").run().await;
+    cluster.assert_at_gate("clean-up-kuryr");
     assert_eq!(
         cloud(&cluster).audit(),
         [],
@@ -189,23 +158,12 @@ async fn at_the_gate(shape: ClusterShape) -> TestCluster {
 #[test]
 fn networks_are_deleted_even_if_no_longer_referenced() {
     on_paused_time(async {
-        let Proof {
-            workflow,
-            input,
-            mut approvals,
-            shape,
-            ..
-        } = from_kuryr();
-        let cluster = TestCluster::new(workflow, shape, Scenario::default());
-        approvals.retain(|gate| gate != "switch-network" && gate != "clean-up-kuryr");
-        cluster
-            .start(&input, &approvals, None, None)
-            .await
-            .expect("the worker runs");
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::AtGates(vec!["switch-network".to_owned()])
-        );
+        let cluster = from_kuryr()
+            .until_gate("switch-network")
+            .until_gate("clean-up-kuryr")
+            .run()
+            .await;
+        cluster.assert_at_gate("switch-network");
         // The cluster's objects are gone, and the networks are renamed and have no pool. Only the
         // first list has them.
         let is_namespaces = |object: &CloudObject| {
@@ -239,12 +197,7 @@ fn networks_are_deleted_even_if_no_longer_referenced() {
         }
         approve(&cluster, vec!["switch-network".to_owned()]).await;
         approve(&cluster, vec!["clean-up-kuryr".to_owned()]).await;
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_completed();
         assert_migrated(&cluster);
     });
 }
@@ -254,14 +207,8 @@ fn networks_are_deleted_even_if_no_longer_referenced() {
 #[test]
 fn blocked_tunnels_stop_the_migration_before_any_change() {
     on_paused_time(async {
-        let Proof {
-            workflow,
-            input,
-            approvals,
-            shape,
-            ..
-        } = from_kuryr();
-        let cluster = TestCluster::new(workflow, shape, Scenario::default());
+        let proof = from_kuryr();
+        let cluster = proof.cluster();
         for group in cloud(&cluster)
             .objects()
             .into_iter()
@@ -274,16 +221,13 @@ fn blocked_tunnels_stop_the_migration_before_any_change() {
         let words =
             "cloud openstack blocks UDP 6081 to master-0, master-1, master-2, worker-0, worker-1";
         let planned = cluster
-            .plan(&input)
+            .plan(&proof.input)
             .await
             .expect("a plan")
             .blockers
             .join("; ");
         assert!(planned.contains(words), "{planned}");
-        cluster
-            .start(&input, &approvals, None, None)
-            .await
-            .expect("the worker runs");
+        proof.run_on(&cluster).await;
         let ending = cluster.ending();
         assert!(
             matches!(&ending, RunOutcome::Failed(why) if why.contains(words))
@@ -316,12 +260,7 @@ fn the_installers_router_stays() {
             cluster.gate_text("clean-up-kuryr")
         );
         approve(&cluster, vec!["clean-up-kuryr".to_owned()]).await;
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_completed();
         assert_eq!(routers(), before);
         assert_migrated(&cluster);
     });
@@ -332,14 +271,8 @@ fn the_installers_router_stays() {
 #[test]
 fn deleted_router_does_not_count_as_a_second_router() {
     on_paused_time(async {
-        let Proof {
-            workflow,
-            input,
-            approvals,
-            shape,
-            ..
-        } = from_kuryr();
-        let cluster = TestCluster::new(workflow, shape, Scenario::default());
+        let proof = from_kuryr();
+        let cluster = proof.cluster();
         let store = cluster.sim.store();
         let network = store
             .list(&KURYRNETWORKS)
@@ -354,16 +287,8 @@ fn deleted_router_does_not_count_as_a_second_router() {
         store
             .modify(&KURYRNETWORKS, namespace, name, rename)
             .expect("it is there");
-        cluster
-            .start(&input, &approvals, None, None)
-            .await
-            .expect("the worker runs");
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        proof.run_on(&cluster).await;
+        cluster.assert_completed();
         assert_migrated(&cluster);
     });
 }
@@ -373,17 +298,11 @@ fn deleted_router_does_not_count_as_a_second_router() {
 fn manually_started_migration_is_adopted() {
     for is_switched in [false, true] {
         on_paused_time(async {
-            let Proof {
-                workflow,
-                mut input,
-                approvals,
-                mut shape,
-                ..
-            } = from_kuryr();
+            let mut proof = from_kuryr();
             // A health check would replace slow-booting nodes during the manual steps.
-            shape.health_check_minutes = None;
-            input["migration"] = json!({"adopt": true});
-            let cluster = TestCluster::new(workflow, shape, Scenario::default());
+            proof.shape.health_check_minutes = None;
+            proof.input["migration"] = json!({"adopt": true});
+            let cluster = proof.cluster();
             let store = cluster.sim.store();
             let desired = |operator: &mut serde_json::Value| {
                 operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
@@ -405,11 +324,8 @@ fn manually_started_migration_is_adopted() {
                     .expect("it is there");
                 cluster.sim.clock().sleep(Duration::from_secs(180)).await;
             }
-            let gates = [vec!["adopt".to_owned()], approvals].concat();
-            cluster
-                .start(&input, &gates, None, None)
-                .await
-                .expect("the worker runs");
+            let gates = [vec!["adopt".to_owned()], proof.approvals].concat();
+            cluster.run(&proof.input, &gates).await;
             assert_eq!(
                 cluster.ending(),
                 RunOutcome::Completed,
@@ -431,13 +347,9 @@ fn assert_contains(text: &str, words: &str) {
 }
 
 fn cluster_with(edit: impl FnOnce(&mut ClusterShape)) -> TestCluster {
-    let Proof {
-        workflow,
-        mut shape,
-        ..
-    } = from_kuryr();
-    edit(&mut shape);
-    TestCluster::new(workflow, shape, Scenario::default())
+    let mut proof = from_kuryr();
+    edit(&mut proof.shape);
+    proof.cluster()
 }
 
 async fn warnings(cluster: &TestCluster) -> String {
@@ -462,12 +374,7 @@ async fn run(cluster: &TestCluster, hook: Option<Arc<dyn AttemptHook>>) {
 
 /// The completed run's manual follow-up tasks.
 fn follow_up(cluster: &TestCluster) -> String {
-    assert_eq!(
-        cluster.ending(),
-        RunOutcome::Completed,
-        "{}",
-        cluster.last_failure()
-    );
+    cluster.assert_completed();
     let Some(RunEnd::Completed(output)) = cluster.state().and_then(|state| state.ended) else {
         return String::new();
     };
@@ -571,10 +478,7 @@ fn floating_ips_and_rules_that_stay_are_named_with_their_commands() {
         } = from_kuryr();
         input["migration"]["cluster_network"] =
             json!([{"cidr": "10.200.0.0/14", "hostPrefix": 23}]);
-        cluster
-            .start(&input, &approvals, None, None)
-            .await
-            .expect("the worker runs");
+        cluster.run(&input, &approvals).await;
         assert_names_remaining(&cluster);
         assert_contains(
             &cluster.gate_text("clean-up-kuryr"),
@@ -590,12 +494,7 @@ fn the_ports_of_a_distributed_router_do_not_stop_the_clean_up() {
     on_paused_time(async {
         let cluster = cluster_with(|shape| shape.kuryr.distributed_router = true);
         run(&cluster, None).await;
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_completed();
         assert_migrated(&cluster);
     });
 }
@@ -712,10 +611,7 @@ fn a_network_that_an_earlier_release_missed_is_named_and_the_advice_works() {
         let held = cluster.state().expect("it is on record").held;
         assert_contains(&held["kuryr-clean-up"].text, "adopt-procedure kuryr-to-ovn");
         let cluster = cluster.next_run(workflow);
-        cluster
-            .start(&input, &approvals, None, None)
-            .await
-            .expect("the worker runs");
+        cluster.run(&input, &approvals).await;
         assert_names_remaining(&cluster);
         assert_migrated(&cluster);
     });

@@ -38,12 +38,7 @@ fn check_obstacle(obstacle: &Obstacle) {
             (obstacle.fix)(&cluster);
             approve(&cluster, gates).await;
         }
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_completed();
         assert_cleaned_up(
             &cluster.sim,
             cluster.cloud.as_ref().expect("it was looked at"),

@@ -12,7 +12,7 @@ use windlass_sim::store::resources::{
     KUBELETCONFIGS, MACHINECONFIGPOOLS,
 };
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, proofs};
+use windlass_tests::{Hooks, Proof, TestCluster, proofs};
 use windlass_workflows::RELEASE_MIRROR;
 use windlass_workflows::release_mirror::MirrorReport;
 
@@ -49,8 +49,7 @@ fn by_digest(cluster: &TestCluster, path: &str) -> Value {
 }
 
 async fn start(cluster: &TestCluster, input: &Value) {
-    let started = cluster.start(input, &[], None, None).await;
-    started.expect("the worker runs");
+    cluster.run(input, &[]).await;
 }
 
 fn report(cluster: &TestCluster) -> MirrorReport {
@@ -190,9 +189,7 @@ async fn a_login_that_may_not_push_fails_before_the_first_copy() {
     let cluster = stale("");
     registries(&cluster).set_access(MIRROR, Access::ReadOnly);
     start(&cluster, &by_digest(&cluster, "")).await;
-    let RunOutcome::Failed(error) = cluster.ending() else {
-        panic!("{:?}", cluster.ending());
-    };
+    let error = cluster.assert_failed();
     assert_has(&error, "--registry-auth");
     assert!(!cluster.effects().concat().contains("\"oc\""));
 }
@@ -216,7 +213,7 @@ async fn a_rule_that_drains_waits_for_its_gate() {
     let cluster = stale("");
     start(&cluster, &by_digest(&cluster, ELSEWHERE)).await;
     let gate = "mirror-rules";
-    assert_eq!(cluster.ending(), RunOutcome::AtGates(vec![gate.to_owned()]));
+    cluster.assert_at_gate(gate);
     assert_has(&cluster.gate_text(gate), "both by tag and by digest");
     assert_eq!(cluster.sim.disruptions(), []);
     cluster.approve(gate).await.unwrap();
@@ -324,7 +321,7 @@ async fn the_run_ends_when_the_update_service_offers_the_path() {
     let cluster = stale(",update-service");
     let approvals = ["mirror-rules".to_owned()];
     let input = input(ELSEWHERE);
-    cluster.start(&input, &approvals, None, None).await.unwrap();
+    cluster.run(&input, &approvals).await;
     assert_has(
         &cluster.gate_text("retry-update-service"),
         "it lacks 4.18.5",

@@ -249,10 +249,7 @@ fn run_continues_from_each_manual_stopping_point() {
             by_hand(&simulated, stop).await;
             let before = rebooted_nodes(&simulated);
             let approvals = ["adopt", "etcd-backup", "switch-network"].map(str::to_owned);
-            simulated
-                .start(&input(), &approvals, None, None)
-                .await
-                .expect("the worker runs");
+            simulated.run(&input(), &approvals).await;
             assert_eq!(
                 simulated.ending(),
                 RunOutcome::Completed,
@@ -287,14 +284,8 @@ fn nothing_changes_before_the_findings_are_approved() {
         let simulated = test_cluster();
         by_hand(&simulated, Stop::RebootedInPart).await;
         let before = simulated.effects().len();
-        simulated
-            .start(&input(), &[], None, None)
-            .await
-            .expect("the worker runs");
-        assert_eq!(
-            simulated.ending(),
-            RunOutcome::AtGates(vec!["adopt".to_owned()])
-        );
+        simulated.run(&input(), &[]).await;
+        simulated.assert_at_gate("adopt");
         assert_eq!(simulated.effects().len(), before);
         let question = simulated.gate_text("adopt");
         for part in [
@@ -319,18 +310,12 @@ fn manual_progress_during_the_gate_needs_a_new_approval() {
         let simulated = test_cluster();
         by_hand(&simulated, Stop::Prepared).await;
         simulated
-            .start(
+            .run(
                 &input(),
                 &["etcd-backup", "switch-network"].map(str::to_owned),
-                None,
-                None,
             )
-            .await
-            .expect("the worker runs");
-        assert_eq!(
-            simulated.ending(),
-            RunOutcome::AtGates(vec!["adopt".to_owned()])
-        );
+            .await;
+        simulated.assert_at_gate("adopt");
         set(
             &simulated,
             false,
@@ -352,12 +337,7 @@ fn manual_progress_during_the_gate_needs_a_new_approval() {
         shut_down(&simulated, "worker-0").await;
         advance_minutes(&simulated, 30).await;
         simulated.approve("adopt").await.expect("an open gate");
-        assert_eq!(
-            simulated.ending(),
-            RunOutcome::Completed,
-            "{}",
-            simulated.last_failure()
-        );
+        simulated.assert_completed();
         assert_eq!(writes(&simulated), ["end", "settings", "namespace"]);
         assert_migrated(&simulated);
     });
@@ -381,10 +361,7 @@ fn assert_blocked(stop: Stop, edit: &dyn Fn(&TestCluster), part: &str) {
             blockers.contains(part),
             "{stop:?}, {part}: the plan says: {blockers}"
         );
-        simulated
-            .start(&input(), &["adopt".to_owned()], None, None)
-            .await
-            .expect("the worker runs");
+        simulated.run(&input(), &["adopt".to_owned()]).await;
         let RunOutcome::Failed(error) = simulated.ending() else {
             panic!("{stop:?}: {:?}", simulated.ending())
         };

@@ -139,12 +139,7 @@ fn appends_during_outage() -> Vec<u64> {
     on_paused_time(async {
         let cluster = test_cluster();
         begin(&cluster, listener).await.expect("the worker runs");
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_completed();
         assert_migrated(&cluster);
     });
     let heard = heard.lock().unwrap_or_else(PoisonError::into_inner).clone();

@@ -117,12 +117,7 @@ fn health_checks_stay_paused_while_reboots_are_pending() {
     on_paused_time(async {
         let cluster = test_cluster();
         start(&cluster, None).await;
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_completed();
         assert!(
             paused(&cluster) == 0 && !cluster.sim.store().list(&MACHINEHEALTHCHECKS).is_empty()
         );

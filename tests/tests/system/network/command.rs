@@ -8,19 +8,17 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use windlass_engine::journal::{JournalReader, verify};
 use windlass_engine::{Event, Record};
 use windlass_sim::check::CloudBaseline;
-use windlass_sim::serve::SimServer;
 use windlass_sim::store::resources::MACHINEHEALTHCHECKS;
-use windlass_sim::{AuditRecord, ClusterShape, Rng, Scenario, Sim, SimClock};
+use windlass_sim::{AuditRecord, ClusterShape, Rng, Sim};
 use windlass_tests::migration::{
     assert_migrated_from_kuryr, assert_migrated_to_ovn, from_kuryr, to_ovn,
 };
-use windlass_tests::{TIMEOUT, kill_after, seeds, serve, windlass};
+use windlass_tests::{Fixture, ServedCluster, TIMEOUT, kill_after, seeds};
 
 /// Simulated seconds per second: an hours-long migration takes about ten seconds.
 const SPEED: f64 = 600.0;
@@ -83,35 +81,29 @@ fn off_kuryr() -> Migration {
 }
 
 /// A served cluster, and the journal of a run on it.
-struct Harness {
+struct MigrationRun {
     migration: Migration,
-    sim: Sim,
+    cluster: ServedCluster,
     cloud: Option<CloudBaseline>,
-    scratch: TempDir,
-    _server: SimServer,
 }
 
-impl Harness {
-    async fn new(migration: Migration) -> Result<Self> {
-        let scratch = tempfile::tempdir()?;
-        let sim = Sim::start(
-            migration.shape.clone(),
-            Scenario::default(),
-            SimClock::new(chrono::Utc::now(), SPEED),
-        )?;
-        let server = serve(&sim, &scratch.path().join("sim")).await;
-        let cloud = sim.openstack().map(CloudBaseline::of);
-        Ok(Self {
+impl MigrationRun {
+    async fn new(migration: Migration) -> Self {
+        let cluster = Fixture::of(migration.shape.clone())
+            .beginning_now()
+            .speed(SPEED)
+            .served()
+            .await;
+        let cloud = cluster.sim.openstack().map(CloudBaseline::of);
+        Self {
             migration,
-            sim,
+            cluster,
             cloud,
-            scratch,
-            _server: server,
-        })
+        }
     }
 
     fn journal(&self) -> PathBuf {
-        self.scratch.path().join("journal")
+        self.cluster.path("journal")
     }
 
     fn records(&self) -> Result<Vec<Record>> {
@@ -132,20 +124,15 @@ impl Harness {
     }
 
     fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(windlass());
-        let sim = self.scratch.path().join("sim");
+        let mut command = self.cluster.command(&self.journal());
         command
-            .arg("--journal")
-            .arg(self.journal())
-            .arg("--kubeconfig")
-            .arg(sim.join("kubeconfig"));
-        command.env("OS_CLIENT_CONFIG_FILE", sim.join("clouds.yaml"));
-        command
+            .env(
+                "OS_CLIENT_CONFIG_FILE",
+                self.cluster.path("sim/clouds.yaml"),
+            )
             .args(args)
-            .stdin(Stdio::null())
             .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true);
+            .stderr(Stdio::piped());
         command
     }
 
@@ -185,7 +172,7 @@ impl Harness {
     }
 
     fn verify(&self) -> Result<()> {
-        (self.migration.verify)(&self.sim, self.cloud.as_ref());
+        (self.migration.verify)(&self.cluster.sim, self.cloud.as_ref());
         ensure!(
             verify(&self.journal())?.damage.is_none(),
             "the journal is damaged"
@@ -209,16 +196,17 @@ async fn await_next_reboot_request(sim: &Sim, moment: Duration) {
 
 async fn trial(migration: Migration, seed: u64) -> Result<()> {
     let mut rng = Rng::new(seed);
-    let harness = Harness::new(migration).await?;
+    let run = MigrationRun::new(migration).await;
     let mut known = Vec::new();
     for _ in 0..rng.range(KILLS) {
         let life = Duration::from_millis(rng.range(1..LONGEST_LIFE_MILLIS));
         let moment = Duration::from_micros(rng.range(0..LONGEST_MOMENT_MICROS));
-        let worker = harness.worker()?.spawn()?;
-        let _ = tokio::time::timeout(life, await_next_reboot_request(&harness.sim, moment)).await;
+        let worker = run.worker()?.spawn()?;
+        let _ =
+            tokio::time::timeout(life, await_next_reboot_request(&run.cluster.sim, moment)).await;
         kill_after(worker, Duration::ZERO).await;
         tokio::time::sleep(Duration::from_millis(rng.range(0..LONGEST_PAUSE_MILLIS))).await;
-        let now = harness.records()?;
+        let now = run.records()?;
         ensure!(
             now.starts_with(&known),
             "an event that was on record is gone"
@@ -230,7 +218,7 @@ async fn trial(migration: Migration, seed: u64) -> Result<()> {
         .filter(|record| matches!(record.event, Event::RunResumed { .. }))
         .count();
     ensure!(resumed > 0, "no worker was killed in the middle of the run");
-    harness.finish().await
+    run.finish().await
 }
 
 /// Catches, in three of six trials: the boot id is neither checked before a reboot request nor
@@ -249,17 +237,17 @@ async fn the_command_is_killed_again_and_again_and_each_node_reboots_once() -> R
 /// Catches: the command exits with an error if the server is down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn worker_started_during_an_api_outage_reports_it_and_waits() -> Result<()> {
-    let harness = Harness::new(from_sdn()).await?;
-    let first = harness.worker()?.spawn()?;
+    let run = MigrationRun::new(from_sdn()).await;
+    let first = run.worker()?.spawn()?;
     tokio::time::timeout(
         TIMEOUT,
-        await_next_reboot_request(&harness.sim, Duration::ZERO),
+        await_next_reboot_request(&run.cluster.sim, Duration::ZERO),
     )
     .await
     .context("no host is told")?;
     kill_after(first, Duration::ZERO).await;
-    harness.sim.service().cut_off(true);
-    let mut second = harness.worker()?.spawn()?;
+    run.cluster.sim.service().cut_off(true);
+    let mut second = run.worker()?.spawn()?;
     let mut output = BufReader::new(second.stderr.take().context("stderr is piped")?).lines();
     let first_line = tokio::time::timeout(TIMEOUT, output.next_line())
         .await??
@@ -268,50 +256,48 @@ async fn worker_started_during_an_api_outage_reports_it_and_waits() -> Result<()
         first_line.contains("cannot be reached") && first_line.contains("hosts are rebooting"),
         "{first_line}"
     );
-    harness.sim.service().cut_off(false);
+    run.cluster.sim.service().cut_off(false);
     while output.next_line().await?.is_some() {}
     second.wait().await?;
-    ensure!(harness.is_completed()?, "it does not come to its end");
-    harness.verify()
+    ensure!(run.is_completed()?, "it does not come to its end");
+    run.verify()
 }
 
 /// Catches: the adopting run leaves health checks paused; adopted pending reverts are still listed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn adopting_run_reverts_temporary_changes_of_a_cancelled_migration() -> Result<()> {
-    let harness = Harness::new(from_sdn()).await?;
-    let first = harness.worker()?.spawn()?;
+    let run = MigrationRun::new(from_sdn()).await;
+    let first = run.worker()?.spawn()?;
     tokio::time::timeout(
         TIMEOUT,
-        written(&harness.sim, "/config.openshift.io/v1/networks/cluster"),
+        written(&run.cluster.sim, "/config.openshift.io/v1/networks/cluster"),
     )
     .await
     .context("no switch")?;
     kill_after(first, Duration::ZERO).await;
-    harness
-        .expect(0, &["cancel", "latest", "--reason", "the shop called"])
+    run.expect(0, &["cancel", "latest", "--reason", "the shop called"])
         .await?;
-    harness.expect(1, &["resume"]).await?;
+    run.expect(1, &["resume"]).await?;
     let paused = || {
-        let checks = harness.sim.store().list(&MACHINEHEALTHCHECKS);
+        let checks = run.cluster.sim.store().list(&MACHINEHEALTHCHECKS);
         checks
             .iter()
             .filter(|check| !check["metadata"]["annotations"]["cluster.x-k8s.io/paused"].is_null())
             .count()
     };
     ensure!(paused() > 0, "health checks would replace nodes that boot");
-    let left = harness.expect(0, &["leftovers"]).await?;
+    let left = run.expect(0, &["leftovers"]).await?;
     ensure!(
         left.contains("machine health check ") && left.contains("the migration of the network"),
         "{left}"
     );
-    harness
-        .expect(0, &["adopt-procedure", "sdn-to-ovn", "--yes"])
+    run.expect(0, &["adopt-procedure", "sdn-to-ovn", "--yes"])
         .await?;
-    let left = harness.expect(0, &["leftovers"]).await?;
+    let left = run.expect(0, &["leftovers"]).await?;
     ensure!(
         left.contains("no temporary changes are left") && paused() == 0,
         "{} checks are paused: {left}",
         paused()
     );
-    harness.verify()
+    run.verify()
 }

@@ -17,7 +17,7 @@ use windlass_sim::{
     ClusterShape, Scenario,
     shape::{NetworkPlugin, Platform},
 };
-use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
+use windlass_tests::{TestCluster, on_paused_time};
 
 const GATES: [&str; 3] = ["etcd-backup", "prepare-nodes", "switch-network"];
 const ALL: &str = "migrated: 3 egress IPs, 2 egress firewalls, multicast in 1 namespace";
@@ -35,21 +35,13 @@ fn shape(network: NetworkPlugin) -> ClusterShape {
 
 async fn migrate(workflow: &'static str, shape: ClusterShape, input: Value) -> TestCluster {
     let cluster = TestCluster::new(workflow, shape, Scenario::default());
-    cluster
-        .start(&input, &GATES.map(str::to_owned), None, None)
-        .await
-        .expect("the worker runs");
+    cluster.run(&input, &GATES.map(str::to_owned)).await;
     cluster
 }
 
 /// The finished run's result.
 fn result(cluster: &TestCluster) -> String {
-    assert_eq!(
-        cluster.ending(),
-        RunOutcome::Completed,
-        "{}",
-        cluster.last_failure()
-    );
+    cluster.assert_completed();
     format!("{:?}", cluster.state().expect("it is on record").ended)
 }
 
@@ -175,10 +167,7 @@ fn lossy() -> ClusterShape {
 fn manually_recreated_egress_counts_as_migrated() {
     on_paused_time(async {
         let cluster = migrate("sdn-to-ovn", lossy(), json!({})).await;
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::AtGates(vec!["egress-differs".to_owned()])
-        );
+        cluster.assert_at_gate("egress-differs");
         let store = cluster.sim.store();
         let was = store
             .get(&EGRESSNETWORKPOLICIES, Some("mail"), "default")
@@ -240,11 +229,7 @@ fn rejecting_the_gate_keeps_the_migration_open() {
             .expect("a journal")
             .expect("an open gate");
         cluster.resume(None).await.expect("the worker runs");
-        assert!(
-            matches!(cluster.ending(), RunOutcome::Failed(_)),
-            "{:?}",
-            cluster.ending()
-        );
+        cluster.assert_failed();
         let store = cluster.sim.store();
         assert!(
             store.get(&NAMESPACES, None, "openshift-sdn").is_some()
@@ -300,14 +285,8 @@ fn moved_egress_ips_forbid_a_revert_and_are_compared_and_copied_on_adoption() {
             "{blockers}"
         );
         cluster
-            .start(
-                &json!({"adopt": true}),
-                &GATES.map(str::to_owned),
-                None,
-                None,
-            )
-            .await
-            .expect("the worker runs");
+            .run(&json!({"adopt": true}), &GATES.map(str::to_owned))
+            .await;
         cluster.approve("adopt").await.expect("an open gate");
         let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
@@ -324,14 +303,8 @@ fn moved_egress_ips_forbid_a_revert_and_are_compared_and_copied_on_adoption() {
 fn a_revert_is_offered_without_egress_ips_and_checked_again_after_the_gate() {
     on_paused_time(async {
         let cluster = prepared(false).await;
-        cluster
-            .start(&json!({}), &GATES.map(str::to_owned), None, None)
-            .await
-            .expect("the worker runs");
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::AtGates(vec!["take-back-migration".to_owned()])
-        );
+        cluster.run(&json!({}), &GATES.map(str::to_owned)).await;
+        cluster.assert_at_gate("take-back-migration");
         let late = json!({
             "metadata": {"name": "late"},
             "spec": {"egressIPs": ["10.0.200.9"], "namespaceSelector": {}},
@@ -376,12 +349,7 @@ fn egress_ips_that_no_node_may_host_are_not_called_migrated() {
                 .join("\n")
                 .contains("a live rollback can stall")
         );
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::AtGates(vec!["egress-differs".to_owned()]),
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_at_gate("egress-differs");
         assert!(
             cluster
                 .gate_text("egress-differs")

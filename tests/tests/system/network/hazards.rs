@@ -117,10 +117,7 @@ async fn deviations(number: u8, comes: &Expected) -> Option<String> {
         "clean-up-kuryr",
     ]
     .map(str::to_owned);
-    cluster
-        .start(&input, &approvals, None, None)
-        .await
-        .expect("the worker runs");
+    cluster.run(&input, &approvals).await;
     if let AsksLate(gate, parts) = comes {
         return asks_late(number, &cluster, gate, parts).await;
     }

@@ -107,21 +107,15 @@ fn default_route_policy_is_deleted_at_a_gate_and_can_be_restored() {
     on_paused_time(async {
         let cluster = TestCluster::new("sdn-to-ovn", shape(), Scenario::default());
         cluster
-            .start(
+            .run(
                 &json!({}),
                 &GATES[1..]
                     .iter()
                     .map(ToString::to_string)
                     .collect::<Vec<_>>(),
-                None,
-                None,
             )
-            .await
-            .expect("it works");
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::AtGates(vec![GATES[0].to_owned()])
-        );
+            .await;
+        cluster.assert_at_gate(GATES[0]);
         assert!(
             cluster.effects().is_empty() && names(&cluster).len() == 2,
             "{:?}",
@@ -134,12 +128,7 @@ fn default_route_policy_is_deleted_at_a_gate_and_can_be_restored() {
             "{question}"
         );
         cluster.approve(GATES[0]).await.expect("an open gate");
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_completed();
         assert_migrated(&cluster);
         let result = format!("{:?}", cluster.state().expect("it is there").ended);
         let path = result
@@ -160,10 +149,7 @@ fn default_route_policy_is_deleted_at_a_gate_and_can_be_restored() {
 fn recreated_policy_is_left_alone_and_reported() {
     on_paused_time(async {
         let cluster = TestCluster::new("sdn-to-ovn", shape(), Scenario::default());
-        cluster
-            .start(&json!({}), &["etcd-backup".to_owned()], None, None)
-            .await
-            .expect("it works");
+        cluster.run(&json!({}), &["etcd-backup".to_owned()]).await;
         let store = cluster.sim.store();
         store
             .delete(&POLICIES, None, "bond0-static", &Preconditions::default())
@@ -174,12 +160,7 @@ fn recreated_policy_is_left_alone_and_reported() {
         for gate in GATES.into_iter().filter(|gate| *gate != "etcd-backup") {
             cluster.approve(gate).await.expect("an open gate");
         }
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_completed();
         assert_eq!(names(&cluster), ["bond0-static", "storage-net"]);
         let result = format!("{:?}", cluster.state().expect("it is there").ended);
         assert!(
@@ -193,10 +174,7 @@ fn recreated_policy_is_left_alone_and_reported() {
 fn rejecting_the_deletion_ends_the_run_with_nothing_changed() {
     on_paused_time(async {
         let cluster = TestCluster::new("sdn-to-ovn", shape(), Scenario::default());
-        cluster
-            .start(&json!({}), &["etcd-backup".to_owned()], None, None)
-            .await
-            .expect("it works");
+        cluster.run(&json!({}), &["etcd-backup".to_owned()]).await;
         cluster
             .send(Action::Reject {
                 gate: GATES[0].to_owned(),

@@ -10,7 +10,7 @@ use windlass_tests::migration::{
     assert_revert_pending_if_started, cluster_for, live, patch_by_hand, pause_by_hand, to_ovn,
     to_sdn,
 };
-use windlass_tests::{Proof, RunOutcome, TestCluster, on_paused_time, proofs};
+use windlass_tests::{Proof, TestCluster, on_paused_time, proofs};
 
 proofs!(forward, live(to_ovn()), assert_revert_pending_if_started);
 proofs!(back, live(to_sdn()), assert_revert_pending_if_started);
@@ -38,16 +38,8 @@ fn a_finished_migration_is_rolled_back_with_its_egress() {
         let mut cluster = cluster_for(&to_ovn());
         for (proof, reboots) in [(live(to_ovn()), 2), (live(to_sdn()), 4)] {
             cluster = cluster.next_run(proof.workflow);
-            cluster
-                .start(&proof.input, &proof.approvals, None, None)
-                .await
-                .unwrap();
-            assert_eq!(
-                cluster.ending(),
-                RunOutcome::Completed,
-                "{}",
-                cluster.last_failure()
-            );
+            proof.run_on(&cluster).await;
+            cluster.assert_completed();
             assert!(format!("{:?}", cluster.state().unwrap().ended).contains("migrated: "));
             assert_each_rebooted(&cluster.sim, reboots, proof.workflow);
         }

@@ -66,16 +66,10 @@ async fn prepare_nodes_manually(cluster: &TestCluster) {
 #[test]
 fn externally_requested_migration_is_reverted_after_approval() {
     on_paused_time(async {
-        let Proof {
-            workflow,
-            input,
-            approvals,
-            mut shape,
-            ..
-        } = proof();
+        let mut proof = proof();
         // A health check would replace slow-booting nodes during the manual steps.
-        shape.health_check_minutes = None;
-        let cluster = TestCluster::new(workflow, shape, Scenario::default());
+        proof.shape.health_check_minutes = None;
+        let cluster = proof.cluster();
         prepare_nodes_manually(&cluster).await;
         let each = |times: usize| {
             cluster
@@ -89,14 +83,8 @@ fn externally_requested_migration_is_reverted_after_approval() {
             "all nodes are prepared: {:?}",
             cluster.sim.reboot_counts()
         );
-        cluster
-            .start(&input, &approvals, None, None)
-            .await
-            .expect("the worker runs");
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::AtGates(vec!["take-back-migration".to_owned()])
-        );
+        proof.run_on(&cluster).await;
+        cluster.assert_at_gate("take-back-migration");
         assert!(
             each(1) && cluster.effects().is_empty(),
             "nothing happens before: {:?}",
@@ -113,12 +101,7 @@ fn externally_requested_migration_is_reverted_after_approval() {
             .expect("the journal works")
             .expect("the gate is open");
         cluster.resume(None).await.expect("the worker runs");
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_completed();
         assert!(
             each(4),
             "prepared, taken back, prepared, switched: {:?}",
@@ -131,28 +114,13 @@ fn externally_requested_migration_is_reverted_after_approval() {
 #[test]
 fn nodes_are_prepared_and_the_network_is_switched_in_a_window() {
     on_paused_time(async {
-        let Proof {
-            workflow,
-            mut input,
-            approvals,
-            shape,
-            ..
-        } = proof();
-        input["windows"] = json!({
+        let mut proof = proof();
+        proof.input["windows"] = json!({
             "zone": "Europe/Berlin",
             "slots": [{"days": ["sat"], "from": "22:00", "until": "06:00"}],
         });
-        let cluster = TestCluster::new(workflow, shape, Scenario::default());
-        cluster
-            .start(&input, &approvals, None, None)
-            .await
-            .expect("the worker runs");
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        let cluster = proof.run().await;
+        cluster.assert_completed();
         let records = cluster.sim.audit().records();
         let at = |part: &str| {
             records
@@ -183,13 +151,7 @@ fn nodes_are_prepared_and_the_network_is_switched_in_a_window() {
 #[test]
 fn mtu_too_large_for_one_host_stops_migration_before_any_change() {
     on_paused_time(async {
-        let Proof {
-            workflow,
-            input,
-            approvals,
-            mut shape,
-            ..
-        } = proof();
+        let mut proof = proof();
         let of_host = |node: &str, mtu: u32| {
             let running =
                 json!([{"destination": "0.0.0.0/0", "next-hop-interface": "ens3", "metric": 100}]);
@@ -204,17 +166,12 @@ fn mtu_too_large_for_one_host_stops_migration_before_any_change() {
                 "status": {"currentState": current},
             })
         };
-        shape
+        proof
+            .shape
             .objects
             .extend([of_host("worker-0", 9001), of_host("worker-1", 8899)]);
-        let cluster = TestCluster::new(workflow, shape, Scenario::default());
-        cluster
-            .start(&input, &approvals, None, None)
-            .await
-            .expect("the worker runs");
-        let RunOutcome::Failed(why) = cluster.ending() else {
-            panic!("{:?}", cluster.ending())
-        };
+        let cluster = proof.run().await;
+        let why = cluster.assert_failed();
         assert!(
             why.contains("an MTU of 8800 is too large for worker-1") && why.contains("--mtu 8799"),
             "{why}"
@@ -248,28 +205,16 @@ impl AttemptHook for UnreachableHost {
 #[test]
 fn failing_reboot_request_does_not_delay_other_hosts() {
     on_paused_time(async {
-        let Proof {
-            workflow,
-            input,
-            approvals,
-            shape,
-            ..
-        } = proof();
-        let cluster = TestCluster::new(workflow, shape, Scenario::default());
+        let proof = proof();
+        let cluster = proof.cluster();
         let hook = UnreachableHost {
             host: OnceLock::new(),
             attempts: AtomicUsize::new(30),
         };
         cluster
-            .start(&input, &approvals, None, Some(Arc::new(hook)))
-            .await
-            .expect("the worker runs");
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+            .run_with(&proof.input, &proof.approvals, Arc::new(hook))
+            .await;
+        cluster.assert_completed();
         assert_migrated(&cluster);
         let reboots = cluster.sim.reboots();
         let [.., before, last] = reboots.as_slice() else {
@@ -388,10 +333,7 @@ fn nodes_reboot_as_often_as_the_plan_says_on_small_and_large_clusters() {
                         .parse()
                         .ok()
                 });
-                cluster
-                    .start(&proof.input, &proof.approvals, None, None)
-                    .await
-                    .unwrap();
+                proof.run_on(&cluster).await;
                 assert_eq!(
                     cluster.ending(),
                     RunOutcome::Completed,
@@ -422,16 +364,8 @@ fn hosts_reboot_one_after_the_other_if_an_interval_is_given() {
         let at_once = outage(&proof.input).await;
         proof.input["reboot_interval_seconds"] = json!(1200);
         assert!(outage(&proof.input).await > at_once);
-        cluster
-            .start(&proof.input, &proof.approvals, None, None)
-            .await
-            .unwrap();
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        proof.run_on(&cluster).await;
+        cluster.assert_completed();
         assert_migrated(&cluster);
         let reboots = cluster.sim.reboots();
         assert!(

@@ -19,13 +19,12 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, Attempt, AttemptHook, AttemptInfo, Before, CommandId,
     FailureKind, Json, OutcomeCheck, Registry,
 };
-use windlass_sim::Scenario;
 use windlass_sim::openstack::{CloudKind, CloudRecord, OpenStack};
 use windlass_sim::store::resources::{NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES};
 use windlass_tests::migration::{
     assert_each_rebooted, assert_migrated, assert_revert_pending_if_started, by_openstack, to_ovn,
 };
-use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, cloud_access, on_paused_time, proofs};
+use windlass_tests::{Hooks, Proof, TestCluster, cloud_access, on_paused_time, proofs};
 use windlass_workflows::plan::draft;
 
 /// `migration.rs` covers the steps before the first cloud request.
@@ -136,10 +135,7 @@ fn nova_status_is_reported_during_the_api_outage() {
 }
 
 fn test_cluster() -> TestCluster {
-    let Proof {
-        workflow, shape, ..
-    } = proof();
-    TestCluster::new(workflow, shape, Scenario::default())
+    proof().cluster()
 }
 
 async fn run(simulated: &TestCluster, hook: Option<Arc<dyn AttemptHook>>) {
@@ -150,21 +146,16 @@ async fn run(simulated: &TestCluster, hook: Option<Arc<dyn AttemptHook>>) {
         .start(&input, &approvals, None, hook)
         .await
         .expect("the worker runs");
-    assert_eq!(
-        simulated.ending(),
-        RunOutcome::Completed,
-        "{}",
-        simulated.last_failure()
-    );
+    simulated.assert_completed();
 }
 
-/// Runs single steps outside a workflow.
-struct Harness<'a> {
+/// Runs single steps under the id of a `TestCluster`'s run, with any login to its cloud.
+struct CloudSteps<'a> {
     simulated: &'a TestCluster,
     cluster: Arc<Cluster>,
 }
 
-impl<'a> Harness<'a> {
+impl<'a> CloudSteps<'a> {
     async fn new(simulated: &'a TestCluster, access: Option<CloudAccess>) -> Self {
         let client = kube::Client::new(simulated.sim.service(), "default");
         let settings = Settings::simulated(simulated.clock().clone()).with_cloud(access);
@@ -227,31 +218,31 @@ fn reboot(host: &HostServer) -> RebootServer {
 fn last_control_plane_node_gets_one_request_despite_api_outage() {
     on_paused_time(async {
         let simulated = test_cluster();
-        let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
-        let servers = harness.servers().await;
+        let steps = CloudSteps::new(&simulated, cloud_access(&simulated.sim)).await;
+        let servers = steps.servers().await;
         let [first, second, third] = &servers.control_plane[..] else {
             panic!("{servers:?}")
         };
         for host in [first, second] {
-            harness.attempt(&reboot(host)).await.expect("it is told");
+            steps.attempt(&reboot(host)).await.expect("it is told");
         }
         simulated.sim.clock().sleep(Duration::from_secs(60)).await;
         assert!(
-            harness.attempt(&ReadBoots {}).await.is_err(),
+            steps.attempt(&ReadBoots {}).await.is_err(),
             "the API is away"
         );
-        let found = reboot(third).check_outcome(harness.context()).await;
+        let found = reboot(third).check_outcome(steps.context()).await;
         assert!(
             matches!(found, Ok(OutcomeCheck::DidNotHappen(_))),
             "{found:?}"
         );
-        harness.attempt(&reboot(third)).await.expect("it is told");
-        let found = reboot(third).check_outcome(harness.context()).await;
+        steps.attempt(&reboot(third)).await.expect("it is told");
+        let found = reboot(third).check_outcome(steps.context()).await;
         assert!(
             matches!(found, Ok(OutcomeCheck::Happened { .. })),
             "{found:?}"
         );
-        harness.attempt(&reboot(third)).await.expect("it was told");
+        steps.attempt(&reboot(third)).await.expect("it was told");
         assert_eq!(requests(&simulated).len(), 3);
     });
 }
@@ -263,10 +254,10 @@ fn last_control_plane_node_gets_one_request_despite_api_outage() {
 fn rebooting_server_is_not_rebooted_again() {
     on_paused_time(async {
         let simulated = test_cluster();
-        let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
-        let servers = harness.servers().await;
+        let steps = CloudSteps::new(&simulated, cloud_access(&simulated.sim)).await;
+        let servers = steps.servers().await;
         let step = reboot(&servers.workers[0]);
-        let (one, other) = futures::join!(harness.attempt(&step), harness.attempt(&step));
+        let (one, other) = futures::join!(steps.attempt(&step), steps.attempt(&step));
         assert!(one.is_ok() && other.is_ok(), "{one:?}, {other:?}");
         let mut codes: Vec<u16> = requests(&simulated)
             .iter()
@@ -282,15 +273,15 @@ fn rebooting_server_is_not_rebooted_again() {
 fn earlier_reboot_counts_only_while_in_progress() {
     on_paused_time(async {
         let simulated = test_cluster();
-        let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
+        let steps = CloudSteps::new(&simulated, cloud_access(&simulated.sim)).await;
         for (minutes, expect) in [(0, 1), (0, 1), (30, 2)] {
             simulated
                 .sim
                 .clock()
                 .sleep(Duration::from_secs(minutes * 60))
                 .await;
-            let servers = harness.servers().await;
-            harness
+            let servers = steps.servers().await;
+            steps
                 .attempt(&reboot(&servers.workers[0]))
                 .await
                 .expect("it reboots");
@@ -304,8 +295,8 @@ fn earlier_reboot_counts_only_while_in_progress() {
 fn a_server_that_is_off_or_busy_is_left_alone() {
     on_paused_time(async {
         let simulated = test_cluster();
-        let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
-        let host = harness.servers().await.workers.remove(0);
+        let steps = CloudSteps::new(&simulated, cloud_access(&simulated.sim)).await;
+        let host = steps.servers().await.workers.remove(0);
         for (status, task, kind) in [
             ("ACTIVE", "image_snapshot", FailureKind::Transient),
             ("SHUTOFF", "", FailureKind::Permanent),
@@ -314,7 +305,7 @@ fn a_server_that_is_off_or_busy_is_left_alone() {
                 server["status"] = json!(status);
                 server["OS-EXT-STS:task_state"] = json!(task);
             });
-            let refused = harness
+            let refused = steps
                 .attempt(&reboot(&host))
                 .await
                 .expect_err("it is not told");
@@ -339,19 +330,19 @@ fn set_provider_id(simulated: &TestCluster, node: &str, provider: &str) {
 fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
     on_paused_time(async {
         let simulated = test_cluster();
-        let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
+        let steps = CloudSteps::new(&simulated, cloud_access(&simulated.sim)).await;
         let check = CheckServers {
             cloud: "openstack".to_owned(),
         };
         assert_eq!(
-            harness
+            steps
                 .attempt(&check)
                 .await
                 .expect("it is looked at")
                 .blockers,
             Vec::<String>::new()
         );
-        let off = harness.servers().await.workers.remove(1);
+        let off = steps.servers().await.workers.remove(1);
         cloud(&simulated).change(CloudKind::Server, off.id.as_str(), |server| {
             server["status"] = json!("SHUTOFF");
         });
@@ -361,16 +352,8 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
             "openstack:///8ad2d8a6-8d5a-4a8a-9ad4-0a0c2a7f4d11",
         );
         set_provider_id(&simulated, "master-1", "aws:///us-east-1a/i-0123456789");
-        let Proof {
-            input, approvals, ..
-        } = proof();
-        simulated
-            .start(&input, &approvals, None, None)
-            .await
-            .expect("the worker runs");
-        let RunOutcome::Failed(why) = simulated.ending() else {
-            panic!("{:?}", simulated.ending())
-        };
+        proof().run_on(&simulated).await;
+        let why = simulated.assert_failed();
         for finding in [
             "master-0 can't be rebooted by OpenStack: cloud openstack does not have its server",
             "master-1 can't be rebooted by OpenStack: its spec.providerID is not an OpenStack \
@@ -389,7 +372,7 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
             "unknown",
             Secret::new("wrong"),
         );
-        let found = Harness::new(&simulated, Some(access))
+        let found = CloudSteps::new(&simulated, Some(access))
             .await
             .attempt(&check)
             .await
@@ -410,17 +393,17 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
 fn a_plan_shows_the_request_to_each_server() {
     on_paused_time(async {
         let simulated = test_cluster();
-        let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
+        let steps = CloudSteps::new(&simulated, cloud_access(&simulated.sim)).await;
         let input = Json::of(&proof().input).expect("it is JSON");
         let draft = draft(
-            &harness.cluster,
+            &steps.cluster,
             simulated.clock(),
             "sdn-to-ovn",
             &input,
             &Estimates::default(),
         )
         .await;
-        let registry = windlass_workflows::register(Registry::new(), &harness.cluster);
+        let registry = windlass_workflows::register(Registry::new(), &steps.cluster);
         let mut shown = Vec::new();
         for timed in draft.expect("the run can be planned").dry_run.deeds {
             if let DryRunStep::Activity { asked, .. } = timed.what
@@ -454,18 +437,12 @@ fn a_plan_shows_the_request_to_each_server() {
 #[test]
 fn manually_rebooted_hosts_are_not_rebooted_again() {
     on_paused_time(async {
-        let Proof {
-            workflow,
-            mut input,
-            mut approvals,
-            mut shape,
-            ..
-        } = proof();
+        let mut proof = proof();
         // A health check would replace slow-booting nodes during the manual steps.
-        shape.health_check_minutes = None;
-        input["adopt"] = json!(true);
-        approvals.push("adopt".to_owned());
-        let simulated = TestCluster::new(workflow, shape, Scenario::default());
+        proof.shape.health_check_minutes = None;
+        proof.input["adopt"] = json!(true);
+        proof.approvals.push("adopt".to_owned());
+        let simulated = proof.cluster();
         let store = simulated.sim.store();
         let desired = |operator: &mut serde_json::Value| {
             operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
@@ -485,9 +462,9 @@ fn manually_rebooted_hosts_are_not_rebooted_again() {
             .modify(&NETWORKS_CONFIG, None, "cluster", switch)
             .expect("it is there");
         simulated.sim.clock().sleep(Duration::from_secs(180)).await;
-        let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
-        harness
-            .attempt(&reboot(&harness.servers().await.workers[0]))
+        let steps = CloudSteps::new(&simulated, cloud_access(&simulated.sim)).await;
+        steps
+            .attempt(&reboot(&steps.servers().await.workers[0]))
             .await
             .expect("it is told");
         simulated
@@ -495,16 +472,8 @@ fn manually_rebooted_hosts_are_not_rebooted_again() {
             .clock()
             .sleep(Duration::from_secs(30 * 60))
             .await;
-        simulated
-            .start(&input, &approvals, None, None)
-            .await
-            .expect("the worker runs");
-        assert_eq!(
-            simulated.ending(),
-            RunOutcome::Completed,
-            "{}",
-            simulated.last_failure()
-        );
+        proof.run_on(&simulated).await;
+        simulated.assert_completed();
         assert_eq!(requests(&simulated).len(), 5);
         assert_each_rebooted(&simulated.sim, 2, "prepared, switched");
     });

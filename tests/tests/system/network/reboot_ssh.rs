@@ -10,21 +10,18 @@ use windlass_activities::network::reboot::{
 };
 use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::{Cluster, ExternalTransport, Settings};
-use windlass_engine::{
-    Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId,
-    SystemClock, Timestamp,
-};
+use windlass_engine::{ActivityError, Clock as _, FailureKind, SystemClock};
 use windlass_sim::store::resources::NODES;
-use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
+use windlass_sim::{ClusterShape, Sim};
 use windlass_tests::sshd::{HostFault, Sshd};
+use windlass_tests::{Fixture, attempt};
 
 const UNIT: &str = "windlass-reboot-run-node";
 
 /// A five-node cluster, and an `sshd` with a host for each address.
-struct Harness {
+struct SshHosts {
     sim: Sim,
     cluster: Arc<Cluster>,
-    clock: Arc<dyn Clock>,
     sshd: Sshd,
     boots: Vec<Boot>,
 }
@@ -36,21 +33,16 @@ fn address(boot: &Boot) -> String {
         .unwrap_or_default()
 }
 
-impl Harness {
+impl SshHosts {
     /// The first control-plane node comes first. If `locked`, the last worker's host rejects all
     /// logins.
     async fn begin(locked: bool) -> Result<Option<Self>> {
         let shape = ClusterShape::default()
             .with_nodes("3+2")
             .map_err(anyhow::Error::msg)?;
-        let sim = Sim::start(
-            shape,
-            Scenario::default(),
-            SimClock::new(chrono::Utc::now(), 1.0),
-        )?;
-        let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-        let cluster = connect(&sim, &clock, ExternalTransport::simulated_hosts()).await?;
-        let found = attempt(&cluster, &clock, &ReadBoots {}).await?;
+        let sim = Fixture::of(shape).beginning_now().sim();
+        let cluster = connect(&sim, ExternalTransport::simulated_hosts()).await?;
+        let found = attempt(&cluster, SystemClock, ReadBoots {}).await?;
         let boots: Vec<Boot> = found
             .control_plane
             .into_iter()
@@ -64,18 +56,17 @@ impl Harness {
         for boot in &boots {
             sshd.set_boot(&address(boot), &boot.boot_id)?;
         }
-        let cluster = connect(&sim, &clock, ExternalTransport::with_ssh(sshd.ssh())).await?;
+        let cluster = connect(&sim, ExternalTransport::with_ssh(sshd.ssh())).await?;
         Ok(Some(Self {
             sim,
             cluster,
-            clock,
             sshd,
             boots,
         }))
     }
 
     async fn arm(&self, boot: &Boot) -> Result<RebootArmed, ActivityError> {
-        let at = self.clock.now().plus(Duration::from_secs(60));
+        let at = SystemClock.now().plus(Duration::from_secs(60));
         let way = HostAccess::Ssh {
             user: RebootMethod::USER.to_owned(),
         };
@@ -85,14 +76,14 @@ impl Harness {
             unit: UNIT.to_owned(),
             way,
         };
-        attempt(&self.cluster, &self.clock, &arm).await
+        attempt(&self.cluster, SystemClock, arm).await
     }
 
     async fn logins(&self) -> Result<Vec<String>, ActivityError> {
         let check = CheckLogins {
             user: RebootMethod::USER.to_owned(),
         };
-        Ok(attempt(&self.cluster, &self.clock, &check).await?.blockers)
+        Ok(attempt(&self.cluster, SystemClock, check).await?.blockers)
     }
 
     /// The number of pending units across all hosts.
@@ -105,127 +96,100 @@ impl Harness {
     }
 }
 
-async fn connect(
-    sim: &Sim,
-    clock: &Arc<dyn Clock>,
-    external: ExternalTransport,
-) -> Result<Arc<Cluster>> {
+async fn connect(sim: &Sim, external: ExternalTransport) -> Result<Arc<Cluster>> {
     let client = kube::Client::new(sim.service(), "default");
     Ok(Arc::new(
         Cluster::from_client(
             client,
             Settings {
                 external,
-                ..Settings::simulated(clock.clone())
+                ..Settings::simulated(Arc::new(SystemClock))
             },
         )
         .await?,
     ))
 }
 
-async fn attempt<A: Activity<World = Cluster>>(
-    cluster: &Arc<Cluster>,
-    clock: &Arc<dyn Clock>,
-    activity: &A,
-) -> Result<A::Output, ActivityError> {
-    let attempt = Attempt {
-        run: RunId::new(Timestamp::from_micros(0), [1; 10]),
-        command: CommandId(1),
-        number: 1,
-    };
-    activity
-        .clone()
-        .run(ActivityContext::new(
-            cluster.clone(),
-            attempt,
-            clock.clone(),
-            Arc::new(drop),
-        ))
-        .await
-}
-
 /// Catches: the timer's state is not checked; the script omits the boot id.
 #[tokio::test]
 async fn a_host_is_armed_once_and_reboots_once() -> Result<()> {
-    let Some(harness) = Harness::begin(false).await? else {
+    let Some(hosts) = SshHosts::begin(false).await? else {
         return Ok(());
     };
-    let boot = &harness.boots[0];
-    let at = address(&harness.boots[0]);
-    assert_eq!(harness.arm(boot).await?, RebootArmed::Armed);
-    assert_eq!(harness.arm(boot).await?, RebootArmed::AlreadyArmed);
+    let boot = &hosts.boots[0];
+    let at = address(&hosts.boots[0]);
+    assert_eq!(hosts.arm(boot).await?, RebootArmed::Armed);
+    assert_eq!(hosts.arm(boot).await?, RebootArmed::AlreadyArmed);
     assert_eq!(
-        (harness.sshd.units(&at)?, harness.waiting()?),
+        (hosts.sshd.units(&at)?, hosts.waiting()?),
         (vec![UNIT.to_owned()], 1)
     );
-    let log = harness.sshd.command_log(&at);
+    let log = hosts.sshd.command_log(&at);
     assert!(
         log.lines().count() == 1 && log.starts_with(&format!("--unit={UNIT} --on-active=")),
         "{log}"
     );
-    harness.sshd.elapse(&at, "another-boot")?;
-    assert_eq!((harness.sshd.reboots(&at), harness.waiting()?), (1, 0));
+    hosts.sshd.elapse(&at, "another-boot")?;
+    assert_eq!((hosts.sshd.reboots(&at), hosts.waiting()?), (1, 0));
 
     // The kubelet has not reported the new boot id yet, so it is unknown.
-    let unknown = harness.arm(boot).await.unwrap_err();
+    let unknown = hosts.arm(boot).await.unwrap_err();
     assert_eq!(
         (unknown.kind, unknown.code.as_str()),
         (FailureKind::Transient, "unknown-boot"),
         "{unknown}"
     );
     let name = boot.node.as_str();
-    harness.sim.store().modify(&NODES, None, name, |node| {
+    hosts.sim.store().modify(&NODES, None, name, |node| {
         node["status"]["nodeInfo"]["bootID"] = "another-boot".into();
     })?;
     assert_eq!(
-        harness.arm(boot).await?,
+        hosts.arm(boot).await?,
         RebootArmed::AlreadyRebooted {
             boot_id: "another-boot".to_owned()
         }
     );
 
     // Even a stale unit applies only to its own boot id.
-    harness.sshd.set_boot(&at, &boot.boot_id)?;
-    harness.sim.store().modify(&NODES, None, name, |node| {
+    hosts.sshd.set_boot(&at, &boot.boot_id)?;
+    hosts.sim.store().modify(&NODES, None, name, |node| {
         node["status"]["nodeInfo"]["bootID"] = boot.boot_id.as_str().into();
     })?;
-    assert_eq!(harness.arm(boot).await?, RebootArmed::Armed);
-    harness.sshd.set_boot(&at, "a-third-boot")?;
-    harness.sshd.elapse(&at, "a-fourth-boot")?;
-    assert_eq!(harness.sshd.reboots(&at), 1);
+    assert_eq!(hosts.arm(boot).await?, RebootArmed::Armed);
+    hosts.sshd.set_boot(&at, "a-third-boot")?;
+    hosts.sshd.elapse(&at, "a-fourth-boot")?;
+    assert_eq!(hosts.sshd.reboots(&at), 1);
     Ok(())
 }
 
 /// Catches: a broken connection is reported as having had no effect.
 #[tokio::test]
 async fn an_answer_that_is_lost_arms_nothing_twice() -> Result<()> {
-    let Some(harness) = Harness::begin(false).await? else {
+    let Some(hosts) = SshHosts::begin(false).await? else {
         return Ok(());
     };
-    let boot = &harness.boots[1];
-    let at = address(&harness.boots[1]);
+    let boot = &hosts.boots[1];
+    let at = address(&hosts.boots[1]);
     // First lose the response to the read-only boot id query, then to the reboot request.
-    harness.sshd.inject_fault(&at, HostFault::HangsUp)?;
-    let asked = harness.arm(boot).await.unwrap_err();
+    hosts.sshd.inject_fault(&at, HostFault::HangsUp)?;
+    let asked = hosts.arm(boot).await.unwrap_err();
     assert_eq!(
-        (asked.kind, harness.waiting()?),
+        (asked.kind, hosts.waiting()?),
         (FailureKind::Transient, 0),
         "{asked}"
     );
-    harness
-        .sshd
-        .inject_fault(&at, HostFault::HangsUpOnceArmed)?;
-    let armed = harness.arm(boot).await.unwrap_err();
+    hosts.sshd.inject_fault(&at, HostFault::HangsUpOnceArmed)?;
+    let armed = hosts.arm(boot).await.unwrap_err();
     assert_eq!(
-        (armed.kind, harness.waiting()?),
+        (armed.kind, hosts.waiting()?),
         (FailureKind::Unknown, 1),
         "{armed}"
     );
-    assert_eq!(harness.arm(boot).await?, RebootArmed::AlreadyArmed);
+    assert_eq!(hosts.arm(boot).await?, RebootArmed::AlreadyArmed);
     assert_eq!(
         (
-            harness.waiting()?,
-            harness.sshd.command_log(&at).lines().count()
+            hosts.waiting()?,
+            hosts.sshd.command_log(&at).lines().count()
         ),
         (1, 1)
     );
@@ -235,14 +199,14 @@ async fn an_answer_that_is_lost_arms_nothing_twice() -> Result<()> {
 /// Catches: the host's boot id is not checked.
 #[tokio::test]
 async fn another_host_behind_the_address_is_left_alone() -> Result<()> {
-    let Some(harness) = Harness::begin(false).await? else {
+    let Some(hosts) = SshHosts::begin(false).await? else {
         return Ok(());
     };
-    let first = &harness.boots[3];
-    let second = &harness.boots[4];
-    harness.sshd.set_boot(&address(first), &second.boot_id)?;
-    harness.sshd.set_boot(&address(second), &first.boot_id)?;
-    let refused = harness.arm(first).await.unwrap_err();
+    let first = &hosts.boots[3];
+    let second = &hosts.boots[4];
+    hosts.sshd.set_boot(&address(first), &second.boot_id)?;
+    hosts.sshd.set_boot(&address(second), &first.boot_id)?;
+    let refused = hosts.arm(first).await.unwrap_err();
     assert_eq!(
         (refused.kind, refused.code.as_str()),
         (FailureKind::Permanent, "wrong-host"),
@@ -254,13 +218,8 @@ async fn another_host_behind_the_address_is_left_alone() -> Result<()> {
             .contains(&format!("that is {}; nothing was changed", second.node)),
         "{refused}"
     );
-    assert_eq!(harness.waiting()?, 0);
-    let [found] = harness
-        .logins()
-        .await?
-        .try_into()
-        .ok()
-        .context("one cause")?;
+    assert_eq!(hosts.waiting()?, 0);
+    let [found] = hosts.logins().await?.try_into().ok().context("one cause")?;
     assert!(
         found.starts_with(&format!(
             "{}, {} can't be rebooted",
@@ -278,17 +237,17 @@ async fn another_host_behind_the_address_is_left_alone() -> Result<()> {
 /// Catches: only the first host is checked; the `sudo` result is ignored.
 #[tokio::test]
 async fn every_host_that_rejects_login_is_reported_before_any_change() -> Result<()> {
-    let Some(harness) = Harness::begin(false).await? else {
+    let Some(hosts) = SshHosts::begin(false).await? else {
         return Ok(());
     };
-    assert_eq!(harness.logins().await?, Vec::<String>::new());
-    let Some(harness) = Harness::begin(true).await? else {
+    assert_eq!(hosts.logins().await?, Vec::<String>::new());
+    let Some(hosts) = SshHosts::begin(true).await? else {
         return Ok(());
     };
-    harness
+    hosts
         .sshd
-        .inject_fault(&address(&harness.boots[0]), HostFault::AsksForPassword)?;
-    let found = harness.logins().await?;
+        .inject_fault(&address(&hosts.boots[0]), HostFault::AsksForPassword)?;
+    let found = hosts.logins().await?;
     let expected = |boot: &Boot, what: &str| {
         found
             .iter()
@@ -296,24 +255,24 @@ async fn every_host_that_rejects_login_is_reported_before_any_change() -> Result
     };
     assert!(
         expected(
-            &harness.boots[0],
+            &hosts.boots[0],
             "can't be rebooted over ssh as core: sudo: a password is required"
         ),
         "{found:?}"
     );
     assert!(
         expected(
-            &harness.boots[4],
+            &hosts.boots[4],
             "can't be rebooted over ssh as core: Permission denied"
         ),
         "{found:?}"
     );
     assert_eq!(found.len(), 2);
-    let refused = harness.arm(&harness.boots[4]).await.unwrap_err();
+    let refused = hosts.arm(&hosts.boots[4]).await.unwrap_err();
     assert!(
         refused.message.contains("must log in without a prompt"),
         "{refused}"
     );
-    assert_eq!(harness.waiting()?, 0);
+    assert_eq!(hosts.waiting()?, 0);
     Ok(())
 }

@@ -28,7 +28,7 @@ fn pools_are_paused_from_before_the_request_until_every_node_has_rebooted() {
     on_paused_time(async {
         let cluster = cluster_for(&to_sdn());
         let input = json!({"settings": {"mtu": 1300, "vxlan_port": 4790}});
-        cluster.start(&input, &[], None, None).await.unwrap();
+        cluster.run(&input, &[]).await;
         for gate in ["etcd-backup", "switch-network"] {
             assert_eq!(
                 (cluster.ending(), cluster.effects()),
@@ -36,20 +36,10 @@ fn pools_are_paused_from_before_the_request_until_every_node_has_rebooted() {
             );
             cluster.approve(gate).await.unwrap();
         }
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::AtGates(vec!["prepare-nodes".to_owned()]),
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_at_gate("prepare-nodes");
         assert_each_rebooted(&cluster.sim, 1, "switched");
         cluster.approve("prepare-nodes").await.unwrap();
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_completed();
         assert_migrated_to_sdn(&cluster.sim);
 
         let order = [
@@ -129,16 +119,8 @@ fn a_rollback_that_was_requested_without_the_pause_is_adopted_once_the_pools_are
         for pool in ["master", "worker"] {
             pause_by_hand(&cluster, pool, true).await;
         }
-        cluster
-            .start(&input, &proof.approvals, None, None)
-            .await
-            .unwrap();
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.run(&input, &proof.approvals).await;
+        cluster.assert_completed();
         assert_migrated_to_sdn(&cluster.sim);
     });
 }
@@ -163,22 +145,14 @@ fn previous_migration_is_ended_first_without_a_reboot() {
                 .facts
                 .contains(&"reboots: 2 per node".to_owned())
         );
-        cluster
-            .start(&proof.input, &proof.approvals, None, None)
-            .await
-            .unwrap();
+        proof.run_on(&cluster).await;
         assert!(
             cluster
                 .gate_text("take-back-migration")
                 .contains("No node reboots")
         );
         cluster.approve("take-back-migration").await.unwrap();
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_completed();
         assert_migrated_to_sdn(&cluster.sim);
     });
 }

@@ -50,24 +50,14 @@ async fn start_and_spoil(cluster: &TestCluster, proof: &Proof, write: &str) {
 
 #[track_caller]
 fn assert_asks(cluster: &TestCluster, gate: &str, text: &str) {
-    assert_eq!(
-        cluster.ending(),
-        RunOutcome::AtGates(vec![gate.to_owned()]),
-        "{}",
-        cluster.last_failure()
-    );
+    cluster.assert_at_gate(gate);
     let question = cluster.gate_text(gate);
     assert!(question.contains(text), "{question}");
 }
 
 #[track_caller]
 fn assert_completed(cluster: &TestCluster) {
-    assert_eq!(
-        cluster.ending(),
-        RunOutcome::Completed,
-        "{}",
-        cluster.last_failure()
-    );
+    cluster.assert_completed();
     assert_migrated_to_sdn(&cluster.sim);
 }
 
@@ -88,7 +78,7 @@ async fn fix_and_approve(cluster: &TestCluster, gate: &str) {
 async fn the_plan_and_the_request_refuse_it_unless_it_is_left_behind() {
     let cluster = cluster_for(&to_sdn());
     let gates = ["etcd-backup".to_owned()];
-    cluster.start(&json!({}), &gates, None, None).await.unwrap();
+    cluster.run(&json!({}), &gates).await;
     edit_rule(&cluster, add_ports);
     for live in [false, true] {
         let found = cluster
@@ -107,10 +97,7 @@ async fn the_plan_and_the_request_refuse_it_unless_it_is_left_behind() {
 
     let cluster = cluster.next_run("ovn-to-sdn");
     let input = json!({"features": {"egress_firewall": false}});
-    cluster
-        .start(&input, &to_sdn().approvals, None, None)
-        .await
-        .unwrap();
+    cluster.run(&input, &to_sdn().approvals).await;
     assert_completed(&cluster);
 }
 
@@ -187,10 +174,7 @@ async fn the_outage_is_reported_and_adopted_without_a_status() {
 
     let cluster = cluster.next_run(proof.workflow);
     proof.approvals.push("adopt".to_owned());
-    cluster
-        .start(&json!({"adopt": true}), &proof.approvals, None, None)
-        .await
-        .unwrap();
+    cluster.run(&json!({"adopt": true}), &proof.approvals).await;
     assert!(!reports_outage(&cluster));
     assert_asks(&cluster, "retry-egress", CAUSE);
     edit_rule(&cluster, remove_ports);

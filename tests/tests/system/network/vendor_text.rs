@@ -11,7 +11,7 @@ use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::update::verify::Healthy;
 use windlass_engine::{Activity as _, Event};
 use windlass_sim::{ClusterShape, Scenario, shape};
-use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
+use windlass_tests::{TestCluster, on_paused_time};
 
 /// `… ] "networkType"` lacks a comma, and `"hostPrefix": "23"` is not a number.
 #[test]
@@ -69,16 +69,8 @@ fn migrate(verify: impl Fn(&TestCluster)) {
         .expect("a shape");
         let cluster = TestCluster::new("sdn-to-ovn", shape, Scenario::default());
         let approvals = ["etcd-backup", "prepare-nodes", "switch-network"].map(str::to_owned);
-        cluster
-            .start(&json!({}), &approvals, None, None)
-            .await
-            .expect("the worker runs");
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.run(&json!({}), &approvals).await;
+        cluster.assert_completed();
         verify(&cluster);
     });
 }

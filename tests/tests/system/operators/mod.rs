@@ -78,8 +78,7 @@ impl Trial {
 
     async fn start(&self, gates: &[&str]) {
         let gates: Vec<String> = gates.iter().map(ToString::to_string).collect();
-        let started = self.cluster.start(&self.input, &gates, None, None);
-        started.await.expect("the worker runs");
+        self.cluster.run(&self.input, &gates).await;
     }
 
     /// Approves what the plan names, as `--yes` does.

@@ -237,10 +237,7 @@ async fn refusals_of(bad: &BadInput) -> String {
         .expect("a plan")
         .join("\n");
     let gate = format!("kick-{}", bad.input["node"].as_str().unwrap_or_default());
-    cluster
-        .start(&bad.input, &[gate], None, None)
-        .await
-        .expect("the worker runs");
+    cluster.run(&bad.input, &[gate]).await;
     assert_eq!(
         cluster.changes()[changes..],
         Vec::<String>::new(),

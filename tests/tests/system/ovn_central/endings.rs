@@ -11,7 +11,7 @@ use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::{NODES, PODS};
 use windlass_sim::store::{Preconditions, Removal};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
+use windlass_tests::{TestCluster, on_paused_time};
 
 fn test_cluster(workflow: &'static str, scenario: Scenario) -> TestCluster {
     let shape = ClusterShape {
@@ -113,16 +113,8 @@ fn member_without_a_node_is_removed_by_address() {
                 cluster.blockers(&input).await.expect("a plan"),
                 Vec::<String>::new()
             );
-            cluster
-                .start(&input, &[], None, None)
-                .await
-                .expect("the worker runs");
-            assert_eq!(
-                cluster.ending(),
-                RunOutcome::AtGates(vec!["kick-172.18.0.5".to_owned()]),
-                "{}",
-                cluster.last_failure()
-            );
+            cluster.run(&input, &[]).await;
+            cluster.assert_at_gate("kick-172.18.0.5");
             let asked = cluster.gate_text("kick-172.18.0.5");
             assert!(
                 asked.starts_with(
@@ -134,12 +126,7 @@ fn member_without_a_node_is_removed_by_address() {
                 .approve("kick-172.18.0.5")
                 .await
                 .expect("an open gate");
-            assert_eq!(
-                cluster.ending(),
-                RunOutcome::Completed,
-                "{}",
-                cluster.last_failure()
-            );
+            cluster.assert_completed();
             assert_healthy(&cluster).await;
             let result = cluster.history().into_iter().find_map(|record| {
                 let Event::RunCompleted { output } = record.event else {
@@ -195,11 +182,7 @@ fn a_run_that_is_cancelled_leaves_no_pod() {
                 .expect("a journal")
                 .expect("an open run");
             cluster.resume(None).await.expect("the worker runs");
-            assert!(
-                matches!(cluster.ending(), RunOutcome::Failed(_)),
-                "{:?}",
-                cluster.ending()
-            );
+            cluster.assert_failed();
             assert_eq!((host_pods(&cluster), held(&cluster)), (0, owed));
         });
     }
@@ -228,16 +211,8 @@ fn slow_image_pull_does_not_time_out() {
             },
         );
         advance_minutes(&cluster, 5).await;
-        cluster
-            .start(&json!({"node": "worker-0"}), &[], None, None)
-            .await
-            .expect("the worker runs");
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.run(&json!({"node": "worker-0"}), &[]).await;
+        cluster.assert_completed();
         assert_eq!(cluster.retries(), 0, "{}", cluster.last_failure());
         assert!(
             cluster
@@ -270,19 +245,13 @@ fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
             Vec::<String>::new()
         );
         cluster
-            .start(&input, &["kick-control-plane-2".to_owned()], None, None)
-            .await
-            .expect("the worker runs");
+            .run(&input, &["kick-control-plane-2".to_owned()])
+            .await;
     };
     on_paused_time(async {
         let cluster = test_cluster("ovn-central-replace", Scenario::calm());
         start(&cluster).await;
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_completed();
         let ten = "2026-03-02T22:00:00Z"
             .parse::<chrono::DateTime<chrono::Utc>>()
             .expect("a time");
@@ -312,9 +281,7 @@ fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
             },
         );
         start(&cluster).await;
-        let RunOutcome::Failed(text) = cluster.ending() else {
-            panic!("{:?}", cluster.ending())
-        };
+        let text = cluster.assert_failed();
         assert!(text.contains("not safe to remove 172.18.0.5"), "{text}");
         assert_eq!(
             (cluster.changes(), held(&cluster)),

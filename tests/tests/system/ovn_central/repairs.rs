@@ -1,20 +1,19 @@
 //! For each state of a damaged ovn-central, a refusal names a command that is accepted, and
 //! following the advice ends healthy. Or it says that there is none.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::Timelike as _;
 use serde_json::{Value, json};
 use windlass_activities::ovn::label::LabelNode;
 use windlass_engine::control::Action;
-use windlass_engine::{Activity as _, ActivityError, AttemptHook, AttemptInfo, Before};
+use windlass_engine::{Activity as _, ActivityError};
 use windlass_sim::kube_ovn::{Database, KubeOvn, KubeOvnShape};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{DEPLOYMENTS, NODES, PODS};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
+use windlass_tests::{RunOutcome, TestCluster, failing_with, on_paused_time};
 
 use Damage::{Foreign, Frozen, Ghost, Gone, Joining, Kicked, Label, Off, Replicas, Unlabel, Wiped};
 
@@ -230,8 +229,7 @@ async fn follow(cluster: TestCluster, command: &str) -> TestCluster {
 async fn run(cluster: TestCluster, input: Value) -> TestCluster {
     let plan = cluster.plan(&input).await.expect("a plan");
     assert_eq!(plan.blockers, [""; 0], "the advice is refused");
-    let started = cluster.start(&input, &plan.gates(), None, None).await;
-    started.expect("the run starts");
+    cluster.run(&input, &plan.gates()).await;
     if matches!(cluster.ending(), RunOutcome::Parked(_)) {
         // The disk of a machine without power is out of reach.
         let step = "move-ovn-directory-aside".to_owned();
@@ -240,8 +238,7 @@ async fn run(cluster: TestCluster, input: Value) -> TestCluster {
         assert!(skipped.is_ok(), "{}", cluster.last_failure());
         cluster.resume(None).await.expect("the run resumes");
     }
-    let failure = cluster.last_failure();
-    assert_eq!(cluster.ending(), RunOutcome::Completed, "{failure}");
+    cluster.assert_completed();
     cluster.next_run("ovn-central-add")
 }
 
@@ -291,7 +288,7 @@ fn closed_raft_ports_are_found_before_the_first_kick() {
             settle().await;
             let input = json!({"node": THIRD, "with": with});
             let gates = [format!("kick-{THIRD}")];
-            cluster.start(&input, &gates, None, None).await.unwrap();
+            cluster.run(&input, &gates).await;
             assert!(ovn(&cluster).kicks().is_empty());
             let retry = format!("retry-look-{with}");
             let question = cluster.gate_text(&retry);
@@ -301,7 +298,7 @@ fn closed_raft_ports_are_found_before_the_first_kick() {
             ovn(&cluster).close_raft_ports(with, false);
             settle().await;
             cluster.approve(&retry).await.unwrap();
-            assert_eq!(cluster.ending(), RunOutcome::Completed);
+            cluster.assert_completed();
         });
     }
 }
@@ -311,7 +308,7 @@ fn a_node_that_cannot_join_is_removed_as_its_cancelled_run_advises() {
     on_paused_time(async {
         let cluster = damaged(3, &[]).await.next_run("ovn-central-replace");
         let input = json!({"node": THIRD, "with": "worker-1"});
-        cluster.start(&input, &[], None, None).await.unwrap();
+        cluster.run(&input, &[]).await;
         ovn(&cluster).close_raft_ports("worker-1", true);
         cluster.approve(&format!("kick-{THIRD}")).await.unwrap();
         let question = cluster.gate_text("retry-members-northbound-with-worker-1");
@@ -335,17 +332,6 @@ fn a_node_that_cannot_join_is_removed_as_its_cancelled_run_advises() {
     });
 }
 
-struct RefuseLabel;
-
-impl AttemptHook for RefuseLabel {
-    fn before(&self, info: &AttemptInfo) -> Before {
-        if info.activity == LabelNode::NAME.as_str() {
-            return Before::Fail(ActivityError::permanent("refused", "not now"));
-        }
-        Before::Proceed
-    }
-}
-
 #[test]
 fn a_delayed_removal_without_a_kick_waits_for_the_next_window() {
     on_paused_time(async {
@@ -355,12 +341,13 @@ fn a_delayed_removal_without_a_kick_waits_for_the_next_window() {
         let slots = json!([{"days": days, "from": "20:00", "until": "23:00"}]);
         let input = json!({"node": THIRD, "terms": {"windows": {"zone": "UTC", "slots": slots}}});
         let gates = [format!("kick-{THIRD}")];
-        let started = cluster.start(&input, &gates, None, Some(Arc::new(RefuseLabel)));
-        started.await.unwrap();
+        let refusal = ActivityError::permanent("refused", "not now");
+        let hook = failing_with(LabelNode::NAME.as_str(), refusal);
+        cluster.run_with(&input, &gates, hook).await;
         tokio::time::sleep(Duration::from_secs(4 * 3600)).await;
         let retry = format!("retry-unlabel-{THIRD}");
         cluster.approve(&retry).await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         let mut patches = cluster.sim.audit().records();
         patches.retain(|it| it.verb == "patch");
         assert!(!patches.is_empty());
@@ -374,7 +361,7 @@ fn a_removal_stops_if_other_members_would_leave_than_were_approved() {
         let cluster = damaged(5, &[Off(THIRD)]).await;
         let cluster = cluster.next_run("ovn-central-remove");
         let input = json!({"node": THIRD});
-        cluster.start(&input, &[], None, None).await.unwrap();
+        cluster.run(&input, &[]).await;
         apply(&cluster, Gone(SECOND)).await;
         tokio::time::sleep(Duration::from_secs(20 * 60)).await;
         cluster.approve(&format!("kick-{THIRD}")).await.unwrap();

@@ -116,10 +116,7 @@ fn moves(cluster: &TestCluster) -> Vec<String> {
 
 async fn driven(spec: Value, shape: ClusterShape) -> TestCluster {
     let cluster = TestCluster::new("canary-drill", shape, Scenario::default());
-    cluster
-        .start(&json!({"spec": spec}), &[], None, None)
-        .await
-        .expect("the worker runs");
+    cluster.run(&json!({"spec": spec}), &[]).await;
     cluster
 }
 
@@ -143,7 +140,7 @@ fn shape(workers: usize) -> ClusterShape {
 #[tokio::test(start_paused = true)]
 async fn waves_are_formed_and_dissolved_without_a_reboot_and_in_the_safe_order() {
     let cluster = driven(three_waves(), shape(5)).await;
-    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    cluster.assert_completed();
     assert_eq!(cluster.sim.reboots().len(), 0);
     let canary = "node-role.kubernetes.io/workerpool-canary";
     let second = "node-role.kubernetes.io/workerpool-second";
@@ -203,13 +200,8 @@ async fn pool_that_renders_differently_moves_no_node_and_is_reverted() {
     let store = cluster.sim.store();
     (store.modify(&MACHINECONFIGPOOLS, None, "worker", widen)).unwrap();
     tokio::time::sleep(std::time::Duration::from_secs(12 * 3600)).await;
-    cluster
-        .start(&json!({"spec": three_waves()}), &[], None, None)
-        .await
-        .unwrap();
-    let RunOutcome::Failed(error) = cluster.ending() else {
-        panic!("{:?}", cluster.ending())
-    };
+    cluster.run(&json!({"spec": three_waves()}), &[]).await;
+    let error = cluster.assert_failed();
     assert!(
         error.contains("the contents differ, so every node that moves would reboot"),
         "{error}"
@@ -230,21 +222,11 @@ async fn cancel_during_the_soak_reverts_the_waves() {
         "probes": failing(),
         "waves": [{"name": "canary", "select": {"percent": 10}}],
     });
-    cluster
-        .start(&json!({"spec": spec}), &[], None, None)
-        .await
-        .unwrap();
-    assert_eq!(
-        cluster.ending(),
-        RunOutcome::AtGates(vec!["canary-canary".to_owned()])
-    );
+    cluster.run(&json!({"spec": spec}), &[]).await;
+    cluster.assert_at_gate("canary-canary");
     cluster.send(Action::Cancel).unwrap().unwrap();
     cluster.resume(None).await.unwrap();
-    assert!(
-        matches!(cluster.ending(), RunOutcome::Failed(_)),
-        "{:?}",
-        cluster.ending()
-    );
+    cluster.assert_failed();
     assert_changes_recorded(&cluster, "cancelled");
     assert!(cluster.state().unwrap().held.is_empty());
 }
@@ -271,10 +253,7 @@ async fn an_alert_that_begins_to_fire_in_the_soak_stops_there_and_is_shown() {
         shape,
     )
     .await;
-    assert_eq!(
-        cluster.ending(),
-        RunOutcome::AtGates(vec!["canary-canary".to_owned()])
-    );
+    cluster.assert_at_gate("canary-canary");
     let text_of = |event: Event| {
         if let Event::GateOpened { text, .. } = event {
             Some(text)
@@ -317,12 +296,9 @@ async fn failed_wave_is_drained_on_request_and_stays_drained_if_stopped() {
             "on_failure": on_failure,
             "waves": waves,
         });
-        cluster
-            .start(&json!({"spec": spec}), &[], None, None)
-            .await
-            .unwrap();
+        cluster.run(&json!({"spec": spec}), &[]).await;
         let gate = "canary-canary".to_owned();
-        assert_eq!(cluster.ending(), RunOutcome::AtGates(vec![gate.clone()]));
+        cluster.assert_at_gate(&gate);
         assert_eq!(
             cordons(&cluster),
             if on_failure == "drain" {
@@ -395,11 +371,8 @@ fn approvals() -> Vec<String> {
 #[tokio::test(start_paused = true)]
 async fn an_update_with_a_wave_reboots_each_worker_once_and_the_wave_first() {
     let cluster = TestCluster::new("eus-update", shape(5), Scenario::default());
-    cluster
-        .start(&update(&json!({})), &approvals(), None, None)
-        .await
-        .unwrap();
-    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    cluster.run(&update(&json!({})), &approvals()).await;
+    cluster.assert_completed();
     let workers: Vec<String> = cluster
         .sim
         .reboots()
@@ -433,17 +406,12 @@ async fn an_update_with_a_wave_reboots_each_worker_once_and_the_wave_first() {
 #[tokio::test(start_paused = true)]
 async fn update_stopped_at_wave_spares_workers_and_lists_pending_reverts() {
     let cluster = TestCluster::new("eus-update", shape(5), Scenario::default());
-    cluster
-        .start(&update(&failing()), &approvals(), None, None)
-        .await
-        .unwrap();
+    cluster.run(&update(&failing()), &approvals()).await;
     let gate = "canary-canary".to_owned();
-    assert_eq!(cluster.ending(), RunOutcome::AtGates(vec![gate.clone()]));
+    cluster.assert_at_gate(&gate);
     cluster.send(Action::Reject { gate }).unwrap().unwrap();
     cluster.resume(None).await.unwrap();
-    let RunOutcome::Failed(error) = cluster.ending() else {
-        panic!("{:?}", cluster.ending())
-    };
+    let error = cluster.assert_failed();
     for text_of in [
         "stopped the run after canary wave canary failed",
         "windlass start eus-update --to 4.18",

@@ -22,10 +22,7 @@ async fn rejected_at(
     approvals: &[&str],
     gate: &str,
 ) -> String {
-    cluster
-        .start(input, &gates(approvals), None, None)
-        .await
-        .expect("the worker runs");
+    cluster.run(input, &gates(approvals)).await;
     assert_eq!(cluster.ending(), RunOutcome::AtGates(gates(&[gate])));
     cluster
         .send(Action::Reject {
@@ -54,16 +51,8 @@ async fn continued(cluster: TestCluster, input: &Value, approvals: &[&str]) -> T
         cluster.blockers(input).await.expect("there is a plan"),
         Vec::<String>::new()
     );
-    cluster
-        .start(input, &gates(approvals), None, None)
-        .await
-        .expect("the worker runs");
-    assert_eq!(
-        cluster.ending(),
-        RunOutcome::Completed,
-        "{}",
-        cluster.last_failure()
-    );
+    cluster.run(input, &gates(approvals)).await;
+    cluster.assert_completed();
     assert!(
         cluster.state().is_some_and(|state| state.held.is_empty()),
         "nothing is left to revert"
@@ -173,7 +162,7 @@ fn a_health_check_is_taken_over_although_no_pool_is_left() {
     on_paused_time(async {
         let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
         let approvals = gates(&["ack-hop-1", "ack-hop-2", "release-pool-infra"]);
-        cluster.start(&input, &approvals, None, None).await.unwrap();
+        cluster.run(&input, &approvals).await;
         let how = Edit {
             scope: Scope::Main,
             dry_run: false,

@@ -59,8 +59,7 @@ fn registries(cluster: &TestCluster) -> &Registries {
 
 async fn start(cluster: &TestCluster, input: &Value, gates: &[&str]) {
     let gates: Vec<String> = gates.iter().map(|gate| (*gate).to_owned()).collect();
-    let started = cluster.start(input, &gates, None, None).await;
-    started.expect("the worker runs");
+    cluster.run(input, &gates).await;
 }
 
 async fn check(cluster: &TestCluster, input: &Value, id: &str) -> Check {
@@ -80,8 +79,7 @@ async fn refusal(cluster: &TestCluster, input: &Value) -> String {
 }
 
 fn assert_at(cluster: &TestCluster, gate: &str, part: &str) {
-    let expected = RunOutcome::AtGates(vec![gate.to_owned()]);
-    assert_eq!(cluster.ending(), expected, "{}", cluster.last_failure());
+    cluster.assert_at_gate(gate);
     let question = cluster.gate_text(gate);
     assert!(question.contains(part), "{question}");
 }
@@ -246,7 +244,7 @@ async fn what_is_pruned_while_the_run_waits_is_asked_for_before_it_is_needed() {
         .approve("retry-mirror-before-pool-worker")
         .await
         .unwrap();
-    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    cluster.assert_completed();
     assert_eq!(
         version(&cluster)["spec"]["channel"],
         at_start["spec"]["channel"]
@@ -301,12 +299,7 @@ async fn a_minor_update_by_digest_gets_the_checks_of_one() {
     let acknowledgements = check(&cluster, &input, "acknowledgements").await;
     assert_ne!(acknowledgements.evidence, ["a patch release needs none"]);
     start(&cluster, &input, &GATES).await;
-    assert_eq!(
-        cluster.ending(),
-        RunOutcome::Completed,
-        "{}",
-        cluster.last_failure()
-    );
+    cluster.assert_completed();
     assert_eq!(
         version(&cluster)["spec"]["desiredUpdate"]["version"],
         "4.17.11"
@@ -335,12 +328,7 @@ async fn a_mirror_that_cannot_be_read_blocks_only_if_its_login_was_named() {
         );
     }
     start(&cluster, &input, &GATES).await;
-    assert_eq!(
-        cluster.ending(),
-        RunOutcome::Completed,
-        "{}",
-        cluster.last_failure()
-    );
+    cluster.assert_completed();
 }
 
 /// Adds a byte to each answer whose address has this part.
@@ -484,9 +472,7 @@ async fn a_saved_graph_names_the_digests_and_stays_in_the_command_that_continues
     let gate = "ack-hop-2".to_owned();
     cluster.send(Action::Reject { gate }).unwrap().unwrap();
     cluster.resume(None).await.unwrap();
-    let RunOutcome::Failed(why) = cluster.ending() else {
-        panic!("{:?}", cluster.ending());
-    };
+    let why = cluster.assert_failed();
     let files = format!(
         "--graph {} --registry-auth auth.json --registry-ca ca.pem",
         graph.path().display()

@@ -6,7 +6,7 @@ use windlass_engine::control::Action;
 use windlass_sim::store::resources::{BINDINGS, MACHINECONFIGPOOLS, POLICIES};
 use windlass_sim::store::{Edit, Scope};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
+use windlass_tests::{TestCluster, on_paused_time};
 
 fn input() -> Value {
     let settings = json!({"enforce_pause": true});
@@ -17,14 +17,8 @@ fn input() -> Value {
 async fn after_first_hop() -> TestCluster {
     let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
     let approvals = ["ack-hop-1".to_owned()];
-    cluster
-        .start(&input(), &approvals, None, None)
-        .await
-        .unwrap();
-    assert_eq!(
-        cluster.ending(),
-        RunOutcome::AtGates(vec!["ack-hop-2".to_owned()])
-    );
+    cluster.run(&input(), &approvals).await;
+    cluster.assert_at_gate("ack-hop-2");
     cluster
 }
 
@@ -64,12 +58,7 @@ fn each_pool_is_held_until_the_run_unpauses_it() {
         cluster.approve("release-pool-infra").await.unwrap();
         assert!(is_held(&cluster, "worker"));
         cluster.approve("release-pool-worker").await.unwrap();
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
+        cluster.assert_completed();
         assert_nothing_left(&cluster);
     });
 }

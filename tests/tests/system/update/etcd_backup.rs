@@ -14,12 +14,12 @@ use windlass_activities::backup::{
 };
 use windlass_cluster::hosts::HostAccess;
 use windlass_engine::control::Action;
-use windlass_engine::{Activity as _, AttemptHook, AttemptInfo, Before, Event, RunEnd, Timestamp};
+use windlass_engine::{Activity as _, Before, Event, RunEnd, Timestamp};
 use windlass_sim::store::resources::CLUSTERVERSIONS;
 use windlass_sim::{BACKUP_SECRET, ClusterShape, Scenario};
 use windlass_tests::migration::to_ovn;
 use windlass_tests::sshd::write_program;
-use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
+use windlass_tests::{RunOutcome, TestCluster, on_activity, on_paused_time};
 
 use crate::allowed::until;
 
@@ -111,10 +111,7 @@ impl BackedUp {
 
     async fn start(&self, settings: Value) {
         let input = self.input(settings);
-        self.cluster
-            .start(&input, &gates(), None, None)
-            .await
-            .unwrap();
+        self.cluster.run(&input, &gates()).await;
     }
 
     /// Checks everything that a backup leaves, and returns the result's lines about the backups.
@@ -170,10 +167,7 @@ fn each_release_of_an_eus_update_is_backed_up_in_the_window_of_its_hop() {
             plan.warnings
         );
         assert_eq!(entries(run.dir.path()).len(), 0);
-        run.cluster
-            .start(&input, &gates(), None, None)
-            .await
-            .unwrap();
+        run.cluster.run(&input, &gates()).await;
         let lines = run.verified();
         assert_eq!(lines.len(), 3);
         for (line, minor) in lines.iter().zip(["4.16.", "4.17.", "4.18."]) {
@@ -252,27 +246,20 @@ fn slow_backups_do_not_postpone_a_hop_for_ever() {
             if is_weekly {
                 settings["windows"]["slots"][0]["days"] = json!(["tue"]);
             }
-            let slow = Arc::new(SlowBackups(cluster.sim.clock().clone()));
+            // Each copy takes 90 minutes.
+            let clock = cluster.sim.clock().clone();
+            let slow = on_activity(CopyEtcdBackup::NAME.as_str(), move || {
+                clock.jump(90 * 60 * 1000);
+                Before::Proceed
+            });
             let input = run.input(settings);
-            (cluster.start(&input, &gates(), None, Some(slow)).await).unwrap();
+            cluster.run_with(&input, &gates(), slow).await;
             if is_weekly {
                 assert_eq!(times_of(cluster, "request-update"), []);
                 cluster.approve("old-etcd-backup-hop-1").await.unwrap();
             }
             assert_eq!(run.verified().len(), 2 + usize::from(is_weekly));
         });
-    }
-}
-
-/// Each copy takes 90 minutes.
-struct SlowBackups(windlass_sim::SimClock);
-
-impl AttemptHook for SlowBackups {
-    fn before(&self, info: &AttemptInfo) -> Before {
-        if info.activity == CopyEtcdBackup::NAME.as_str() {
-            self.0.jump(90 * 60 * 1000);
-        }
-        Before::Proceed
     }
 }
 
@@ -298,7 +285,7 @@ fn a_bad_backup_is_taken_again_elsewhere_and_a_bad_copy_is_made_again() {
             let run = BackedUp::of(TestCluster::new("sdn-to-ovn", to_ovn().shape, scenario));
             let settings = json!({"dir": run.dir.path(), "access": {"ssh": {"user": "core"}}});
             let input = json!({"etcd_backup": settings});
-            run.cluster.start(&input, &[], None, None).await.unwrap();
+            run.cluster.run(&input, &[]).await;
             let gate = "prepare-nodes".to_owned();
             assert_eq!(
                 run.cluster.ending(),
@@ -330,10 +317,7 @@ fn no_hop_starts_without_its_backup() {
         ]);
         run.start(json!({})).await;
         let gate = "retry-etcd-backup-before-hop-1";
-        assert_eq!(
-            run.cluster.ending(),
-            RunOutcome::AtGates(vec![gate.to_owned()])
-        );
+        run.cluster.assert_at_gate(gate);
         assert!(
             run.cluster
                 .gate_text(gate)
@@ -435,18 +419,6 @@ fn a_killed_copy_is_continued_from_its_last_whole_block() {
     });
 }
 
-/// Another machine takes the run over before each upload, and has none of the files.
-struct LoseFiles(PathBuf);
-
-impl AttemptHook for LoseFiles {
-    fn before(&self, info: &AttemptInfo) -> Before {
-        if info.activity == "upload-etcd-backup" {
-            std::fs::remove_dir_all(&self.0).unwrap();
-        }
-        Before::Proceed
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn an_upload_gets_a_whole_backup_also_on_another_machine() {
     let run = BackedUp::patch_update(&[]);
@@ -459,11 +431,13 @@ async fn an_upload_gets_a_whole_backup_also_on_another_machine() {
     );
     write_program(&program, &script).unwrap();
     let input = run.input(json!({"etcd_backup": {"upload": program}}));
-    let hook = Arc::new(LoseFiles(run.dir.path().to_owned()));
-    run.cluster
-        .start(&input, &gates(), None, Some(hook))
-        .await
-        .unwrap();
+    // Another machine takes the run over before each upload, and has none of the files.
+    let files = run.dir.path().to_owned();
+    let hook = on_activity("upload-etcd-backup", move || {
+        std::fs::remove_dir_all(&files).unwrap();
+        Before::Proceed
+    });
+    run.cluster.run_with(&input, &gates(), hook).await;
     let lines = notices(&run.cluster, "etcd backup");
     assert!(lines.iter().all(|line| line.contains(", uploaded with /")));
     assert_eq!((lines.len(), entries(bucket.path()).len()), (2, 2));
@@ -487,7 +461,7 @@ fn a_run_that_could_not_keep_its_backups_changes_nothing() {
             let input =
                 json!({"wanted": "newest", "pause_days": 14, "terms": {"etcd_backup": settings}});
             assert!(cluster.blockers(&input).await.unwrap()[0].contains(expected));
-            cluster.start(&input, &gates(), None, None).await.unwrap();
+            cluster.run(&input, &gates()).await;
             assert!(matches!(cluster.ending(), RunOutcome::Failed(why) if why.contains(expected)));
             assert_eq!(cluster.effects(), [""; 0]);
         });

@@ -1,130 +1,77 @@
 //! Waits on a stuck simulated cluster must report the cause within a minute of it becoming visible.
 
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use chrono::{DateTime, TimeDelta, TimeZone, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::Value;
 use windlass_activities::update::control_plane::{
     AwaitControlPlane, ReadUpdateState, RequestUpdate,
 };
 use windlass_activities::update::pool::AwaitPool;
 use windlass_activities::update::release::Release;
-use windlass_cluster::{Cluster, Settings};
-use windlass_engine::{
-    Activity, ActivityContext, Attempt, Clock, CommandId, RunId, Timestamp, TokioClock,
-};
+use windlass_cluster::Cluster;
+use windlass_engine::Activity;
 use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
 use windlass_sim::store::resources::{
     CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINES, NODES,
 };
-use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
+use windlass_sim::{ClusterShape, Scenario, Sim};
+use windlass_tests::{ConnectedCluster, Fixture};
 
 /// The deadline for reporting a cause.
 const SOON: TimeDelta = TimeDelta::seconds(60);
 /// How long a scenario's cause may take to appear.
 const TIMEOUT: Duration = Duration::from_secs(12 * 3600);
 
-type ProgressLog = Arc<Mutex<Vec<(DateTime<Utc>, String)>>>;
-
-struct Harness {
-    sim: Sim,
-    clock: Arc<dyn Clock>,
-    cluster: Arc<Cluster>,
-    reported: ProgressLog,
+async fn start(world: Vec<WorldFault>) -> ConnectedCluster {
+    let scenario = Scenario {
+        world,
+        ..Scenario::calm()
+    };
+    // Health checks deleting the machines of unreachable nodes would be a different scenario.
+    let shape = ClusterShape {
+        health_check_minutes: None,
+        ..ClusterShape::default()
+    };
+    Fixture::of(shape).scenario(scenario).connected().await
 }
 
-impl Harness {
-    async fn new(world: Vec<WorldFault>) -> Self {
-        let epoch = Utc.with_ymd_and_hms(2026, 3, 2, 6, 0, 0).unwrap();
-        let scenario = Scenario {
-            world,
-            ..Scenario::calm()
-        };
-        // Health checks deleting the machines of unreachable nodes would be a different scenario.
-        let shape = ClusterShape {
-            health_check_minutes: None,
-            ..ClusterShape::default()
-        };
-        let sim = Sim::start(shape, scenario, SimClock::new(epoch, 1.0)).unwrap();
-        let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from(epoch)));
-        let client = kube::Client::new(sim.service(), "default");
-        let cluster = Arc::new(
-            Cluster::from_client(client, Settings::simulated(clock.clone()))
-                .await
-                .unwrap(),
-        );
-        Self {
-            sim,
-            clock,
-            cluster,
-            reported: ProgressLog::default(),
+/// When `fact` first held, and when a message or failure first contained `says`.
+async fn watch<A: Activity<World = Cluster>>(
+    connected: &ConnectedCluster,
+    wait: A,
+    fact: &dyn Fn(&Sim) -> bool,
+    expected: &str,
+) -> (DateTime<Utc>, DateTime<Utc>) {
+    let running = async {
+        if let Err(error) = connected.run(wait).await {
+            connected.context().progress(error.message);
         }
-    }
-
-    fn context(&self) -> ActivityContext<Cluster> {
-        let reported = self.reported.clone();
-        let clock = self.clock.clone();
-        let note = move |text: String| {
-            reported
-                .lock()
-                .unwrap()
-                .push((clock.now().to_datetime(), text));
-        };
-        let attempt = Attempt {
-            run: RunId::from_bytes([7; 16]),
-            command: CommandId(0),
-            number: 1,
-        };
-        ActivityContext::new(
-            self.cluster.clone(),
-            attempt,
-            self.clock.clone(),
-            Arc::new(note),
-        )
-    }
-
-    /// When `fact` first held, and when a message or failure first contained `says`.
-    async fn watch<A: Activity<World = Cluster>>(
-        &self,
-        wait: A,
-        fact: &dyn Fn(&Sim) -> bool,
-        expected: &str,
-    ) -> (DateTime<Utc>, DateTime<Utc>) {
-        let running = async {
-            if let Err(error) = wait.run(self.context()).await {
-                self.reported
-                    .lock()
-                    .unwrap()
-                    .push((self.clock.now().to_datetime(), error.message));
+        std::future::pending::<()>().await;
+    };
+    let looking = async {
+        let mut since = None;
+        loop {
+            since =
+                since.or_else(|| fact(&connected.sim).then(|| connected.clock.now().to_datetime()));
+            let output = connected
+                .reports()
+                .iter()
+                .find(|(_, text)| text.contains(expected))
+                .map(|(at, _)| *at);
+            if let (Some(since), Some(output)) = (since, output) {
+                return (since, output);
             }
-            std::future::pending::<()>().await;
-        };
-        let looking = async {
-            let mut since = None;
-            loop {
-                since = since.or_else(|| fact(&self.sim).then(|| self.clock.now().to_datetime()));
-                let output = self
-                    .reported
-                    .lock()
-                    .unwrap()
-                    .iter()
-                    .find(|(_, text)| text.contains(expected))
-                    .map(|(at, _)| *at);
-                if let (Some(since), Some(output)) = (since, output) {
-                    return (since, output);
-                }
-                tokio::time::sleep(Duration::from_secs(5)).await;
-            }
-        };
-        tokio::select! {
-            () = running => unreachable!("it is pending"),
-            times = tokio::time::timeout(TIMEOUT, looking) => times.unwrap_or_else(|_| {
-                let reported = self.reported.lock().unwrap();
-                let tail: Vec<String> = reported.iter().rev().take(8).map(|(at, text)| format!("{at} {text}")).collect();
-                panic!("{expected:?} was never told, or is no fact; last told:\n{}", tail.join("\n"))
-            }),
+            tokio::time::sleep(Duration::from_secs(5)).await;
         }
+    };
+    tokio::select! {
+        () = running => unreachable!("it is pending"),
+        times = tokio::time::timeout(TIMEOUT, looking) => times.unwrap_or_else(|_| {
+            let reported = connected.reports();
+            let tail: Vec<String> = reported.iter().rev().take(8).map(|(at, text)| format!("{at} {text}")).collect();
+            panic!("{expected:?} was never told, or is no fact; last told:\n{}", tail.join("\n"))
+        }),
     }
 }
 
@@ -158,8 +105,8 @@ fn rolling(faults: &[WorldFault], fact: impl Fn(&Sim) -> bool, expected: &str) {
             pool: "worker".into(),
         }];
         world.extend_from_slice(faults);
-        let harness = Harness::new(world).await;
-        let was = harness
+        let connected = start(world).await;
+        let was = connected
             .sim
             .store()
             .get(&MACHINECONFIGPOOLS, None, "worker")
@@ -169,17 +116,17 @@ fn rolling(faults: &[WorldFault], fact: impl Fn(&Sim) -> bool, expected: &str) {
             .unwrap()
             .into();
         check_times(
-            harness
-                .watch(
-                    AwaitPool {
-                        stall_seconds: None,
-                        pool: "worker".into(),
-                        was: Some(was),
-                    },
-                    &fact,
-                    expected,
-                )
-                .await,
+            watch(
+                &connected,
+                AwaitPool {
+                    stall_seconds: None,
+                    pool: "worker".into(),
+                    was: Some(was),
+                },
+                &fact,
+                expected,
+            )
+            .await,
             expected,
         );
     });
@@ -188,8 +135,8 @@ fn rolling(faults: &[WorldFault], fact: impl Fn(&Sim) -> bool, expected: &str) {
 /// A control plane that is updated while something goes wrong.
 fn updating(fault: WorldFault, fact: impl Fn(&Sim) -> bool, expected: &str) {
     paused(async {
-        let harness = Harness::new(vec![fault]).await;
-        let document = harness.sim.update_document("eus-4.18");
+        let connected = start(vec![fault]).await;
+        let document = connected.sim.update_document("eus-4.18");
         let nodes = document["nodes"].as_array().unwrap();
         let node = nodes
             .iter()
@@ -204,17 +151,15 @@ fn updating(fault: WorldFault, fact: impl Fn(&Sim) -> bool, expected: &str) {
             version,
             image: node["payload"].as_str().unwrap().to_owned(),
         };
-        let seen = ReadUpdateState {}.run(harness.context()).await.unwrap();
+        let seen = ReadUpdateState {}.run(connected.context()).await.unwrap();
         let request = RequestUpdate {
             release: release.clone(),
             seen,
             accepted_risks: Vec::new(),
         };
-        request.run(harness.context()).await.unwrap();
+        request.run(connected.context()).await.unwrap();
         check_times(
-            harness
-                .watch(AwaitControlPlane { release }, &fact, expected)
-                .await,
+            watch(&connected, AwaitControlPlane { release }, &fact, expected).await,
             expected,
         );
     });

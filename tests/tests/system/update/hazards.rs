@@ -1,26 +1,26 @@
 //! Every simulated hazard must be detected: by a preflight check, or by a wait's message within a
 //! minute of becoming visible.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta};
 use serde_json::{Value, json};
 use windlass_activities::preflight::{CheckVerdict, Preflight};
 use windlass_activities::update::path::ResolvePath;
-use windlass_cluster::{Cluster, Settings};
+use windlass_cluster::Cluster;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, Event, Json, Record,
-    Registry, RunId, Timestamp, TokioClock, Until, Update, Worker, WorkerHandle, WorkerOptions,
+    Activity, ActivityError, Event, Json, Record, Registry, RunId, Until, Update, Worker,
+    WorkerHandle, WorkerOptions,
 };
 use windlass_sim::hazards::{self, Hazard};
 use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::{
     CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINECONFIGS, MACHINES, NODES, PODS,
 };
-use windlass_sim::{ClusterShape, Sim, SimClock};
+use windlass_sim::{ClusterShape, Sim};
+use windlass_tests::{ConnectedCluster, Fixture};
 
 /// How a hazard is detected.
 enum Detector {
@@ -263,157 +263,130 @@ const SOON: Duration = Duration::from_secs(60);
 /// Every hazard appears within this time.
 const LONG_ENOUGH: Duration = Duration::from_secs(16 * 3600);
 
-/// A simulated cluster with one hazard, and its test fixtures.
-struct Harness {
-    sim: Arc<Sim>,
-    cluster: Arc<Cluster>,
-    clock: Arc<dyn Clock>,
+/// A settled cluster with one hazard.
+async fn cluster_with(hazard: &Hazard) -> ConnectedCluster {
+    let mut shape = ClusterShape::default();
+    (hazard.apply)(&mut shape);
+    let scenario = (hazard.scenario)()
+        .resolved(&shape)
+        .expect("names of this cluster");
+    let epoch = DateTime::from_timestamp(1_762_156_800, 0).unwrap_or_default();
+    let connected = Fixture::of(shape)
+        .scenario(scenario)
+        .beginning_at(epoch)
+        .connected()
+        .await;
+    connected.sim.clock().sleep(SETTLING).await;
+    connected
 }
 
-impl Harness {
-    async fn set(hazard: &Hazard) -> Self {
-        let mut shape = ClusterShape::default();
-        (hazard.apply)(&mut shape);
-        let scenario = (hazard.scenario)()
-            .resolved(&shape)
-            .expect("names of this cluster");
-        let epoch = DateTime::from_timestamp(1_762_156_800, 0).unwrap_or_default();
-        let sim = Arc::new(
-            Sim::start(shape, scenario, SimClock::new(epoch, 1.0))
-                .expect("a shape that can be built"),
-        );
-        let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from(epoch)));
-        let client = kube::Client::new(sim.service(), "default");
-        let cluster = Cluster::from_client(client, Settings::simulated(clock.clone()))
-            .await
-            .expect("a cluster that answers");
-        sim.clock().sleep(SETTLING).await;
-        Self {
-            sim,
-            cluster: Arc::new(cluster),
-            clock,
+async fn look<A: Activity<World = Cluster>>(
+    connected: &ConnectedCluster,
+    input: Value,
+) -> Result<A::Output, ActivityError> {
+    let activity: A = serde_json::from_value(input).expect("an input");
+    connected.run(activity).await
+}
+
+async fn start_update(connected: &ConnectedCluster, handle: &WorkerHandle, revision: u32) {
+    let input = Json::of(&json!({ "channel": "eus-4.18", "target": "4.18", "pause_days": 14 }))
+        .expect("an input");
+    let approvals = [
+        "ack-hop-1",
+        "ack-hop-2",
+        "release-pool-infra",
+        "release-pool-worker",
+    ]
+    .map(str::to_owned)
+    .to_vec();
+    let what = Action::Start {
+        workflow: "eus-update".to_owned(),
+        revision,
+        build: "test".to_owned(),
+        input,
+        cluster: None,
+        approvals,
+        plan: None,
+    };
+    let run = RunId::new(connected.clock.now(), [7; 10]);
+    let sent = handle
+        .send(Request {
+            run,
+            by: "tester".to_owned(),
+            reason: None,
+            what,
+        })
+        .await;
+    sent.expect("a worker").expect("a run");
+}
+
+/// Drives an update until the message appears. Returns its delay after the hazard became
+/// visible, or else the actual messages.
+async fn time_to_report(
+    connected: &ConnectedCluster,
+    parts: &[&str],
+    visible: fn(&Sim) -> bool,
+) -> Result<Duration, String> {
+    let registry = windlass_workflows::register(Registry::new(), &connected.cluster);
+    let options = WorkerOptions {
+        until: Until::Ended,
+        ..WorkerOptions::default()
+    };
+    let revision = registry
+        .revision("eus-update")
+        .expect("the workflow is registered");
+    let worker = Worker::new(
+        Box::new(MemoryJournal::new()),
+        registry,
+        connected.clock.clone(),
+        options,
+    );
+    let handle = worker.handle();
+    let mut updates = handle.watch();
+    let working = tokio::spawn(worker.run());
+    start_update(connected, &handle, revision).await;
+    let glances = async {
+        while !visible(&connected.sim) {
+            connected
+                .clock
+                .sleep_until(connected.clock.now().plus(POLL_INTERVAL))
+                .await;
+        }
+        connected.clock.now()
+    };
+    tokio::pin!(glances);
+    let deadline = connected.clock.now().plus(LONG_ENOUGH);
+    let mut output = String::new();
+    let mut shown = None;
+    loop {
+        let stands = parts.iter().all(|part| output.contains(part));
+        if let (Some(shown), true) = (shown, stands) {
+            working.abort();
+            return Ok(connected.clock.now().since(shown));
+        }
+        tokio::select! {
+            biased;
+            at = &mut glances, if shown.is_none() => shown = Some(at),
+            update = updates.recv() => match update {
+                Ok(Update::Progress(progress)) => output = progress.text,
+                Ok(Update::Recorded(record)) if !record.event.ends_run() => {
+                    accept_news(&handle, &record).await;
+                }
+                Ok(Update::Status { .. }) => {}
+                Ok(Update::Recorded(_)) | Err(_) => break,
+            },
+            () = connected.clock.sleep_until(deadline) => break,
         }
     }
-
-    async fn look<A: Activity<World = Cluster>>(
-        &self,
-        input: Value,
-    ) -> Result<A::Output, ActivityError> {
-        let activity: A = serde_json::from_value(input).expect("an input");
-        let attempt = Attempt {
-            run: RunId::from_bytes([0; 16]),
-            command: CommandId(0),
-            number: 1,
-        };
-        activity
-            .run(ActivityContext::new(
-                self.cluster.clone(),
-                attempt,
-                self.clock.clone(),
-                Arc::new(|_| {}),
-            ))
-            .await
-    }
-
-    async fn start_update(&self, handle: &WorkerHandle, revision: u32) {
-        let input = Json::of(&json!({ "channel": "eus-4.18", "target": "4.18", "pause_days": 14 }))
-            .expect("an input");
-        let approvals = [
-            "ack-hop-1",
-            "ack-hop-2",
-            "release-pool-infra",
-            "release-pool-worker",
-        ]
-        .map(str::to_owned)
-        .to_vec();
-        let what = Action::Start {
-            workflow: "eus-update".to_owned(),
-            revision,
-            build: "test".to_owned(),
-            input,
-            cluster: None,
-            approvals,
-            plan: None,
-        };
-        let run = RunId::new(self.clock.now(), [7; 10]);
-        let sent = handle
-            .send(Request {
-                run,
-                by: "tester".to_owned(),
-                reason: None,
-                what,
-            })
-            .await;
-        sent.expect("a worker").expect("a run");
-    }
-
-    /// Drives an update until the message appears. Returns its delay after the hazard became
-    /// visible, or else the actual messages.
-    async fn time_to_report(
-        &self,
-        parts: &[&str],
-        visible: fn(&Sim) -> bool,
-    ) -> Result<Duration, String> {
-        let registry = windlass_workflows::register(Registry::new(), &self.cluster);
-        let options = WorkerOptions {
-            until: Until::Ended,
-            ..WorkerOptions::default()
-        };
-        let revision = registry
-            .revision("eus-update")
-            .expect("the workflow is registered");
-        let worker = Worker::new(
-            Box::new(MemoryJournal::new()),
-            registry,
-            self.clock.clone(),
-            options,
-        );
-        let handle = worker.handle();
-        let mut updates = handle.watch();
-        let working = tokio::spawn(worker.run());
-        self.start_update(&handle, revision).await;
-        let glances = async {
-            while !visible(&self.sim) {
-                self.clock
-                    .sleep_until(self.clock.now().plus(POLL_INTERVAL))
-                    .await;
-            }
-            self.clock.now()
-        };
-        tokio::pin!(glances);
-        let deadline = self.clock.now().plus(LONG_ENOUGH);
-        let mut output = String::new();
-        let mut shown = None;
-        loop {
-            let stands = parts.iter().all(|part| output.contains(part));
-            if let (Some(shown), true) = (shown, stands) {
-                working.abort();
-                return Ok(self.clock.now().since(shown));
-            }
-            tokio::select! {
-                biased;
-                at = &mut glances, if shown.is_none() => shown = Some(at),
-                update = updates.recv() => match update {
-                    Ok(Update::Progress(progress)) => output = progress.text,
-                    Ok(Update::Recorded(record)) if !record.event.ends_run() => {
-                        accept_news(&handle, &record).await;
-                    }
-                    Ok(Update::Status { .. }) => {}
-                    Ok(Update::Recorded(_)) | Err(_) => break,
-                },
-                () = self.clock.sleep_until(deadline) => break,
-            }
+    working.abort();
+    Err(format!(
+        "{}; at the end it says: {output}",
+        if shown.is_some() {
+            "not said"
+        } else {
+            "there was nothing to see"
         }
-        working.abort();
-        Err(format!(
-            "{}; at the end it says: {output}",
-            if shown.is_some() {
-                "not said"
-            } else {
-                "there was nothing to see"
-            }
-        ))
-    }
+    ))
 }
 
 /// Approves a gate that an approval in advance did not cover, so that the hazard takes its course.
@@ -439,13 +412,12 @@ async fn accept_news(worker: &WorkerHandle, record: &Record) {
 
 /// Why a hazard was missed; `None` if it was detected.
 async fn detection_failure(hazard: &Hazard, sight: &Detector) -> Option<String> {
-    let harness = Harness::set(hazard).await;
+    let connected = cluster_with(hazard).await;
     let preflight = json!({ "target": "4.18", "pause_days": 14 });
     let way = json!({ "channel": "eus-4.18", "target": "4.18" });
     match sight {
         Check(id, part) => {
-            let report = harness
-                .look::<Preflight>(preflight)
+            let report = look::<Preflight>(&connected, preflight)
                 .await
                 .expect("a preflight");
             let Some(check) = report.checks.iter().find(|check| check.id == *id) else {
@@ -455,12 +427,12 @@ async fn detection_failure(hazard: &Hazard, sight: &Detector) -> Option<String> 
             let seen = check.verdict >= CheckVerdict::Warn && evidence.contains(part);
             (!seen).then(|| format!("{id} says {}: {evidence}", check.verdict))
         }
-        NoWay(part) => match harness.look::<ResolvePath>(way).await {
+        NoWay(part) => match look::<ResolvePath>(&connected, way).await {
             Ok(path) => Some(format!("there is a way: {path:?}")),
             Err(error) => (!error.message.contains(part)).then_some(error.message),
         },
         Way(versions) => {
-            let path = harness.look::<ResolvePath>(way).await.expect("a way");
+            let path = look::<ResolvePath>(&connected, way).await.expect("a way");
             let taken: Vec<String> = path
                 .hops
                 .iter()
@@ -469,7 +441,7 @@ async fn detection_failure(hazard: &Hazard, sight: &Detector) -> Option<String> 
                 .collect();
             (taken != *versions).then(|| taken.join(", "))
         }
-        Words(parts, visible) => match harness.time_to_report(parts, *visible).await {
+        Words(parts, visible) => match time_to_report(&connected, parts, *visible).await {
             Ok(after) => (after > SOON).then(|| format!("said only {} s later", after.as_secs())),
             Err(instead) => Some(instead),
         },

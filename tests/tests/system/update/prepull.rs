@@ -91,7 +91,7 @@ fn nodes_pull_what_they_need_ahead_of_each_window() {
         let settings = &patch_update(nights("04:00"))["terms"];
         let input =
             json!({"channel": "eus-4.22", "target": "4.22", "pause_days": 14, "terms": settings});
-        cluster.start(&input, &gates(), None, None).await.unwrap();
+        cluster.run(&input, &gates()).await;
         assert_eq!(
             notices(&cluster, "--prepull"),
             [1, 2].map(|hop| format!("--prepull before hop-{hop}: 5 of 5 nodes had the images"))
@@ -139,7 +139,7 @@ fn a_pull_that_fails_does_not_delay_the_hop() {
             let fault = json!({"kind": "pull-fails", "when": when, "degrades_pool": degrades_pool});
             let cluster = TestCluster::new("cluster-update", shape(), with_faults(&[fault]));
             let input = patch_update(nights("06:00"));
-            cluster.start(&input, &gates(), None, None).await.unwrap();
+            cluster.run(&input, &gates()).await;
             let lines = notices(&cluster, "--prepull");
             assert!(lines[0].contains(expected), "{lines:?}");
             let hop = times_of(&cluster, "request-update")[0];
@@ -162,7 +162,7 @@ fn nothing_is_pulled_right_before_a_window_and_the_plan_is_the_same() {
             .sleep(std::time::Duration::from_secs(18 * 3600 - 300))
             .await;
         assert_eq!(cluster.plan(&input).await.unwrap().digest, early.digest);
-        cluster.start(&input, &gates(), None, None).await.unwrap();
+        cluster.run(&input, &gates()).await;
         assert_eq!(pinned(&cluster, "windlass-master").len(), 0);
         assert_eq!(
             times_of(&cluster, "request-update")[0].to_datetime().hour(),

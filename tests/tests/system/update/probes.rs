@@ -11,11 +11,10 @@ use serde_json::json;
 use windlass_activities::update::health::{
     CommandProbe, HealthProbes, HttpProbe, ProbeHealth, PrometheusProbe,
 };
-use windlass_cluster::{Cluster, Connection};
-use windlass_engine::{
-    Activity as _, ActivityContext, Attempt, Clock, CommandId, FailureKind, RunId, Timestamp,
-};
-use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
+use windlass_cluster::Cluster;
+use windlass_engine::{Clock, FailureKind, Timestamp};
+use windlass_sim::ClusterShape;
+use windlass_tests::{Fixture, ServedCluster, attempt};
 
 const TOKEN: &str = "may-read-alerts";
 
@@ -32,99 +31,55 @@ impl Clock for InstantClock {
     }
 }
 
-/// A cluster on loopback with TLS and token-protected alerts.
-struct Harness {
-    folder: tempfile::TempDir,
-    server: SimServer,
-    cluster: Arc<Cluster>,
-    _sim: Sim,
+/// A cluster with token-protected alerts, and a connection to it.
+async fn start(alerts: serde_json::Value) -> (ServedCluster, Arc<Cluster>) {
+    let shape = ClusterShape {
+        alerts: serde_json::from_value(alerts).expect("a shape"),
+        ..ClusterShape::default()
+    };
+    let sim = Fixture::of(shape).beginning_now().sim();
+    sim.require_monitoring_token(TOKEN);
+    let served = ServedCluster::listening(sim).await;
+    let cluster = served.connect().await;
+    // As `oc whoami -t > token` writes it.
+    std::fs::write(served.path("token"), format!("{TOKEN}\n")).expect("a file can be written");
+    std::fs::write(served.path("wrong"), "stale").expect("a file can be written");
+    std::fs::write(
+        served.path("ca.pem"),
+        certificate(served.server.kubeconfig()),
+    )
+    .expect("a file can be written");
+    (served, cluster)
 }
 
-impl Harness {
-    async fn new(alerts: serde_json::Value) -> Self {
-        let folder = tempfile::tempdir().expect("a folder can be made");
-        let shape = ClusterShape {
-            alerts: serde_json::from_value(alerts).expect("a shape"),
-            ..ClusterShape::default()
-        };
-        let sim = Sim::start(
-            shape,
-            Scenario::default(),
-            SimClock::new(chrono::Utc::now(), 1.0),
-        )
-        .expect("the shape can be built");
-        sim.require_monitoring_token(TOKEN);
-        let server = sim
-            .serve(&folder.path().join("sim"), 0)
-            .await
-            .expect("loopback can be listened on");
-        let connection = Connection {
-            kubeconfig: Some(server.kubeconfig().to_owned()),
-            context: None,
-        };
-        let cluster = Arc::new(
-            Cluster::connect(&connection)
-                .await
-                .expect("the cluster is there"),
-        );
-        let harness = Self {
-            folder,
-            server,
-            cluster,
-            _sim: sim,
-        };
-        // As `oc whoami -t > token` writes it.
-        std::fs::write(harness.path("token"), format!("{TOKEN}\n")).expect("a file can be written");
-        std::fs::write(harness.path("wrong"), "stale").expect("a file can be written");
-        std::fs::write(
-            harness.path("ca.pem"),
-            certificate(harness.server.kubeconfig()),
-        )
-        .expect("a file can be written");
-        harness
-    }
+fn path_text(served: &ServedCluster, name: &str) -> String {
+    served.path(name).display().to_string()
+}
 
-    fn path(&self, name: &str) -> String {
-        self.folder.path().join(name).display().to_string()
+fn prometheus(served: &ServedCluster, token: Option<&str>, ca: Option<&str>) -> HealthProbes {
+    let probe = PrometheusProbe {
+        url: format!("https://{}/prometheus/", served.server.address()),
+        token_file: token.map(|name| path_text(served, name)),
+        ca_file: ca.map(|name| path_text(served, name)),
+        allow: vec!["TargetDown".to_owned()],
+    };
+    HealthProbes {
+        prometheus: Some(probe),
+        ..HealthProbes::default()
     }
+}
 
-    fn prometheus(&self, token: Option<&str>, ca: Option<&str>) -> HealthProbes {
-        let probe = PrometheusProbe {
-            url: format!("https://{}/prometheus/", self.server.address()),
-            token_file: token.map(|name| self.path(name)),
-            ca_file: ca.map(|name| self.path(name)),
-            allow: vec!["TargetDown".to_owned()],
-        };
-        HealthProbes {
-            prometheus: Some(probe),
-            ..HealthProbes::default()
-        }
-    }
-
-    /// Runs the probes. Returns the evidence, or the failure kind and reason.
-    async fn ask(&self, probes: HealthProbes) -> Result<String, (FailureKind, String)> {
-        probes.check().expect("usable probes");
-        let attempt = Attempt {
-            run: RunId::new(Timestamp::from_micros(0), [1; 10]),
-            command: CommandId(0),
-            number: 1,
-        };
-        let cx = ActivityContext::new(
-            self.cluster.clone(),
-            attempt,
-            Arc::new(InstantClock),
-            Arc::new(|_| {}),
-        );
-        let outcome = ProbeHealth {
-            probes,
-            label: "a test".to_owned(),
-        }
-        .run(cx)
-        .await;
-        outcome
-            .map(|well| well.evidence.join("; "))
-            .map_err(|error| (error.kind, error.message))
-    }
+/// Runs the probes. Returns the evidence, or the failure kind and reason.
+async fn ask(
+    cluster: &Arc<Cluster>,
+    probes: HealthProbes,
+) -> Result<String, (FailureKind, String)> {
+    probes.check().expect("usable probes");
+    let label = "a test".to_owned();
+    let outcome = attempt(cluster, InstantClock, ProbeHealth { probes, label }).await;
+    outcome
+        .map(|well| well.evidence.join("; "))
+        .map_err(|error| (error.kind, error.message))
 }
 
 /// The certificate in a kubeconfig, as a file.
@@ -142,21 +97,18 @@ fn certificate(kubeconfig: &Path) -> Vec<u8> {
 
 #[tokio::test]
 async fn alerts_are_queried_with_the_token_over_verified_tls() {
-    let harness = Harness::new(json!([
+    let (served, cluster) = start(json!([
         {"name": "TargetDown", "severity": "critical"},
         {"name": "Slow", "severity": "warning"},
     ]))
     .await;
-    let well = harness
-        .ask(harness.prometheus(Some("token"), Some("ca.pem")))
-        .await;
+    let well = ask(&cluster, prometheus(&served, Some("token"), Some("ca.pem"))).await;
     assert_eq!(
         well,
         Ok("alerts: no critical alert is firing except those allowed: TargetDown".to_owned())
     );
     let check = async |token: Option<&str>, ca: Option<&str>, expect: &str| {
-        let (kind, message) = harness
-            .ask(harness.prometheus(token, ca))
+        let (kind, message) = ask(&cluster, prometheus(&served, token, ca))
             .await
             .expect_err("a refusal");
         assert_eq!(kind, FailureKind::Transient, "{message}");
@@ -184,14 +136,14 @@ async fn alerts_are_queried_with_the_token_over_verified_tls() {
 
 #[tokio::test]
 async fn each_failing_probe_is_named() {
-    let harness = Harness::new(json!([{
+    let (served, cluster) = start(json!([{
         "name": "ShopDown",
         "severity": "critical",
         "namespace": "shop",
         "summary": "checkout is down",
     }]))
     .await;
-    let url = |path: &str| format!("https://{}{path}", harness.server.address());
+    let url = |path: &str| format!("https://{}{path}", served.server.address());
     // A rejection for a missing token still counts as a response.
     let http = |ca_file| HttpProbe {
         url: url("/readyz"),
@@ -201,11 +153,11 @@ async fn each_failing_probe_is_named() {
         ca_file,
     };
     let well = HealthProbes {
-        http: vec![http(Some(harness.path("ca.pem")))],
+        http: vec![http(Some(path_text(&served, "ca.pem")))],
         ..HealthProbes::default()
     };
     assert_eq!(
-        harness.ask(well).await,
+        ask(&cluster, well).await,
         Ok(format!("http {}: answered 401", url("/readyz")))
     );
     let http = vec![http(None)];
@@ -218,9 +170,9 @@ async fn each_failing_probe_is_named() {
     let probes = HealthProbes {
         http,
         commands,
-        ..harness.prometheus(Some("token"), Some("ca.pem"))
+        ..prometheus(&served, Some("token"), Some("ca.pem"))
     };
-    let (kind, message) = harness.ask(probes).await.expect_err("not well");
+    let (kind, message) = ask(&cluster, probes).await.expect_err("not well");
     assert_eq!(kind, FailureKind::Permanent);
     assert!(
         message.starts_with("alerts: ShopDown has been firing since "),

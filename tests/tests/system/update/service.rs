@@ -15,137 +15,85 @@ use tokio_rustls::TlsAcceptor;
 use windlass_activities::registry::RegistryAccess;
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_cluster::{Cluster, Connection};
-use windlass_engine::{
-    Activity as _, ActivityContext, ActivityError, Attempt, CommandId, RunId, SystemClock,
-};
+use windlass_engine::{ActivityError, SystemClock};
 use windlass_sim::shape::Extra;
-use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
+use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
+use windlass_tests::{Fixture, ServedCluster, attempt};
 
-/// A cluster on loopback, and a service that is not its API server.
-struct Harness {
-    sim: Sim,
-    cluster: Arc<Cluster>,
-    client: kube::Client,
-    server: SimServer,
-    folder: tempfile::TempDir,
+/// Connects with a `proxy-url` in the kubeconfig.
+async fn connect_through(served: &ServedCluster, port: u16) -> Arc<Cluster> {
+    let text =
+        std::fs::read_to_string(served.server.kubeconfig()).expect("the kubeconfig is there");
+    let text = text.replacen(
+        "server: ",
+        &format!("proxy-url: http://127.0.0.1:{port}\n    server: "),
+        1,
+    );
+    let kubeconfig = served.path("behind-a-proxy");
+    std::fs::write(&kubeconfig, text).expect("a file can be written");
+    let connection = Connection {
+        kubeconfig: Some(kubeconfig),
+        context: None,
+    };
+    Arc::new(
+        Cluster::connect(&connection)
+            .await
+            .expect("the proxy leads there"),
+    )
 }
 
-impl Harness {
-    async fn new(shape: ClusterShape) -> Self {
-        let folder = tempfile::tempdir().expect("a folder can be made");
-        let sim = Sim::start(
-            shape,
-            Scenario::calm(),
-            SimClock::new(chrono::Utc::now(), 1.0),
-        );
-        let sim = sim.expect("the shape can be built");
-        let server = sim
-            .serve(&folder.path().join("sim"), 0)
-            .await
-            .expect("loopback can be listened on");
-        let connection = Connection {
-            kubeconfig: Some(server.kubeconfig().to_owned()),
-            context: None,
-        };
-        let cluster = Cluster::connect(&connection)
-            .await
-            .expect("the cluster is there");
-        let kubeconfig = Kubeconfig::read_from(server.kubeconfig()).expect("a kubeconfig");
-        let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default())
-            .await
-            .expect("a kubeconfig");
-        let client = kube::Client::try_from(config).expect("a kubeconfig");
-        Self {
-            sim,
-            cluster: Arc::new(cluster),
-            client,
-            server,
-            folder,
-        }
-    }
+async fn resolve(cluster: &Arc<Cluster>) -> Result<UpdatePath, ActivityError> {
+    let channel = "eus-4.18".into();
+    let target = "4.18".parse().expect("a minor release");
+    let activity = ResolvePath {
+        channel,
+        target,
+        accept_risks: Vec::new(),
+        upstream: None,
+        graphs: Vec::new(),
+        images: Vec::new(),
+        registry: RegistryAccess::default(),
+    };
+    attempt(cluster, SystemClock, activity).await
+}
 
-    /// Connects with a `proxy-url` in the kubeconfig.
-    async fn connect_through(&mut self, port: u16) {
-        let text =
-            std::fs::read_to_string(self.server.kubeconfig()).expect("the kubeconfig is there");
-        let text = text.replacen(
-            "server: ",
-            &format!("proxy-url: http://127.0.0.1:{port}\n    server: "),
-            1,
-        );
-        let kubeconfig = self.folder.path().join("behind-a-proxy");
-        std::fs::write(&kubeconfig, text).expect("a file can be written");
-        let connection = Connection {
-            kubeconfig: Some(kubeconfig),
-            context: None,
-        };
-        self.cluster = Arc::new(
-            Cluster::connect(&connection)
-                .await
-                .expect("the proxy leads there"),
-        );
-    }
-
-    async fn resolve(&self) -> Result<UpdatePath, ActivityError> {
-        let attempt = Attempt {
-            run: RunId::from_bytes([7; 16]),
-            command: CommandId(0),
-            number: 1,
-        };
-        let cx = ActivityContext::new(
-            self.cluster.clone(),
-            attempt,
-            Arc::new(SystemClock),
-            Arc::new(|_| {}),
-        );
-        let channel = "eus-4.18".into();
-        let target = "4.18".parse().expect("a minor release");
-        ResolvePath {
-            channel,
-            target,
-            accept_risks: Vec::new(),
-            upstream: None,
-            graphs: Vec::new(),
-            images: Vec::new(),
-            registry: RegistryAccess::default(),
-        }
-        .run(cx)
+async fn send(served: &ServedCluster, method: &str, path: &str, media: &str, body: Value) {
+    let kubeconfig = Kubeconfig::read_from(served.server.kubeconfig()).expect("a kubeconfig");
+    let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default())
         .await
-    }
+        .expect("a kubeconfig");
+    let client = kube::Client::try_from(config).expect("a kubeconfig");
+    let request = http::Request::builder()
+        .method(method)
+        .uri(path)
+        .header("content-type", media);
+    let request = request
+        .body(body.to_string().into_bytes())
+        .expect("a request");
+    client
+        .request::<Value>(request)
+        .await
+        .expect("the cluster takes it");
+}
 
-    async fn send(&self, method: &str, path: &str, media: &str, body: Value) {
-        let request = http::Request::builder()
-            .method(method)
-            .uri(path)
-            .header("content-type", media);
-        let request = request
-            .body(body.to_string().into_bytes())
-            .expect("a request");
-        self.client
-            .request::<Value>(request)
-            .await
-            .expect("the cluster takes it");
-    }
+async fn ask_at(served: &ServedCluster, upstream: &str) {
+    let path = "/apis/config.openshift.io/v1/clusterversions/version";
+    send(
+        served,
+        "PATCH",
+        path,
+        "application/merge-patch+json",
+        json!({"spec": {"upstream": upstream}}),
+    )
+    .await;
+}
 
-    async fn ask_at(&self, upstream: &str) {
-        let path = "/apis/config.openshift.io/v1/clusterversions/version";
-        self.send(
-            "PATCH",
-            path,
-            "application/merge-patch+json",
-            json!({"spec": {"upstream": upstream}}),
-        )
-        .await;
-    }
-
-    /// Publishes the certificate of the cluster's ingress as its operator does.
-    async fn trust(&self, pem: &str) {
-        let at = "/api/v1/namespaces/openshift-config-managed/configmaps/default-ingress-cert?fieldManager=test&force=true";
-        let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "data": {"ca-bundle.crt": pem},
-            "metadata": {"name": "default-ingress-cert", "namespace": "openshift-config-managed"}});
-        self.send("PATCH", at, "application/apply-patch+yaml", map)
-            .await;
-    }
+/// Publishes the certificate of the cluster's ingress as its operator does.
+async fn trust(served: &ServedCluster, pem: &str) {
+    let at = "/api/v1/namespaces/openshift-config-managed/configmaps/default-ingress-cert?fieldManager=test&force=true";
+    let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "data": {"ca-bundle.crt": pem},
+        "metadata": {"name": "default-ingress-cert", "namespace": "openshift-config-managed"}});
+    send(served, "PATCH", at, "application/apply-patch+yaml", map).await;
 }
 
 async fn head(stream: &mut (impl AsyncRead + Unpin)) -> String {
@@ -231,13 +179,15 @@ async fn proxy(service: u16) -> u16 {
 /// upstream: `update-service-trust`
 #[tokio::test]
 async fn in_cluster_service_is_trusted_and_reached_through_the_proxy() {
-    let mut harness = Harness::new(ClusterShape::default()).await;
-    let (port, certificate) = service(harness.sim.update_document("eus-4.18")).await;
-    harness
-        .ask_at(&format!("https://me:secret@localhost:{port}/graph"))
-        .await;
-    let refused = harness
-        .resolve()
+    let served = Fixture::default().beginning_now().listening().await;
+    let cluster = served.connect().await;
+    let (port, certificate) = service(served.sim.update_document("eus-4.18")).await;
+    ask_at(
+        &served,
+        &format!("https://me:secret@localhost:{port}/graph"),
+    )
+    .await;
+    let refused = resolve(&cluster)
         .await
         .expect_err("the certificate is not trusted")
         .message;
@@ -252,9 +202,8 @@ async fn in_cluster_service_is_trusted_and_reached_through_the_proxy() {
         "{refused}"
     );
 
-    harness.trust(&certificate).await;
-    let path = harness
-        .resolve()
+    trust(&served, &certificate).await;
+    let path = resolve(&cluster)
         .await
         .expect("its certificate is the cluster's");
     assert_eq!(path.source, format!("https://localhost:{port}/graph"));
@@ -264,18 +213,17 @@ async fn in_cluster_service_is_trusted_and_reached_through_the_proxy() {
     );
 
     // Nothing listens on port 9 of loopback, but behind the kubeconfig's proxy the service does.
-    harness.ask_at("https://localhost:9/graph").await;
+    ask_at(&served, "https://localhost:9/graph").await;
     assert!(
-        harness
-            .resolve()
+        resolve(&cluster)
             .await
             .expect_err("nothing listens")
             .message
             .contains("refused")
     );
-    harness.connect_through(proxy(port).await).await;
+    let cluster = connect_through(&served, proxy(port).await).await;
     assert_eq!(
-        harness.resolve().await.expect("the proxy leads there").hops,
+        resolve(&cluster).await.expect("the proxy leads there").hops,
         path.hops
     );
 }
@@ -285,9 +233,13 @@ async fn in_cluster_service_is_trusted_and_reached_through_the_proxy() {
 /// upstream: `payload-architecture`
 #[tokio::test]
 async fn multi_arch_payload_is_identified_by_its_digest() {
-    let harness = Harness::new(ClusterShape::default().with(Extra::MultiArch)).await;
-    let offered = harness.sim.update_document("eus-4.18").to_string();
-    let path = harness.resolve().await.expect("the service answers");
+    let served = Fixture::of(ClusterShape::default().with(Extra::MultiArch))
+        .beginning_now()
+        .listening()
+        .await;
+    let cluster = served.connect().await;
+    let offered = served.sim.update_document("eus-4.18").to_string();
+    let path = resolve(&cluster).await.expect("the service answers");
     let pinned: Vec<String> = path
         .hops
         .into_iter()

@@ -19,10 +19,7 @@ async fn health_check_writes(nodes: &str) -> Vec<String> {
         "release-pool-worker",
     ]
     .map(str::to_owned);
-    cluster
-        .start(&input, &approvals, None, None)
-        .await
-        .expect("the worker runs");
+    cluster.run(&input, &approvals).await;
     assert_eq!(cluster.ending(), RunOutcome::Completed, "{nodes}");
     let broken: Vec<String> = before
         .check_update(&cluster.sim, &["4.17.11", "4.18.5"])

@@ -1,9 +1,7 @@
 //! Resolving an update's target and preparing its credentials, on simulated clusters.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use chrono::{TimeZone, Utc};
 use windlass_activities::registry::RegistryAccess;
 use windlass_activities::update::credentials::{
     AwaitCredentialsUpgradeable, CredentialsMode, ReadCredentials, SetUpgradeableTo,
@@ -12,68 +10,28 @@ use windlass_activities::update::release::{Minor, Release};
 use windlass_activities::update::target::{
     CheckDisconnected, CheckRisks, ResolveTarget, SetUpstream, UpdateTarget,
 };
-use windlass_cluster::{Cluster, Settings};
-use windlass_engine::{
-    Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, RunId, Timestamp,
-    TokioClock,
-};
+use windlass_engine::ActivityError;
+use windlass_sim::ClusterShape;
 use windlass_sim::shape::{CredentialsMode as Mode, CredentialsShape};
-use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
+use windlass_tests::{ConnectedCluster, Fixture};
 
-struct Harness {
-    /// Keeps the cluster alive.
-    _sim: Sim,
-    clock: Arc<dyn Clock>,
-    cluster: Arc<Cluster>,
+/// A cluster that has had ten minutes to settle.
+async fn settled(shape: ClusterShape) -> ConnectedCluster {
+    let connected = Fixture::of(shape).connected().await;
+    tokio::time::sleep(Duration::from_secs(600)).await;
+    connected
 }
 
-impl Harness {
-    async fn new(shape: ClusterShape) -> Self {
-        let epoch = Utc.with_ymd_and_hms(2026, 3, 2, 6, 0, 0).unwrap();
-        let sim = Sim::start(shape, Scenario::calm(), SimClock::new(epoch, 1.0)).unwrap();
-        let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from(epoch)));
-        let client = kube::Client::new(sim.service(), "default");
-        let cluster = Arc::new(
-            Cluster::from_client(client, Settings::simulated(clock.clone()))
-                .await
-                .unwrap(),
-        );
-        tokio::time::sleep(Duration::from_secs(600)).await;
-        Self {
-            _sim: sim,
-            clock,
-            cluster,
-        }
-    }
-
-    async fn run<A: Activity<World = Cluster>>(
-        &self,
-        activity: A,
-    ) -> Result<A::Output, ActivityError> {
-        let attempt = Attempt {
-            run: RunId::from_bytes([7; 16]),
-            command: CommandId(0),
-            number: 1,
-        };
-        activity
-            .run(ActivityContext::new(
-                self.cluster.clone(),
-                attempt,
-                self.clock.clone(),
-                Arc::new(|_| {}),
-            ))
-            .await
-    }
-
-    async fn resolve(
-        &self,
-        channel: &str,
-        wanted: &str,
-        accept: &[&str],
-    ) -> Result<UpdateTarget, ActivityError> {
-        let accept_risks = accept.iter().map(|&name| name.to_owned()).collect();
-        let channel = Some(channel.into());
-        self.run(ResolveTarget {
+async fn resolve(
+    connected: &ConnectedCluster,
+    channel: &str,
+    wanted: &str,
+    accept: &[&str],
+) -> Result<UpdateTarget, ActivityError> {
+    let accept_risks = accept.iter().map(|&name| name.to_owned()).collect();
+    let channel = Some(channel.into());
+    connected
+        .run(ResolveTarget {
             channel,
             wanted: wanted.parse().unwrap(),
             accept_risks,
@@ -82,7 +40,6 @@ impl Harness {
             registry: RegistryAccess::default(),
         })
         .await
-    }
 }
 
 fn paused(scenario: impl Future<Output = ()>) {
@@ -97,8 +54,10 @@ fn paused(scenario: impl Future<Output = ()>) {
 #[test]
 fn every_target_form_resolves_to_one_release_or_an_error() {
     paused(async {
-        let harness = Harness::new(ClusterShape::default()).await;
-        let newest = harness.resolve("eus-4.18", "newest", &[]).await.unwrap();
+        let connected = settled(ClusterShape::default()).await;
+        let newest = resolve(&connected, "eus-4.18", "newest", &[])
+            .await
+            .unwrap();
         assert_eq!(
             (
                 Minor::of(&newest.release.version).to_string(),
@@ -110,25 +69,30 @@ fn every_target_form_resolves_to_one_release_or_an_error() {
             newest.release.version > newest.from.version
                 && newest.release.image.contains("@sha256:")
         );
-        let same_minor = harness.resolve("stable-4.16", "newest", &[]).await.unwrap();
+        let same_minor = resolve(&connected, "stable-4.16", "newest", &[])
+            .await
+            .unwrap();
         assert_eq!(
             Minor::of(&same_minor.release.version),
             Minor::of(&newest.from.version)
         );
-        let again = harness
-            .resolve("eus-4.18", &newest.release.version.to_string(), &[])
-            .await
-            .unwrap();
+        let again = resolve(
+            &connected,
+            "eus-4.18",
+            &newest.release.version.to_string(),
+            &[],
+        )
+        .await
+        .unwrap();
         assert_eq!(again.release, newest.release);
         let digest = format!("mirror.example.com/ocp@{}", newest.release.digest());
-        let mirrored = harness.resolve("eus-4.18", &digest, &[]).await.unwrap();
+        let mirrored = resolve(&connected, "eus-4.18", &digest, &[]).await.unwrap();
         assert_eq!(
             (&mirrored.release.version, &mirrored.release.image),
             (&newest.release.version, &digest)
         );
         let refused = async |wanted: &str, accept: &[&str]| {
-            harness
-                .resolve("eus-4.18", wanted, accept)
+            resolve(&connected, "eus-4.18", wanted, accept)
                 .await
                 .unwrap_err()
                 .code
@@ -139,10 +103,14 @@ fn every_target_form_resolves_to_one_release_or_an_error() {
         assert_eq!(refused("newest", &["NoSuchRisk"]).await, "unknown-risk");
         // One of the next minor's releases has an unevaluated risk.
         assert_eq!(refused("4.17.10", &[]).await, "risk-not-accepted");
-        let risky = harness
-            .resolve("eus-4.18", "4.17.10", &["MonitoringConfigReset"])
-            .await
-            .unwrap();
+        let risky = resolve(
+            &connected,
+            "eus-4.18",
+            "4.17.10",
+            &["MonitoringConfigReset"],
+        )
+        .await
+        .unwrap();
         assert!(
             risky.risks.iter().all(|risk| risk.accepted),
             "{:?}",
@@ -154,13 +122,15 @@ fn every_target_form_resolves_to_one_release_or_an_error() {
 #[test]
 fn risks_are_rechecked_and_a_withdrawn_edge_stops_the_request() {
     paused(async {
-        let harness = Harness::new(ClusterShape {
+        let connected = settled(ClusterShape {
             channel: "eus-4.18".into(),
             ..ClusterShape::default()
         })
         .await;
-        let target = harness.resolve("eus-4.18", "newest", &[]).await.unwrap();
-        harness
+        let target = resolve(&connected, "eus-4.18", "newest", &[])
+            .await
+            .unwrap();
+        connected
             .run(CheckRisks {
                 release: target.release.clone(),
                 accepted: Vec::new(),
@@ -171,7 +141,7 @@ fn risks_are_rechecked_and_a_withdrawn_edge_stops_the_request() {
             version: "4.17.99".parse().unwrap(),
             image: format!("r@sha256:{}", "0".repeat(64)),
         };
-        let error = harness
+        let error = connected
             .run(CheckRisks {
                 release: gone,
                 accepted: Vec::new(),
@@ -185,9 +155,9 @@ fn risks_are_rechecked_and_a_withdrawn_edge_stops_the_request() {
 #[test]
 fn update_server_override_is_reverted_unless_changed_externally() {
     paused(async {
-        let harness = Harness::new(ClusterShape::default()).await;
+        let connected = settled(ClusterShape::default()).await;
         let ours = Some("https://osus.example.com/api/upgrades_info/v1/graph".to_owned());
-        let seen = harness
+        let seen = connected
             .run(SetUpstream {
                 url: ours.clone(),
                 seen: None,
@@ -196,14 +166,14 @@ fn update_server_override_is_reverted_unless_changed_externally() {
             .unwrap()
             .before;
         assert_eq!(seen, None);
-        harness
+        connected
             .run(SetUpstream {
                 url: ours.clone(),
                 seen: None,
             })
             .await
             .unwrap();
-        let error = harness
+        let error = connected
             .run(SetUpstream {
                 url: None,
                 seen: Some("https://else.example.com/".to_owned()),
@@ -211,7 +181,7 @@ fn update_server_override_is_reverted_unless_changed_externally() {
             .await
             .unwrap_err();
         assert_eq!(error.code, "upstream-changed");
-        harness
+        connected
             .run(SetUpstream {
                 url: None,
                 seen: ours,
@@ -224,14 +194,14 @@ fn update_server_override_is_reverted_unless_changed_externally() {
 #[test]
 fn the_check_of_earlier_builds_names_what_is_missing() {
     paused(async {
-        let harness = Harness::new(ClusterShape {
+        let connected = settled(ClusterShape {
             disconnected: true,
             ..ClusterShape::default()
         })
         .await;
         let repository = "quay.io/openshift-release-dev/ocp-release";
         let release = Release::unnamed(format!("{repository}@sha256:{}", "ab".repeat(32)));
-        let found = harness.run(CheckDisconnected { release }).await.unwrap();
+        let found = connected.run(CheckDisconnected { release }).await.unwrap();
         let [rule, signature] = &found.findings[..] else {
             panic!("{found:?}");
         };
@@ -251,12 +221,12 @@ fn manual_credentials_permit_the_next_minor_once_annotated() {
             root_secret: false,
             ..CredentialsShape::default()
         };
-        let harness = Harness::new(ClusterShape {
+        let connected = settled(ClusterShape {
             credentials,
             ..ClusterShape::default()
         })
         .await;
-        let before = harness.run(ReadCredentials {}).await.unwrap();
+        let before = connected.run(ReadCredentials {}).await.unwrap();
         assert_eq!(
             (before.mode, before.platform.as_str()),
             (CredentialsMode::Manual, "AWS")
@@ -268,14 +238,13 @@ fn manual_credentials_permit_the_next_minor_once_annotated() {
                 .is_some_and(|why| why.starts_with("MissingUpgradeableAnnotation")),
             "{before:?}"
         );
-        let release = harness
-            .resolve("eus-4.18", "newest", &[])
+        let release = resolve(&connected, "eus-4.18", "newest", &[])
             .await
             .unwrap()
             .release;
         assert!(before.needs_preparation(&release));
         assert_eq!(
-            harness
+            connected
                 .run(SetUpgradeableTo {
                     to: "4.17".to_owned()
                 })
@@ -284,14 +253,14 @@ fn manual_credentials_permit_the_next_minor_once_annotated() {
                 .code,
             "bad-version"
         );
-        harness
+        connected
             .run(SetUpgradeableTo {
                 to: release.version.to_string(),
             })
             .await
             .unwrap();
-        harness.run(AwaitCredentialsUpgradeable {}).await.unwrap();
-        let after = harness.run(ReadCredentials {}).await.unwrap();
+        connected.run(AwaitCredentialsUpgradeable {}).await.unwrap();
+        let after = connected.run(ReadCredentials {}).await.unwrap();
         assert!(
             !after.needs_preparation(&release) && after.objection.is_none(),
             "{after:?}"

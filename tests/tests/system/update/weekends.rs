@@ -172,12 +172,9 @@ fn completes_within_four_windows() {
     on_paused_time(async {
         let cluster = test_cluster();
         let baseline = ClusterBaseline::of(&cluster.sim);
-        cluster
-            .start(&input(), &approvals(), None, None)
-            .await
-            .expect("the worker runs");
+        cluster.run(&input(), &approvals()).await;
         drive_to_end(&cluster).await;
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         let started: Vec<(String, String)> = weekends(&cluster.history());
         // Clocks go forward in the night of 28 March: its window has seven hours, and the worker
         // pool needs more.
@@ -206,10 +203,7 @@ fn completes_within_four_windows() {
 fn kills_at_every_journal_boundary_produce_the_same_writes() {
     let calm = on_paused_time(async {
         let cluster = test_cluster();
-        cluster
-            .start(&input(), &approvals(), None, None)
-            .await
-            .expect("the worker runs");
+        cluster.run(&input(), &approvals()).await;
         drive_to_end(&cluster).await;
         cluster.effects()
     });

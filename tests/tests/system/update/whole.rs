@@ -14,7 +14,7 @@ use windlass_judge::judge;
 use windlass_sim::check::{approved_once, operators_sound};
 use windlass_sim::shape::OlmOperator::{Anchor, Cargo, Crane, Dredger, Ferry};
 use windlass_sim::store::resources::SUBSCRIPTIONS;
-use windlass_sim::{AuditRecord, ClusterShape, Scenario, Sim, SimClock};
+use windlass_sim::{AuditRecord, ClusterShape, Sim, SimClock};
 use windlass_tests::ledger::ledger_of;
 use windlass_tests::{CliHarness, Hooks, Proof, TIMEOUT, TestCluster, proofs};
 
@@ -115,9 +115,7 @@ async fn a_run_whose_operators_would_go_elsewhere_than_planned_changes_nothing()
     let mut proof = proof();
     let planned = "anchor-system/anchor-operator: channel stable, 1.0.x";
     proof.input["terms"]["planned"] = json!({"operators at 4.17": planned});
-    let cluster = TestCluster::new(proof.workflow, proof.shape, Scenario::default());
-    let started = cluster.start(&proof.input, &proof.approvals, None, None);
-    started.await.unwrap();
+    let cluster = proof.run().await;
     let ending = format!("{:?}", cluster.ending());
     assert!(
         ending.contains(&format!("the plan has [{planned}]")),

@@ -5,8 +5,7 @@ use std::process::Stdio;
 
 use tokio::process::Command;
 use windlass_sim::vsphere::{PASSWORD, SECRET, TEMPLATE, USER};
-use windlass_sim::{Scenario, Sim, SimClock};
-use windlass_tests::{TIMEOUT, serve, windlass};
+use windlass_tests::{Fixture, TIMEOUT, serve, windlass};
 
 fn contents(path: &Path) -> String {
     let Ok(entries) = std::fs::read_dir(path) else {
@@ -20,8 +19,10 @@ fn contents(path: &Path) -> String {
 async fn the_login_goes_over_verified_tls_and_appears_nowhere() {
     let scratch = tempfile::tempdir().unwrap();
     let at = |name: &str| scratch.path().join(name);
-    let clock = SimClock::new(chrono::Utc::now(), 200.0);
-    let sim = Sim::start(super::shape(), Scenario::calm(), clock).unwrap();
+    let sim = Fixture::of(super::shape())
+        .beginning_now()
+        .speed(200.0)
+        .sim();
     let _api = serve(&sim, &at("sim")).await;
     let vcenter = sim.vsphere().unwrap();
     let served = vcenter.serve().await.unwrap();

@@ -47,7 +47,7 @@ fn is_cordoned(cluster: &TestCluster, node: &str) -> bool {
 }
 
 fn assert_at(cluster: &TestCluster, gate: &str, words: &str) {
-    assert_eq!(cluster.ending(), RunOutcome::AtGates(vec![gate.to_owned()]));
+    cluster.assert_at_gate(gate);
     let text = cluster.gate_text(gate);
     assert!(text.contains(words), "{text}");
 }
@@ -238,7 +238,7 @@ async fn a_failed_upgrade_is_asked_about_with_everything_back_in_service() {
         assert_eq!(state_of(&cluster, old), (15, old != TEMPLATE));
         assert_eq!(before.check_reverted(&cluster.sim), []);
         cluster.approve(&open[0]).await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         assert_eq!(state_of(&cluster, old).0, 19);
     }
 }
@@ -253,7 +253,7 @@ async fn a_restart_of_the_vcenter_repeats_nothing() {
     };
     let input = input();
     tokio::join!(start(&cluster, &input), restart);
-    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    cluster.assert_completed();
     assert_upgraded(&cluster);
     for method in ["ShutdownGuest", "UpgradeVM_Task", "PowerOnVM_Task"] {
         assert_eq!(called(&cluster, method), ["worker-0"], "{method}");
@@ -334,7 +334,7 @@ async fn only_a_person_pulls_the_plug() {
             assert!(is_cordoned(&cluster, "worker-0"));
             assert!(!paused_checks(cluster.sim.store()).is_empty());
         } else {
-            assert_eq!(cluster.ending(), RunOutcome::Completed);
+            cluster.assert_completed();
             assert_upgraded(&cluster);
         }
     }

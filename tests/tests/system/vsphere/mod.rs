@@ -14,7 +14,7 @@ use windlass_engine::RunEnd;
 use windlass_sim::check::{ClusterBaseline, budgets_kept};
 use windlass_sim::vsphere::{Power, SERVER, TEMPLATE, Vcenter};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, assert_rule, proofs};
+use windlass_tests::{Hooks, Proof, TestCluster, assert_rule, proofs};
 use windlass_workflows::VSPHERE_HARDWARE;
 
 const FIRST: &str = "master-0";
@@ -62,8 +62,7 @@ fn leave_old(cluster: &TestCluster, old: &[&str]) {
 
 async fn start(cluster: &TestCluster, input: &Value) {
     let gates = gates();
-    let started = cluster.start(input, &gates, None, None);
-    started.await.expect("the worker runs");
+    cluster.run(input, &gates).await;
 }
 
 /// The machines that got a call, in order.
@@ -158,8 +157,8 @@ async fn the_control_plane_goes_first_and_a_second_run_finds_nothing() {
 
     let writes = cluster.effects().len();
     let cluster = cluster.next_run(VSPHERE_HARDWARE);
-    cluster.start(&input(), &[], None, None).await.unwrap();
-    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    cluster.run(&input(), &[]).await;
+    cluster.assert_completed();
     assert_eq!(cluster.effects().len(), writes);
 }
 

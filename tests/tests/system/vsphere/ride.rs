@@ -6,7 +6,7 @@ use windlass_engine::control::Action;
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::vsphere::{SERVER, TEMPLATE, UpgradePolicy};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{RunOutcome, TestCluster};
+use windlass_tests::TestCluster;
 use windlass_workflows::CLUSTER_UPDATE;
 
 use super::{called, goal, report, shape, state_of, until, vcenter};
@@ -22,8 +22,7 @@ fn input() -> Value {
 async fn start(cluster: &TestCluster) {
     let input = input();
     let gates = ["release-pool-worker".to_owned()];
-    let started = cluster.start(&input, &gates, None, None);
-    started.await.expect("the worker runs");
+    cluster.run(&input, &gates).await;
 }
 
 fn scheduled(cluster: &TestCluster) -> Vec<String> {
@@ -93,7 +92,7 @@ async fn a_cancellation_resets_our_schedules_and_no_others() {
         sent.await.unwrap().unwrap();
     };
     tokio::join!(start(&cluster), person);
-    assert!(matches!(cluster.ending(), RunOutcome::Failed(_)));
+    cluster.assert_failed();
     assert_eq!(scheduled(&cluster), ["master-2"]);
     assert_eq!(called(&cluster, "ReconfigVM_Task").len(), 4);
 }
@@ -101,7 +100,7 @@ async fn a_cancellation_resets_our_schedules_and_no_others() {
 #[tokio::test(start_paused = true)]
 async fn a_vcenter_that_is_away_does_not_hold_the_update_up() {
     let cluster = update(shape());
-    cluster.start(&input(), &[], None, None).await.unwrap();
+    cluster.run(&input(), &[]).await;
     assert_eq!(scheduled(&cluster), [""; 0], "nothing before the gate");
     let gate = cluster.gate_text("release-pool-worker");
     assert!(gate.contains("hardware version 19"), "{gate}");

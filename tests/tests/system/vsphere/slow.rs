@@ -3,7 +3,7 @@
 use windlass_activities::card::minutes;
 use windlass_engine::control::Action;
 use windlass_sim::check::ClusterBaseline;
-use windlass_tests::{RunOutcome, TestCluster};
+use windlass_tests::TestCluster;
 
 use super::hazards::{send, shutdown};
 use super::{assert_upgraded, input, only, start, state_of, vcenter};
@@ -39,7 +39,7 @@ async fn a_run_that_ends_waits_for_it_and_powers_it_on() {
         let cluster = slow();
         let before = ClusterBaseline::of(&cluster.sim);
         stop_after(&cluster, send(&cluster, action)).await;
-        assert!(matches!(cluster.ending(), RunOutcome::Failed(_)));
+        cluster.assert_failed();
         assert_eq!(state_of(&cluster, NODE), (15, true));
         assert_eq!(before.check_reverted(&cluster.sim), []);
     }
@@ -54,7 +54,7 @@ async fn a_paused_run_powers_it_on_and_asks_before_it_stops_it_again() {
     send(&cluster, Action::Unpause).await;
     cluster.resume(None).await.unwrap();
     cluster.approve("retry-node-worker-0").await.unwrap();
-    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    cluster.assert_completed();
     assert_eq!(state_of(&cluster, NODE), (19, true));
 }
 
@@ -63,6 +63,6 @@ async fn a_paused_run_powers_it_on_and_asks_before_it_stops_it_again() {
 async fn the_watch_outlasts_a_vcenter_that_is_away() {
     let cluster = slow();
     stop_after(&cluster, async { vcenter(&cluster).be_unavailable(4 * 60) }).await;
-    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    cluster.assert_completed();
     assert_upgraded(&cluster);
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use windlass_activities::hosted::pools::HELD_UNTIL;
 use windlass_engine::control::Action;
-use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before};
 use windlass_sim::hosted::{Hosted, HostedShape};
 use windlass_sim::store::{Preconditions, ResourceType};
 use windlass_sim::{ClusterShape, Scenario, Sim, hazards};
@@ -48,10 +47,7 @@ pub fn gates(names: &[&str]) -> Vec<String> {
 }
 
 pub async fn run(cluster: &TestCluster, input: &Value, approved: &[&str]) {
-    cluster
-        .start(input, &gates(approved), None, None)
-        .await
-        .unwrap();
+    cluster.run(input, &gates(approved)).await;
 }
 
 pub async fn reject(cluster: &TestCluster, gate: &str) {
@@ -83,13 +79,7 @@ pub fn assert_completed(cluster: &TestCluster) {
 
 #[track_caller]
 pub fn assert_at_gate(cluster: &TestCluster, gate: &str) -> String {
-    let ending = cluster.ending();
-    assert_eq!(
-        ending,
-        RunOutcome::AtGates(gates(&[gate])),
-        "{}",
-        cluster.last_failure()
-    );
+    cluster.assert_at_gate(gate);
     cluster.gate_text(gate)
 }
 
@@ -222,17 +212,4 @@ pub fn repeatable(effect: &str) -> Option<String> {
     let first = parts.next().unwrap().to_owned();
     let rest = parts.map(|part| part.split_once('"').unwrap().1);
     (!effect.contains("/exec")).then(|| rest.fold(first, |all, part| all + part))
-}
-
-/// Fails every attempt of one activity permanently.
-pub struct FailActivity(pub &'static str);
-
-impl AttemptHook for FailActivity {
-    fn before(&self, info: &AttemptInfo) -> Before {
-        if info.activity == self.0 {
-            Before::Fail(ActivityError::permanent("injected", "an injected failure"))
-        } else {
-            Before::Proceed
-        }
-    }
 }

@@ -11,8 +11,8 @@ use tokio::process::Command;
 use windlass_engine::journal::{JournalReader, verify};
 use windlass_engine::{Event, Record};
 use windlass_sim::hosted::etcd::EtcdState;
-use windlass_sim::{Rng, Scenario, Sim, SimClock};
-use windlass_tests::{TIMEOUT, kill_after, seeds, serve, windlass};
+use windlass_sim::{Rng, Sim};
+use windlass_tests::{Fixture, TIMEOUT, kill_after, seeds, serve, windlass};
 
 use super::support::{
     MEMBERS, assert_everywhere, assert_healthy, changes_left, etcd, run_directories, shape,
@@ -78,12 +78,10 @@ async fn trial(seed: u64) -> Result<()> {
     let mut rng = Rng::new(seed);
     let scratch = tempfile::tempdir()?;
     let dir = scratch.path();
-    let clock = SimClock::new(chrono::Utc::now(), SPEED);
-    let sim = Sim::start(
-        shape(unattended(EtcdState::Healthy)),
-        Scenario::default(),
-        clock,
-    )?;
+    let sim = Fixture::of(shape(unattended(EtcdState::Healthy)))
+        .beginning_now()
+        .speed(SPEED)
+        .sim();
     let _server = serve(&sim, &dir.join("sim")).await;
     etcd(&sim).put("order", "paid")?;
     let snapshot = snapshot_file(&sim);

@@ -6,7 +6,7 @@ use windlass_tests::TestCluster;
 
 use super::support::{
     BACKUP, MEMBERS, REPLACE, REPLACE_GATES, RESTORE, RESTORE_GATES, assert_healthy,
-    assert_reverted, assert_says, blockers, cluster, etcd, failure, pass, paused_until, question,
+    assert_reverted, assert_says, blockers, cluster, etcd, pass, paused_until, question,
     replace_input, restore_input, result, shape, snapshot_file, snapshot_input, start, unattended,
 };
 
@@ -119,7 +119,7 @@ async fn f100_an_expired_url_is_named_and_a_file_gets_etcd_started() {
     assert_no_member_is_replaceable(100, &["restoreSnapshotURL", "may have expired"]).await;
     let refused = staged(RESTORE, 100);
     start(&refused, &restore_input(None), &RESTORE_GATES).await;
-    assert_says(&failure(&refused), &["may have expired", "--from"]);
+    assert_says(&refused.assert_failed(), &["may have expired", "--from"]);
     assert_eq!(refused.effects(), [""; 0]);
 
     let file = snapshot_file(&cluster(BACKUP, EtcdShape::default()).sim);

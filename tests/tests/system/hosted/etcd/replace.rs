@@ -10,8 +10,8 @@ use windlass_tests::TestCluster;
 use super::super::roles::assert_within_roles;
 use super::support::{
     MEMBERS, REPLACE, REPLACE_GATES, assert_everywhere, assert_healthy, assert_reverted,
-    assert_says, blockers, claim_uid, cluster, etcd, failure, paused_until, question, reject,
-    replace_input, result, shape, start, start_with, unattended,
+    assert_says, blockers, claim_uid, cluster, etcd, paused_until, question, reject, replace_input,
+    result, shape, start, start_with, unattended,
 };
 
 #[tokio::test(start_paused = true)]
@@ -90,7 +90,7 @@ async fn the_wrong_member_and_a_single_replica_are_refused() {
     let broken = cluster(REPLACE, unattended(EtcdState::MemberBroken));
     start(&broken, &replace_input("etcd-1"), &["delete-member-etcd-1"]).await;
     assert_says(
-        &failure(&broken),
+        &broken.assert_failed(),
         &["etcd-2 does not answer", "--member etcd-2"],
     );
     assert_eq!(broken.effects(), [""; 0]);

@@ -11,14 +11,14 @@ use windlass_sim::store::resources::{
     DEPLOYMENTS, HOSTEDCLUSTERS, JOBS, PERSISTENTVOLUMECLAIMS, STATEFULSETS,
 };
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::TestCluster;
+use windlass_tests::{TestCluster, on_activity};
 
 use super::super::roles::assert_within_roles;
 use super::support::{
     BACKUP, MEMBERS, PLANE, RESTORE, RESTORE_GATES, assert_everywhere, assert_healthy,
-    assert_reverted, assert_says, blockers, changes_left, cluster, etcd, failure, names,
-    on_activity, pass, paused_until, question, reject, restore_input, result, run_directories,
-    shape, snapshot_file, snapshot_input, start, start_with, unattended,
+    assert_reverted, assert_says, blockers, changes_left, cluster, etcd, names, pass, paused_until,
+    question, reject, restore_input, result, run_directories, shape, snapshot_file, snapshot_input,
+    start, start_with, unattended,
 };
 
 fn healthy() -> TestCluster {
@@ -159,7 +159,7 @@ async fn a_rejection_or_cancellation_at_the_last_gate_brings_the_old_data_back()
             cluster.send(action).unwrap().unwrap();
         }
         cluster.resume(None).await.unwrap();
-        failure(&cluster);
+        cluster.assert_failed();
         assert_reverted(&cluster);
         pass(&cluster, 300).await;
         assert_healthy(&cluster.sim);
@@ -185,7 +185,10 @@ async fn restored_data_stays_once_an_api_server_was_started_by_hand() {
         .unwrap();
     etcd(&cluster.sim).put("newest", "3").unwrap();
     reject(&cluster, "resume-writers").await;
-    assert_says(&failure(&cluster), &["that data stays", "/var/lib/data."]);
+    assert_says(
+        &cluster.assert_failed(),
+        &["that data stays", "/var/lib/data."],
+    );
     assert_everywhere(&cluster.sim, "newest", Some("3"));
     assert_reverted(&cluster);
 }
@@ -201,7 +204,7 @@ async fn etcd_stays_stopped_if_the_old_data_cannot_be_put_back() {
     cluster.resume(Some(hook)).await.unwrap();
     reject(&cluster, "retry-revert-etcd-2").await;
     assert_says(
-        &failure(&cluster),
+        &cluster.assert_failed(),
         &["could not be undone", "windlass leftovers"],
     );
     let left = changes_left(&cluster.sim);
@@ -240,7 +243,7 @@ async fn a_file_that_changes_after_the_approval_is_not_restored() {
     etcd(&cluster.sim).put("other", "content").unwrap();
     std::fs::write(&file, etcd(&cluster.sim).snapshot().unwrap()).unwrap();
     cluster.approve("restore-etcd").await.unwrap();
-    assert_says(&failure(&cluster), &["SHA-256", "plan again"]);
+    assert_says(&cluster.assert_failed(), &["SHA-256", "plan again"]);
     assert_eq!(cluster.effects(), [""; 0]);
 }
 

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
-use windlass_engine::{AttemptHook, AttemptInfo, Before, RunEnd};
+use windlass_engine::{Before, RunEnd};
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::hosted::etcd::{EtcdRecovery, EtcdShape, EtcdState, HostedEtcd};
 use windlass_sim::store::resources::{
     DEPLOYMENTS, HOSTEDCLUSTERS, PERSISTENTVOLUMECLAIMS, PODS, STATEFULSETS,
 };
 use windlass_sim::{ClusterShape, Scenario, Sim};
-use windlass_tests::{RunOutcome, TestCluster};
+use windlass_tests::{TestCluster, on_activity};
 
 pub(super) const BACKUP: &str = "hosted-backup";
 pub(super) const REPLACE: &str = "hosted-etcd-replace";
@@ -66,10 +66,7 @@ pub(super) fn names(gates: &[&str]) -> Vec<String> {
 }
 
 pub(super) async fn start(cluster: &TestCluster, input: &Value, gates: &[&str]) {
-    cluster
-        .start(input, &names(gates), None, None)
-        .await
-        .unwrap();
+    cluster.run(input, &names(gates)).await;
 }
 
 pub(super) async fn reject(cluster: &TestCluster, gate: &str) {
@@ -95,20 +92,10 @@ pub(super) fn result(cluster: &TestCluster) -> Value {
     result.to().unwrap()
 }
 
-/// The error of a run that must have failed.
-#[track_caller]
-pub(super) fn failure(cluster: &TestCluster) -> String {
-    let RunOutcome::Failed(error) = cluster.ending() else {
-        panic!("{:?}: {}", cluster.ending(), cluster.last_failure());
-    };
-    error
-}
-
 /// The text of the one open gate.
 #[track_caller]
 pub(super) fn question(cluster: &TestCluster, gate: &str) -> String {
-    let expected = RunOutcome::AtGates(names(&[gate]));
-    assert_eq!(cluster.ending(), expected, "{}", cluster.last_failure());
+    cluster.assert_at_gate(gate);
     cluster.gate_text(gate)
 }
 
@@ -208,25 +195,6 @@ pub(super) fn snapshot_file(sim: &Sim) -> tempfile::NamedTempFile {
     file
 }
 
-struct OnActivity<F>(&'static str, F);
-
-impl<F: Fn() -> Before + Send + Sync + 'static> AttemptHook for OnActivity<F> {
-    fn before(&self, info: &AttemptInfo) -> Before {
-        if info.activity == self.0 {
-            self.1()
-        } else {
-            Before::Proceed
-        }
-    }
-}
-
-pub(super) fn on_activity(
-    activity: &'static str,
-    action: impl Fn() -> Before + Send + Sync + 'static,
-) -> Arc<dyn AttemptHook> {
-    Arc::new(OnActivity(activity, action))
-}
-
 /// Starts a run, and calls `action` before each attempt of one activity.
 pub(super) async fn start_with(
     cluster: &TestCluster,
@@ -236,8 +204,5 @@ pub(super) async fn start_with(
     action: impl Fn() -> Before + Send + Sync + 'static,
 ) {
     let hook = on_activity(activity, action);
-    cluster
-        .start(input, &names(gates), None, Some(hook))
-        .await
-        .unwrap();
+    cluster.run_with(input, &names(gates), hook).await;
 }

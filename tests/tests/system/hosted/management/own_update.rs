@@ -7,7 +7,7 @@ use windlass_sim::check::{ClusterBaseline, requested_targets};
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::hosted::etcd::EtcdRecovery;
 use windlass_sim::{ClusterShape, Scenario, hazards};
-use windlass_tests::{RunOutcome, TestCluster};
+use windlass_tests::TestCluster;
 
 fn patch_update() -> Value {
     json!({"wanted": "newest", "pause_days": 14})
@@ -38,11 +38,8 @@ async fn a_healthy_management_cluster_is_updated() {
     let baseline = ClusterBaseline::of(&cluster.sim);
     let plan = cluster.plan(&patch_update()).await.unwrap();
     assert_eq!(plan.blockers, [""; 0]);
-    cluster
-        .start(&patch_update(), &plan.gates(), None, None)
-        .await
-        .unwrap();
-    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    cluster.run(&patch_update(), &plan.gates()).await;
+    cluster.assert_completed();
     let violations = baseline.check_reverted(&cluster.sim);
     assert!(violations.is_empty(), "{violations:?}");
 }

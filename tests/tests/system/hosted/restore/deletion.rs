@@ -1,16 +1,13 @@
 //! What can hold up the operator's deletion of a hosted cluster.
 
-use std::sync::Arc;
-
 use futures::FutureExt as _;
 use serde_json::json;
-use windlass_tests::{Hooks, Proof, TestCluster, proofs};
+use windlass_tests::{Hooks, Proof, TestCluster, failing, proofs};
 
 use super::{WORKFLOW, assert_restored, back_up, input, with_nightly};
 use crate::hosted::backup::fixture::{
-    FailActivity, assert_at_gate, assert_failed, assert_says, blockers, edit, gates, hosted,
-    hosted_shape, names, only, pass_minutes, paused, pending, reject, repeatable, run, stage,
-    with_hazard, writes,
+    assert_at_gate, assert_failed, assert_says, blockers, edit, gates, hosted, hosted_shape, names,
+    only, pass_minutes, paused, pending, reject, repeatable, run, stage, with_hazard, writes,
 };
 use crate::hosted::roles::{assert_within_roles, bind_narrow_role};
 
@@ -79,12 +76,9 @@ async fn a_paused_cluster_is_restored_and_its_pending_update_never_starts() {
 async fn a_second_run_finishes_a_deletion_that_hangs_on_a_pause() {
     let cluster = paused_with_update_pending("web").await;
     let input = input("web", "manual");
-    let hook = Arc::new(FailActivity("lift-deletion-pauses"));
+    let hook = failing("lift-deletion-pauses");
     let approved = gates(&["destroy-web"]);
-    cluster
-        .start(&input, &approved, None, Some(hook))
-        .await
-        .unwrap();
+    cluster.run_with(&input, &approved, hook).await;
     reject(&cluster, "retry-pauses").await;
     assert_failed(&cluster, "an injected failure");
     pass_minutes(&cluster, 60).await;

@@ -12,8 +12,8 @@ use windlass_engine::journal::{JournalReader, verify};
 use windlass_engine::{Event, Record};
 use windlass_sim::check::HostedBaseline;
 use windlass_sim::store::resources::HOSTEDCLUSTERS;
-use windlass_sim::{AuditRecord, Rng, Scenario, Sim, SimClock};
-use windlass_tests::{TIMEOUT, kill_after, seeds, serve, windlass};
+use windlass_sim::{AuditRecord, Rng, Sim};
+use windlass_tests::{Fixture, TIMEOUT, kill_after, seeds, serve, windlass};
 
 use super::support::only;
 use super::{SHOP_POOLS, TWO_MINORS};
@@ -73,8 +73,7 @@ async fn storm(seed: u64) -> Result<()> {
     let mut rng = Rng::new(seed);
     let scratch = tempfile::tempdir()?;
     let scratch = scratch.path();
-    let clock = SimClock::new(chrono::Utc::now(), SPEED);
-    let sim = Sim::start(only("shop"), Scenario::default(), clock)?;
+    let sim = Fixture::of(only("shop")).beginning_now().speed(SPEED).sim();
     let _server = serve(&sim, &scratch.join("sim")).await;
     let service = sim.store().list(&HOSTEDCLUSTERS)[0]["spec"]["updateService"].to_string();
     ensure!(

@@ -6,7 +6,7 @@ use windlass_sim::ClusterShape;
 use windlass_sim::hosted::shape::{managed, target};
 use windlass_sim::hosted::{NodePoolShape, UpgradeType};
 use windlass_sim::store::resources::NODEPOOLS;
-use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, assert_rule, proofs};
+use windlass_tests::{Hooks, Proof, TestCluster, assert_rule, proofs};
 
 use super::support::{
     HostedTrial, MINUTE, assert_has, hosted, names, only, staged, without_commands,
@@ -176,7 +176,7 @@ async fn a_cancel_during_a_hop_leaves_the_pools_paused() {
     trial
         .start_until(&input, &SHOP_GATES, "component ", cancel)
         .await;
-    assert!(matches!(trial.cluster.ending(), RunOutcome::Failed(_)));
+    trial.cluster.assert_failed();
     assert_eq!(paused(&trial.cluster), SHOP_POOLS);
     assert_eq!(rolled(&trial).await, [""; 0]);
 }

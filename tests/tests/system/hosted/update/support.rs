@@ -126,10 +126,7 @@ impl HostedTrial {
 
     pub async fn start(&self, input: &Value, gates: &[&str]) {
         let approvals = names(gates);
-        self.cluster
-            .start(input, &approvals, None, None)
-            .await
-            .unwrap();
+        self.cluster.run(input, &approvals).await;
     }
 
     /// Starts the run, and calls `then` once a wait has said `words`. Returns what it said.

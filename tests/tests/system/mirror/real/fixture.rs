@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use tokio::process::Child;
 use windlass_sim::shape::{MirrorShape, PoolShape};
-use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
+use windlass_sim::{ClusterShape, Sim, SimServer};
 use windlass_tests::mirror::{
     PASSWORD, RealRegistry, SignedRelease, Workstation, encoded_login, real_oc,
 };
-use windlass_tests::{TIMEOUT, serve, windlass};
+use windlass_tests::{Fixture, TIMEOUT, serve, windlass};
 
 use super::files_in;
 
@@ -58,8 +58,7 @@ impl MirrorSite {
             objects: vec![release.verification.clone()],
             ..ClusterShape::default()
         };
-        let clock = SimClock::new(chrono::Utc::now(), SPEED);
-        let sim = Sim::start(shape, Scenario::calm(), clock).expect("the shape can be built");
+        let sim = Fixture::of(shape).beginning_now().speed(SPEED).sim();
         let server = serve(&sim, &site.path(&format!("{WRITTEN}/sim"))).await;
         let script = format!(
             "#!/bin/sh\ncd \"$HOME\"\necho \"$*\" >>{WRITTEN}/arguments\n\

@@ -55,20 +55,12 @@ fn exchange(add_first: bool) -> Value {
 
 async fn start(test_cluster: &TestCluster, input: &Value, gates: &[&str]) {
     let gates: Vec<String> = gates.iter().map(|gate| (*gate).to_owned()).collect();
-    test_cluster
-        .start(input, &gates, None, None)
-        .await
-        .expect("the worker runs");
+    test_cluster.run(input, &gates).await;
 }
 
 /// The output of a run that left everything healthy, with the monitor on a member.
 async fn completed(test_cluster: &TestCluster) -> String {
-    assert_eq!(
-        test_cluster.ending(),
-        RunOutcome::Completed,
-        "{}",
-        test_cluster.last_failure()
-    );
+    test_cluster.assert_completed();
     settle().await;
     assert_eq!(ovn(test_cluster).violations().await, Vec::<String>::new());
     assert_eq!(

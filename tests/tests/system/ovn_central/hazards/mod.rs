@@ -61,12 +61,12 @@ impl AttemptHook for InjectFault {
 const NODES: usize = 5;
 
 /// A case and its test cluster.
-struct Harness<'a> {
+struct HazardTrial<'a> {
     case: &'a Case,
     cluster: TestCluster,
 }
 
-impl<'a> Harness<'a> {
+impl<'a> HazardTrial<'a> {
     fn set(case: &'a Case) -> Self {
         let mut shape = ClusterShape::default()
             .with_nodes("3+2")
@@ -118,10 +118,7 @@ impl<'a> Harness<'a> {
         };
         if self.case.hazard == 52 && hook.is_none() {
             // Approve the gate only after the other actor has acted.
-            self.cluster
-                .start(&self.case.change.input(), &[], None, None)
-                .await
-                .expect("the worker runs");
+            self.cluster.run(&self.case.change.input(), &[]).await;
             self.advance_minutes(1).await;
             self.cluster
                 .approve(&self.case.change.approvals()[0])
@@ -324,8 +321,8 @@ fn every_hazard_is_stopped_or_reported() {
     let mut wrong = Vec::new();
     for case in cases() {
         on_paused_time(async {
-            let harness = Harness::set(&case);
-            let found = harness.deviations().await;
+            let trial = HazardTrial::set(&case);
+            let found = trial.deviations().await;
             wrong.extend(
                 found
                     .into_iter()

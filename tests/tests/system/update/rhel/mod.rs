@@ -11,7 +11,7 @@ use windlass_sim::disruption::Cause;
 use windlass_sim::rhel::{PLAYBOOK, PlaybookFault};
 use windlass_sim::store::resources::{MACHINEHEALTHCHECKS, NODES};
 use windlass_sim::{ClusterShape, Scenario, Sim};
-use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, assert_rule, proofs};
+use windlass_tests::{Hooks, Proof, TestCluster, assert_rule, proofs};
 
 const GATES: [&str; 5] = [
     "ack-hop-1",
@@ -47,15 +47,13 @@ fn cluster(workers: usize, stalls: bool) -> TestCluster {
 
 async fn start(cluster: &TestCluster, input: &Value) {
     let approvals = gates();
-    let started = cluster.start(input, &approvals, None, None).await;
-    started.expect("the worker runs");
+    cluster.run(input, &approvals).await;
 }
 
 /// Returns the text of the gate at which the run waits.
 #[track_caller]
 fn at_gate(cluster: &TestCluster, gate: &str) -> String {
-    let expected = RunOutcome::AtGates(vec![gate.to_owned()]);
-    assert_eq!(cluster.ending(), expected, "{}", cluster.last_failure());
+    cluster.assert_at_gate(gate);
     cluster.gate_text(gate)
 }
 
@@ -83,8 +81,7 @@ fn assert_updated(sim: &Sim) {
 }
 
 async fn assert_finished(cluster: &TestCluster, expect: &[&str]) {
-    let ending = cluster.ending();
-    assert_eq!(ending, RunOutcome::Completed, "{}", cluster.last_failure());
+    cluster.assert_completed();
     assert_eq!(playbooks(&cluster.sim), expect);
     assert_updated(&cluster.sim);
     assert!(cluster.state().is_some_and(|run| run.held.is_empty()));
@@ -305,7 +302,7 @@ async fn a_stalled_node_that_returns_without_a_reboot_is_not_updated() {
 async fn a_patch_update_that_was_stopped_still_asks_for_the_playbook_and_checks_it() {
     let cluster = TestCluster::new("cluster-update", shape(2, false), Scenario::calm());
     let input = json!({"wanted": "newest", "pause_days": 14, "terms": {"rhel": {}}});
-    cluster.start(&input, &[], None, None).await.unwrap();
+    cluster.run(&input, &[]).await;
     // As if the release had kept the kubelet.
     let master = node(&cluster.sim, "master-0");
     let kubelet = master["status"]["nodeInfo"]["kubeletVersion"].as_str();
@@ -410,7 +407,7 @@ async fn the_next_run_brings_back_a_node_that_was_left_down() {
         let mut runs = playbooks(&cluster.sim);
         runs.sort();
         assert_eq!(runs, ["worker-0", "worker-0", "worker-2"]);
-        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        cluster.assert_completed();
         assert_updated(&cluster.sim);
     }
 }

@@ -3,44 +3,31 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chrono::DateTime;
 use serde_json::Value;
+use windlass_cluster::Cluster;
 use windlass_cluster::lease::{self, AcquireMode, Claim, Holder, LeaseGuard};
 use windlass_cluster::replica::{ClusterReplica, read_cluster};
-use windlass_cluster::{Cluster, Settings};
 use windlass_engine::replica::{ReplicaCopy, ReplicaError, ReplicaTarget as _};
-use windlass_engine::{Clock, Event, Json, NewEvent, Record, RunId, Timestamp, TokioClock};
+use windlass_engine::{Event, Json, NewEvent, Record, RunId, Timestamp};
 use windlass_sim::api::Verb;
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::SECRETS;
-use windlass_sim::{ClusterShape, FaultScript, Scenario, Sim, SimClock};
+use windlass_sim::{FaultScript, Sim};
+use windlass_tests::{ConnectedCluster, Fixture};
 
 pub(crate) const JOURNAL: &str = "019aa000-0000-7000-8000-00000000000a";
 pub(crate) const ABOUT: &str = "windlass-00000000000a";
 
 /// A cluster whose lease the test holds.
-pub(crate) struct Harness {
+pub(crate) struct LeasedCluster {
     pub(crate) sim: Sim,
     pub(crate) cluster: Arc<Cluster>,
     _held: LeaseGuard,
 }
 
-impl Harness {
+impl LeasedCluster {
     pub(crate) async fn new() -> Self {
-        let epoch = DateTime::from_timestamp(1_772_431_200, 0).expect("a time");
-        let sim = Sim::start(
-            ClusterShape::default(),
-            Scenario::calm(),
-            SimClock::new(epoch, 1.0),
-        )
-        .expect("a shape");
-        let client = kube::Client::new(sim.service(), "default");
-        let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(epoch.into()));
-        let cluster = Arc::new(
-            Cluster::from_client(client, Settings::simulated(clock))
-                .await
-                .expect("the cluster is there"),
-        );
+        let ConnectedCluster { sim, cluster, .. } = Fixture::default().connected().await;
         let holder = Holder {
             home: "laptop-1.1".to_owned(),
             journal: JOURNAL.to_owned(),

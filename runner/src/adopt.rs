@@ -13,8 +13,7 @@ use windlass_engine::journal::Journal;
 use windlass_engine::replica::Adoptable;
 use windlass_engine::secrets::scrub;
 use windlass_engine::{Clock, Event, NewEvent, OpenRun, Pause, Record, RunId};
-use windlass_workflows::Options;
-use windlass_workflows::local::LocalUse;
+use windlass_workflows::{local_use_of, options_of};
 
 use crate::access::ClusterAccess;
 use crate::connect::wrong_cluster;
@@ -271,7 +270,7 @@ impl RunAdoption<'_> {
     /// here stops no takeover, since the next backup may be days away.
     async fn place_backups(&self, cluster: &Cluster, state: &OpenRun) -> Result<(), Failure> {
         let run = state.run;
-        let options = Options::of(&state.workflow, &state.input);
+        let options = options_of(&state.workflow, &state.input);
         let Some(mut settings) = options.and_then(|options| options.backup) else {
             return Ok(());
         };
@@ -449,7 +448,7 @@ fn open_pools(found: &[Adoptable], runs: &[RunId]) -> Vec<OpenPool> {
 /// fails replay.
 fn local_uses(found: &[Adoptable], runs: &[RunId]) -> Vec<String> {
     states(found, runs)
-        .flat_map(|run| LocalUse::of(&run.workflow, &run.input).lines())
+        .flat_map(|run| local_use_of(&run.workflow, &run.input).lines())
         .collect()
 }
 

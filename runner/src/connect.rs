@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use windlass_cluster::{Cluster, ConnectError};
 use windlass_engine::{OpenRun, RunId};
-use windlass_workflows::local::LocalUse;
+use windlass_workflows::local_use_of;
 
 use crate::access::{ClusterAccess, ClusterEndpoint};
 use crate::event::RunnerEvent;
@@ -82,7 +82,7 @@ impl Runner {
 
     /// Only a warning: an open run may have no probe left, or be about to be cancelled.
     pub(crate) fn warn_of_plain_http(&self, run: &OpenRun, cluster: &Cluster) {
-        let uses = LocalUse::of(&run.workflow, &run.input);
+        let uses = local_use_of(&run.workflow, &run.input);
         if let Err(cause) = uses.check_probes(cluster.plain_http()) {
             self.report(RunnerEvent::ProbeNotAllowed {
                 run: run.run,

@@ -8,9 +8,8 @@ use windlass_cluster::{Cluster, PlainHttp, Settings};
 use windlass_engine::control::{Action, Request, text_digest};
 use windlass_engine::journal::{private, refuse_newer};
 use windlass_engine::{Clock, Json, RunId};
-use windlass_workflows::Plan;
 use windlass_workflows::fleet::AppliedFile;
-use windlass_workflows::local::LocalUse;
+use windlass_workflows::{Plan, local_use_of};
 
 use crate::access::ClusterAccess;
 use crate::approval::{RuledCluster, hold_request, starts_held};
@@ -178,7 +177,7 @@ impl Starter {
 
     /// A disallowed probe would park the run mid-window.
     pub fn refuse_plain_http(&self, prepared: &PreparedRun) -> Result<(), Failure> {
-        LocalUse::of(&prepared.plan.workflow, &prepared.input)
+        local_use_of(&prepared.plan.workflow, &prepared.input)
             .check_transport(self.planner.cluster.plain_http())
             .map_err(|cause| {
                 Failure::with_advice(FailureClass::Usage, &cause, "fix this, then retry")
@@ -236,7 +235,7 @@ impl Starter {
             self.runner
                 .refuse_overtaken(&options, &[self.planner.cluster.id().as_str()].into())?;
             self.runner.remember(&self.planner.cluster, access, false)?;
-            let uses = LocalUse::of(&prepared.plan.workflow, &prepared.input);
+            let uses = local_use_of(&prepared.plan.workflow, &prepared.input);
             self.runner.remember_allowed(&uses.lines())?;
             let Some(mut session) = session else {
                 if uses.check_transport(&PlainHttp::default()).is_err() {

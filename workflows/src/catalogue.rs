@@ -8,17 +8,19 @@ use windlass_activities::fleet::NoFleet;
 use windlass_activities::preflight::{Preflight, RunActivities};
 use windlass_activities::windows::ClocksAgree;
 use windlass_cluster::Cluster;
-use windlass_engine::{Activity as _, Registry};
+use windlass_engine::{Activity as _, Json, Registry};
 
-use crate::declaration::{Activities, Declaration};
-use crate::{
-    canary, cluster_update, eus_update, fleet, hosted, kuryr_to_ovn, network_migration, ovn_central,
-};
+use crate::activities::Activities;
+use crate::declaration::Declaration;
+use crate::fleet::{FLEET, FleetInput};
+use crate::local::LocalUse;
+use crate::options::Options;
+use crate::{fleet, hosted, kuryr, mirror, network, ovn_central, update, vsphere, watch};
 
 /// The workflows that users can start, sorted by name.
 pub static CATALOGUE: &[&Declaration] = &[
-    &cluster_update::CLUSTER_UPDATE,
-    &eus_update::EUS_UPDATE,
+    &update::CLUSTER_UPDATE,
+    &update::EUS_UPDATE,
     &hosted::backup::HOSTED_BACKUP,
     &hosted::config::HOSTED_CONFIG,
     &hosted::etcd_replace::HOSTED_ETCD_REPLACE,
@@ -28,18 +30,18 @@ pub static CATALOGUE: &[&Declaration] = &[
     &hosted::restart::HOSTED_RESTART,
     &hosted::restore::HOSTED_RESTORE,
     &hosted::update::HOSTED_UPDATE,
-    &kuryr_to_ovn::KURYR_TO_OVN,
+    &kuryr::KURYR_TO_OVN,
     &ovn_central::OVN_CENTRAL_ADD,
     &ovn_central::OVN_CENTRAL_REMOVE,
     &ovn_central::OVN_CENTRAL_REPLACE,
-    &network_migration::OVN_TO_SDN,
-    &crate::release_mirror::RELEASE_MIRROR,
-    &network_migration::SDN_TO_OVN,
-    &crate::vsphere::VSPHERE_HARDWARE,
+    &network::OVN_TO_SDN,
+    &mirror::RELEASE_MIRROR,
+    &network::SDN_TO_OVN,
+    &vsphere::VSPHERE_HARDWARE,
 ];
 
 /// These have no plan. A watch has its own command, and the drill is for recorded runs and tests.
-static UNLISTED: &[&Declaration] = &[&canary::CANARY_DRILL, &crate::watch::WATCH];
+static UNLISTED: &[&Declaration] = &[&update::CANARY_DRILL, &watch::WATCH];
 
 /// The workflow of this name in the [`CATALOGUE`].
 pub fn declaration_of(workflow: &str) -> Option<&'static Declaration> {
@@ -52,6 +54,32 @@ pub fn declaration_of(workflow: &str) -> Option<&'static Declaration> {
 /// Whether a cluster shows by itself that the workflow has nothing to do there.
 pub fn has_goal(workflow: &str) -> bool {
     declaration_of(workflow).is_some_and(|known| known.goal.is_some())
+}
+
+/// The options in a run's input; `None` if this build does not know the workflow, or can't read it.
+pub fn options_of(workflow: &str, input: &Json) -> Option<Options> {
+    let declaration = declarations().find(|known| known.name == workflow)?;
+    (declaration.options)(input).ok()
+}
+
+/// What a run's input does on the local machine. Runs and contacts nothing.
+pub fn local_use_of(workflow: &str, input: &Json) -> LocalUse {
+    if let Some(options) = options_of(workflow, input) {
+        return options.local;
+    }
+    let mut found = LocalUse::default();
+    match input.to::<FleetInput>() {
+        Ok(fleet) if workflow == FLEET => {
+            for (_, member) in fleet.members() {
+                found.extend(local_use_of(&fleet.workflow, &member.input));
+            }
+        }
+        // Another version may drive it later.
+        Ok(_) | Err(_) => found.add(format!(
+            "whatever this input of {workflow} names, which this version can't read: {input}"
+        )),
+    }
+    found
 }
 
 /// Registers every workflow and the activities they use, which work on `cluster`. A fleet only

@@ -1,39 +1,41 @@
 //! The workflows: deterministic async functions, one per file, that read like their runbooks.
 //!
+//! Each subject has a folder, and imports another only through a seam that its `mod.rs` states.
+//! What they share is in `run` and `steps`.
+//!
 //! Nothing here may use a clock, randomness or the environment, or touch a cluster. All external
 //! input comes through activities and is recorded in the journal.
 
+mod activities;
 pub mod calendar;
-pub mod canary;
 mod catalogue;
-pub mod cluster_update;
-pub mod credentials;
 mod declaration;
 mod duration;
-pub mod eus_update;
 pub mod fleet;
 mod goal;
 pub mod hosted;
 mod inheritance;
-pub mod kuryr_to_ovn;
+pub mod kuryr;
 pub mod local;
-pub mod network_migration;
+pub mod mirror;
+pub mod network;
+mod operators;
 mod options;
 pub mod ovn_central;
 mod patch;
 pub mod plain;
 pub mod plan;
 pub mod recorded;
-pub mod release_mirror;
 pub mod roles;
 mod run;
-mod settings;
 mod steps;
-mod update_procedure;
+pub mod update;
 pub mod vsphere;
 pub mod watch;
 
-pub use catalogue::{CATALOGUE, cards, declaration_of, has_goal, register};
+pub use catalogue::{
+    CATALOGUE, cards, declaration_of, has_goal, local_use_of, options_of, register,
+};
 pub use declaration::{Declaration, InputForm};
 pub use fleet::FLEET;
 pub use goal::Goal;
@@ -41,21 +43,19 @@ pub use inheritance::{HostedRollout, InheritsFrom, RolloutTarget};
 pub use options::Options;
 pub use plan::{PlacedStep, Plan, PlannedStep};
 pub use run::hooks::{HOOK_SIGNAL, hook_and_stage, hook_of_run};
-pub use run::requests::is_request;
+pub use run::requests::{UNFINISHED, is_request};
 pub use run::window::{Override, WINDOW_SIGNAL};
 pub use run::{Extras, NEWS, Run, WINDOW_CLOSE};
-pub use settings::{InheritedOption, UpdateSettings};
 pub use steps::accounts::news_in;
-pub use steps::guard::is_guard;
-pub use steps::new_pools::NEW_POOL_SIGNAL;
-pub use steps::pool_gate::TARGET_SIGNAL;
 pub use steps::pools::paused_pool;
-pub use vsphere::node::stopped_vm;
+pub use update::settings::{InheritedOption, UpdateSettings};
+pub use update::{NEW_POOL_SIGNAL, TARGET_SIGNAL, is_guard};
+pub use vsphere::stopped_vm;
 
 // The registered names.
-pub const CANARY_DRILL: &str = canary::CANARY_DRILL.name;
-pub const CLUSTER_UPDATE: &str = cluster_update::CLUSTER_UPDATE.name;
-pub const EUS_UPDATE: &str = eus_update::EUS_UPDATE.name;
+pub const CANARY_DRILL: &str = update::CANARY_DRILL.name;
+pub const CLUSTER_UPDATE: &str = update::CLUSTER_UPDATE.name;
+pub const EUS_UPDATE: &str = update::EUS_UPDATE.name;
 pub const HOSTED_BACKUP: &str = hosted::backup::HOSTED_BACKUP.name;
 pub const HOSTED_CONFIG: &str = hosted::config::HOSTED_CONFIG.name;
 pub const HOSTED_ETCD_REPLACE: &str = hosted::etcd_replace::HOSTED_ETCD_REPLACE.name;
@@ -65,12 +65,12 @@ pub const HOSTED_POOL_REPLACE: &str = hosted::pool_replace::HOSTED_POOL_REPLACE.
 pub const HOSTED_RESTART: &str = hosted::restart::HOSTED_RESTART.name;
 pub const HOSTED_RESTORE: &str = hosted::restore::HOSTED_RESTORE.name;
 pub const HOSTED_UPDATE: &str = hosted::update::HOSTED_UPDATE.name;
-pub const KURYR_TO_OVN: &str = kuryr_to_ovn::KURYR_TO_OVN.name;
+pub const KURYR_TO_OVN: &str = kuryr::KURYR_TO_OVN.name;
 pub const OVN_CENTRAL_ADD: &str = ovn_central::OVN_CENTRAL_ADD.name;
 pub const OVN_CENTRAL_REMOVE: &str = ovn_central::OVN_CENTRAL_REMOVE.name;
 pub const OVN_CENTRAL_REPLACE: &str = ovn_central::OVN_CENTRAL_REPLACE.name;
-pub const OVN_TO_SDN: &str = network_migration::OVN_TO_SDN.name;
-pub const RELEASE_MIRROR: &str = release_mirror::RELEASE_MIRROR.name;
-pub const SDN_TO_OVN: &str = network_migration::SDN_TO_OVN.name;
+pub const OVN_TO_SDN: &str = network::OVN_TO_SDN.name;
+pub const RELEASE_MIRROR: &str = mirror::RELEASE_MIRROR.name;
+pub const SDN_TO_OVN: &str = network::SDN_TO_OVN.name;
 pub const VSPHERE_HARDWARE: &str = vsphere::VSPHERE_HARDWARE.name;
 pub const WATCH: &str = watch::WATCH.name;

@@ -6,10 +6,6 @@ use windlass_activities::update::health::HealthProbes;
 use windlass_activities::vsphere::HardwareGoal;
 use windlass_cluster::PlainHttp;
 use windlass_cluster::shell::quote;
-use windlass_engine::Json;
-
-use crate::fleet::FleetInput;
-use crate::options::Options;
 
 /// The commands, addresses, files and logins in a run's input.
 #[derive(Default)]
@@ -20,33 +16,6 @@ pub struct LocalUse {
 }
 
 impl LocalUse {
-    /// Extracts them from an input, without running or contacting anything.
-    pub fn of(workflow: &str, input: &Json) -> Self {
-        if let Some(options) = Options::of(workflow, input) {
-            return options.local;
-        }
-        let mut found = Self::default();
-        match input.to::<FleetInput>() {
-            Ok(fleet) if workflow == crate::FLEET => {
-                for (_, member) in fleet.members() {
-                    let Self {
-                        probes,
-                        hooks,
-                        others,
-                    } = Self::of(&fleet.workflow, &member.input);
-                    found.probes.extend(probes);
-                    found.hooks.extend(hooks);
-                    found.others.extend(others);
-                }
-            }
-            // Another version may drive it later.
-            Ok(_) | Err(_) => found.add(format!(
-                "whatever this input of {workflow} names, which this version can't read: {input}"
-            )),
-        }
-        found
-    }
-
     /// One line each, as shown for approval.
     pub fn lines(&self) -> Vec<String> {
         let mut lines: Vec<String> = self
@@ -79,6 +48,17 @@ impl LocalUse {
         self.others.push(line);
     }
 
+    pub(crate) fn extend(&mut self, other: Self) {
+        let Self {
+            probes,
+            hooks,
+            others,
+        } = other;
+        self.probes.extend(probes);
+        self.hooks.extend(hooks);
+        self.others.extend(others);
+    }
+
     pub(crate) fn graphs(&mut self, files: &[String]) {
         let line = |file: &String| format!("read the update graph in {}", quote(file));
         self.others.extend(files.iter().map(line));
@@ -109,8 +89,9 @@ impl LocalUse {
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
+    use windlass_engine::Json;
 
-    use super::*;
+    use crate::catalogue::local_use_of;
 
     /// Catches: a workflow or a field that reaches this machine is left out.
     #[test]
@@ -166,7 +147,7 @@ mod tests {
                 _ => json!({"node": "a", "terms": {"access": ssh}}),
             };
             let input = Json::of(&input).unwrap();
-            let listed = LocalUse::of(workflow, &input).lines().join("\n");
+            let listed = local_use_of(workflow, &input).lines().join("\n");
             assert!(!listed.contains("can't read"), "{listed}");
             let has_vcenter = |text: &str| text.contains("vcenter.example.com");
             assert_eq!(has_vcenter(&listed), has_vcenter(input.as_str()));

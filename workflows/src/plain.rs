@@ -8,6 +8,7 @@ use windlass_activities::preflight::{AcceptedCheck, CheckVerdict, PlanFindings};
 use windlass_activities::windows::Calendar;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
+use crate::options::Options;
 use crate::run::Extras;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -25,6 +26,12 @@ pub struct RunSettings {
     /// The run works on this machine alone: it connects to no cluster, and takes no lease.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub without_cluster: bool,
+}
+
+impl From<RunSettings> for Options {
+    fn from(settings: RunSettings) -> Self {
+        Self::new(settings.windows, settings.accepted_checks, settings.extras)
+    }
 }
 
 /// The input of any workflow that declares `InputForm::Plain`.

@@ -17,8 +17,8 @@ use windlass_activities::watch::FollowUpdate;
 use windlass_cluster::{CallError, Cluster, HostedName};
 use windlass_engine::{Activity as _, ActivityError};
 
+pub use crate::activities::Purpose;
 use crate::catalogue::{CATALOGUE, declaration_of};
-pub use crate::declaration::Purpose;
 use crate::declaration::RoleScope;
 use crate::hosted::HostedInput;
 use crate::{CLUSTER_UPDATE, EUS_UPDATE, OVN_TO_SDN, SDN_TO_OVN};

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::watch::{FollowUpdate, Sighting, Stage};
 use windlass_engine::WorkflowResult;
 
-use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::activities::{Activities, cards};
+use crate::declaration::{Declaration, InputForm, RoleScope};
 use crate::options::Options;
 use crate::run::Run;
 

@@ -27,9 +27,8 @@ use windlass_runner::{
     ClusterAccess, ClusterStanding, EarlierFleet, Failure, MemberStanding, Planner, PreparedRun,
     Runner, WorkflowInput,
 };
-use windlass_workflows::cluster_update::ClusterUpdate;
-use windlass_workflows::eus_update::EusUpdate;
 use windlass_workflows::plan::Outline;
+use windlass_workflows::update::{ClusterUpdate, EusUpdate};
 use windlass_workflows::{
     CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE,
     OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN,

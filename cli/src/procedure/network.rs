@@ -8,8 +8,8 @@ use windlass_activities::network::reboot::RebootMethod;
 use windlass_activities::network::settings::{ClusterRange, Features, OvnSettings};
 use windlass_activities::parse;
 use windlass_runner::Failure;
-use windlass_workflows::kuryr_to_ovn::KuryrMigration;
-use windlass_workflows::network_migration::NetworkMigration;
+use windlass_workflows::kuryr::KuryrMigration;
+use windlass_workflows::network::NetworkMigration;
 
 use super::accept::AcceptArgs;
 use super::backup::BackupArgs;

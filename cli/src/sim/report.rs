@@ -20,7 +20,7 @@ use windlass_sim::check::{
 use windlass_sim::openstack::OpenStack;
 use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::resources::PDBS;
-use windlass_workflows::release_mirror::MirrorReport;
+use windlass_workflows::mirror::MirrorReport;
 use windlass_workflows::{
     KURYR_TO_OVN, OVN_TO_SDN, Plan, RELEASE_MIRROR, SDN_TO_OVN, VSPHERE_HARDWARE,
 };

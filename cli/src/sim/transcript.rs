@@ -5,7 +5,7 @@
 use windlass_engine::{Event, Json, OpenRun, Record, UNDONE_SIGNAL};
 use windlass_judge::{Fact, Hours, Ledger, REPORT_MARGIN, Start, Word};
 use windlass_workflows::hosted::hosted_cluster;
-use windlass_workflows::{Options, WINDOW_SIGNAL};
+use windlass_workflows::{WINDOW_SIGNAL, options_of};
 
 /// The start of a run with this input, but for its hours.
 pub(crate) fn start_of(workflow: &str, input: &Json) -> Start {
@@ -22,7 +22,7 @@ pub(crate) fn start_of(workflow: &str, input: &Json) -> Start {
 
 /// Fails with the part of the calendar that the judge does not understand.
 pub(crate) fn hours_of(workflow: &str, input: &Json) -> Result<Option<Hours>, String> {
-    let Some(calendar) = Options::of(workflow, input).and_then(|options| options.windows) else {
+    let Some(calendar) = options_of(workflow, input).and_then(|options| options.windows) else {
         return Ok(None);
     };
     let calendar = serde_json::to_value(calendar).map_err(|error| error.to_string())?;

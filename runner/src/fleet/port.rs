@@ -10,7 +10,7 @@ use windlass_activities::windows::Calendar;
 use windlass_engine::control::{Action, Refusal, Request, text_digest};
 use windlass_engine::{ActivityError, Event, OpenRun, RunEnd, RunId, WorkerHandle};
 use windlass_workflows::fleet::{FleetInput, FleetMember};
-use windlass_workflows::local::LocalUse;
+use windlass_workflows::local_use_of;
 
 use super::board::{BoardRuns, RunBoard, need};
 use super::check::check;
@@ -222,7 +222,7 @@ impl WorkerPort {
             MemberTurn::Start(prepared) => prepared,
             MemberTurn::Other(outcome) => return Ok(outcome),
         };
-        LocalUse::of(&self.input.workflow, &prepared.input)
+        local_use_of(&self.input.workflow, &prepared.input)
             .check_transport(planner.cluster.plain_http())
             .map_err(|cause| Failure::usage(cause, "allow it"))?;
         let rejected = self.rejected_gates(child.follows)?;

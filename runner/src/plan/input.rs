@@ -13,19 +13,18 @@ use windlass_cluster::PoolName;
 use windlass_engine::dry_run::DryRunStep;
 use windlass_engine::secrets::scrub;
 use windlass_engine::{Activity as _, ActivityName, Json, Timestamp};
-use windlass_workflows::cluster_update::ClusterUpdate;
-use windlass_workflows::eus_update::EusUpdate;
 use windlass_workflows::hosted::HostedInput;
-use windlass_workflows::kuryr_to_ovn::KuryrMigration;
+use windlass_workflows::kuryr::KuryrMigration;
 use windlass_workflows::local::LocalUse;
-use windlass_workflows::network_migration::NetworkMigration;
+use windlass_workflows::network::NetworkMigration;
 use windlass_workflows::ovn_central::{OvnCentralAdd, OvnCentralRemove, OvnCentralReplace, Pins};
 use windlass_workflows::plain::PlainInput;
 use windlass_workflows::plan::Draft;
+use windlass_workflows::update::{ClusterUpdate, EusUpdate};
 use windlass_workflows::{
     CLUSTER_UPDATE, Declaration, EUS_UPDATE, Extras, InputForm, KURYR_TO_OVN, OVN_CENTRAL_ADD,
     OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN, UpdateSettings,
-    declaration_of,
+    declaration_of, local_use_of,
 };
 
 use crate::failure::{Failure, FailureClass};
@@ -140,7 +139,7 @@ impl WorkflowInput {
 
     /// Its effects on the local machine.
     pub fn local_use(&self) -> Result<LocalUse, Failure> {
-        Ok(LocalUse::of(self.workflow(), &self.json()?))
+        Ok(local_use_of(self.workflow(), &self.json()?))
     }
 
     /// Input is recorded verbatim and would not work with its secrets redacted.

@@ -14,7 +14,7 @@ use windlass_cluster::{Cluster, cluster_name};
 use windlass_engine::dry_run::DryRunError;
 use windlass_engine::{ActivityError, Clock, Registry, Timestamp};
 use windlass_workflows::plan::{Draft, Outline, PlanSources, draft_along, outline, plan};
-use windlass_workflows::{Options, roles};
+use windlass_workflows::{options_of, roles};
 
 use super::dump::DumpSource;
 use super::input::WorkflowInput;
@@ -120,7 +120,7 @@ impl Planner {
             }
             refuse_bad_upstream(&input)?;
             self.resolve_hosted(&mut input).await?;
-            let options = Options::of(input.workflow(), &input.json()?).unwrap_or_default();
+            let options = options_of(input.workflow(), &input.json()?).unwrap_or_default();
             if let Some(calendar) = options.windows {
                 // Report this once, not for each step that could never start.
                 calendar.first_from(clock.now()).map_err(|e| {

@@ -5,7 +5,7 @@ use windlass_activities::preflight::{Check, CheckVerdict, PLAN_CHECK, PreflightR
 use windlass_activities::update::mirrored::FindMirrored;
 use windlass_activities::update::release::{Minor, present};
 use windlass_cluster::views::ClusterVersion;
-use windlass_workflows::eus_update::EusUpdate;
+use windlass_workflows::update::EusUpdate;
 
 use super::input::WorkflowInput;
 use super::planner::{Planner, plan_with_checks};

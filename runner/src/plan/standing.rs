@@ -7,7 +7,7 @@ use windlass_activities::network::goal::{FindMigration, MigrationStanding};
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::target::Wanted;
 use windlass_activities::vsphere::{CheckHardware, HardwareGoal};
-use windlass_workflows::kuryr_to_ovn::UNFINISHED_KEY;
+use windlass_workflows::kuryr::UNFINISHED_KEY;
 use windlass_workflows::plan::PlanScope;
 use windlass_workflows::{Goal, HOSTED_UPDATE, declaration_of};
 

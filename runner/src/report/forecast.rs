@@ -10,7 +10,7 @@ use windlass_activities::windows::{Calendar, Placement, Window};
 use windlass_engine::Timestamp;
 use windlass_engine::view::{StepKind, StepView};
 use windlass_workflows::plan::PoolRounds;
-use windlass_workflows::{Options, PlannedStep};
+use windlass_workflows::{PlannedStep, options_of};
 
 use crate::local_time;
 use crate::report::cause::{Situation, is_watch, matches_planned, released_summary};
@@ -219,7 +219,7 @@ impl<'a> Forecast<'a> {
             return None;
         }
         let state = &self.run.view.state;
-        let options = Options::of(&state.workflow, &state.input)?;
+        let options = options_of(&state.workflow, &state.input)?;
         Some(PoolRounds::of_step(
             &options,
             planned,

@@ -6,7 +6,7 @@ use console::Style;
 use windlass_cluster::shell::quote;
 use windlass_engine::RunEnd;
 use windlass_engine::view::{Decision, GateView, RunStatus, StepKind, StepState, StepView};
-use windlass_workflows::hosted::UNFINISHED;
+use windlass_workflows::UNFINISHED;
 
 use crate::approval::is_ahead;
 use crate::labels;

@@ -12,7 +12,7 @@ use windlass_engine::control::Refusal;
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep, TimedStep};
 use windlass_engine::{Activity as _, Event, OpenRun, Record, RunId, WorkflowError};
 use windlass_workflows::plan::{Draft, draft_rest};
-use windlass_workflows::{CATALOGUE, Options, is_guard, paused_pool};
+use windlass_workflows::{CATALOGUE, is_guard, options_of, paused_pool};
 
 use super::call::{ActivityUse, oc_for};
 use super::document::{Runbook, RunbookStep, ShellLibrary};
@@ -153,7 +153,7 @@ fn rest(
 ) -> Runbook {
     let OpenRun { run, workflow, .. } = state;
     let mut known = KnownSoFar::at_start(draft);
-    let mut calendar = Options::of(workflow, &state.input).and_then(|it| it.windows);
+    let mut calendar = options_of(workflow, &state.input).and_then(|it| it.windows);
     for call in past.iter().filter_map(ActivityUse::of) {
         known.learn(&call);
         calendar = call

@@ -13,7 +13,7 @@ use windlass_runner::report::list::subject;
 use windlass_runner::report::run_option::RunOption;
 use windlass_runner::report::{change, format, rollout};
 use windlass_runner::{Failure, labels, local_time};
-use windlass_workflows::hosted::UNFINISHED;
+use windlass_workflows::UNFINISHED;
 
 use super::glance::StateLabel;
 use super::text;

@@ -15,7 +15,8 @@ use super::etcd_snapshot::{SNAPSHOT_ACTIVITIES, take_snapshot};
 use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest};
 use super::velero::{BACKUP_ACTIVITIES, take_backup};
-use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::activities::{Activities, cards};
+use crate::declaration::{Declaration, InputForm, RoleScope};
 use crate::run::{Basis, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

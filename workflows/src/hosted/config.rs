@@ -12,9 +12,11 @@ use windlass_engine::{Json, WorkflowResult};
 use super::rollout::{Pace, PoolRollout};
 use super::settings::HostedSettings;
 use super::steps::HostedRun;
-use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::activities::{Activities, cards};
+use crate::declaration::{Declaration, InputForm, RoleScope};
 use crate::goal::Goal;
 use crate::inheritance::{HostedRollout, InheritsFrom, RolloutTarget};
+use crate::options::Options;
 use crate::run::Run;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -33,6 +35,14 @@ pub struct HostedConfig {
     /// The user's estimate, instead of the model's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_time: Option<Spread>,
+}
+
+impl From<HostedConfig> for Options {
+    fn from(input: HostedConfig) -> Self {
+        let mut options = Self::from(input.settings);
+        options.local.probes.push(input.probes);
+        options
+    }
 }
 
 impl HostedConfig {

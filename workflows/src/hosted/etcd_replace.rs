@@ -17,7 +17,8 @@ use super::etcd_steps::{self, await_healthy, await_repair, failed_repair_task, l
 use super::settings::HostedSettings;
 use super::steps::HostedRun;
 use super::suspension;
-use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::activities::{Activities, cards};
+use crate::declaration::{Declaration, InputForm, RoleScope};
 use crate::run::{Basis, Clearance, Opening, Rank, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

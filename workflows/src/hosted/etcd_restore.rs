@@ -15,6 +15,7 @@ use windlass_activities::hosted::etcd::restore::{
 use windlass_activities::hosted::etcd::{AwaitEtcdHealthy, EtcdFile, STATEFUL_SET, WRITERS};
 use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::scale::{PlaneWorkload, ScalePlaneWorkload};
+use windlass_cluster::shell::quote;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::etcd_steps::{self, await_healthy, await_repair};
@@ -22,7 +23,9 @@ use super::restart::RESTART_ACTIVITIES;
 use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest};
 use super::suspension;
-use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::activities::{Activities, cards};
+use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::options::Options;
 use crate::run::{Basis, Rank, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -32,6 +35,17 @@ pub struct HostedEtcdRestore {
     /// The absolute path of a snapshot; `None` restores from the best volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
+}
+
+impl From<HostedEtcdRestore> for Options {
+    fn from(input: HostedEtcdRestore) -> Self {
+        let mut options = Self::from(input.settings);
+        if let Some(file) = input.from.map(quote) {
+            let upload = format!("read {file} and upload it to the cluster");
+            options.local.add(upload);
+        }
+        options
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

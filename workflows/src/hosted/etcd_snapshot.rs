@@ -6,7 +6,7 @@ use windlass_activities::hosted::etcd::{
 use windlass_engine::WorkflowResult;
 
 use super::steps::HostedRun;
-use crate::declaration::{Activities, cards};
+use crate::activities::{Activities, cards};
 use crate::run::{Change, Rank};
 
 pub(super) const SNAPSHOT_ACTIVITIES: &[Activities] = &[Activities::Always(cards! {

@@ -7,7 +7,7 @@ use windlass_activities::hosted::etcd::{
 use windlass_engine::WorkflowResult;
 
 use super::steps::HostedRun;
-use crate::declaration::{Activities, cards};
+use crate::activities::{Activities, cards};
 use crate::run::Run;
 
 pub(super) const ACTIVITIES: &[Activities] = &[Activities::Always(

@@ -1,4 +1,6 @@
 //! Workflows on a hosted cluster (HyperShift). They run against its management cluster.
+//!
+//! Seams: it uses those of `operators` and `mirror`. No subject imports it.
 
 pub mod backup;
 pub mod config;
@@ -18,6 +20,3 @@ pub mod update;
 mod velero;
 
 pub use settings::{HostedInput, HostedSettings, hosted_cluster};
-
-/// Starts the key of a recorded change that a run completes, and never reverts.
-pub const UNFINISHED: &str = "unfinished/";

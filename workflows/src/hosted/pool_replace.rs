@@ -19,7 +19,8 @@ use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
 use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest, p90, was_shown};
-use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::activities::{Activities, cards};
+use crate::declaration::{Declaration, InputForm, RoleScope};
 use crate::patch::Patch;
 use crate::run::{Basis, Change, Opening, Rank, Reverted, Run};
 

@@ -14,13 +14,16 @@ use windlass_activities::hosted::relocate::{
 };
 use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{TearDownHosted, writers};
+use windlass_cluster::shell::quote;
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
 use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest};
 use super::suspension;
 use super::velero::{self, BACKUP_ACTIVITIES, RESTORE_ACTIVITIES};
-use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::activities::{Activities, cards};
+use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::options::Options;
 use crate::patch::Patch;
 use crate::run::{Basis, Change, Rank, Reverted, Run};
 
@@ -30,6 +33,16 @@ pub struct HostedMove {
     pub settings: HostedSettings,
     /// The target's kubeconfig context.
     pub to_context: String,
+}
+
+impl From<HostedMove> for Options {
+    fn from(input: HostedMove) -> Self {
+        let mut options = Self::from(input.settings);
+        let name = quote(&input.to_context);
+        let login = format!("log in with the kubeconfig's context {name}");
+        options.local.add(login);
+        options
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

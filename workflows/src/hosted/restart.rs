@@ -11,7 +11,8 @@ use windlass_engine::WorkflowResult;
 
 use super::settings::HostedSettings;
 use super::steps::{HostedRun, p90};
-use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::activities::{Activities, cards};
+use crate::declaration::{Declaration, InputForm, RoleScope};
 use crate::run::{Basis, Clearance, Opening, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

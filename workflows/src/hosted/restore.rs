@@ -20,7 +20,8 @@ use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest};
 use super::suspension;
 use super::velero::{self, RESTORE_ACTIVITIES};
-use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::activities::{Activities, cards};
+use crate::declaration::{Declaration, InputForm, RoleScope};
 use crate::patch::Patch;
 use crate::run::{Basis, Clearance, Run};
 

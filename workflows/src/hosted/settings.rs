@@ -12,7 +12,8 @@ use windlass_activities::windows::Calendar;
 use windlass_cluster::HostedName;
 use windlass_engine::{Json, WorkflowError, WorkflowResult};
 
-use crate::declaration::{Activities, cards};
+use crate::activities::{Activities, cards};
+use crate::options::Options;
 use crate::patch::Patch;
 use crate::plain::objections;
 use crate::run::{Extras, Run};
@@ -39,6 +40,15 @@ pub struct HostedSettings {
     /// The pins of the plan's findings.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub planned: BTreeMap<String, String>,
+}
+
+impl From<HostedSettings> for Options {
+    fn from(settings: HostedSettings) -> Self {
+        Self {
+            hosted: Some(settings.cluster),
+            ..Self::new(settings.windows, settings.accepted_checks, settings.extras)
+        }
+    }
 }
 
 /// The input of any workflow on a hosted cluster.

@@ -10,7 +10,7 @@ use windlass_activities::hosted::scale::{
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::steps::HostedRun;
-use crate::declaration::{Activities, cards};
+use crate::activities::{Activities, cards};
 use crate::patch::Patch;
 use crate::run::{Basis, Change, Clearance, Opening, Rank, Reverted, Run};
 

@@ -12,7 +12,7 @@ use windlass_activities::hosted::restore::{
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::etcd_steps::await_healthy;
-use crate::declaration::{Activities, cards};
+use crate::activities::{Activities, cards};
 use crate::run::{Clearance, Run};
 
 pub(super) const BACKUP_ACTIVITIES: &[Activities] = &[Activities::Always(

@@ -1,6 +1,8 @@
 //! Removes, adds and replaces members of Kube-OVN's ovn-central, one at a time, in both databases
 //! and everywhere their addresses are configured. Source: Kube-OVN's "replace ovn-central node";
 //! docs/ovn-central.md explains the deviations.
+//!
+//! It has no seam with another subject.
 
 mod add;
 mod central;
@@ -23,7 +25,7 @@ pub(crate) use replace::OVN_CENTRAL_REPLACE;
 pub use replace::{OvnCentralReplace, ovn_central_replace};
 pub use settings::{CentralSettings, Pins};
 
-use crate::declaration::{Activities, cards};
+use crate::activities::{Activities, cards};
 
 /// Activities used by the three workflows.
 const ACTIVITIES: &[Activities] = &[Activities::Always(cards! {

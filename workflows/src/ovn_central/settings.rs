@@ -10,6 +10,8 @@ use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::windows::Calendar;
 use windlass_cluster::hosts::HostAccess;
 
+use crate::activities::Purpose;
+use crate::options::Options;
 use crate::run::Extras;
 
 /// The options of a change. An absent option keeps the behavior from before it existed, so old runs
@@ -34,6 +36,18 @@ pub struct CentralSettings {
     pub accepted_checks: Vec<AcceptedCheck>,
     #[serde(skip_serializing_if = "Extras::is_empty")]
     pub extras: Extras,
+}
+
+impl From<CentralSettings> for Options {
+    fn from(settings: CentralSettings) -> Self {
+        let mut options = Self::new(settings.windows, settings.accepted_checks, settings.extras);
+        match settings.access {
+            None => options.roles.push(Purpose::Hosts),
+            Some(HostAccess::Ssh { user }) => options.local.ssh(&user),
+            Some(HostAccess::Daemon | HostAccess::Pod { .. }) => {}
+        }
+        options
+    }
 }
 
 impl CentralSettings {

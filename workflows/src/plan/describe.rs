@@ -26,7 +26,8 @@ use super::{PlacedStep, Plan, PlanScope, PlannedStep};
 use crate::duration::format_duration;
 use crate::run::ROUND_CHECKS;
 use crate::run::hooks::is_change_of_hook;
-use crate::steps::control_plane::PREPARATION;
+use crate::run::requests::UNFINISHED;
+use crate::update::PREPARATION;
 
 /// Builds a plan. Pure.
 pub fn plan(sources: &PlanSources<'_>) -> Plan {
@@ -117,7 +118,7 @@ fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
             .draft
             .kuryr
             .iter()
-            .flat_map(crate::kuryr_to_ovn::report::warnings),
+            .flat_map(crate::kuryr::report::warnings),
     );
     warnings.extend(sources.notes.iter().cloned());
     warnings.extend(from_results::<ResolvePath, _>(
@@ -354,8 +355,8 @@ pub(super) fn of_central(report: &CentralReport) -> Vec<String> {
 
 /// Keys of changes that must be completed, not reverted.
 const UNFINISHED_KEY: [&str; 3] = [
-    crate::kuryr_to_ovn::UNFINISHED_KEY,
-    crate::network_migration::UNFINISHED_KEY,
+    crate::kuryr::UNFINISHED_KEY,
+    crate::network::UNFINISHED_KEY,
     crate::ovn_central::UNFINISHED_KEY,
 ];
 
@@ -367,8 +368,7 @@ fn restores(sources: &PlanSources<'_>) -> Vec<String> {
             continue;
         };
         // An unfinished change stays pending; it is not reverted.
-        let is_unfinished =
-            UNFINISHED_KEY.contains(&key.as_str()) || key.starts_with(crate::hosted::UNFINISHED);
+        let is_unfinished = UNFINISHED_KEY.contains(&key.as_str()) || key.starts_with(UNFINISHED);
         if is_change_of_hook(key) {
             of_hooks.push(text.clone());
         } else if !is_unfinished && !crate::is_request(key) {

@@ -10,7 +10,7 @@ use windlass_engine::Timestamp;
 use super::{PlacedStep, PlannedStep};
 use crate::Options;
 use crate::run::ROUND_CHECKS;
-use crate::settings::UpdateSettings;
+use crate::update::settings::UpdateSettings;
 
 /// From the opening of a pool to the choice of its nodes.
 const CHOICE: Duration = Duration::from_secs(15);

@@ -39,7 +39,7 @@ use crate::catalogue;
 use crate::hosted::HostedInput;
 use crate::options::Options;
 use crate::roles::{check_hosted_steps, check_writes};
-use crate::settings::UpdateSettings;
+use crate::update::settings::UpdateSettings;
 
 /// A dry run and its findings.
 pub struct Draft {
@@ -144,7 +144,7 @@ pub async fn draft_rest(
     let OpenRun {
         workflow, input, ..
     } = run;
-    let estimates = Options::of(workflow, input)
+    let estimates = catalogue::options_of(workflow, input)
         .unwrap_or_default()
         .settings
         .estimates();
@@ -162,7 +162,7 @@ async fn draft_after(
 ) -> Result<Draft, DraftError> {
     let registry = catalogue::register(Registry::new(), cluster);
     // The dry run reports an unreadable input.
-    let mut options = Options::of(workflow, input).unwrap_or_default();
+    let mut options = catalogue::options_of(workflow, input).unwrap_or_default();
     if let Some((_, newest)) = crate::calendar::changes(&history).last() {
         options.windows = Some(newest.clone());
         options.settings.windows = Some(newest);

@@ -12,7 +12,7 @@ use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 
 use super::stage::Stage;
 use super::{Change, Rank, Reverted, Run};
-use crate::declaration::{Activities, Purpose, cards};
+use crate::activities::{Activities, Purpose, cards};
 
 pub(crate) const ACTIVITIES: &[Activities] = &[
     Activities::Optional(

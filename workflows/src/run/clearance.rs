@@ -8,13 +8,10 @@ use windlass_activities::update::pool::is_own_unpause;
 use windlass_engine::context::ActivityCall;
 use windlass_engine::{Activity, ActivityError, Timestamp, WorkflowError, WorkflowResult};
 
-use super::disruption::Disruption;
+use super::disruption::{CHECKS_HOLD, Disruption};
 use super::window::{Opening, find_window, in_window, record_if_missed};
 use super::{Boxed, Run};
 use crate::patch::Patch;
-
-/// How long the checks before a disruptive step hold.
-pub(super) const CHECKS_HOLD: Duration = Duration::from_secs(15 * 60);
 
 /// What the caller has already. Whatever of it has expired is done again before the step starts.
 #[derive(Clone, Copy)]
@@ -54,8 +51,17 @@ pub(super) struct Decision {
     is_void: bool,
 }
 
+impl<'a> Disruption<'a> {
+    /// Waits for the window and runs the checks, as far as `basis` does not have them.
+    pub(crate) async fn ready(self, basis: Basis) -> WorkflowResult<Clearance<'a>> {
+        let clearance = Clearance::new(self);
+        clearance.renew(basis).await?;
+        Ok(clearance)
+    }
+}
+
 impl<'a> Clearance<'a> {
-    pub(super) fn new(disruption: Disruption<'a>) -> Self {
+    fn new(disruption: Disruption<'a>) -> Self {
         let state = Mutex::new(State {
             decision: None,
             needs: disruption.needs,

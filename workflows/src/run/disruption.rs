@@ -7,18 +7,19 @@ use windlass_activities::hooks::StageKind;
 use windlass_activities::windows::{Calendar, FindWindow};
 use windlass_engine::{WorkflowError, WorkflowResult};
 
-use super::clearance::{Basis, CHECKS_HOLD, Clearance};
 use super::stage::Stage;
-use super::window::{Opening, find_window};
-use super::{Boxed, Rank, Run};
+use super::window::{News, Opening, find_window};
+use super::{Boxed, Make, Rank, Run};
+
+/// How long the checks before a disruptive step hold.
+pub(super) const CHECKS_HOLD: Duration = Duration::from_secs(15 * 60);
 
 /// What a window must have beyond a round, for the checks before its first one.
 pub(crate) const ROUND_CHECKS: Duration = Duration::from_secs(3 * 60);
 
-type Make<'a> = Box<dyn Fn() -> Boxed<'a, ()> + Send + Sync + 'a>;
 type Check<'a> = Box<dyn Fn(bool) -> Boxed<'a, ()> + Send + Sync + 'a>;
 
-/// It has no state. [`Self::ready`] turns it into the [`Clearance`] that its step needs.
+/// It has no state. [`Self::ready`] turns it into the `Clearance` that its step needs.
 pub(crate) struct Disruption<'a> {
     pub(super) run: &'a Run,
     pub(super) stage: Stage,
@@ -36,12 +37,6 @@ pub(crate) struct Disruption<'a> {
     pub(super) is_in_rounds: bool,
     pub(super) check: Check<'a>,
     pub(super) news: Option<News<'a>>,
-}
-
-/// A signal that should not wait for the window, and what to do about it.
-pub(super) struct News<'a> {
-    pub(super) signal: &'static str,
-    pub(super) answer: Make<'a>,
 }
 
 impl Run {
@@ -99,7 +94,7 @@ impl<'a> Disruption<'a> {
 
     /// For one of many steps: once the clearance has expired, they fail with
     /// [`EXPIRED`](windlass_engine::ActivityError::EXPIRED) until the caller
-    /// [renews](Clearance::renew) it.
+    /// renews it.
     pub(crate) fn in_rounds(mut self) -> Self {
         self.is_in_rounds = true;
         self
@@ -134,13 +129,6 @@ impl<'a> Disruption<'a> {
         let answer: Make<'a> = Box::new(move || Box::pin(answer()));
         self.news = Some(News { signal, answer });
         self
-    }
-
-    /// Waits for the window and runs the checks, as far as `basis` does not have them.
-    pub(crate) async fn ready(self, basis: Basis) -> WorkflowResult<Clearance<'a>> {
-        let clearance = Clearance::new(self);
-        clearance.renew(basis).await?;
-        Ok(clearance)
     }
 
     /// The window in which it could start now, for a step that is better left out than made late.

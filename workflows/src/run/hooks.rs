@@ -21,7 +21,7 @@ pub use limits::HOOK_SIGNAL;
 use super::stage::{Stage, WHOLE_RUN};
 use super::step::Traced;
 use super::{Change, Rank, Reverted, Run};
-use crate::declaration::{Activities, cards};
+use crate::activities::{Activities, cards};
 use crate::patch::Patch;
 
 /// Their permissions depend on the file, and are checked with it.

@@ -33,6 +33,9 @@ pub(crate) use window::Opening;
 
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = WorkflowResult<T>> + Send + 'a>>;
 
+/// Work that may have to be done more than once.
+type Make<'a> = Box<dyn Fn() -> Boxed<'a, ()> + Send + Sync + 'a>;
+
 /// In the text of a gate that a person must read.
 pub const NEWS: &str = "An approval in advance does not cover this.";
 

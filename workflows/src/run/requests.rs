@@ -4,9 +4,13 @@
 use windlass_engine::WorkflowResult;
 
 use super::{Change, Rank, Reverted, Run};
-use crate::hosted::UNFINISHED;
 use crate::patch::Patch;
-use crate::steps::control_plane;
+
+/// Starts the key of a recorded change that a run completes, and never reverts.
+pub const UNFINISHED: &str = "unfinished/";
+
+/// The key of a request for an update that the cluster may not have accepted yet.
+pub(crate) const UPDATE_REQUEST: &str = "update-request";
 
 fn key(name: &str) -> String {
     format!("{UNFINISHED}request/{name}")
@@ -14,7 +18,7 @@ fn key(name: &str) -> String {
 
 /// Whether this is the key of a request. A controller may act on it also while no worker runs.
 pub fn is_request(held: &str) -> bool {
-    held == control_plane::REQUEST || held.starts_with(&key(""))
+    held == UPDATE_REQUEST || held.starts_with(&key(""))
 }
 
 impl Run {

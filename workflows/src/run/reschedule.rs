@@ -4,8 +4,8 @@ use windlass_activities::windows::{Blackout, Calendar, FindClose, FindMoreTime};
 use windlass_engine::{Either, Gate, Timestamp, WorkflowResult};
 
 use super::{NEWS, Run};
+use crate::activities::{Activities, cards};
 use crate::calendar::{self, CALENDAR_SIGNAL, CalendarChange};
-use crate::declaration::{Activities, cards};
 
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(
     cards! { windows::{FindClose, FindMoreTime} },

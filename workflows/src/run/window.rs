@@ -10,10 +10,9 @@ use windlass_engine::{
     Activity, Either, Gate, Timestamp, WorkflowContext, WorkflowError, WorkflowResult,
 };
 
-use super::Run;
-use super::disruption::News;
 use super::reschedule::listed;
 use super::stage::Stage;
+use super::{Make, Run};
 use crate::calendar::CALENDAR_SIGNAL;
 use crate::patch::Patch;
 use crate::recorded::reason_to_wait;
@@ -106,6 +105,12 @@ impl Run {
             None => call,
         }
     }
+}
+
+/// A signal that should not wait for the window, and what to do about it.
+pub(super) struct News<'a> {
+    pub(super) signal: &'static str,
+    pub(super) answer: Make<'a>,
 }
 
 /// Waits until the stage's step would finish inside a window of the calendar in force.

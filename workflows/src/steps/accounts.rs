@@ -10,9 +10,11 @@ use windlass_activities::update::accounts::{
 use windlass_activities::update::round::PoolProgress;
 use windlass_engine::{Activity as _, Event, Json, UNDONE_SIGNAL, Undone, WorkflowResult};
 
-use super::guard::LIFTED_SIGNAL;
 use super::pools::paused_pool;
 use crate::run::{Rank, Reverted, Run};
+
+/// Says that a person has lifted the guard of an update.
+pub(crate) const LIFTED_SIGNAL: &str = "guard-lifted";
 
 /// The signal of [`WatchNodes`].
 const UNASKED_SIGNAL: &str = "nodes-unasked";
@@ -84,12 +86,12 @@ impl Accounts {
     }
 
     /// Reports what the watch has not found yet, and takes the nodes as they are.
-    pub(super) async fn settle(&self) -> WorkflowResult<()> {
+    pub(crate) async fn settle(&self) -> WorkflowResult<()> {
         let opened = self.state().ledger.opened.clone();
         self.settle_and_open(opened).await
     }
 
-    pub(super) async fn settle_and_open(&self, opened: Opened) -> WorkflowResult<()> {
+    pub(crate) async fn settle_and_open(&self, opened: Opened) -> WorkflowResult<()> {
         let run = &self.run;
         if !self.state().has_begun {
             return Ok(());
@@ -108,17 +110,17 @@ impl Accounts {
         run.step(ReportUnasked(unasked)).await
     }
 
-    pub(super) fn open(&self, opened: Opened) {
+    pub(crate) fn open(&self, opened: Opened) {
         self.change(|ledger| ledger.opened = opened);
     }
 
     /// A node may come back just before the round, so all of the pool's slots count as free.
-    pub(super) fn open_round(&self, seen: &PoolProgress) {
+    pub(crate) fn open_round(&self, seen: &PoolProgress) {
         self.note_round(seen, 0);
     }
 
     /// The slots that the round has not filled stay open, since the last look may lack a choice.
-    pub(super) async fn close_round(
+    pub(crate) async fn close_round(
         &self,
         before: &PoolProgress,
         after: &PoolProgress,

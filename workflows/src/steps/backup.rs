@@ -1,17 +1,15 @@
 //! `--etcd-backup`: saves etcd off the cluster.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use windlass_activities::backup::{
     AwaitEtcdBackup, BACKUP_FAILED, BackupHost, BackupSettings, CopyEtcdBackup, FindBackupHost,
     FindBackupProblems, RemoveBackupScratch, SCRATCH, StartEtcdBackup, UploadEtcdBackup,
 };
-use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
+use windlass_engine::{WorkflowError, WorkflowResult};
 
-use crate::declaration::{Activities, Purpose, cards};
+use crate::activities::{Activities, Purpose, cards};
 use crate::run::{Change, Rank, Reverted, Run};
-use crate::settings::UpdateSettings;
 
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
     Purpose::EtcdBackup,
@@ -21,16 +19,10 @@ pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
     },
 )];
 
-const KEY: &str = "etcd-backup";
+pub(crate) const KEY: &str = "etcd-backup";
 
 /// How many backups may fail before a person is asked.
 const TRIES: usize = 3;
-
-/// How long a backup serves its hop.
-const HOLDS: Duration = Duration::from_secs(2 * 3600);
-
-/// One that was slow also serves the next night, or the hop might never start.
-const SLOW_HOLDS: Duration = Duration::from_secs(26 * 3600);
 
 /// Refuses a run that could not take or keep its backups.
 pub(crate) async fn check_backup(
@@ -60,7 +52,7 @@ pub(crate) async fn back_up_etcd(
 }
 
 /// Returns how long the try that succeeded took.
-async fn timed_backup(
+pub(crate) async fn timed_backup(
     run: &Run,
     settings: &BackupSettings,
     occasion: &str,
@@ -155,55 +147,4 @@ async fn take_and_copy(
         uploaded.inspect_err(|_| on_disk.into_iter().for_each(|line| run.note(line)))?;
     }
     Ok(backup.describe(host.node(), &place))
-}
-
-/// The backups for one hop.
-#[derive(Default)]
-pub(super) struct LastBackup(Mutex<Taken>);
-
-#[derive(Clone, Copy, Default)]
-struct Taken {
-    ended_at: Option<Timestamp>,
-    /// How many took longer than a window allows for them.
-    slow: u32,
-    /// A person has accepted the last one, whatever its age.
-    is_accepted: bool,
-}
-
-/// Takes the hop's backup, unless it has a recent one. A hop that slips to another window gets
-/// another, unless backups are what makes it slip.
-pub(super) async fn back_up_before(
-    run: &Run,
-    settings: &UpdateSettings,
-    name: &str,
-    last: &LastBackup,
-) -> WorkflowResult<()> {
-    let Some(backup) = &settings.etcd_backup else {
-        return Ok(());
-    };
-    let last = || last.0.lock().unwrap_or_else(PoisonError::into_inner);
-    let taken = *last();
-    let began = run.now();
-    let holds = if taken.slow > 0 { SLOW_HOLDS } else { HOLDS };
-    if taken.is_accepted || taken.ended_at.is_some_and(|at| began.since(at) < holds) {
-        return Ok(());
-    }
-    if let Some(at) = taken.ended_at.filter(|_| taken.slow > 1) {
-        let question = format!(
-            "Start {name} with the etcd backup of {at}?\nThe last two backups took longer than \
-             planned, and the hop did not start after either. A restore loses every change \
-             since its backup. Rejecting ends the run; plan again with a longer window."
-        );
-        run.ask(format!("old-{KEY}-{name}"), question).await?;
-        last().is_accepted = true;
-        return Ok(());
-    }
-    let took = timed_backup(run, backup, &format!("before {name}")).await?;
-    let is_slow = settings.windows.is_some() && took > backup.needs();
-    *last() = Taken {
-        ended_at: Some(run.now()),
-        slow: taken.slow + u32::from(is_slow),
-        is_accepted: false,
-    };
-    Ok(())
 }

@@ -10,7 +10,7 @@ use windlass_activities::update::pending::FindPendingReboots;
 use windlass_cluster::HealthCheckName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
-use crate::declaration::{Activities, cards};
+use crate::activities::{Activities, cards};
 use crate::patch::Patch;
 use crate::run::{Change, Rank, Reverted, Run};
 
@@ -24,7 +24,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
     }),
 ];
 
-pub(super) const RANKS: [Rank; 2] = [Rank::MachineHealthCheck, Rank::NodeHealthCheck];
+pub(crate) const RANKS: [Rank; 2] = [Rank::MachineHealthCheck, Rank::NodeHealthCheck];
 
 const PENDING_REBOOTS: &str = "pending-reboots";
 

@@ -8,8 +8,6 @@ use windlass_activities::update::return_pool::{PoolReturned, ReturnPool};
 use windlass_cluster::{PoolName, RenderedConfig};
 use windlass_engine::WorkflowResult;
 
-use super::enforce_pause::{allow_unpause, refuse_unpause};
-use super::guard::is_guarded;
 use crate::patch::Patch;
 use crate::run::{Change, Rank, Reverted, Run};
 
@@ -19,22 +17,12 @@ const MASTER: &str = "master";
 /// The name of the request that lets whole pools roll.
 pub(crate) const UNPAUSE: &str = "unpause";
 
-/// False if its nodes would reboot. It then stays paused.
-pub(super) async fn unpause_if_idle(run: &Run, pool: &PoolState) -> WorkflowResult<bool> {
-    let name = &pool.name;
-    allow_unpause(run, name).await?;
-    run.stop_keeping(&pool_key(name));
-    let unpause = run.step(return_pool(run, name));
-    if let PoolReturned::Owed { .. } = unpause.or_ask(format!("rollout-{name}")).await? {
-        keep_paused(run, pool);
-        refuse_unpause(run, name).await?;
-        return Ok(false);
-    }
-    run.settle(&pool_key(name));
-    Ok(true)
+/// Whether the cluster itself refuses a worker's update that the run has not started.
+pub(crate) fn is_guarded(run: &Run) -> bool {
+    !run.pending(Rank::Guard).is_empty()
 }
 
-pub(super) fn return_pool(run: &Run, pool: &PoolName) -> ReturnPool {
+pub(crate) fn return_pool(run: &Run, pool: &PoolName) -> ReturnPool {
     ReturnPool {
         pool: pool.clone(),
         is_guarded: is_guarded(run),
@@ -69,7 +57,7 @@ pub(crate) fn hold_pool(
 }
 
 /// Pauses a pool for an update, and keeps it paused.
-pub(super) async fn pause_pool(run: &Run, pool: &PoolState, is_ours: bool) -> WorkflowResult<()> {
+pub(crate) async fn pause_pool(run: &Run, pool: &PoolState, is_ours: bool) -> WorkflowResult<()> {
     hold_pool(run, &pool.name, pool_text(pool), pool.paused && !is_ours)?;
     if pool.is_resized {
         hold_size(run, &pool.name)?;
@@ -78,7 +66,7 @@ pub(super) async fn pause_pool(run: &Run, pool: &PoolState, is_ours: bool) -> Wo
 }
 
 /// Takes over a paused pool, also one that a person paused. Does not change the cluster.
-pub(super) fn adopt_pool(run: &Run, pool: &PoolState) -> WorkflowResult<()> {
+pub(crate) fn adopt_pool(run: &Run, pool: &PoolState) -> WorkflowResult<()> {
     hold_pool(run, &pool.name, pool_text(pool), false)?;
     keep_paused(run, pool);
     if pool.is_resized {
@@ -88,7 +76,7 @@ pub(super) fn adopt_pool(run: &Run, pool: &PoolState) -> WorkflowResult<()> {
 }
 
 /// Records that a pool's `maxUnavailable` is changed, by this run or by one that is lost.
-pub(super) fn hold_size(run: &Run, pool: &PoolName) -> WorkflowResult<()> {
+pub(crate) fn hold_size(run: &Run, pool: &PoolName) -> WorkflowResult<()> {
     let text = format!(
         "maxUnavailable of pool {pool} is changed. To put it back by hand: oc edit mcp/{pool}; \
          its annotation {CHANGED} has the earlier value"
@@ -103,11 +91,11 @@ pub(super) fn hold_size(run: &Run, pool: &PoolName) -> WorkflowResult<()> {
     )
 }
 
-pub(super) fn size_key(pool: &PoolName) -> String {
+pub(crate) fn size_key(pool: &PoolName) -> String {
     format!("pool/{pool}/max-unavailable")
 }
 
-pub(super) fn keep_paused(run: &Run, pool: &PoolState) {
+pub(crate) fn keep_paused(run: &Run, pool: &PoolState) {
     run.keep(pool_key(&pool.name), &pause(pool));
 }
 
@@ -154,12 +142,12 @@ pub(crate) fn pools_to_pause(mut pools: Vec<PoolState>) -> Vec<PoolState> {
 }
 
 /// The others update with the control plane.
-pub(super) fn can_be_paused(pool: &PoolState) -> bool {
+pub(crate) fn can_be_paused(pool: &PoolState) -> bool {
     pool.name.as_str() != MASTER && !pool.required
 }
 
 /// Whether the only node is a control-plane node.
-pub(super) fn is_single_node(pools: &[PoolState]) -> bool {
+pub(crate) fn is_single_node(pools: &[PoolState]) -> bool {
     let mut with_nodes = pools.iter().filter(|pool| pool.nodes > 0);
     with_nodes
         .next()
@@ -176,7 +164,7 @@ pub fn paused_pool(key: &str) -> Option<&str> {
     key.strip_prefix("pool/")?.strip_suffix("/paused")
 }
 
-pub(super) fn pool_text(pool: &PoolState) -> String {
+pub(crate) fn pool_text(pool: &PoolState) -> String {
     let PoolState { name, pause, .. } = pool;
     let found = match pause {
         Some(PoolPause { by, since }) => format!(

@@ -10,7 +10,8 @@ use windlass_engine::{Approval, WorkflowResult};
 
 use super::node::{NodeUpgrade, check_health};
 use super::ride::left_over;
-use crate::declaration::{Activities, Declaration, InputForm, RoleScope, cards};
+use crate::activities::{Activities, cards};
+use crate::declaration::{Declaration, InputForm, RoleScope};
 use crate::goal::Goal;
 use crate::options::Options;
 use crate::plain::RunSettings;

@@ -9,11 +9,10 @@ use windlass_cluster::PoolName;
 use windlass_cluster::shell::quote;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
-use crate::declaration::{Activities, cards};
+use crate::activities::{Activities, cards};
 use crate::patch::Patch;
 use crate::plain::RunSettings;
 use crate::run::{Change, Rank, Reverted, Run, Step};
-use crate::settings::UpdateSettings;
 
 /// Of the cluster they read only what every update does.
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards! {
@@ -22,8 +21,8 @@ pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards! {
 
 const MAX_LISTED: usize = 10;
 
-pub(crate) async fn check_ride(run: &Run, settings: &UpdateSettings) -> WorkflowResult<()> {
-    let Some(goal) = settings.vsphere_hardware.clone() else {
+pub(crate) async fn check_ride(run: &Run, goal: Option<&HardwareGoal>) -> WorkflowResult<()> {
+    let Some(goal) = goal.cloned() else {
         return Ok(());
     };
     let found = run.step(CheckRide(goal)).await?;
@@ -34,11 +33,11 @@ pub(crate) async fn check_ride(run: &Run, settings: &UpdateSettings) -> Workflow
 /// run. `stage` is the step that reboots them.
 pub(crate) async fn schedule_hardware(
     run: &Run,
-    settings: &UpdateSettings,
+    goal: Option<&HardwareGoal>,
     stage: &str,
     pool: &str,
 ) -> WorkflowResult<()> {
-    let Some(goal) = &settings.vsphere_hardware else {
+    let Some(goal) = goal else {
         return Ok(());
     };
     let find = FindOldVms {
@@ -77,9 +76,9 @@ pub(crate) async fn reset_hardware(run: &Run) -> WorkflowResult<()> {
 /// What is left for a person to do.
 pub(crate) async fn verify_hardware(
     run: &Run,
-    settings: &UpdateSettings,
+    goal: Option<&HardwareGoal>,
 ) -> WorkflowResult<Option<String>> {
-    let Some(goal) = &settings.vsphere_hardware else {
+    let Some(goal) = goal else {
         return Ok(None);
     };
     let find = FindOldVms {

@@ -11,7 +11,7 @@ use windlass_activities::update::target::check_address;
 use windlass_cluster::Channel;
 use windlass_runner::{Failure, WorkflowInput};
 use windlass_workflows::RELEASE_MIRROR;
-use windlass_workflows::release_mirror::ReleaseMirror;
+use windlass_workflows::mirror::ReleaseMirror;
 
 use super::settings::{PlainArgs, RunSettingsArgs, workflow_input};
 use crate::procedure::registry::RegistryArgs;

@@ -21,9 +21,9 @@ use windlass_activities::update::release::Release;
 use windlass_engine::WorkflowResult;
 
 use super::steps::HostedRun;
-use crate::declaration::{Activities, cards};
+use crate::activities::{Activities, cards};
+use crate::mirror::check_again;
 use crate::run::{Rank, Reverted};
-use crate::steps::mirror::check_again;
 pub(super) use changes::is_under_way;
 
 pub(super) const ACTIVITIES: &[Activities] = &[

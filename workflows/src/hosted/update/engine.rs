@@ -5,7 +5,7 @@ use windlass_activities::update::release::{Minor, Release};
 use windlass_engine::WorkflowResult;
 
 use super::run::Update;
-use crate::steps::operators::Operators;
+use crate::operators::Operators;
 
 const WARNING: &str = "This concerns every hosted cluster here. The engine reinstalls the \
     HyperShift operator, which may restart pods of their control planes. It also rolls any node \

@@ -18,7 +18,7 @@ use crate::hosted::etcd_steps::await_healthy;
 use crate::hosted::rollout::is_under_way;
 use crate::hosted::steps::{Latest, p90};
 use crate::run::Basis;
-use crate::steps::control_plane::confirm_gates;
+use crate::steps::acknowledgements::confirm_gates;
 
 struct Hop {
     /// Its name in gates.

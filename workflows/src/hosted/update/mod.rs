@@ -14,11 +14,13 @@ use windlass_cluster::HostedName;
 use windlass_engine::{Json, WorkflowResult};
 
 use super::steps::HostedRun;
-use crate::declaration::{Activities, Declaration, InputForm, Purpose, RoleScope, cards};
+use crate::activities::{Activities, Purpose, cards};
+use crate::declaration::{Declaration, InputForm, RoleScope};
 use crate::goal::Goal;
 use crate::inheritance::{HostedRollout, InheritsFrom, RolloutTarget};
+use crate::operators::{self, Operators};
+use crate::options::Options;
 use crate::run::Run;
-use crate::steps::operators::{self, Operators};
 pub use run::HostedUpdate;
 use run::Update;
 
@@ -154,4 +156,17 @@ async fn preflight(run: &HostedRun, input: &HostedUpdate) -> WorkflowResult<Upda
     };
     run.settings.refuse_interference(run, change).await?;
     Ok(found)
+}
+
+impl From<HostedUpdate> for Options {
+    fn from(input: HostedUpdate) -> Self {
+        let mut options = Self::from(input.settings);
+        if input.operators.is_some_and(|it| it.update) {
+            options.roles.push(Purpose::Operators);
+        }
+        options.local.probes.push(input.probes);
+        options.local.graphs(&input.query.graphs);
+        options.local.registries(&input.query.registry);
+        options
+    }
 }

@@ -16,7 +16,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 use crate::hosted::rollout::{Pace, PoolRollout};
 use crate::hosted::settings::HostedSettings;
 use crate::hosted::steps::HostedRun;
-use crate::steps::forecast::forecast;
+use crate::operators::forecast;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedUpdate {

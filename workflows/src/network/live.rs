@@ -1,0 +1,158 @@
+//! The limited live migration, in either direction: the network operator drives it, and the run
+//! follows its phases.
+
+use std::sync::{Mutex, PoisonError};
+
+use windlass_activities::network::check::MigrationReport;
+use windlass_activities::network::live::{
+    ANNOTATION, AwaitLivePhase, EndLiveMigration, LivePhase, StartLiveMigration,
+};
+use windlass_activities::network::operator::ConfigurePlugin;
+use windlass_activities::update::pool::rollout_limit;
+use windlass_engine::{Approval, WorkflowResult};
+
+use super::steps::{Unfinished, count_nodes};
+use super::{Migration, NetworkMigrated, UNFINISHED_KEY, adopt};
+use crate::activities::{Activities, cards};
+use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
+
+pub(super) async fn migrate(migration: &Migration<'_>) -> WorkflowResult<NetworkMigrated> {
+    let (found, copy) = if migration.input.adopt {
+        adopt(migration).await?
+    } else {
+        let found = migration.preflight().await?;
+        migration.take_or_confirm_etcd_backup().await?;
+        migration.end_earlier_migration(&found).await?;
+        migration.delete_host_policies(&found).await?;
+
+        // The point of no return. Each node drains and reboots twice.
+        let approval = approve(migration, &found).await?;
+        back_up_and_start(migration, &approval).await?
+    };
+    follow_phases(migration, &found).await?;
+    migration.verify_nodes_migrated().await?;
+
+    resume_health_checks(migration.run).await?;
+    migration.compare_egress(&found, &copy).await?;
+    end_migration(migration).await?;
+    migration.delete_old_namespace(found.old_namespace).await?;
+    migration.verify().await
+}
+
+pub(super) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards! {
+    network::live::{AwaitLivePhase, EndLiveMigration, StartLiveMigration},
+    network::operator::{ConfigurePlugin},
+})];
+
+/// The cluster before the migration, and where its backup is.
+type Before = (MigrationReport, String);
+
+async fn check_and_back_up(migration: &Migration<'_>) -> WorkflowResult<Before> {
+    let found = migration.refuse_blockers().await?;
+    let copy = migration.back_up_network(Some(&found)).await?;
+    Ok((found, copy))
+}
+
+async fn approve(migration: &Migration<'_>, found: &MigrationReport) -> WorkflowResult<Approval> {
+    let Migration { run, from, to, .. } = *migration;
+    let when = match &migration.input.windows {
+        Some(_) => {
+            " It starts in the open or next maintenance window, and does not stop when that \
+             closes."
+        }
+        None => "",
+    };
+    let question = format!(
+        "Start the live migration from {from} to {to}?\nEach of the {} nodes drains and reboots \
+         twice; pods keep their network, but egress IPs and multicast don't work until the \
+         end.{when}\nIt can't be stopped, and can be rolled back only after it has finished. \
+         Rejecting ends the run.",
+        count_nodes(&found.pools)
+    );
+    run.ask("start-live-migration", question).await
+}
+
+/// The checks and the backup come last, and are repeated after a delay: the operator deletes the
+/// old plugin's objects without asking.
+async fn back_up_and_start(
+    migration: &Migration<'_>,
+    approval: &Approval,
+) -> WorkflowResult<Before> {
+    let Migration { run, from, to, .. } = *migration;
+    let rollouts = migration.await_time_for_rollouts().await?;
+    let before = Mutex::new(check_and_back_up(migration).await?);
+    let latest = || before.lock().unwrap_or_else(PoisonError::into_inner);
+    let rollouts = rollouts.checking(|_| async {
+        migration.await_health("in-first-window").await?;
+        let now = check_and_back_up(migration).await?;
+        *latest() = now;
+        Ok(())
+    });
+    pause_health_checks(run, Reboots::AtOnce).await?;
+    run.status(format!("starting the live migration to {to}"));
+    let settings = migration.input.settings.clone();
+    if !settings.is_default() {
+        let plugin = to;
+        run.step(ConfigurePlugin { plugin, settings }).await?;
+    }
+    migration.record_unfinished()?;
+    let text = format!(
+        "the live migration may be requested, and reboots every node twice. To withdraw it by hand, \
+         only while network.operator has no spec.migration, and its type is {0}: oc patch \
+         network.config cluster --type=merge -p '{{\"metadata\":{{\"annotations\":\
+         {{\"{ANNOTATION}\":null}}}},\"spec\":{{\"networkType\":\"{0}\"}}}}'",
+        from.name()
+    );
+    run.name_request("live", text)?;
+    let start = run.step(StartLiveMigration { from, to });
+    let started = start.approved(approval).starts(&rollouts).await;
+    if rollouts.may_have_begun() {
+        migration.on_early_end(Unfinished::Live);
+    } else {
+        run.mark_reverted(UNFINISHED_KEY);
+        run.settle_request("live");
+    }
+    started.map(|_| latest().clone())
+}
+
+async fn adopt(migration: &Migration<'_>) -> WorkflowResult<Before> {
+    let Migration { run, from, to, .. } = *migration;
+    let before = check_and_back_up(migration).await?;
+    let question = format!(
+        "Follow the live migration to {to} from here?\nThe network operator continues either way. \
+         The run pauses the health checks until it has finished, then removes the settings of \
+         {from} and namespace {}. Rejecting ends the run; nothing was changed.",
+        from.namespace()
+    );
+    run.ask(adopt::GATE, question).await?;
+    migration.on_early_end(Unfinished::Live);
+    pause_health_checks(run, Reboots::Adopted).await?;
+    migration.record_unfinished()?;
+    Ok(before)
+}
+
+async fn follow_phases(migration: &Migration<'_>, found: &MigrationReport) -> WorkflowResult<()> {
+    let Migration { run, from, to, .. } = *migration;
+    let largest = found.pools.iter().map(|pool| pool.nodes).max();
+    for phase in LivePhase::ALL {
+        let number = phase.number();
+        let all = LivePhase::ALL.len();
+        run.status(format!("live migration to {to}: phase {number} of {all}"));
+        let mut wait = run.step(AwaitLivePhase { from, to, phase });
+        if phase.reboots() {
+            wait = wait.timeout(rollout_limit(largest.unwrap_or_default()));
+        }
+        wait.or_ask(format!("phase-{number}")).await?;
+        run.settle_request("live");
+    }
+    migration.nodes_are_back();
+    run.add_evidence("the network operator has finished the live migration");
+    Ok(())
+}
+
+async fn end_migration(migration: &Migration<'_>) -> WorkflowResult<()> {
+    let Migration { run, from, to, .. } = *migration;
+    run.status(format!("removing what is left of {from}"));
+    run.step(EndLiveMigration { to }).or_ask("end").await?;
+    migration.remove_old_settings().await
+}

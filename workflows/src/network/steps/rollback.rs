@@ -1,0 +1,155 @@
+//! The pools of the offline rollback stay paused until every node has rebooted.
+//!
+//! Meanwhile only the nodes are checked for health: the machine-config operator is degraded while
+//! the control-plane pool is paused with a pending config.
+
+use windlass_activities::network::egress::UNCONVERTIBLE;
+use windlass_activities::network::infer::Inferred;
+use windlass_activities::network::nodes::FindNodesReady;
+use windlass_activities::network::operator::POOL_NOT_PAUSED;
+use windlass_activities::update::pool::{PausePool, PoolState, ReleasePool};
+use windlass_engine::{Approval, WorkflowError, WorkflowResult};
+
+use super::prepare::{FIRST_NODE_P90, PREPARE_GATE};
+use super::request::BY_HAND;
+use super::{Migration, count_nodes};
+use crate::network::UNFINISHED_KEY;
+use crate::patch::Patch;
+use crate::run::{Basis, Rank, Reverted, Run};
+use crate::steps::health_checks::{Reboots, pause_health_checks};
+use crate::steps::pools::{hold_pool, name_unpause, pool_key};
+
+const LEAVE_POOLS: &str = "leave-pools";
+
+impl Migration<'_> {
+    /// Runs from earlier builds replay in the forward migration's order, and are stopped before
+    /// requesting the rollback.
+    pub(crate) fn is_rollback(&self) -> bool {
+        self.to.is_prepared_after_switch() && self.run.patched(Patch::PoolsPausedForTheWayBack)
+    }
+
+    /// In a window: pauses health checks and pools, requests the migration, and switches. Returns
+    /// the pools.
+    pub(crate) async fn pause_pools_and_switch_plugin(
+        &self,
+        approval: &Approval,
+    ) -> WorkflowResult<Vec<PoolState>> {
+        let run = self.run;
+        let outage = self.outage().checking(|_| self.await_health("in-window"));
+        let outage = self.await_time_for(outage).await?;
+        pause_health_checks(run, Reboots::AtOnce).await?;
+        run.status("pausing all pools");
+        let pools = self.list_pools().await?;
+        keep_paused(run, &pools).await?;
+        self.record_unfinished()?;
+        leave_pools_on_early_end(run);
+        let text = format!("the rollback may be requested, and only the pauses hold it. {BY_HAND}");
+        run.name_request("rollback", text)?;
+        let requested = run.step(self.request()).await;
+        if let Err(WorkflowError::Activity { error, .. }) = &requested
+            && [POOL_NOT_PAUSED, UNCONVERTIBLE].contains(&error.code.as_str())
+        {
+            run.settle(LEAVE_POOLS);
+            run.settle_request("rollback");
+            run.mark_reverted(UNFINISHED_KEY);
+        }
+        requested?;
+        self.await_request_accepted("accepted").await?;
+        run.settle_request("rollback");
+        let outage = outage.checking(|_| await_nodes(run, "in-window"));
+        self.switch_plugin(approval, &outage).await?;
+        Ok(pools)
+    }
+
+    pub(crate) async fn adopt_paused_pools(
+        &self,
+        found: &Inferred,
+    ) -> WorkflowResult<Vec<PoolState>> {
+        let mut pools = [found.unrendered.as_slice(), &found.rendered].concat();
+        pools.retain(|pool| pool.paused);
+        leave_pools_on_early_end(self.run);
+        keep_paused(self.run, &pools).await?;
+        Ok(pools)
+    }
+
+    pub(crate) async fn approve_and_unpause_pools(
+        &self,
+        pools: &[PoolState],
+    ) -> WorkflowResult<()> {
+        let Self { run, from, to, .. } = *self;
+        if pools.is_empty() {
+            return Ok(());
+        }
+        let names: Vec<&str> = pools.iter().map(|pool| pool.name.as_str()).collect();
+        let question = format!(
+            "Unpause the pools {}?\nPods run on {to} now. Each of the {} nodes drains and reboots \
+             once more, to remove the bridges of {from}; workloads keep running. Until then the \
+             machine-config operator is degraded. Rejecting ends the run; the pools stay paused.",
+            names.join(", "),
+            count_nodes(pools),
+        );
+        let stall = self.seen().stall.take();
+        let news = stall.map(|cause| {
+            format!("pods may lack their egress firewalls, egress IPs and multicast: {cause}")
+        });
+        let approval = run
+            .ask_with_news(PREPARE_GATE, question, news.as_slice())
+            .await?;
+        let rollouts = run
+            .disruption("unpause", "unpause the pools")
+            .within(self.input.windows.as_ref(), FIRST_NODE_P90)
+            .checking(|_| await_nodes(run, "before-unpause"));
+        let rollouts = rollouts.ready(Basis::Nothing).await?;
+        run.status(format!("removing the bridges of {from} from all nodes"));
+        for (index, pool) in pools.iter().enumerate() {
+            let release = run.step(ReleasePool {
+                pool: pool.name.clone(),
+                was: pool.rolled_out.clone(),
+                is_guarded: false,
+            });
+            let release = release.approved(&approval).starts(&rollouts);
+            let release = release.ends(pool_key(&pool.name));
+            release.or_ask(format!("unpause-{}", pool.name)).await?;
+            name_unpause(run, &names[..=index]);
+        }
+        Ok(())
+    }
+}
+
+/// Pauses pools, including the control plane's, and keeps them paused.
+async fn keep_paused(run: &Run, pools: &[PoolState]) -> WorkflowResult<()> {
+    for PoolState { name, paused, .. } in pools {
+        let text = format!(
+            "pool {name} is paused. To continue (unpaused before the switch, its nodes lose their \
+             network): windlass adopt-procedure ovn-to-sdn"
+        );
+        hold_pool(run, name, text, *paused)?;
+        let pause = PausePool {
+            pool: name.clone(),
+            even_required: true,
+        };
+        if *paused {
+            run.keep(pool_key(name), &pause);
+        } else {
+            run.make_and_keep(pool_key(name), pause).await?;
+        }
+    }
+    Ok(())
+}
+
+/// The new configuration is rendered up to a minute after the request, and a pool looks safe to
+/// unpause until then.
+fn leave_pools_on_early_end(run: &Run) {
+    run.on_end(LEAVE_POOLS, Rank::Migration, |run| async move {
+        run.leave(Rank::Pool);
+        Ok(Reverted::Done)
+    });
+}
+
+async fn await_nodes(run: &Run, name: &str) -> WorkflowResult<()> {
+    if run.patched_onward(Patch::NodesCheckedWhilePaused) {
+        let name = format!("health-{name}");
+        run.step(FindNodesReady {}).or_ask(name).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,348 @@
+//! Canary waves: formed before anything is paused, verified one by one, dissolved at the end. An
+//! update runs its hops in between. The drill skips them, so waves and probes can be tested long
+//! before the first window. Source: the vendor's "Updating clusters", chapter 10; docs/canary.md
+//! explains the deviations.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use windlass_activities::update::canary::{
+    AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered,
+    CanarySpec, ChooseWaves, CordonNode, CreateWavePool, DeleteWavePool, DrainNode, LabelWave,
+    NodeUncordoned, OnFailure, ReadWave, UncordonNode, UnlabelWave, Wave, WaveState,
+};
+use windlass_activities::update::health::ProbeHealth;
+use windlass_activities::windows::Calendar;
+use windlass_cluster::NodeName;
+use windlass_engine::{WorkflowError, WorkflowResult};
+
+use crate::activities::{Activities, Purpose, cards};
+use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::options::Options;
+use crate::patch::Patch;
+use crate::run::{Basis, Change, Rank, Reverted, Run};
+use crate::steps::nodes::{cordon_key, cordon_text};
+
+pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
+    Purpose::Canary,
+    cards! {
+        update::canary::{AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy,
+            AwaitWaveRendered, ChooseWaves, CordonNode, CreateWavePool, DeleteWavePool, DrainNode,
+            LabelWave, ReadWave, UncordonNode, UnlabelWave},
+        update::health::{ProbeHealth},
+    },
+)];
+
+/// A trial of canary waves without an update.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CanaryDrill {
+    pub spec: CanarySpec,
+}
+
+impl From<CanaryDrill> for Options {
+    fn from(input: CanaryDrill) -> Self {
+        let mut options = Self::default();
+        options.local.probes.push(input.spec.probes);
+        options
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DrillReport {
+    /// The waves that were formed, monitored and dissolved.
+    pub waves: Vec<Wave>,
+}
+
+pub(crate) const CANARY_DRILL: Declaration = Declaration {
+    name: "canary-drill",
+    revision: 1,
+    summary: "form, watch and dissolve canary waves without an update",
+    activities: &[ACTIVITIES],
+    scope: RoleScope::Cluster,
+    input: InputForm::Own,
+    options: |input| Ok(input.to::<CanaryDrill>()?.into()),
+    goal: None,
+    inherits_from: None,
+    register: |declaration, registry| declaration.bind(registry, canary_drill),
+};
+
+/// Forms the waves, monitors each, and moves their nodes back. Nothing reboots.
+pub async fn canary_drill(run: Run, input: CanaryDrill) -> WorkflowResult<DrillReport> {
+    let waves = form(&run, &input.spec).await?;
+    for wave in &waves {
+        verify(&run, wave, &input.spec, None).await?;
+    }
+    dissolve(&run, &waves).await?;
+    Ok(DrillReport { waves })
+}
+
+/// Moves each wave's nodes into a dedicated pool, without a reboot. Every pool must be idle.
+pub(crate) async fn form(run: &Run, spec: &CanarySpec) -> WorkflowResult<Vec<Wave>> {
+    run.status("forming the canary waves");
+    let chosen = run.step(ChooseWaves { spec: spec.clone() }).await?;
+    // Create all pools first, to catch one that renders differently before any node moves.
+    for wave in &chosen.waves {
+        hold_wave(run, wave)?;
+        run.step(CreateWavePool { wave: wave.clone() }).await?;
+        run.step(AwaitWaveRendered { wave: wave.clone() }).await?;
+    }
+    for wave in &chosen.waves {
+        run.step(LabelWave { wave: wave.clone() }).await?;
+        run.step(AwaitWaveFormed { wave: wave.clone() }).await?;
+    }
+    Ok(chosen.waves)
+}
+
+/// Adopts an earlier run's waves, so that their nodes are moved back at the end.
+pub(crate) async fn take_over(run: &Run, waves: &[Wave]) -> WorkflowResult<()> {
+    for wave in waves {
+        hold_wave(run, wave)?;
+        run.step(AdoptWave { wave: wave.clone() }).await?;
+    }
+    Ok(())
+}
+
+/// Monitors a rolled-out wave. If it fails, applies the configured action and opens a gate.
+pub(crate) async fn verify(
+    run: &Run,
+    wave: &Wave,
+    spec: &CanarySpec,
+    windows: Option<&Calendar>,
+) -> WorkflowResult<()> {
+    let why = match soak(run, wave, spec).await {
+        Err(WorkflowError::Activity { summary, error }) => format!("{summary}: {error}"),
+        outcome => return outcome,
+    };
+    run.status(format!("canary wave {} failed: {why}", wave.name));
+    let (cordoned, notes) = match spec.on_failure {
+        OnFailure::Hold => (Vec::new(), String::new()),
+        OnFailure::Drain => drain(run, wave, windows).await?,
+    };
+    let question = format!(
+        "Canary wave {} failed: {why}\n{notes}The other pools are unchanged. Approve to continue \
+         anyway. Rejecting ends the run; pools that are paused stay paused.",
+        wave.name
+    );
+    let error = match run.ask(canary_gate(&wave.name), question).await {
+        Ok(_) => return uncordon(run, cordoned).await,
+        Err(WorkflowError::Rejected { by, reason, .. }) => {
+            let reason = reason
+                .map(|reason| format!(" ({reason})"))
+                .unwrap_or_default();
+            format!(
+                "{by} stopped the run after canary wave {} failed{reason}: {why}",
+                wave.name
+            )
+        }
+        Err(WorkflowError::Cancelled) if !cordoned.is_empty() => "cancelled".to_owned(),
+        Err(other) => return Err(other),
+    };
+    // Don't uncordon failed nodes implicitly: the user decides when they are healthy.
+    Err(WorkflowError::Failed(if cordoned.is_empty() {
+        error
+    } else {
+        format!("{error}\n{}", still_cordoned(&cordoned))
+    }))
+}
+
+/// Probes immediately, so a broken wave is not soaked for half an hour, and again after the soak.
+async fn soak(run: &Run, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
+    check_health(run, wave, spec, "right after its rollout").await?;
+    run.status(format!(
+        "canary wave {}: watching it for {} min",
+        wave.name, spec.soak_minutes
+    ));
+    let length = Duration::from_secs(60 * u64::from(spec.soak_minutes));
+    run.rest_until(run.now().plus(length)).await?;
+    let soak = run.sleep(length);
+    soak.because(format!("the soak of canary wave {} to end", wave.name))
+        .await?;
+    check_health(run, wave, spec, "after its soak").await
+}
+
+async fn check_health(run: &Run, wave: &Wave, spec: &CanarySpec, when: &str) -> WorkflowResult<()> {
+    let health = AwaitWaveHealthy {
+        wave: wave.clone(),
+        limit_minutes: SETTLE_MINUTES,
+    };
+    run.step(health).await?;
+    if !spec.probes.is_empty() {
+        let probe = ProbeHealth {
+            probes: spec.probes.clone(),
+            label: format!("wave {} {when}", wave.name),
+        };
+        run.step(probe).await?;
+    }
+    Ok(())
+}
+
+/// Cordons a failed wave, and drains it while the window lasts: its gate must not wait for the next
+/// one. Returns the cordoned nodes and a summary.
+async fn drain(
+    run: &Run,
+    wave: &Wave,
+    windows: Option<&Calendar>,
+) -> WorkflowResult<(Vec<NodeName>, String)> {
+    let mut cordoned = Vec::new();
+    let mut notes = Vec::new();
+    // All cordons first, or the pods of one failed node would move to the next.
+    for node in &wave.nodes {
+        let name = node.name.clone();
+        run.hold(cordon_key(&name), cordon_text(&name), &false)?;
+        let cordon = CordonNode { node: name.clone() };
+        if run.step(cordon.clone()).await?.ours {
+            run.keep(cordon_key(&name), &cordon);
+            cordoned.push(name);
+        } else {
+            run.mark_reverted(cordon_key(&name));
+            notes.push(format!("node {name} was already cordoned"));
+        }
+    }
+    for node in &cordoned {
+        let drain = DrainNode {
+            node: node.clone(),
+            limit_minutes: DRAIN_MINUTES,
+            evicts_bare: false,
+        };
+        let start = run.disruption(format!("drain-{node}"), format!("drain node {node}"));
+        let keeps_windows = windows.is_some() && run.patched_onward(Patch::WavesDrainInWindows);
+        let windows = if keeps_windows { windows } else { None };
+        let start = start.aside().within(windows, Duration::from_secs(5 * 60));
+        let Some(opening) = start.open_window().await? else {
+            notes.push(format!(
+                "node {node} is cordoned, but not drained: the window has closed"
+            ));
+            continue;
+        };
+        let start = start.ready(Basis::Checks(opening, run.now())).await?;
+        let drained = run.step(drain).starts(&start).await?;
+        notes.push(format!(
+            "node {node} is cordoned and {} pods were evicted",
+            drained.evicted
+        ));
+        notes.extend(drained.left);
+    }
+    notes.push(String::new());
+    Ok((cordoned, notes.join(".\n")))
+}
+
+/// Uncordons a wave that the user approved as healthy.
+async fn uncordon(run: &Run, cordoned: Vec<NodeName>) -> WorkflowResult<()> {
+    for node in cordoned {
+        run.stop_keeping(&cordon_key(&node));
+        match run.step(UncordonNode { node: node.clone() }).await? {
+            NodeUncordoned::Uncordoned | NodeUncordoned::NotOurs | NodeUncordoned::Gone => {
+                run.mark_reverted(cordon_key(&node));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Moves each wave's nodes back to their original pool, and deletes the empty pools.
+pub(crate) async fn dissolve(run: &Run, waves: &[Wave]) -> WorkflowResult<()> {
+    for wave in waves {
+        run.status(format!(
+            "moving canary wave {} back into pool {}",
+            wave.name, wave.source
+        ));
+        let name = format!("dissolve-{}", wave.name);
+        let state = run.retry_or_ask(&name, |_| settled(run, wave)).await?;
+        revert_wave(run, state).await?;
+        run.settle(&wave_key(wave));
+    }
+    Ok(())
+}
+
+/// Records a wave's pool and node labels, right before they are created.
+fn hold_wave(run: &Run, wave: &Wave) -> WorkflowResult<()> {
+    let text = format!(
+        "pool {} exists for this run's canary wave. To remove it by hand, {}",
+        wave.pool,
+        wave.by_hand()
+    );
+    let change = Change::new(&wave_key(wave), text, Rank::Wave);
+    let wave = wave.clone();
+    run.change(change, |run| async move {
+        let state = run.step(ReadWave { wave: wave.clone() }).await?;
+        let why = match revert_wave(&run, state).await {
+            Ok(None) => {
+                if run.patched(Patch::UnusedConfigsNamed) {
+                    run.note(wave.unused_configs());
+                }
+                return Ok(Reverted::Done);
+            }
+            Ok(Some(why)) => why,
+            Err(WorkflowError::Activity { error, .. }) => error.message,
+            Err(other) => return Err(other),
+        };
+        let Wave { name, pool, .. } = wave;
+        run.note(format!(
+            "The nodes of wave {name} stay in pool {pool}: {why}."
+        ));
+        Ok(Reverted::Left)
+    })
+}
+
+fn wave_key(wave: &Wave) -> String {
+    format!("pool/{}/wave", wave.pool)
+}
+
+/// Dissolves a wave in the only safe order: remove the label, move nodes back, delete the pool. If
+/// that would reboot nodes, returns the pending revert instead.
+async fn revert_wave(run: &Run, state: WaveState) -> WorkflowResult<Option<String>> {
+    let (uid, wave) = match state {
+        WaveState::Gone => return Ok(None),
+        WaveState::Owed { why } => return Ok(Some(why)),
+        WaveState::Movable { uid, wave } => (uid, wave),
+    };
+    run.step(UnlabelWave { wave: wave.clone() }).await?;
+    if let Some(uid) = uid {
+        let back = run.step(AwaitWaveDissolved { wave: wave.clone() }).await?;
+        run.step(DeleteWavePool {
+            pool: wave.pool.clone(),
+            uid,
+        })
+        .await?;
+        if !back.rebooted.is_empty() {
+            let nodes: Vec<&str> = back.rebooted.iter().map(NodeName::as_str).collect();
+            run.status(format!(
+                "canary wave {}: {} rebooted unexpectedly while moving back",
+                wave.name,
+                nodes.join(", ")
+            ));
+        }
+    }
+    Ok(None)
+}
+
+/// A wave's state once it can be dissolved; opens a gate if it can't.
+async fn settled(run: &Run, wave: &Wave) -> WorkflowResult<WaveState> {
+    match run.step(ReadWave { wave: wave.clone() }).await? {
+        WaveState::Owed { why } => {
+            let error = windlass_engine::ActivityError::permanent("would-reboot", why);
+            Err(WorkflowError::Activity {
+                summary: format!("move wave {} back", wave.name),
+                error,
+            })
+        }
+        state @ (WaveState::Gone | WaveState::Movable { .. }) => Ok(state),
+    }
+}
+
+/// The gate for a failed wave.
+pub fn canary_gate(wave: &str) -> String {
+    format!("canary-{wave}")
+}
+
+fn still_cordoned(nodes: &[NodeName]) -> String {
+    let names: Vec<&str> = nodes.iter().map(NodeName::as_str).collect();
+    let names = names.join(" ");
+    format!("Still cordoned: {names}. Once they are healthy: oc adm uncordon {names}")
+}
+
+/// Operators settle within 20 minutes of a change; allow three times that.
+const SETTLE_MINUTES: u32 = 60;
+
+/// Most drains take two to four minutes; the operator's own limit is an hour.
+const DRAIN_MINUTES: u32 = 30;

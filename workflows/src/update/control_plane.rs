@@ -1,0 +1,473 @@
+//! One hop: updates the control plane to the next minor release, or within the current one.
+
+use std::time::Duration;
+
+use windlass_activities::hooks::StageKind;
+use windlass_activities::update::accounts::Opened;
+use windlass_activities::update::admin_ack::{AcknowledgeGate, AdminGate, ReadGates};
+use windlass_activities::update::channel::AwaitUpdatesRetrieved;
+use windlass_activities::update::control_plane::{
+    AwaitControlPlane, ReadUpdateState, RequestUpdate, UpdateState,
+};
+use windlass_activities::update::guard::policy::{VERSION, lift_command};
+use windlass_activities::update::path::{Hop, ResolveHop};
+use windlass_activities::update::release::{Minor, Release};
+use windlass_activities::update::rendering::{FindSkippedPools, WAITS_SINCE};
+use windlass_activities::update::target::CheckRisks;
+use windlass_activities::update::withdraw::{UpdateWithdrawal, WithdrawUpdate};
+use windlass_engine::{WorkflowError, WorkflowResult};
+
+use super::backup::{LastBackup, back_up_before};
+use super::credentials;
+use super::enforce_pause::enforce_pause;
+use super::mirror::{Mirror, with_evidence};
+use super::prepull::pull_until_ready;
+use super::safeguards::Safeguards;
+use super::settings::UpdateSettings;
+use super::steps::{Route, refuse_skipped_pools};
+use crate::patch::Patch;
+use crate::run::requests::UPDATE_REQUEST;
+use crate::run::{Basis, Change, Clearance, Disruption, Opening, Rank, Reverted, Run};
+use crate::steps::acknowledgements::confirm_gates;
+use crate::steps::health_checks;
+use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
+use crate::steps::pools::is_guarded;
+use crate::vsphere::ride::{reset_hardware, schedule_hardware};
+
+/// Time from the window opening to the update request: reading the channel's updates, pausing
+/// pools, and two health checks.
+pub(crate) const PREPARATION: Duration = Duration::from_secs(15 * 60);
+
+const CLEAR: &str = "oc adm upgrade --clear";
+
+/// The decisions about the first hop, made before the first change.
+pub(crate) struct FirstHop {
+    /// With its release pinned.
+    hop: Hop,
+    /// The cluster's desired release, read before any gate opened.
+    seen: UpdateState,
+    /// The version that the credentials were prepared for, if not yet written to the cluster.
+    credentials: Option<String>,
+    /// The acknowledgements that a person gave, to be written to the cluster.
+    acknowledged: Vec<AdminGate>,
+    /// Its window, unless other work has used that since.
+    opening: Option<Opening>,
+}
+
+/// A hop that the cluster is ready for.
+struct PreparedHop {
+    name: String,
+    release: Release,
+    /// The cluster's desired release, read before any gate opened, so that a retarget during the
+    /// wait is not overwritten.
+    seen: UpdateState,
+    /// Whether an earlier run or a person has requested it already.
+    is_requested: bool,
+    first: Option<FirstHop>,
+    last_backup: LastBackup,
+}
+
+impl FirstHop {
+    pub(crate) fn forget_window(&mut self) {
+        self.opening = None;
+    }
+}
+
+/// Takes the control plane through the hops of a route.
+pub(crate) struct ControlPlane<'a> {
+    pub(crate) run: &'a Run,
+    pub(crate) settings: &'a UpdateSettings,
+    pub(crate) route: &'a Route<'a>,
+    pub(crate) mirror: &'a Mirror<'a>,
+    pub(crate) safeguards: &'a Safeguards<'a>,
+}
+
+impl ControlPlane<'_> {
+    /// With windows, collects the first hop's approvals in working hours, and then waits for a
+    /// window and a healthy cluster. Nothing on the cluster changes until then.
+    pub(crate) async fn approve_first_hop_and_await_window(
+        &self,
+        hop: &Hop,
+    ) -> WorkflowResult<Option<FirstHop>> {
+        let Self { run, settings, .. } = *self;
+        // Runs from before this rule pause the pools at once and wait for the window afterwards.
+        if settings.windows.is_none() || !run.patched(Patch::WindowBeforeFirstChange) {
+            return Ok(None);
+        }
+        let name = "hop-1";
+        let seen = run.step(ReadUpdateState {}).await?;
+        let release = self.pin(name, hop).await?;
+        let mut first = FirstHop {
+            hop: Hop {
+                minor: hop.minor,
+                release: Some(release.clone()),
+            },
+            seen,
+            credentials: None,
+            acknowledged: Vec::new(),
+            opening: Some(Opening::default()),
+        };
+        if !first.seen.asks_for(&release) {
+            first.credentials = self.confirm_credentials(name, &release).await?;
+            first.acknowledged = self.confirm_acknowledgements(name, &release).await?;
+            // The cluster accepts a new minor release only once it has the acknowledgements.
+            let next = &release;
+            let hop = self
+                .hop(name, next, PREPARATION)
+                .checking(move |_| async move {
+                    self.mirror.check_before(name, Some(next)).await?;
+                    self.safeguards.check_health(name, false).await
+                });
+            let opening = pull_until_ready(run, settings, self.route.hops, hop, &release)
+                .await?
+                .opening();
+            first.opening = Some(opening.later_by(PREPARATION));
+        }
+        Ok(Some(first))
+    }
+
+    /// Returns the release, whose version is known now even if it was given by digest.
+    pub(crate) async fn update(
+        &self,
+        number: usize,
+        hop: &Hop,
+        first: Option<FirstHop>,
+    ) -> WorkflowResult<Release> {
+        let run = self.run;
+        let accounts = &self.safeguards.accounts;
+        run.status(format!("control plane to {}", hop.minor));
+        let hop = self.prepare_hop(number, hop, first).await?;
+        let clearance = self.await_window_and_checks(&hop).await?;
+
+        self.pause_health_checks_for_hop().await?;
+        accounts.open(Opened::ControlPlane);
+        let release = self.request_and_wait_or_ask(&hop, &clearance).await?;
+        Box::pin(accounts.settle_and_open(Opened::Nothing)).await?;
+        self.resume_health_checks_after_hop().await?;
+
+        enforce_pause(run, self.settings, &release).await?;
+        reset_hardware(run).await?;
+        run.finish_disruption().await?;
+        Ok(release)
+    }
+
+    async fn prepare_hop(
+        &self,
+        number: usize,
+        hop: &Hop,
+        first: Option<FirstHop>,
+    ) -> WorkflowResult<PreparedHop> {
+        let name = format!("hop-{number}");
+        let (hop, seen) = match &first {
+            Some(first) => (&first.hop, first.seen.clone()),
+            None => (hop, self.run.step(ReadUpdateState {}).await?),
+        };
+        let requested = hop.release.clone().filter(|it| seen.asks_for(it));
+        let is_requested = requested.is_some();
+        let release = match requested {
+            Some(release) => release,
+            None => self.prepare(&name, hop, first.as_ref()).await?,
+        };
+        Ok(PreparedHop {
+            name,
+            release,
+            seen,
+            is_requested,
+            first,
+            last_backup: LastBackup::default(),
+        })
+    }
+
+    async fn await_window_and_checks<'h>(
+        &'h self,
+        hop: &'h PreparedHop,
+    ) -> WorkflowResult<Clearance<'h>> {
+        let PreparedHop { name, release, .. } = hop;
+        let start = self.hop(name, release, Duration::ZERO);
+        let ranks: &[Rank] = if self.safeguards.hop_pauses_health_checks() {
+            &health_checks::RANKS
+        } else {
+            &[]
+        };
+        let start = start
+            .checking(move |again| self.check_before(hop, again))
+            .relying_on(ranks, move || async move {
+                self.pause_health_checks_for_hop().await?;
+                Box::pin(self.safeguards.unplanned.pause_all()).await
+            });
+        if hop.is_requested {
+            return start.ready(Basis::Later).await;
+        }
+        let clearance = match &hop.first {
+            Some(first) => {
+                let basis = first.opening.map_or(Basis::Nothing, Basis::Window);
+                start.ready(basis).await?
+            }
+            None => {
+                pull_until_ready(self.run, self.settings, self.route.hops, start, release).await?
+            }
+        };
+        self.check_risks(name, release).await?;
+        clearance.enter().await?;
+        Box::pin(schedule_hardware(
+            self.run,
+            self.settings.vsphere_hardware.as_ref(),
+            name,
+            "master",
+        ))
+        .await?;
+        Ok(clearance)
+    }
+
+    /// What must be fresh when the hop is requested.
+    async fn check_before(&self, hop: &PreparedHop, again: bool) -> WorkflowResult<()> {
+        let PreparedHop { name, release, .. } = hop;
+        self.mirror.check_before(name, Some(release)).await?;
+        back_up_before(self.run, self.settings, name, &hop.last_backup).await?;
+        let mut accepted = self.settings.accepted_checks.iter();
+        let is_accepted = accepted.any(|one| one.check == "rendered-configs");
+        if !is_accepted && Minor::of(&release.version) >= WAITS_SINCE {
+            Box::pin(refuse_skipped_pools(
+                self.run,
+                name,
+                FindSkippedPools::Ahead,
+            ))
+            .await?;
+        }
+        self.safeguards
+            .check_health(name, self.leaves_minor(release))
+            .await?;
+        if again {
+            self.check_risks(name, release).await?;
+        }
+        Ok(())
+    }
+
+    async fn pause_health_checks_for_hop(&self) -> WorkflowResult<()> {
+        if self.safeguards.hop_pauses_health_checks() {
+            pause_health_checks(self.run, Reboots::Rolling).await?;
+        }
+        Ok(())
+    }
+
+    async fn resume_health_checks_after_hop(&self) -> WorkflowResult<()> {
+        if self.safeguards.hop_pauses_health_checks() {
+            resume_health_checks(self.run).await?;
+        }
+        Ok(())
+    }
+
+    async fn request_and_wait_or_ask(
+        &self,
+        hop: &PreparedHop,
+        clearance: &Clearance<'_>,
+    ) -> WorkflowResult<Release> {
+        let run = self.run;
+        let request = |tries| async move {
+            let seen = match tries {
+                0 => hop.seen.clone(),
+                _ => run.step(ReadUpdateState {}).await?,
+            };
+            Box::pin(self.safeguards.unplanned.pause_all()).await?;
+            self.request_and_wait(&hop.release, seen, clearance).await
+        };
+        run.retry_or_ask(&hop.name, request).await
+    }
+
+    fn hop(&self, name: &str, release: &Release, before: Duration) -> Disruption<'_> {
+        let what = format!("update the control plane to {}", release.title());
+        let needs = Duration::from_secs(self.settings.estimates().hop.p90_seconds);
+        let hop = self.run.disruption(name, what).of_kind(StageKind::Hop);
+        let hop = hop.with_lead(self.settings.hop_lead());
+        hop.within(self.settings.windows.as_ref(), needs + before)
+    }
+
+    /// The release is offered, and the cluster has its credentials and acknowledgements.
+    async fn prepare(
+        &self,
+        name: &str,
+        hop: &Hop,
+        first: Option<&FirstHop>,
+    ) -> WorkflowResult<Release> {
+        let run = self.run;
+        if let Some(channel) = self.route.offered_in {
+            let is_unpinned = hop.release.is_none() && run.patched(Patch::OffersOfMinor);
+            let wait = AwaitUpdatesRetrieved {
+                channel: channel.clone(),
+                offers: hop.release.clone(),
+                minor: is_unpinned.then_some(hop.minor),
+                accepted_risks: self.settings.accepted_risks.clone(),
+            };
+            run.step(wait).or_ask(format!("{name}-offered")).await?;
+        }
+        let release = self.pin(name, hop).await?;
+        let prepared_for = match first {
+            Some(first) => first.credentials.clone(),
+            None => self.confirm_credentials(name, &release).await?,
+        };
+        if let Some(version) = prepared_for {
+            credentials::declare(run, name, version).await?;
+        }
+        let acknowledged = match first {
+            Some(first) => first.acknowledged.clone(),
+            None => self.confirm_acknowledgements(name, &release).await?,
+        };
+        for gate in acknowledged {
+            run.step(AcknowledgeGate { gate }).await?;
+        }
+        Ok(release)
+    }
+
+    /// A request that the cluster does not accept is withdrawn before the error is returned.
+    async fn request_and_wait(
+        &self,
+        release: &Release,
+        seen: UpdateState,
+        clearance: &Clearance<'_>,
+    ) -> WorkflowResult<Release> {
+        let run = self.run;
+        let is_new = !seen.asks_for(release);
+        let mut request = run.step(RequestUpdate {
+            release: release.clone(),
+            seen,
+            accepted_risks: self.settings.accepted_risks.clone(),
+        });
+        if is_new {
+            self.withdraw_at_end(release)?;
+            request = request.starts(clearance);
+        }
+        request.await?;
+        loop {
+            let wait = AwaitControlPlane {
+                release: release.clone(),
+            };
+            let (summary, mut error) = match run.step(wait).await {
+                Err(WorkflowError::Activity { summary, error }) => (summary, error),
+                waited => {
+                    return waited
+                        .map(|it| it.release)
+                        .inspect(|_| run.settle(UPDATE_REQUEST));
+                }
+            };
+            let is_refused = error.code == "update-refused";
+            if !run.pending(Rank::Request).is_empty()
+                && (is_refused || run.patched_onward(Patch::FailedWaitsWithdraw))
+                && let Some(withdrawal) = withdraw(run, release).await?
+            {
+                run.settle(UPDATE_REQUEST);
+                if withdrawal == UpdateWithdrawal::Withdrawn {
+                    error.message.push_str("; the request was withdrawn");
+                    // Nothing updates, so the close of the window does not wait for the gate.
+                    if run.patched_onward(Patch::WithdrawalCalms) {
+                        run.calm().await?;
+                    }
+                } else if is_refused {
+                    continue;
+                }
+            }
+            return Err(WorkflowError::Activity { summary, error });
+        }
+    }
+
+    /// The record names the request while no worker could withdraw it.
+    fn withdraw_at_end(&self, release: &Release) -> WorkflowResult<()> {
+        let text = format!(
+            "{} may be requested. To withdraw it by hand, only before the cluster accepts it: \
+             {}{CLEAR}",
+            release.title(),
+            if is_guarded(self.run) {
+                lift_command(VERSION) + "; "
+            } else {
+                String::new()
+            }
+        );
+        let release = release.clone();
+        let undo = |run| async move { withdraw(&run, &release).await.map(|_| Reverted::Done) };
+        if self.settings.guards_cluster {
+            return self
+                .run
+                .change(Change::new(UPDATE_REQUEST, text, Rank::Request), undo);
+        }
+        self.run.on_end(UPDATE_REQUEST, Rank::Request, undo);
+        Ok(())
+    }
+
+    /// The hop's release; the newest that the cluster recommends now if none was pinned before.
+    async fn pin(&self, name: &str, hop: &Hop) -> WorkflowResult<Release> {
+        if let Some(release) = &hop.release {
+            return Ok(release.clone());
+        }
+        let resolve = ResolveHop {
+            minor: hop.minor,
+            accept_risks: self.settings.accepted_risks.clone(),
+        };
+        self.run
+            .step(resolve)
+            .or_ask(format!("{name}-release"))
+            .await
+    }
+
+    fn leaves_minor(&self, release: &Release) -> bool {
+        Minor::of(&release.version) != Minor::of(&self.route.from.version)
+    }
+
+    async fn confirm_credentials(
+        &self,
+        name: &str,
+        release: &Release,
+    ) -> WorkflowResult<Option<String>> {
+        match &self.settings.credentials {
+            Some(spec) => credentials::confirm(self.run, name, release, spec).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Returns the acknowledgements to write to the cluster.
+    async fn confirm_acknowledgements(
+        &self,
+        name: &str,
+        release: &Release,
+    ) -> WorkflowResult<Vec<AdminGate>> {
+        if !self.leaves_minor(release) {
+            return Ok(Vec::new());
+        }
+        let wanted = self.run.step(ReadGates {}).await?;
+        let shown = with_evidence(&wanted.missing, self.mirror.found.as_ref());
+        confirm_gates(self.run, name, release, &shown).await?;
+        Ok(wanted.missing)
+    }
+
+    async fn check_risks(&self, name: &str, release: &Release) -> WorkflowResult<()> {
+        if !self.settings.accepted_risks.is_empty() && !self.route.by_digest {
+            let check = CheckRisks {
+                release: release.clone(),
+                accepted: self.settings.accepted_risks.clone(),
+            };
+            self.run.step(check).or_ask(format!("{name}-risks")).await?;
+        }
+        Ok(())
+    }
+}
+
+/// `None` in a run that an earlier build took past this point. A request that can't be withdrawn
+/// goes on record.
+async fn withdraw(run: &Run, release: &Release) -> WorkflowResult<Option<UpdateWithdrawal>> {
+    if !run.patched_onward(Patch::RequestsAreWithdrawn) {
+        return Ok(None);
+    }
+    let withdraw = WithdrawUpdate {
+        release: release.clone(),
+    };
+    let withdrawn = run.step(withdraw).await;
+    if let Err(WorkflowError::Activity { error, .. }) = &withdrawn {
+        let text = format!(
+            "the request for {} could not be withdrawn, and may start at any time: {error}. \
+             To withdraw it by hand: {CLEAR}",
+            release.title()
+        );
+        run.settle(UPDATE_REQUEST);
+        run.hold(UPDATE_REQUEST, &text, &None::<String>)?;
+        return Err(WorkflowError::Failed(text));
+    }
+    withdrawn.map(Some)
+}

@@ -1,0 +1,104 @@
+//! The guard: the cluster itself refuses a worker's update that the run has not started.
+
+use windlass_activities::update::guard::policy::{TICKETS, VERSION};
+use windlass_activities::update::guard::{
+    CloseHeldPools, FindGuardObstacle, GUARDED, GuardPools, HELD, LiftGuard, WatchGuard,
+};
+use windlass_cluster::PoolName;
+use windlass_engine::WorkflowResult;
+
+use crate::run::{Change, Rank, Reverted, Run};
+use crate::steps::accounts::LIFTED_SIGNAL;
+use crate::steps::pools::{hold_pool, is_guarded, pool_text};
+
+const GATE: &str = "enforce-pause";
+
+fn guard_key() -> String {
+    format!("admission-policy/{TICKETS}")
+}
+
+/// Whether this is the key of the guard. Keys are persisted.
+pub fn is_guard(key: &str) -> bool {
+    key == guard_key()
+}
+
+fn with_removal(state: &str) -> String {
+    format!(
+        "{state}. To remove them by hand, which lets unpaused pools roll: oc delete \
+         validatingadmissionpolicybinding,validatingadmissionpolicy {TICKETS} {VERSION}; oc \
+         annotate mcp --all {HELD}- {GUARDED}-"
+    )
+}
+
+/// The login that runs it may not be the one that has planned it.
+pub(super) async fn set_up_guard_if_allowed(run: &Run, pools: Vec<PoolName>) -> WorkflowResult<()> {
+    let Some(obstacle) = run.step(FindGuardObstacle {}).or_ask(GATE).await? else {
+        return set_up_guard(run, pools).await;
+    };
+    let line = format!("the cluster did not enforce the pause: {obstacle}");
+    if !run.evidence().contains(&line) {
+        run.add_evidence(line);
+    }
+    Ok(())
+}
+
+/// It is not kept in force: deleting a policy is how a person overrides it.
+pub(super) async fn set_up_guard(run: &Run, pools: Vec<PoolName>) -> WorkflowResult<()> {
+    let text = with_removal(&format!(
+        "admission policy {TICKETS} refuses every update of a worker that this run has not \
+         started, also in an unpaused pool; {VERSION} refuses any other release"
+    ));
+    let key = guard_key();
+    run.change(Change::new(&key, text, Rank::Guard), |run| async move {
+        lift_guard(&run).await.map(|()| Reverted::Done)
+    })?;
+    let guard = GuardPools {
+        pools,
+        only_adds: false,
+    };
+    run.step(guard).or_ask(GATE).await?;
+    run.watch(LIFTED_SIGNAL, &WatchGuard {});
+    Ok(())
+}
+
+/// Corrects the record once a person has lifted it. Use it only beside other work.
+pub(super) async fn note_when_lifted(run: &Run) -> WorkflowResult<()> {
+    run.more_unread(LIFTED_SIGNAL, 0).await;
+    run.stop_keeping(LIFTED_SIGNAL);
+    let what = run
+        .unread(LIFTED_SIGNAL)
+        .pop()
+        .and_then(|it| it.to::<String>().ok());
+    if let Some(what) = what.filter(|_| is_guarded(run)) {
+        // A record keeps its first text.
+        run.mark_reverted(guard_key());
+        run.hold(
+            guard_key(),
+            with_removal(&format!("{what}; its other objects remain")),
+            &(),
+        )?;
+        run.add_interference(what);
+    }
+    Ok(())
+}
+
+/// Adds a pool that the run has paused since.
+pub(super) async fn guard_too(run: &Run, pool: &PoolName) -> WorkflowResult<()> {
+    if is_guarded(run) {
+        let guard = GuardPools {
+            pools: vec![pool.clone()],
+            only_adds: true,
+        };
+        run.step(guard).or_ask(GATE).await?;
+    }
+    Ok(())
+}
+
+/// A pool that only the guard holds back is paused first, and goes on record.
+async fn lift_guard(run: &Run) -> WorkflowResult<()> {
+    run.stop_keeping(LIFTED_SIGNAL);
+    for pool in run.step(CloseHeldPools {}).await? {
+        hold_pool(run, &pool.name, pool_text(&pool), false)?;
+    }
+    run.step(LiftGuard {}).await
+}

@@ -1,0 +1,42 @@
+//! `eus-update` and `cluster-update`: update a cluster. Each pins its releases, and then follows
+//! `procedure.rs`.
+//!
+//! Seams: it uses those of `operators`, `mirror` and `vsphere`. No subject imports it.
+
+mod backup;
+mod canary;
+mod cluster_update;
+mod control_plane;
+mod credentials;
+mod deadlines;
+mod enforce_pause;
+mod eus_update;
+mod gitops;
+mod guard;
+mod layered;
+mod mirror;
+mod new_pools;
+mod operator_slots;
+mod options;
+mod pool_approval;
+mod pool_gate;
+mod prepull;
+mod procedure;
+mod rhel;
+mod rollout;
+mod rounds;
+mod safeguards;
+pub(crate) mod settings;
+mod steps;
+mod unplanned_pools;
+mod worker_pools;
+
+pub(crate) use canary::CANARY_DRILL;
+pub(crate) use cluster_update::CLUSTER_UPDATE;
+pub use cluster_update::{ClusterUpdate, cluster_update};
+pub(crate) use control_plane::PREPARATION;
+pub(crate) use eus_update::EUS_UPDATE;
+pub use eus_update::{EusUpdate, eus_update};
+pub use guard::is_guard;
+pub use new_pools::NEW_POOL_SIGNAL;
+pub use pool_gate::TARGET_SIGNAL;

@@ -1,0 +1,102 @@
+//! The operators' slots in an update: one before its first hop, and one after each.
+
+use windlass_activities::operators::act::AwaitOlm;
+use windlass_activities::operators::{Forecast, ForecastOperators};
+use windlass_activities::update::path::Hop;
+use windlass_activities::update::pool::PoolState;
+use windlass_activities::update::release::{Minor, Release};
+use windlass_engine::WorkflowResult;
+
+use super::safeguards::Safeguards;
+use super::settings::UpdateSettings;
+use crate::operators::{ApprovedSlot, Operators, forecast};
+use crate::run::Run;
+use crate::steps::pools::{pause_pool, pool_key};
+
+pub(crate) struct OperatorSlots<'a> {
+    pub(crate) run: &'a Run,
+    pub(crate) operators: &'a Operators<'a>,
+    pub(crate) safeguards: &'a Safeguards<'a>,
+}
+
+impl OperatorSlots<'_> {
+    /// Takes over the holds of an earlier run, and asks for the first slot. Changes nothing.
+    pub(crate) async fn approve_first_slot(&self) -> WorkflowResult<Option<ApprovedSlot<'_>>> {
+        self.operators.take_over().await?;
+        // An earlier run has started the first hop, so it is too late.
+        if self.operators.found_cluster_updating() {
+            return Ok(None);
+        }
+        self.approve_slot(0).await
+    }
+
+    /// Needs the pools paused, or an operator could reboot their nodes.
+    pub(crate) async fn update_operators(&self, slot: ApprovedSlot<'_>) -> WorkflowResult<()> {
+        slot.await_window().await?;
+        self.finish_slot(slot).await
+    }
+
+    pub(crate) async fn update_operators_after(&self, hop: usize) -> WorkflowResult<()> {
+        let Some(slot) = self.approve_slot(hop).await? else {
+            return Ok(());
+        };
+        self.update_operators(slot).await
+    }
+
+    /// The one slot of a run without hops. The pools that are done are paused for it.
+    pub(crate) async fn finish_operators(&self, pools: &[PoolState]) -> WorkflowResult<()> {
+        let run = self.run;
+        let Some(slot) = self.approve_first_slot().await? else {
+            return Ok(());
+        };
+        slot.await_window().await?;
+        let pools: Vec<&PoolState> = pools.iter().filter(|pool| !pool.paused).collect();
+        self.operators.hold().await?;
+        for pool in &pools {
+            pause_pool(run, pool, false).await?;
+        }
+        self.finish_slot(slot).await?;
+        for pool in &pools {
+            run.revert_one(&pool_key(&pool.name)).await?;
+        }
+        Ok(())
+    }
+
+    async fn approve_slot(&self, number: usize) -> WorkflowResult<Option<ApprovedSlot<'_>>> {
+        let check = move |name: String| async move {
+            self.safeguards.check_health(&name, false).await?;
+            // A run without hops pauses the pools for its one slot by itself.
+            if self.safeguards.has_paused_for_hops() {
+                Box::pin(self.safeguards.unplanned.pause_all()).await?;
+            }
+            Ok(())
+        };
+        self.operators.approve(number, "", check).await
+    }
+
+    async fn finish_slot(&self, mut slot: ApprovedSlot<'_>) -> WorkflowResult<()> {
+        Box::pin(slot.update()).await?;
+        let wait = self.run.step(AwaitOlm { slot: slot.slot });
+        wait.or_ask(&slot.name).await?;
+        self.run.finish_disruption().await
+    }
+}
+
+/// The forecast for an update of the cluster itself.
+pub(crate) async fn forecast_update(
+    run: &Run,
+    settings: &UpdateSettings,
+    from: &Release,
+    hops: &[Hop],
+) -> WorkflowResult<Forecast> {
+    let read = settings
+        .operators
+        .clone()
+        .map(|settings| ForecastOperators {
+            settings,
+            from: Minor::of(&from.version),
+            hops: hops.iter().map(|hop| hop.minor).collect(),
+            hosted: false,
+        });
+    forecast(run, read, &settings.accepted_checks, &settings.planned).await
+}

@@ -1,0 +1,223 @@
+//! The gate of a pool's rollout, and the news that opens it again.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use windlass_activities::drain::{CheckDrains, FindBlockedDrains};
+use windlass_activities::update::canary::{AwaitWaveRendered, Wave};
+use windlass_activities::update::estimate::at_once;
+use windlass_activities::update::new_target::FindNewTarget;
+use windlass_activities::update::pool::PoolState;
+use windlass_cluster::RenderedConfig;
+use windlass_engine::{Approval, WorkflowResult};
+
+use super::worker_pools::WorkerPools;
+use crate::duration::format_duration;
+use crate::patch::Patch;
+
+/// Says that a pool which rolls in rounds has got this configuration.
+pub const TARGET_SIGNAL: &str = "new-target";
+
+/// A paused pool is easily forgotten and gets no updates, but unpausing reboots every node. So each
+/// needs approval.
+pub(super) struct PoolGate<'a> {
+    workers: &'a WorkerPools<'a>,
+    pool: &'a PoolState,
+    /// The canary wave that the pool exists for.
+    wave: Option<Wave>,
+    /// The drains that hung when it was last approved; `None` before that.
+    approved: Mutex<Option<String>>,
+    /// The configurations that the next round may lead to.
+    targets: Mutex<Vec<RenderedConfig>>,
+}
+
+impl<'a> PoolGate<'a> {
+    pub(super) fn new(workers: &'a WorkerPools<'a>, pool: &'a PoolState, waves: &[Wave]) -> Self {
+        Self {
+            workers,
+            pool,
+            wave: waves.iter().find(|wave| wave.pool == pool.name).cloned(),
+            approved: Mutex::default(),
+            targets: Mutex::default(),
+        }
+    }
+
+    /// Once nodes go to a target, a return to an earlier one would reboot them again.
+    pub(super) fn approve_only(&self, target: &RenderedConfig) {
+        if *self.targets() != std::slice::from_ref(target) {
+            *self.targets() = vec![target.clone()];
+            self.watch_target();
+        }
+    }
+
+    /// The same before a round, whose outcome may stay unknown. A later approval still holds.
+    pub(super) fn forget_before(&self, target: &RenderedConfig) {
+        let earlier = self.targets().iter().take_while(|it| *it != target).count();
+        if earlier > 0 {
+            self.targets().drain(..earlier);
+            self.watch_target();
+        }
+    }
+
+    /// Opens the gate unless this target is approved.
+    pub(super) async fn require(&self, target: &RenderedConfig) -> WorkflowResult<()> {
+        if self.targets().contains(target) {
+            return Ok(());
+        }
+        self.workers.run.stop_keeping(TARGET_SIGNAL);
+        let news = format!(
+            "the pool has another configuration now, {target}; nodes that were updated already \
+             reboot again, and go first"
+        );
+        self.ask(vec![news]).await?;
+        if !self.workers.settings.guards_cluster {
+            self.targets().clear();
+        }
+        self.targets().push(target.clone());
+        self.watch_target();
+        Ok(())
+    }
+
+    /// The target is read again after each answer, since the change may have been taken back.
+    pub(super) async fn ask_about_new_targets(&self) -> WorkflowResult<()> {
+        let run = self.workers.run;
+        let gate = format!("rollout-{}", self.pool.name);
+        while let Some(target) = run.step(self.find_new_target()).or_ask(&gate).await? {
+            self.require(&target).await?;
+        }
+        self.watch_target();
+        Ok(())
+    }
+
+    fn watch_target(&self) {
+        if self.workers.settings.guards_cluster {
+            self.workers
+                .run
+                .watch(TARGET_SIGNAL, &self.find_new_target());
+        }
+    }
+
+    fn find_new_target(&self) -> FindNewTarget {
+        FindNewTarget {
+            pool: self.pool.name.clone(),
+            approved: self.targets().clone(),
+        }
+    }
+
+    fn targets(&self) -> MutexGuard<'_, Vec<RenderedConfig>> {
+        self.targets.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) async fn ask(&self, mut news: Vec<String>) -> WorkflowResult<Approval> {
+        let run = self.workers.run;
+        news.extend(self.workers.safeguards.unplanned.news(&self.pool.name));
+        news.extend(self.workers.playbooks.news(&self.pool.name).await?);
+        if !run.patched(Patch::DrainsBeforeRelease) {
+            return self.ask_about(&[], &news).await;
+        }
+        let drains = run.step(self.check()).await?;
+        news.extend(drains.beyond(self.workers.shown));
+        self.ask_about(&drains.blocked, &news).await
+    }
+
+    /// A wave that boots into other settings than its source pool proves nothing, and reboots again.
+    pub(super) async fn compare_wave(&self) -> WorkflowResult<()> {
+        let run = self.workers.run;
+        if let Some(wave) = self.wave.clone()
+            && run.patched_onward(Patch::WavesCompared)
+        {
+            let gate = format!("config-of-{}", wave.name);
+            run.step(AwaitWaveRendered { wave }).or_ask(gate).await?;
+        }
+        Ok(())
+    }
+
+    /// Days may pass between the approval and the window.
+    pub(super) async fn ask_again_if_drains_hang(&self) -> WorkflowResult<()> {
+        if let Some((blocked, news)) = self.find_new_hangs().await? {
+            self.ask_about(&blocked, &news).await?;
+        }
+        Ok(())
+    }
+
+    /// All drains that would hang, and those that no approval covers, if there are such.
+    pub(super) async fn find_new_hangs(
+        &self,
+    ) -> WorkflowResult<Option<(Vec<String>, Vec<String>)>> {
+        let run = self.workers.run;
+        let approved = self
+            .approved
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
+        let Some(approved) = approved else {
+            return Ok(None);
+        };
+        if !run.patched_onward(Patch::DrainsAfterApproval) {
+            return Ok(None);
+        }
+        let drains = run.step(FindBlockedDrains(self.check())).await?;
+        let news = drains.beyond(&format!("{approved} {}", self.workers.shown));
+        Ok((!news.is_empty()).then_some((drains.blocked, news)))
+    }
+
+    fn check(&self) -> CheckDrains {
+        CheckDrains {
+            pool: self.pool.name.clone(),
+        }
+    }
+
+    async fn ask_about(&self, blocked: &[String], news: &[String]) -> WorkflowResult<Approval> {
+        let WorkerPools { run, settings, .. } = *self.workers;
+        let PoolState {
+            name,
+            nodes,
+            max_unavailable,
+            ..
+        } = self.pool;
+        // The news may be another target, which is for all nodes.
+        let waiting = if news.is_empty() {
+            self.pool.nodes_to_update()
+        } else {
+            *nodes
+        };
+        let its_nodes = if *nodes == 1 {
+            "Its node drains and reboots".to_owned()
+        } else if waiting < *nodes {
+            format!(
+                "{waiting} of its {nodes} nodes will drain and reboot, {max_unavailable} at a time"
+            )
+        } else {
+            format!("Its {nodes} nodes drain and reboot, {max_unavailable} at a time")
+        };
+        let hang = match blocked.join("\n- ").as_str() {
+            "" => String::new(),
+            lines => format!("These drains hang until someone fixes the cause:\n- {lines}\n"),
+        };
+        let when = match settings.windows {
+            Some(_) if settings.rounds => {
+                " in the open or next maintenance window, round by round, over as many as it \
+                 needs. Between them, taints steer new pods to the nodes that are done"
+            }
+            Some(_) => " in the open or next maintenance window that is long enough",
+            None => "",
+        };
+        let hardware = settings.vsphere_hardware.as_ref().map(|goal| {
+            let version = goal.version;
+            format!("Older VMs get hardware version {version}, which can't be undone.\n")
+        });
+        let slots = at_once(*nodes, max_unavailable).to_string();
+        let about = settings.estimates().pool(waiting, &slots).p50_seconds;
+        let rhel = self.workers.playbooks.gate_lines(name);
+        let question = format!(
+            "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{rhel}{}{hang}Approve to \
+             start{when}. Rejecting ends the run; the pool stays paused.",
+            format_duration(Duration::from_secs(about)),
+            hardware.unwrap_or_default()
+        );
+        let gate = format!("release-pool-{name}");
+        let approval = run.ask_with_news(&gate, question, news).await?;
+        *self.approved.lock().unwrap_or_else(PoisonError::into_inner) = Some(hang);
+        Ok(approval)
+    }
+}

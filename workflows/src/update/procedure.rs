@@ -1,0 +1,259 @@
+//! The procedure of `eus-update` and `cluster-update`, once their releases are pinned: pause the
+//! worker pools, update the control plane hop by hop, unpause the pools, verify. Source: the vendor's
+//! "Updating clusters", chapter 6; docs/eus-update.md explains the deviations.
+
+use windlass_activities::update::canary::{FindLeftWaves, Wave};
+use windlass_activities::update::path::Hop;
+use windlass_activities::update::pool::{ListPools, PoolState};
+use windlass_activities::update::release::Release;
+use windlass_activities::update::verify::FinalVerification;
+use windlass_cluster::PoolName;
+use windlass_engine::WorkflowResult;
+
+use super::canary;
+use super::control_plane::ControlPlane;
+use super::gitops::{confirm_commit, keep_freeze_after_hops};
+use super::layered::await_layered_products;
+use super::mirror::Mirror;
+use super::operator_slots::{OperatorSlots, forecast_update};
+use super::pool_approval::Rollout;
+use super::rhel::Playbooks;
+use super::safeguards::Safeguards;
+use super::settings::UpdateSettings;
+use super::steps::{
+    PreflightOutcome, Route, UpdateReport, form_canary_waves, note_continuation_at_end,
+    set_channel, soak_if_canary,
+};
+use super::worker_pools::WorkerPools;
+use crate::operators::Operators;
+use crate::patch::Patch;
+use crate::run::Run;
+use crate::steps::backup::back_up_etcd;
+use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
+use crate::steps::pools::pools_to_pause;
+use crate::vsphere::ride::verify_hardware;
+
+/// Makes the checks that need the pinned releases, and then updates the cluster.
+pub(crate) async fn update_along(
+    run: &Run,
+    settings: &UpdateSettings,
+    route: &Route<'_>,
+    preflight: &PreflightOutcome,
+) -> WorkflowResult<UpdateReport> {
+    let mirror = &Mirror::check(run, settings, route.hops, preflight).await?;
+    let forecast = forecast_update(run, settings, route.from, route.hops).await?;
+    keep_freeze_after_hops(run, settings, Some(route.from));
+    note_continuation_at_end(run, settings, &route.continue_command);
+    let safeguards = &Safeguards::new(run, settings);
+    let playbooks = &Playbooks::new(run, settings, route.from, safeguards);
+    playbooks.check_rhel_nodes(route.hops.last()).await?;
+
+    let operators = &Operators::new(
+        run,
+        settings.operators.as_ref(),
+        &forecast,
+        settings.windows.as_ref(),
+    );
+    let procedure = Procedure {
+        run,
+        settings,
+        route,
+        safeguards,
+        operators,
+        slots: &OperatorSlots {
+            run,
+            operators,
+            safeguards,
+        },
+        control_plane: &ControlPlane {
+            run,
+            settings,
+            route,
+            mirror,
+            safeguards,
+        },
+        workers: &WorkerPools {
+            run,
+            settings,
+            shown: &preflight.shown,
+            mirror,
+            safeguards,
+            playbooks,
+        },
+    };
+    match route.hops.first() {
+        Some(first) => Box::pin(procedure.update(first)).await,
+        None => Box::pin(procedure.finish_paused_pools()).await,
+    }
+}
+
+/// The parts of an update. Only this file knows them all, and the order in which they act.
+struct Procedure<'a> {
+    run: &'a Run,
+    settings: &'a UpdateSettings,
+    route: &'a Route<'a>,
+    safeguards: &'a Safeguards<'a>,
+    operators: &'a Operators<'a>,
+    slots: &'a OperatorSlots<'a>,
+    control_plane: &'a ControlPlane<'a>,
+    workers: &'a WorkerPools<'a>,
+}
+
+impl Procedure<'_> {
+    async fn update(&self, first: &Hop) -> WorkflowResult<UpdateReport> {
+        let Self {
+            run,
+            settings,
+            route,
+            safeguards,
+            operators,
+            slots,
+            control_plane,
+            workers,
+        } = *self;
+        // With windows, nothing changes before the first approvals and the first window.
+        let first_slot = slots.approve_first_slot().await?;
+        let mut first_hop = control_plane
+            .approve_first_hop_and_await_window(first)
+            .await?;
+
+        set_channel(run, settings, route.new_channel).await?;
+        let waves = form_canary_waves(run, settings).await?;
+        operators.await_rest(&settings.left_paused).await?;
+        operators.hold().await?;
+        let pools = safeguards
+            .pause_health_checks_and_pools(route.from, &waves)
+            .await?;
+
+        let while_paused = async {
+            if let Some(slot) = first_slot {
+                // The operators may use up the window that the first hop has waited for.
+                if let Some(hop) = &mut first_hop {
+                    hop.forget_window();
+                }
+                slots.update_operators(slot).await?;
+            }
+            // No way back. Each hop has its gates and its window, and reboots the control plane only.
+            let mut releases = Vec::new();
+            for (number, hop) in (1..).zip(route.hops) {
+                let release = control_plane.update(number, hop, first_hop.take()).await?;
+                Box::pin(slots.update_operators_after(number)).await?;
+                await_layered_products(run, settings, operators.forecast, number, &release).await?;
+                releases.push(release);
+            }
+            // The other nodes drain and reboot once, pool by pool, each pool in a window.
+            for pool in &pools {
+                workers.approve_and_unpause_pool(pool, &waves).await?;
+                soak_if_canary(run, settings, &pool.name, &waves).await?;
+            }
+            self.clean_up_and_verify(releases, &pools, &waves).await
+        };
+        // Certificates expire while the pools are paused.
+        Box::pin(safeguards.keeping_watch(&pools, while_paused)).await
+    }
+
+    /// Continues an update that stopped with the control plane at its target.
+    async fn finish_paused_pools(&self) -> WorkflowResult<UpdateReport> {
+        let Self {
+            run,
+            settings,
+            route,
+            safeguards,
+            slots,
+            workers,
+            ..
+        } = *self;
+        run.status("finding the pools that are still behind");
+        let waves = run.step(FindLeftWaves {}).await?;
+        let listed = run.step(ListPools {}).await?;
+        let pools = safeguards
+            .take_over_pools(&listed, route.from, &waves)
+            .await?;
+        let all = pools_to_pause(settings.resized(listed));
+
+        let while_paused = async {
+            Box::pin(workers.playbooks.finish_left_rhel_nodes(&all)).await?;
+            Box::pin(slots.finish_operators(&all)).await?;
+            // A previously failed wave is observed again before the others follow.
+            for wave in &waves {
+                if pools.iter().all(|pool| pool.name != wave.pool) {
+                    soak_if_canary(run, settings, &wave.pool, &waves).await?;
+                }
+            }
+            if pools.is_empty() {
+                if run.patched_onward(Patch::LeftChecksWithoutPools) {
+                    pause_health_checks(run, Reboots::Over).await?;
+                }
+                canary::take_over(run, &waves).await?;
+            }
+            for (index, pool) in pools.iter().enumerate() {
+                let rollout = Rollout::approve(workers, pool, &pool.rolled_out, &waves).await?;
+                // Nothing changes until the first pool has its approval and its window.
+                if index == 0 {
+                    if !settings.rounds {
+                        pause_health_checks(run, Reboots::Rolling).await?;
+                    }
+                    canary::take_over(run, &waves).await?;
+                }
+                rollout.run().await?;
+                soak_if_canary(run, settings, &pool.name, &waves).await?;
+            }
+            self.clean_up_and_verify(Vec::new(), &pools, &waves).await
+        };
+        Box::pin(safeguards.keeping_watch(&pools, while_paused)).await
+    }
+
+    /// Follows the rollout of the planned `pools`.
+    async fn clean_up_and_verify(
+        &self,
+        through: Vec<Release>,
+        pools: &[PoolState],
+        waves: &[Wave],
+    ) -> WorkflowResult<UpdateReport> {
+        let others = Box::pin(self.workers.unpause_other_pools(waves)).await?;
+        canary::dissolve(self.run, waves).await?;
+        resume_health_checks(self.run).await?;
+        let pools = [pools, &others].concat();
+        self.verify(through, &pools, waves).await
+    }
+
+    /// Verifies that the whole cluster is at the last release that it went `through`.
+    async fn verify(
+        &self,
+        through: Vec<Release>,
+        pools: &[PoolState],
+        waves: &[Wave],
+    ) -> WorkflowResult<UpdateReport> {
+        let Self {
+            run,
+            settings,
+            route,
+            ..
+        } = *self;
+        Box::pin(self.operators.await_deferred_drains()).await?;
+        let last = FinalVerification {
+            release: through.last().unwrap_or(route.from).clone(),
+        };
+        let verified = run.step(last).or_ask("final-verification").await?;
+        if let Some(backup) = &settings.etcd_backup {
+            back_up_etcd(run, backup, "at the end").await?;
+        }
+        self.operators.release().await?;
+        let mut follow_up = Vec::new();
+        if !waves.is_empty() && run.patched(Patch::UnusedConfigsNamed) {
+            follow_up.extend(waves.iter().map(Wave::unused_configs));
+        }
+        follow_up.extend(self.operators.follow_up());
+        follow_up.extend(Box::pin(verify_hardware(run, settings.vsphere_hardware.as_ref())).await?);
+        follow_up.extend(Box::pin(confirm_commit(run, settings, self.operators)).await?);
+        let mut pools: Vec<PoolName> = pools.iter().map(|pool| pool.name.clone()).collect();
+        pools.retain(|name| waves.iter().all(|wave| wave.pool != *name));
+        Ok(UpdateReport {
+            from: route.from.clone(),
+            through,
+            pools,
+            evidence: [verified.evidence, run.evidence()].concat(),
+            follow_up,
+        })
+    }
+}

@@ -1,0 +1,153 @@
+//! The rollout of a paused pool in an update, at once or in rounds.
+
+use windlass_activities::update::accounts::Opened;
+use windlass_activities::update::canary::Wave;
+use windlass_activities::update::max_unavailable::SetMaxUnavailable;
+use windlass_activities::update::pool::{FindPools, PoolState, ReleasePool};
+use windlass_activities::update::return_pool::PoolReturned;
+use windlass_engine::WorkflowResult;
+
+use super::enforce_pause::{allow_unpause, refuse_unpause};
+use super::gitops::is_guard_a_freeze;
+use super::pool_approval::Rollout;
+use super::pool_gate::TARGET_SIGNAL;
+use super::rounds;
+use super::worker_pools::WorkerPools;
+use crate::run::{Rank, Run};
+use crate::steps::health_checks::{Reboots, pause_health_checks};
+use crate::steps::pools::{
+    UNPAUSE, hold_size, is_guarded, keep_paused, name_unpause, pool_key, return_pool, size_key,
+};
+use crate::vsphere::ride::{reset_hardware, schedule_hardware};
+
+impl WorkerPools<'_> {
+    /// Approval, window and health check; then the pool is unpaused, and its nodes reboot.
+    pub(crate) async fn approve_and_unpause_pool(
+        &self,
+        pool: &PoolState,
+        waves: &[Wave],
+    ) -> WorkflowResult<()> {
+        Rollout::approve(self, pool, &pool.target, waves)
+            .await?
+            .run()
+            .await
+    }
+
+    /// Ends the pauses of the unplanned pools. One whose nodes would reboot has its gate and its
+    /// rollout like any other. Returns those. No pool is held after that, so it lifts the guard.
+    pub(crate) async fn unpause_other_pools(
+        &self,
+        waves: &[Wave],
+    ) -> WorkflowResult<Vec<PoolState>> {
+        let Self { run, settings, .. } = *self;
+        Box::pin(self.safeguards.unplanned.pause_new()).await?;
+        let mut rolled_out = Vec::new();
+        // The list can grow during a rollout.
+        for index in 0.. {
+            let Some(before) = self.safeguards.unplanned.get(index) else {
+                break;
+            };
+            let was_paused_by_others =
+                before.paused && !settings.left_paused.contains(&before.name);
+            if !was_paused_by_others && unpause_if_idle(run, &before).await? {
+                continue;
+            }
+            let mut listed = settings.resized(run.step(FindPools {}).await?).into_iter();
+            let pool = match listed.find(|now| now.name == before.name) {
+                // Its status may not count a node yet that has just joined.
+                Some(now) if now.nodes > 0 || !was_paused_by_others => PoolState {
+                    nodes: now.nodes.max(1),
+                    max_unavailable: now.max_unavailable,
+                    ..before
+                },
+                Some(_) | None => {
+                    run.settle(&pool_key(&before.name));
+                    continue;
+                }
+            };
+            if !settings.rounds {
+                pause_health_checks(run, Reboots::Rolling).await?;
+            }
+            Box::pin(self.approve_and_unpause_pool(&pool, waves)).await?;
+            rolled_out.push(pool);
+        }
+        run.revert(Rank::NewPools).await?;
+        if !is_guard_a_freeze(run, settings) {
+            run.revert(Rank::Guard).await?;
+        }
+        Ok(rolled_out)
+    }
+}
+
+impl Rollout<'_> {
+    /// Returns when every node is back, and the pool is as it was found.
+    pub(crate) async fn run(mut self) -> WorkflowResult<()> {
+        let workers = self.workers;
+        let WorkerPools { run, settings, .. } = *workers;
+        let pool = &self.pool.name;
+        if let Some(value) = settings.max_unavailable.get(pool) {
+            hold_size(run, pool)?;
+            let resize = SetMaxUnavailable {
+                pool: pool.clone(),
+                value: Some(value.clone()),
+            };
+            run.step(resize).or_ask(format!("rollout-{pool}")).await?;
+        }
+        Box::pin(schedule_hardware(
+            run,
+            settings.vsphere_hardware.as_ref(),
+            self.clearance.name(),
+            pool.as_str(),
+        ))
+        .await?;
+        match self.approved.take() {
+            Some(approved) => rounds::roll(self, approved).await?,
+            None => self.roll_at_once().await?,
+        }
+        run.stop_keeping(TARGET_SIGNAL);
+        Box::pin(workers.playbooks.run_on_pool(pool, false)).await?;
+        reset_hardware(run).await?;
+        run.revert_one(&size_key(pool)).await?;
+        run.finish_disruption().await
+    }
+
+    async fn roll_at_once(self) -> WorkflowResult<()> {
+        let Self { pool, was, .. } = self;
+        let run = self.workers.run;
+        allow_unpause(run, &pool.name).await?;
+        let release = ReleasePool {
+            pool: pool.name.clone(),
+            was: was.clone(),
+            is_guarded: is_guarded(run),
+        };
+        let accounts = &self.workers.safeguards.accounts;
+        accounts.open(Opened::PoolOnceUnpaused(pool.name.clone()));
+        let step = run.step(release).approved(&self.approval);
+        step.starts(&self.clearance)
+            .ends(pool_key(&pool.name))
+            .await?;
+        accounts.open(Opened::Pool(pool.name.clone()));
+        name_unpause(run, &[pool.name.as_str()]);
+        self.workers
+            .playbooks
+            .await_rollout(pool, Some(was))
+            .await?;
+        run.settle_request(UNPAUSE);
+        Box::pin(accounts.settle_and_open(Opened::Nothing)).await
+    }
+}
+
+/// False if its nodes would reboot. It then stays paused.
+async fn unpause_if_idle(run: &Run, pool: &PoolState) -> WorkflowResult<bool> {
+    let name = &pool.name;
+    allow_unpause(run, name).await?;
+    run.stop_keeping(&pool_key(name));
+    let unpause = run.step(return_pool(run, name));
+    if let PoolReturned::Owed { .. } = unpause.or_ask(format!("rollout-{name}")).await? {
+        keep_paused(run, pool);
+        refuse_unpause(run, name).await?;
+        return Ok(false);
+    }
+    run.settle(&pool_key(name));
+    Ok(true)
+}

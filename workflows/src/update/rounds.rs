@@ -1,0 +1,249 @@
+//! The rollout of a pool over as many windows as it needs. The pool rests paused, so a dead worker
+//! stops it, and is opened briefly for each round.
+
+use windlass_activities::update::accounts::Opened;
+use windlass_activities::update::return_pool::PoolReturned;
+use windlass_activities::update::round::{
+    AwaitRound, NONE_CHOSEN, OpenRound, PoolProgress, RoundGoal,
+};
+use windlass_cluster::NodeName;
+use windlass_engine::{ActivityError, Either, Timestamp, WorkflowError, WorkflowResult};
+
+use super::enforce_pause::{allow_unpause, refuse_unpause};
+use super::pool_approval::Rollout;
+use crate::run::{Basis, Run};
+use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
+use crate::steps::pools::{is_guarded, keep_paused, pool_key, return_pool};
+
+/// How often in a row a pool is opened in vain before a person is asked.
+const TRIES: u32 = 3;
+
+/// A rollout, and what it has seen so far.
+struct Rounds<'a> {
+    run: &'a Run,
+    rollout: Rollout<'a>,
+    seen: PoolProgress,
+    /// How long its nodes took, in seconds.
+    took: Vec<u64>,
+}
+
+/// Rolls a pool that has its approval for the target `seen`, its window and a healthy cluster.
+pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowResult<()> {
+    let run = rollout.workers.run;
+    let pool = &rollout.pool.name;
+    let accounts = &rollout.workers.safeguards.accounts;
+    let mut asked = 0;
+    let mut rounds = Rounds {
+        run,
+        rollout,
+        seen,
+        took: Vec::new(),
+    };
+    loop {
+        rounds.rollout.clearance.enter().await?;
+        pause_health_checks(run, Reboots::Rolling).await?;
+        allow_unpause(run, pool).await?;
+        let failure = match rounds.fill_window().await {
+            Err(failure @ WorkflowError::Activity { .. }) => Some(failure),
+            outcome => outcome.map(|()| None)?,
+        };
+        rounds.come_to_rest().await?;
+        Box::pin(accounts.settle_and_open(Opened::Nothing)).await?;
+        resume_health_checks(run).await?;
+        run.calm().await?;
+        if rounds.seen.waiting == 0 && rounds.unpause_for_good().await? {
+            return Ok(());
+        }
+        refuse_unpause(run, pool).await?;
+        if let Some(failure) = failure {
+            let name = format!("rollout-{pool}");
+            run.ask_to_retry(&name, &mut asked, failure).await?;
+        }
+        rounds.rollout.gate.require(&rounds.seen.target).await?;
+        rounds.rollout.clearance.renew(Basis::Nothing).await?;
+    }
+}
+
+impl Rounds<'_> {
+    /// Opens the pool whenever it has room, until a round would not end before the close.
+    async fn fill_window(&mut self) -> WorkflowResult<()> {
+        let run = self.run;
+        let target = self.seen.target.clone();
+        let goes_on = |seen: &PoolProgress| seen.waiting > 0 && seen.target == target;
+        let mut in_vain = 0;
+        while goes_on(&self.seen) {
+            let PoolProgress { pool, nodes, .. } = &self.seen;
+            let started = nodes - self.seen.waiting;
+            run.status(format!("pool {pool}: {started} of {nodes} nodes started"));
+            match Box::pin(self.open()).await {
+                Err(WorkflowError::Activity { error, .. })
+                    if error.code == ActivityError::EXPIRED =>
+                {
+                    break;
+                }
+                Err(WorkflowError::Activity { error, .. })
+                    if error.code == NONE_CHOSEN && in_vain + 1 < TRIES =>
+                {
+                    in_vain += 1;
+                }
+                opened => {
+                    in_vain = 0;
+                    self.see(opened?);
+                }
+            }
+            let until = self.rollout.clearance.opening().latest_start();
+            let waiting = self.seen.waiting;
+            self.see(self.follow(RoundGoal::Room, until).await?);
+            if self.seen.waiting < waiting {
+                // A late choice belongs to the last round.
+                let accounts = &self.rollout.workers.safeguards.accounts;
+                Box::pin(accounts.settle_and_open(Opened::Nothing)).await?;
+            }
+            if !goes_on(&self.seen) || until.is_some_and(|until| run.now() >= until) {
+                break;
+            }
+            let Rollout { workers, .. } = self.rollout;
+            let clearance = &self.rollout.clearance;
+            let needs = workers.settings.round_needs(self.seen.nodes, &self.took);
+            clearance.next_round(needs + workers.playbooks.reserve(&self.seen.pool));
+            if let Some(probe) = workers.safeguards.probe(clearance.name()) {
+                match probe.fail_when_exhausted().await {
+                    // The next decision probes again and asks, with the pool at rest.
+                    Err(WorkflowError::Activity { .. }) => break,
+                    passed => drop(passed?),
+                }
+            }
+            if workers.settings.guards_cluster
+                && self.rollout.gate.find_new_hangs().await?.is_some()
+            {
+                break;
+            }
+            if !run.alerts_allow_round(clearance.name()).await? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Opens the pool once, and accounts for the nodes that go.
+    async fn open(&self) -> WorkflowResult<PoolProgress> {
+        let Self {
+            run, rollout, seen, ..
+        } = self;
+        let accounts = &rollout.workers.safeguards.accounts;
+        accounts.open_round(seen);
+        rollout.gate.forget_before(&seen.target);
+        let open = run.step(OpenRound {
+            seen: seen.clone(),
+            is_guarded: is_guarded(run),
+        });
+        let open = open.approved(&rollout.approval).starts(&rollout.clearance);
+        let open = open.lifts(pool_key(&seen.pool)).fail_when_exhausted();
+        let (opened, may_have_begun) = open.traced().await;
+        match &opened {
+            Ok(after) => {
+                if after.target == seen.target || !after.under_way.is_empty() {
+                    rollout.gate.approve_only(&seen.target);
+                }
+                accounts.close_round(seen, after).await?;
+            }
+            Err(WorkflowError::Activity { error, .. }) if error.code == ActivityError::EXPIRED => {
+                accounts.open(Opened::Nothing);
+            }
+            Err(_) if !may_have_begun => accounts.open(Opened::Nothing),
+            Err(_) => {}
+        }
+        opened
+    }
+
+    /// Waits for the nodes under way. If the window closes on them, that calls a person.
+    async fn come_to_rest(&mut self) -> WorkflowResult<()> {
+        let run = self.run;
+        let close = self.rollout.clearance.close();
+        self.see(self.follow(RoundGoal::Rest, close).await?);
+        if close.is_none_or(|close| run.now() < close) {
+            return Ok(());
+        }
+        let rest = self.follow(RoundGoal::Rest, None);
+        if self.seen.under_way.is_empty() {
+            let seen = rest.await?;
+            self.see(seen);
+            return Ok(());
+        }
+        let nodes: Vec<&str> = self.seen.under_way.keys().map(NodeName::as_str).collect();
+        let pool = &self.seen.pool;
+        let question = format!(
+            "The window has closed, and these nodes of pool {pool} are not back: {}.\nA chosen node \
+             can't be recalled. One that is still draining reboots when its drain ends, at any \
+             hour. No further node is started. `windlass explain` shows what holds them; do not edit \
+             their annotations.\nEither answer only confirms that you have seen this; the run \
+             continues.",
+            nodes.join(", ")
+        );
+        let mut rest = Box::pin(rest);
+        let call = run.ask(format!("overrun-pool-{pool}"), question);
+        let seen = match run.race(&mut rest, call).await {
+            Either::First(seen) => seen?,
+            Either::Second(Ok(_) | Err(WorkflowError::Rejected { .. })) => (&mut rest).await?,
+            Either::Second(Err(other)) => return Err(other),
+        };
+        drop(rest);
+        self.see(seen);
+        Ok(())
+    }
+
+    async fn follow(
+        &self,
+        goal: RoundGoal,
+        until: Option<Timestamp>,
+    ) -> WorkflowResult<PoolProgress> {
+        let workers = self.rollout.workers;
+        let mut wait = AwaitRound {
+            seen: self.seen.clone(),
+            goal,
+            until,
+            stall_seconds: workers.playbooks.stall_seconds(),
+        };
+        let gate = format!("rollout-{}", wait.seen.pool);
+        loop {
+            let mut seen = self.run.step(wait.clone()).or_ask(&gate).await?;
+            seen.took_seconds.append(&mut wait.seen.took_seconds);
+            let Some(node) = seen.stalled.take() else {
+                return Ok(seen);
+            };
+            // The last wait is for the next window too, after a person has been called.
+            let round = until.and(Some(&self.rollout.clearance));
+            if !workers.playbooks.repair(&node, round).await? {
+                wait.stall_seconds = None;
+            }
+            wait.seen = seen;
+        }
+    }
+
+    fn see(&mut self, mut seen: PoolProgress) {
+        self.took.append(&mut seen.took_seconds);
+        self.seen = seen;
+    }
+
+    /// Only an open pool takes its taints off the nodes. False if it has got another target.
+    async fn unpause_for_good(&mut self) -> WorkflowResult<bool> {
+        let pool = self.seen.pool.clone();
+        let key = pool_key(&pool);
+        self.run.stop_keeping(&key);
+        let gate = format!("rollout-{pool}");
+        let unpause = self.run.step(return_pool(self.run, &pool));
+        let returned = unpause.or_ask(gate).await?;
+        let PoolReturned::Owed { why } = returned else {
+            self.run.settle(&key);
+            return Ok(true);
+        };
+        keep_paused(self.run, self.rollout.pool);
+        self.see(self.follow(RoundGoal::Rest, None).await?);
+        if self.seen.waiting > 0 {
+            return Ok(false);
+        }
+        Err(WorkflowError::Failed(format!(
+            "every node is updated, but the pool stays paused: {why}"
+        )))
+    }
+}

@@ -1,0 +1,198 @@
+//! What keeps an update from rebooting a node unasked, or on a sick cluster: the pauses, the
+//! watches beside the work, and the health check before each disruption.
+
+use std::sync::OnceLock;
+
+use windlass_activities::update::accounts::Opened;
+use windlass_activities::update::canary::Wave;
+use windlass_activities::update::deadline::PausedPool;
+use windlass_activities::update::health::ProbeHealth;
+use windlass_activities::update::pool::{ListPools, PoolState};
+use windlass_activities::update::release::Release;
+use windlass_activities::update::verify::CheckHealth;
+use windlass_engine::{Either, WorkflowResult};
+
+use super::deadlines;
+use super::enforce_pause::enforce_pause;
+use super::guard::note_when_lifted;
+use super::prepull::unpin_images;
+use super::settings::UpdateSettings;
+use super::unplanned_pools::UnplannedPools;
+use crate::patch::Patch;
+use crate::run::{Run, Step};
+use crate::steps::accounts::Accounts;
+use crate::steps::health_checks::{Reboots, pause_health_checks};
+use crate::steps::pools::{adopt_pool, is_single_node, pause_pool, pools_to_pause};
+
+pub(crate) struct Safeguards<'a> {
+    run: &'a Run,
+    settings: &'a UpdateSettings,
+    /// Whether each hop pauses the health checks for itself. Known once the pools are listed.
+    hops_pause_checks: OnceLock<bool>,
+    pub(super) unplanned: UnplannedPools<'a>,
+    pub(super) accounts: Accounts,
+}
+
+impl<'a> Safeguards<'a> {
+    pub(crate) fn new(run: &'a Run, settings: &'a UpdateSettings) -> Self {
+        Self {
+            run,
+            settings,
+            hops_pause_checks: OnceLock::new(),
+            unplanned: UnplannedPools::new(run, &settings.left_paused),
+            accounts: Accounts::new(run),
+        }
+    }
+
+    /// Returns the pools, in the order of their rollout. A single node has no health check paused,
+    /// since no machine can be replaced while it is down.
+    pub(crate) async fn pause_health_checks_and_pools(
+        &self,
+        from: &Release,
+        waves: &[Wave],
+    ) -> WorkflowResult<Vec<PoolState>> {
+        let run = self.run;
+        run.status("pausing the other pools and the health checks");
+        let lists_first = run.patched(Patch::PoolsBeforeHealthChecks);
+        if !lists_first {
+            pause_health_checks(run, Reboots::Rolling).await?;
+        }
+        let listed = run.step(ListPools {}).await?;
+        let pauses_checks = lists_first && !is_single_node(&listed);
+        self.hops_pause_checks
+            .get_or_init(|| pauses_checks && self.settings.rounds);
+        if pauses_checks && !self.hop_pauses_health_checks() {
+            pause_health_checks(run, Reboots::Rolling).await?;
+        }
+        self.guard_cluster(&listed, Opened::ControlPlane).await?;
+        let mut pools = pools_to_pause(self.settings.resized(listed));
+        for pool in &mut pools {
+            pool.expect_new_target();
+            pause_pool(run, pool, self.settings.left_paused.contains(&pool.name)).await?;
+        }
+        enforce_pause(run, self.settings, from).await?;
+        Ok(in_order(pools, waves))
+    }
+
+    /// Takes over the pools that an earlier run left paused, with the control plane at `release`.
+    /// Returns those that wait for their update, in the order of their rollout.
+    pub(crate) async fn take_over_pools(
+        &self,
+        listed: &[PoolState],
+        release: &Release,
+        waves: &[Wave],
+    ) -> WorkflowResult<Vec<PoolState>> {
+        let Self { run, settings, .. } = *self;
+        let all = pools_to_pause(settings.resized(listed.to_vec()));
+        let mut pools = all.clone();
+        pools.retain(PoolState::waits_for_update);
+        pools.iter().try_for_each(|pool| adopt_pool(run, pool))?;
+        self.unplanned.adopt_left(&all)?;
+        self.guard_cluster(listed, Opened::Nothing).await?;
+        enforce_pause(run, settings, release).await?;
+        Ok(in_order(pools, waves))
+    }
+
+    /// From now on, a pool that is not `listed` is paused, and every reboot is accounted for.
+    async fn guard_cluster(&self, listed: &[PoolState], opened: Opened) -> WorkflowResult<()> {
+        if !self.settings.guards_cluster {
+            return Ok(());
+        }
+        self.unplanned.known.watch_for_others(self.run, listed);
+        Box::pin(self.accounts.begin(opened)).await
+    }
+
+    /// Does the work, and follows the nodes, the guard and the deadlines of the paused pools.
+    pub(crate) async fn keeping_watch<T>(
+        &self,
+        pools: &[PoolState],
+        work: impl Future<Output = WorkflowResult<T>>,
+    ) -> WorkflowResult<T> {
+        let run = self.run;
+        let guard = async {
+            note_when_lifted(run).await?;
+            std::future::pending().await
+        };
+        let new_pools = async {
+            self.unplanned.known.record_others(run).await?;
+            std::future::pending().await
+        };
+        let records = run.race(guard, new_pools);
+        let work = self.warning_of_deadlines(pools, Box::pin(work));
+        match run
+            .race(work, run.race(records, self.accounts.follow()))
+            .await
+        {
+            Either::First(outcome) => outcome,
+            Either::Second(Either::First(Either::First(failed) | Either::Second(failed))) => failed,
+        }
+    }
+
+    /// Opens a gate beside the work if a deadline comes close.
+    async fn warning_of_deadlines<T>(
+        &self,
+        pools: &[PoolState],
+        work: impl Future<Output = WorkflowResult<T>>,
+    ) -> WorkflowResult<T> {
+        let run = self.run;
+        if !self.settings.deadlines {
+            return work.await;
+        }
+        let paused = pools.iter().map(|pool| PausedPool {
+            pool: pool.name.clone(),
+            since: pool.pause.as_ref().map_or(run.now(), |pause| pause.since),
+        });
+        let paused: Vec<PausedPool> = paused.collect();
+        run.alongside(deadlines::watch(run, &paused), work).await
+    }
+
+    /// Waits until the cluster is healthy and the probes pass. `name` is the step that follows.
+    pub(super) async fn check_health(&self, name: &str, before_hop: bool) -> WorkflowResult<()> {
+        let Self { run, settings, .. } = *self;
+        unpin_images(run).await?;
+        Box::pin(self.unplanned.pause_new()).await?;
+        Box::pin(self.accounts.settle()).await?;
+        let mut accepted = settings.accepted_checks.iter();
+        let check = CheckHealth {
+            before_hop,
+            ignore_hosted: accepted.any(|one| one.check == "hosted-clusters"),
+        };
+        run.step(check)
+            .or_ask(format!("health-before-{name}"))
+            .await?;
+        if let Some(probe) = self.probe(name) {
+            probe.or_ask(format!("probes-before-{name}")).await?;
+        }
+        Ok(())
+    }
+
+    /// The step that waits until the probes pass, if there are any.
+    pub(super) fn probe(&self, name: &str) -> Option<Step<'_, ProbeHealth>> {
+        (!self.settings.probes.is_empty()).then(|| {
+            self.run.step(ProbeHealth {
+                probes: self.settings.probes.clone(),
+                label: format!("before {name}"),
+            })
+        })
+    }
+
+    pub(super) fn has_paused_for_hops(&self) -> bool {
+        self.hops_pause_checks.get().is_some()
+    }
+
+    pub(super) fn hop_pauses_health_checks(&self) -> bool {
+        self.hops_pause_checks.get() == Some(&true)
+    }
+}
+
+/// The canary waves in their order, then the other pools in theirs.
+fn in_order(mut pools: Vec<PoolState>, waves: &[Wave]) -> Vec<PoolState> {
+    let place = |pool: &PoolState| {
+        waves
+            .iter()
+            .position(|wave| wave.pool == pool.name)
+            .unwrap_or(usize::MAX)
+    };
+    pools.sort_by_key(place);
+    pools
+}

@@ -1,0 +1,18 @@
+//! What the gates and rollouts of all pools in an update share.
+
+use super::mirror::Mirror;
+use super::rhel::Playbooks;
+use super::safeguards::Safeguards;
+use super::settings::UpdateSettings;
+use crate::run::Run;
+
+/// Rolls out the pools that are paused while the control plane updates.
+pub(crate) struct WorkerPools<'a> {
+    pub(crate) run: &'a Run,
+    pub(crate) settings: &'a UpdateSettings,
+    /// The evidence of the preflight, which the plan showed too.
+    pub(crate) shown: &'a str,
+    pub(crate) mirror: &'a Mirror<'a>,
+    pub(crate) safeguards: &'a Safeguards<'a>,
+    pub(crate) playbooks: &'a Playbooks<'a>,
+}

@@ -8,12 +8,18 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use windlass_cluster::{Connection, HubLogin};
 use windlass_engine::journal::private;
+use windlass_workflows::WATCH;
 
 use crate::access::ClusterEndpoint;
 use crate::failure::Failure;
 
 /// Subdirectory of the journal, with a file for each cluster.
 pub(crate) const DIRECTORY: &str = "contexts";
+
+/// Takes the place of a cluster's id where the context of its watch is recorded.
+pub(crate) fn watch_context(cluster: &str) -> String {
+    format!("{WATCH}/{cluster}")
+}
 
 /// A reference to a login; it holds no secret. It is a hint: each connection checks the cluster's
 /// id.

@@ -79,6 +79,7 @@ mod reschedule;
 mod restore;
 mod resume;
 pub mod rollout;
+mod run_calendar;
 mod runbook;
 mod runner;
 mod select;
@@ -121,10 +122,11 @@ pub use replica::{
 };
 pub use request::{Delivery, SentRequest, user_request};
 pub use reschedule::{
-    CalendarEdit, ChangeAuthor, ClusterCalendar, Rescheduled, always_open, calendar_of, under_way,
+    CalendarEdit, ChangeAuthor, ClusterCalendar, Rescheduled, always_open, under_way,
 };
 pub use restore::{LeaseStop, RunFate, RunReview, can_only_end, recovery_needed};
 pub use resume::{ResumeOptions, Resumed};
+pub use run_calendar::{calendar_in, calendar_of};
 pub use runbook::Runbook;
 pub use runner::{Runner, RunnerFuture};
 pub use select::{hosted_name, is_named, or_by_name, run_named};

@@ -6,11 +6,10 @@ use windlass_cluster::Cluster;
 use windlass_engine::{Clock, OpenRun, RunId, SystemClock};
 
 use crate::access::ClusterAccess;
-use crate::contexts::{self, KnownContext};
+use crate::contexts::{self, KnownContext, watch_context};
 use crate::failure::{Failure, FailureClass};
 use crate::labels;
 use crate::runner::Runner;
-use crate::watch::watch_context;
 
 /// A connection, and how it was made.
 pub(crate) struct ReachedCluster {

@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, Once};
 use std::time::Instant;
 
 use windlass_cluster::lease::HeldLeases;
-use windlass_engine::Clock;
 use windlass_engine::journal::{JournalError, JournalReader, private};
+use windlass_engine::{Clock, RunId, SystemClock, Timestamp};
 use windlass_etcd::EtcdStore;
 
 use crate::access::ClusterAccess;
@@ -217,5 +217,26 @@ impl Runner {
 
     pub(crate) fn report(&self, event: RunnerEvent<'_>) {
         (self.on_event)(event);
+    }
+
+    #[must_use]
+    pub fn on_simulated_host(mut self, host: Arc<dyn SimulatedHost>) -> Self {
+        self.simulated = Some(host);
+        self
+    }
+
+    /// The clock for what belongs to no cluster.
+    pub(crate) fn own_clock(&self) -> Arc<dyn Clock> {
+        match &self.simulated {
+            Some(host) => host.clock(),
+            None => Arc::new(SystemClock),
+        }
+    }
+
+    pub(crate) fn new_run_id(&self, now: Timestamp) -> RunId {
+        match &self.simulated {
+            Some(host) => RunId::new(now, host.entropy()),
+            None => RunId::generate(now),
+        }
     }
 }

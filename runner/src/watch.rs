@@ -13,7 +13,7 @@ use windlass_workflows::watch::UpdateWatch;
 use crate::access::ClusterAccess;
 use crate::claim::ClusterClaim;
 use crate::connect::COPIES;
-use crate::contexts::KnownContext;
+use crate::contexts::{KnownContext, watch_context};
 use crate::failure::{Failure, FailureClass};
 use crate::identity::BUILD;
 use crate::journal::{StartLock, refuse_unfinished_import};
@@ -29,11 +29,6 @@ use crate::workers::offline_registry;
 
 pub fn is_watch(run: &OpenRun) -> bool {
     run.workflow == WATCH
-}
-
-/// Takes the place of a cluster's id where the context of its watch is recorded.
-pub(crate) fn watch_context(cluster: &str) -> String {
-    format!("{WATCH}/{cluster}")
 }
 
 impl Runner {

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use windlass_engine::view::RunView;
 use windlass_engine::{Event, Record, Timestamp};
-use windlass_runner::report::cause::TimeRemaining;
-use windlass_runner::report::forecast::Forecast;
+use windlass_runner::report::forecast::{Forecast, TimeRemaining};
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::{JournalView, LATEST, plan_in};

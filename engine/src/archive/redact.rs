@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::error::ExportError;
 use crate::event::Event;
-use crate::secrets::{self, REDACTED, patterns};
+use crate::secrets::{self, REDACTED, find, patterns};
 
 /// A detected secret is also replaced elsewhere, unless it is short enough to match by accident.
 const SHORTEST_LEARNED: usize = 6;
@@ -125,7 +125,7 @@ impl Redactor {
 
     /// The text without secrets; `None` if it has none.
     fn mask(&mut self, text: &str, whole: bool) -> Option<String> {
-        let mut spans = patterns::find(text);
+        let mut spans = find::spans(text);
         spans.extend((whole && !text.is_empty()).then_some(0..text.len()));
         for (number, value) in self.known.iter().enumerate() {
             if number < self.named.len() || value.len() >= SHORTEST_LEARNED {
@@ -182,7 +182,7 @@ impl RedactionPass<'_> {
                     self.visit(
                         item,
                         &format!("{path}[{i}]"),
-                        secret || patterns::is_secret_argument(&before, &word),
+                        secret || find::is_secret_argument(&before, &word),
                     );
                     before = word;
                 }

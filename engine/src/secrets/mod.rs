@@ -6,6 +6,7 @@
 //! assert_eq!(text, "GET https://ana:REDACTED@example.com/ failed");
 //! ```
 
+pub(crate) mod find;
 mod known;
 pub(crate) mod patterns;
 
@@ -24,13 +25,13 @@ pub const REDACTED: &str = "REDACTED";
 
 /// Redacts anything that looks like a secret, and the values that were [remembered](remember).
 pub fn scrub(text: &str) -> Cow<'_, str> {
-    redact(text, patterns::find(text))
+    redact(text, find::spans(text))
 }
 
 /// Like [`scrub`], for what another program has printed and only people read. It also redacts the
 /// remembered values that could be ordinary words.
 pub fn scrub_output(text: &str) -> Cow<'_, str> {
-    let mut spans = patterns::find(text);
+    let mut spans = find::spans(text);
     spans.extend(known::ordinary(text));
     redact(text, spans)
 }
@@ -83,7 +84,7 @@ impl Scrub for String {
 impl Scrub for Json {
     fn scrubbed(self) -> Self {
         // Without escapes, its strings appear verbatim in the text.
-        if !self.as_str().contains('\\') && patterns::find(self.as_str()).is_empty() {
+        if !self.as_str().contains('\\') && find::spans(self.as_str()).is_empty() {
             return self;
         }
         let mut value = self.to_value();

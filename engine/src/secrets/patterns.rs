@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use regex::{Regex, RegexSet};
 
-use super::{REDACTED, known};
+use super::REDACTED;
 
 /// Each matches one kind of secret: the last participating group, or the whole match if it has
 /// none.
@@ -72,13 +72,6 @@ fn sources() -> impl Iterator<Item = String> {
         .map(|pattern| pattern.replace("NAMES", NAMES).replace(r"\b", r"(?-u:\b)"))
 }
 
-/// The spans of secrets in a text; they may overlap.
-pub(crate) fn find(text: &str) -> Vec<Range<usize>> {
-    let mut spans = by_shape(text);
-    spans.extend(known::distinct(text));
-    spans
-}
-
 pub(super) fn by_shape(text: &str) -> Vec<Range<usize>> {
     if !ANY.is_match(text) {
         return Vec::new();
@@ -99,17 +92,6 @@ fn is_placeholder(value: &str) -> bool {
     value.starts_with(REDACTED) || value.strip_prefix('$').is_some_and(is_expanded)
 }
 
-/// Whether an argument of a command is a secret because of the option before it, or is
-/// `-pPASSWORD`.
-pub(crate) fn is_secret_argument(before: &str, argument: &str) -> bool {
-    let is_value = || {
-        find(&format!(" {before} {argument}"))
-            .iter()
-            .any(|place| place.start > before.len() + 1)
-    };
-    (before.starts_with('-') && is_value()) || (argument.starts_with("-p") && argument.len() >= 8)
-}
-
 /// Whether the whole value of a field of that name is a secret.
 pub(crate) fn is_secret_field(name: &str) -> bool {
     let name: String = name
@@ -125,7 +107,10 @@ mod tests {
     use super::*;
 
     fn check(text: &str, expect: &[&str]) {
-        let mut found: Vec<&str> = find(text).into_iter().map(|range| &text[range]).collect();
+        let mut found: Vec<&str> = by_shape(text)
+            .into_iter()
+            .map(|range| &text[range])
+            .collect();
         found.dedup();
         assert_eq!(found, expect, "{text}");
     }

@@ -27,7 +27,8 @@ use crate::locate::{ReachedCluster, no_context};
 use crate::ownership;
 use crate::plan::{BlockingRun, Planner, PreparedRun, WorkflowInput};
 use crate::report::parent::requester;
-use crate::reschedule::{calendar_of, calendar_signal};
+use crate::reschedule::calendar_signal;
+use crate::run_calendar::calendar_of;
 use crate::runner::Runner;
 use crate::start::plan_signal;
 

@@ -9,8 +9,8 @@ use windlass_workflows::plan::PlanScope;
 
 use crate::failure::{Failure, FailureClass};
 use crate::plan::{Planner, PreparedRun, WorkflowInput};
-use crate::report::schedule::calendar_in;
 use crate::reschedule::{adds_time, describe};
+use crate::run_calendar::calendar_in;
 
 /// The plan that a person has approved for a cluster: with the fleet, or later at its gate.
 #[derive(Serialize, Deserialize)]

@@ -1,6 +1,7 @@
 //! From a workflow's input to its plan. Nothing here changes a cluster.
 
 mod dump;
+mod dump_source;
 mod file;
 mod inherit;
 mod input;
@@ -13,7 +14,7 @@ mod read_only;
 mod standing;
 mod survey;
 
-pub use dump::DumpSource;
+pub use dump_source::DumpSource;
 pub use file::{PlanFile, PlanFileError};
 pub use inherit::Inheritance;
 pub use input::{WorkflowInput, refuse_missing_programs};

@@ -16,7 +16,7 @@ use windlass_engine::{ActivityError, Clock, Registry, Timestamp};
 use windlass_workflows::plan::{Draft, Outline, PlanSources, draft_along, outline, plan};
 use windlass_workflows::{options_of, roles};
 
-use super::dump::DumpSource;
+use super::dump_source::DumpSource;
 use super::input::WorkflowInput;
 use super::left_patches::left_patches;
 use super::open_run::BlockingRun;

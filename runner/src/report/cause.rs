@@ -16,7 +16,6 @@ use windlass_workflows::recorded::is_deadline_timer;
 use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WATCH, WINDOW_SIGNAL};
 
 use crate::approval::holds_start;
-use crate::report::forecast::Forecast;
 use crate::report::format;
 
 /// A run's state at one moment.
@@ -45,17 +44,6 @@ impl fmt::Display for StepTrouble {
             }
         }
     }
-}
-
-/// A run's estimated completion, based on its plan.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum TimeRemaining {
-    /// No estimate is available.
-    Unknown,
-    /// The expected end, with every wait for a window.
-    Ends(Timestamp),
-    /// A step is overdue by this much, so its end is unknown.
-    Overdue(Duration),
 }
 
 /// A step is late once it exceeds its estimate by both 25% and this much.
@@ -271,30 +259,6 @@ impl<'a> Situation<'a> {
             }
         }
         rest
-    }
-
-    pub fn time_remaining(&self) -> TimeRemaining {
-        if self.planned.is_empty() || self.view.status().is_end() {
-            return TimeRemaining::Unknown;
-        }
-        if let Some(late) = self
-            .steps()
-            .into_iter()
-            .filter_map(|step| self.overdue(step))
-            .max()
-        {
-            return TimeRemaining::Overdue(late);
-        }
-        // There is no estimate until the problem is fixed.
-        if self
-            .cause()
-            .is_some_and(|cause| cause.severity == Severity::Problem)
-        {
-            return TimeRemaining::Unknown;
-        }
-        Forecast::of(*self)
-            .ends()
-            .map_or(TimeRemaining::Unknown, TimeRemaining::Ends)
     }
 
     /// Why the run needs attention: a gate, parking, a persistent problem, or a step past its P90.

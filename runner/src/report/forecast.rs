@@ -6,6 +6,7 @@ mod rolling;
 
 use std::time::Duration;
 
+use windlass_activities::condition::Severity;
 use windlass_activities::windows::{Calendar, Placement, Window};
 use windlass_engine::Timestamp;
 use windlass_engine::view::{StepKind, StepView};
@@ -15,7 +16,7 @@ use windlass_workflows::{PlannedStep, options_of};
 use crate::local_time;
 use crate::report::cause::{Situation, is_watch, matches_planned, released_summary};
 use crate::report::schedule::RunSchedule;
-use crate::reschedule::changed_calendar;
+use crate::run_calendar::changed_calendar;
 use rolling::RollingPool;
 
 /// A step that begins this close to its planned time is on schedule.
@@ -24,6 +25,43 @@ const ON_TIME: Duration = Duration::from_secs(60);
 /// The end of a run, as every view words it.
 pub fn ends_about(at: Timestamp) -> String {
     format!("ends about {}", local_time::moment(at))
+}
+
+/// A run's estimated completion, based on its plan.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TimeRemaining {
+    /// No estimate is available.
+    Unknown,
+    /// The expected end, with every wait for a window.
+    Ends(Timestamp),
+    /// A step is overdue by this much, so its end is unknown.
+    Overdue(Duration),
+}
+
+impl Situation<'_> {
+    pub fn time_remaining(&self) -> TimeRemaining {
+        if self.planned.is_empty() || self.view.status().is_end() {
+            return TimeRemaining::Unknown;
+        }
+        if let Some(late) = self
+            .steps()
+            .into_iter()
+            .filter_map(|step| self.overdue(step))
+            .max()
+        {
+            return TimeRemaining::Overdue(late);
+        }
+        // There is no estimate until the problem is fixed.
+        if self
+            .cause()
+            .is_some_and(|cause| cause.severity == Severity::Problem)
+        {
+            return TimeRemaining::Unknown;
+        }
+        Forecast::of(*self)
+            .ends()
+            .map_or(TimeRemaining::Unknown, TimeRemaining::Ends)
+    }
 }
 
 /// It assumes that each step takes its median time, and that every gate is approved at once.

@@ -12,7 +12,7 @@ use windlass_workflows::{WINDOW_SIGNAL, paused_pool};
 use crate::local_time;
 use crate::report::calendar;
 use crate::report::format;
-use crate::reschedule::{calendar_of, changed_calendar};
+use crate::run_calendar::{calendar_of, changed_calendar};
 
 /// How many deadlines are shown, the nearest first.
 const DEADLINES_SHOWN: usize = 3;
@@ -237,13 +237,6 @@ impl RunSchedule {
         };
         self.deadlines.iter().map(object).collect()
     }
-}
-
-/// The maintenance windows of a run's input.
-pub fn calendar_in(input: &Value) -> Option<Calendar> {
-    let places = ["/terms/windows", "/windows", "/migration/windows"];
-    let read = |place| serde_json::from_value(input.pointer(place)?.clone()).ok();
-    places.into_iter().find_map(read)
 }
 
 /// A run that no worker drives has not yet looked for its window in a changed calendar.

@@ -8,10 +8,11 @@ use windlass_engine::RunEnd;
 use windlass_engine::view::{Decision, GateView, RunStatus, StepKind, StepState, StepView};
 use windlass_workflows::UNFINISHED;
 
+use super::forecast::TimeRemaining;
 use crate::approval::is_ahead;
 use crate::labels;
 use crate::local_time;
-use crate::report::cause::{Situation, TimeRemaining, rough};
+use crate::report::cause::{Situation, rough};
 use crate::report::forecast::ends_about;
 use crate::report::format::{self, PushLine as _};
 use crate::report::list::ago;

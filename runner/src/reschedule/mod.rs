@@ -21,16 +21,16 @@ use windlass_workflows::fleet::{
 pub use edit::{CalendarEdit, always_open};
 pub use outcome::Rescheduled;
 pub(crate) use outcome::{change_in, describe};
-pub(crate) use present::{adds_time, calendar_signal, calendar_standing, changed_calendar};
-pub use present::{calendar_of, under_way};
+pub use present::under_way;
+pub(crate) use present::{adds_time, calendar_signal, calendar_standing};
 
 use crate::approval::awaits_hold;
 use crate::failure::Failure;
 use crate::fleet::{FleetWord, awaits_plan};
 use crate::journal::{FILE_SIGNAL, StartLock};
 use crate::labels::RunLabels;
-use crate::report::schedule::calendar_in;
 use crate::request::{SentRequest, user_request};
+use crate::run_calendar::{calendar_in, calendar_of};
 use crate::runner::{Runner, RunnerFuture};
 
 /// A cluster on which a run or its fleet has work left.

@@ -20,10 +20,7 @@ use windlass_engine::{
 use windlass_workflows::calendar::{self, CALENDAR_SIGNAL, CalendarChange};
 
 use crate::failure::{Failure, FailureClass};
-use crate::report::schedule::calendar_in;
-
-/// Has the newest calendar as JSON, so that a reader of a run's state needs no history.
-const CALENDAR_LABEL: &str = "calendar";
+use crate::run_calendar::CALENDAR_LABEL;
 
 /// While one of these waits is open, the cluster works by itself.
 const UNSTOPPABLE: [ActivityName; 9] = [
@@ -37,15 +34,6 @@ const UNSTOPPABLE: [ActivityName; 9] = [
     AwaitRestart::NAME,
     AwaitRound::NAME,
 ];
-
-/// The calendar that a person has last given to a run, or else that of its input.
-pub fn calendar_of(run: &OpenRun) -> Option<Calendar> {
-    changed_calendar(run).or_else(|| calendar_in(&run.input.to_value()))
-}
-
-pub(crate) fn changed_calendar(run: &OpenRun) -> Option<Calendar> {
-    serde_json::from_str(run.labels.get(CALENDAR_LABEL)?).ok()
-}
 
 /// Whether `calendar` allows work, from `now` on, at a time at which `other` does not.
 pub(crate) fn adds_time(calendar: &Calendar, other: Option<&Calendar>, now: Timestamp) -> bool {

@@ -5,7 +5,7 @@ use windlass_engine::{OpenRun, RunEnd};
 use windlass_judge::{Excuse, Excused};
 use windlass_sim::AuditRecord;
 
-use super::checks::FindingKind;
+use super::finding::FindingKind;
 use super::play::Play;
 
 /// Longer than the ticket of a round, and shorter than the update of a node.

@@ -10,34 +10,12 @@ use windlass_sim::check::{paused_checks, pools_updated};
 use windlass_sim::store::resources::{CONFIGMAPS, MACHINECONFIGPOOLS};
 use windlass_sim::{AuditRecord, Sim};
 
+use super::finding::{Finding, FindingKind};
 use super::machine::context;
 use super::neighbours::paused_pools;
 use super::play::{Play, PlayedCluster};
 use super::routine::waits_for_window;
 use super::setting::BALANCER;
-
-#[derive(Clone, Debug)]
-pub(super) struct Finding {
-    pub(super) kind: FindingKind,
-    pub(super) text: String,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum FindingKind {
-    /// The judge's reason, without its numbers.
-    Rule(String),
-    HookAfterStop,
-    HookOutlastsWindow,
-    PoolOpenAfterTakeover,
-    RebootNotReported,
-    RebootWithoutTicket,
-    StatusUntrue,
-    LeftoversUntrue,
-    NoWayOn,
-    NeverEnds,
-    DoesNotStart,
-    Panic,
-}
 
 /// A hook that was under way at a stop may still write for so long.
 const UNDER_WAY: TimeDelta = TimeDelta::seconds(2);

@@ -2,11 +2,10 @@
 //! that could pause it in time, or no worker can withdraw a request that is on record. The story tells
 //! the judge of them, and `accounts.rs` checks that the run reports what came of it.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::collections::BTreeSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
-use windlass_engine::{Event, OpenRun, Record, RunId};
+use windlass_engine::{Event, OpenRun, Record};
 use windlass_judge::{Fact, Moment};
 use windlass_sim::Sim;
 use windlass_sim::store::resources::{BINDINGS, CLUSTERVERSIONS};
@@ -22,35 +21,6 @@ const TAKEOVER: TimeDelta = TimeDelta::seconds(30);
 
 /// How long a new worker may take to withdraw a request: it gives the cluster 15 minutes.
 const WITHDRAWAL: TimeDelta = TimeDelta::minutes(20);
-
-/// What leaves a cluster's pools unguarded.
-#[derive(Default)]
-pub(super) struct Exposure {
-    /// How many disruptions came of it. Known at the end.
-    pub(super) unasked: usize,
-    /// When each run that has ended surely held the pools, by the cluster's clock.
-    pub(super) spans: BTreeMap<RunId, Range<DateTime<Utc>>>,
-    /// When its worker was lost with a pool open.
-    lost_at: Option<Moment>,
-    /// The pools that another controller has unpaused, and since when they are open.
-    unpaused: BTreeMap<String, DateTime<Utc>>,
-    /// Those of them that no worker guarded. Each is excused until it is paused again.
-    excused: BTreeMap<String, DateTime<Utc>>,
-    /// Whether the worker found the run paused or parked.
-    is_unwatched: bool,
-    /// Whether the journal has lost history, and no worker has taken the cluster since. A process
-    /// that only finds out about a restore guards nothing.
-    pub(super) is_forgotten: bool,
-    /// Since when a request for an update has had no worker to withdraw it.
-    request_left_at: Option<Moment>,
-    api_away_until: Option<DateTime<Utc>>,
-}
-
-impl Exposure {
-    pub(super) fn is_api_away(&self, at: DateTime<Utc>) -> bool {
-        self.api_away_until.is_some_and(|until| at < until)
-    }
-}
 
 /// Whether a release is requested that the cluster has not completed.
 fn is_in_hop(sim: &Sim) -> bool {

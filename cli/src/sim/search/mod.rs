@@ -6,7 +6,9 @@
 
 mod accounts;
 mod checks;
+mod draw;
 mod exposure;
+mod finding;
 mod machine;
 mod mishaps;
 mod neighbours;
@@ -31,7 +33,7 @@ use windlass_runner::report::format::PushLine as _;
 use windlass_tests::seeds;
 
 use crate::procedure::Procedure;
-use checks::{Finding, FindingKind};
+use finding::{Finding, FindingKind};
 pub(crate) use machine::settings;
 use play::Play;
 pub(crate) use process::Process;

@@ -1,6 +1,6 @@
 //! What other people and controllers do to the clusters.
 
-use chrono::{DateTime, TimeDelta, Utc};
+use chrono::TimeDelta;
 use serde_json::{Value, json};
 use windlass_sim::Sim;
 use windlass_sim::check::paused_checks;
@@ -11,7 +11,7 @@ use windlass_sim::store::resources::{
 };
 
 use super::machine::context;
-use super::play::Play;
+use super::play::{Play, Reconciler};
 use super::story::{Meddling, Trouble};
 
 const GPU: &str = "gpu";
@@ -20,15 +20,6 @@ const GPU_ROLE: &str = "node-role.kubernetes.io/gpu";
 /// The worker that neighbours pick on, and the one that changes its pool.
 const VICTIM: &str = "worker-0";
 const MOVER: &str = "worker-1";
-
-/// A controller that keeps writing the values from before the run.
-pub(super) struct Reconciler {
-    cluster: usize,
-    pub(super) next_at: DateTime<Utc>,
-    every: TimeDelta,
-    times_left: u32,
-    everything: bool,
-}
 
 impl Play {
     pub(super) async fn meddle(&mut self, meddling: Meddling, cluster: usize) {

@@ -1,6 +1,7 @@
 //! The world of one story, and the passing of its time.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -8,15 +9,13 @@ use chrono::{DateTime, NaiveDate, TimeDelta, Utc};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use windlass_engine::{Event, OpenRun, Record, RunId, Timestamp};
-use windlass_judge::{Fact, Ledger, Word};
+use windlass_judge::{Fact, Ledger, Moment, Word};
 use windlass_runner::JournalView;
 use windlass_sim::store::resources::CONFIGMAPS;
 use windlass_sim::{Rng, Scenario, Sim, SimClock};
 
-use super::checks::Finding;
-use super::exposure::Exposure;
+use super::finding::Finding;
 use super::machine::{Machine, create_private};
-use super::neighbours::Reconciler;
 use super::process::{News, Process};
 use super::setting::{BALANCER, Setting, epoch};
 use super::story::{Deed, Story};
@@ -97,6 +96,44 @@ pub(super) struct PlayedCluster {
     pub(super) is_overridden: bool,
     pub(super) paused_pools: BTreeSet<String>,
     pub(super) exposure: Exposure,
+}
+
+/// What leaves a cluster's pools unguarded.
+#[derive(Default)]
+pub(super) struct Exposure {
+    /// How many disruptions came of it. Known at the end.
+    pub(super) unasked: usize,
+    /// When each run that has ended surely held the pools, by the cluster's clock.
+    pub(super) spans: BTreeMap<RunId, Range<DateTime<Utc>>>,
+    /// When its worker was lost with a pool open.
+    pub(super) lost_at: Option<Moment>,
+    /// The pools that another controller has unpaused, and since when they are open.
+    pub(super) unpaused: BTreeMap<String, DateTime<Utc>>,
+    /// Those of them that no worker guarded. Each is excused until it is paused again.
+    pub(super) excused: BTreeMap<String, DateTime<Utc>>,
+    /// Whether the worker found the run paused or parked.
+    pub(super) is_unwatched: bool,
+    /// Whether the journal has lost history, and no worker has taken the cluster since. A process
+    /// that only finds out about a restore guards nothing.
+    pub(super) is_forgotten: bool,
+    /// Since when a request for an update has had no worker to withdraw it.
+    pub(super) request_left_at: Option<Moment>,
+    pub(super) api_away_until: Option<DateTime<Utc>>,
+}
+
+impl Exposure {
+    pub(super) fn is_api_away(&self, at: DateTime<Utc>) -> bool {
+        self.api_away_until.is_some_and(|until| at < until)
+    }
+}
+
+/// A controller that keeps writing the values from before the run.
+pub(super) struct Reconciler {
+    pub(super) cluster: usize,
+    pub(super) next_at: DateTime<Utc>,
+    pub(super) every: TimeDelta,
+    pub(super) times_left: u32,
+    pub(super) everything: bool,
 }
 
 /// What the person last said about the work on a cluster.

@@ -6,7 +6,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use windlass_engine::{OpenCommand, OpenRun};
 use windlass_workflows::{FLEET, WINDOW_SIGNAL};
 
-use super::checks::FindingKind;
+use super::finding::FindingKind;
 use super::machine::context;
 use super::play::Play;
 use super::setting::Replica;

@@ -12,8 +12,8 @@ use windlass_sim::vsphere::SERVER;
 use windlass_sim::{ClusterShape, Rng};
 use windlass_workflows::{CLUSTER_UPDATE, EUS_UPDATE};
 
+use super::draw::{pick, weighted};
 use super::machine::context;
-use super::story::{pick, weighted};
 use crate::procedure::Procedure;
 
 /// A Monday afternoon, so that a blackout of the first day costs only some hours.

@@ -2,6 +2,7 @@
 
 use windlass_sim::Rng;
 
+use super::draw::{pick, weighted};
 use super::setting::{GUARD, Hook, Launch, NO_GUARD, Setting};
 use super::setting_of;
 
@@ -121,21 +122,6 @@ pub(super) enum Trouble {
     HooksFail,
     HooksHang,
     ApiAway,
-}
-
-pub(super) fn pick<T: Copy>(rng: &mut Rng, all: &[T]) -> T {
-    all[usize::try_from(rng.range(0..all.len() as u64)).unwrap()]
-}
-
-pub(super) fn weighted<T: Copy>(rng: &mut Rng, all: &[(u64, T)]) -> T {
-    let mut left = rng.range(0..all.iter().map(|(weight, _)| weight).sum());
-    for (weight, one) in all {
-        if left < *weight {
-            return *one;
-        }
-        left -= weight;
-    }
-    unreachable!("the draw is below the sum")
 }
 
 impl Story {

@@ -77,7 +77,7 @@ impl RunLabels {
     }
 
     /// A cluster that is reached without a kubeconfig has no name from people.
-    pub(crate) fn on(mut self, known: Option<&KnownContext>) -> Self {
+    pub(crate) fn reached_by(mut self, known: Option<&KnownContext>) -> Self {
         let Some(known) = known else {
             self.0.remove(CLUSTER);
             return self;
@@ -87,7 +87,7 @@ impl RunLabels {
     }
 
     pub(crate) fn in_fleet(self, name: &str, known: Option<&KnownContext>) -> Self {
-        self.on(known)
+        self.reached_by(known)
             .with(CLUSTER, Some(&name_in_fleet(name, known)))
     }
 

@@ -326,7 +326,7 @@ impl Starter {
         let labels = match &self.mode {
             StartMode::Real(access) => RunLabels::of(prepared, options.reason.as_deref())
                 .for_file(options.file.as_ref().map(|file| file.name.as_str()))
-                .on(KnownContext::of(&prepared.plan.cluster, &access.endpoint).as_ref()),
+                .reached_by(KnownContext::of(&prepared.plan.cluster, &access.endpoint).as_ref()),
             StartMode::Rehearsal(_) => RunLabels::default(),
         };
         let approved = PlanApproval {

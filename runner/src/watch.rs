@@ -125,7 +125,7 @@ impl Runner {
             None => windlass_cluster::cluster_name(cluster).await,
         };
         let labels = RunLabels::of_watch(name.as_deref(), first.settled_at.as_deref(), reason)
-            .on(KnownContext::of(id, &access.endpoint).as_ref());
+            .reached_by(KnownContext::of(id, &access.endpoint).as_ref());
         let start = Action::Start {
             workflow: WATCH.to_owned(),
             revision: offline_registry().revision(WATCH).unwrap_or(1),

@@ -110,7 +110,9 @@ impl Runner {
             return Ok(Admission::Whole(request));
         }
         person.require_approver(&clusters)?;
-        let quorum = Quorum::new(rules.on(&self.ruled_names(&run)), || self.starters(run.run))?;
+        let quorum = Quorum::new(rules.rule_for(&self.ruled_names(&run)), || {
+            self.starters(run.run)
+        })?;
         let given = self.first_approvals(run.run)?;
         quorum.check(&person.name, subject.as_ref(), &given)?;
         if matches!(need, Need::Approver) || quorum.needed() == 1 {

@@ -61,8 +61,8 @@ impl Runner {
             return Ok(name);
         }
         for other in self.aliases(runs)?.of(&known.cluster, Some(known)) {
-            let ours = rules.on(from_ref(name.as_ref().unwrap_or(&known.cluster)));
-            let theirs = rules.on(from_ref(&other));
+            let ours = rules.rule_for(from_ref(name.as_ref().unwrap_or(&known.cluster)));
+            let theirs = rules.rule_for(from_ref(&other));
             if theirs != ours && theirs.includes(ours) {
                 name = Some(other);
             }
@@ -79,11 +79,13 @@ impl Runner {
         let runs = self.view_if_present()?.map(|it| it.named_runs().runs);
         let mut aliases = self.aliases(&runs.unwrap_or_default())?;
         for cluster in clusters {
-            let ours = rules.on(&RuledCluster::names(from_ref(cluster)));
+            let ours = rules.rule_for(&RuledCluster::names(from_ref(cluster)));
             let stored = || self.known_context(&cluster.id);
             let known = cluster.context.clone().or_else(stored);
             let mut others = aliases.of(&cluster.id, known.as_ref()).into_iter();
-            if let Some(other) = others.find(|other| !ours.includes(rules.on(from_ref(other)))) {
+            if let Some(other) =
+                others.find(|other| !ours.includes(rules.rule_for(from_ref(other))))
+            {
                 let name = &cluster.name;
                 return Err(Failure::new(
                     FailureClass::Forbidden,

@@ -90,7 +90,7 @@ impl Runner {
             person.require_operator(&own_names)?;
             person.name
         } else {
-            if rules.on(&names).not_starter {
+            if rules.rule_for(&names).not_starter {
                 self.report(RunnerEvent::StarterUnverified);
             }
             unverified(&current_user())

@@ -43,7 +43,7 @@ impl ApprovalRules {
     }
 
     /// A rule for one of a fleet's clusters holds for the fleet.
-    pub fn on(&self, clusters: &[String]) -> ApprovalRule {
+    pub fn rule_for(&self, clusters: &[String]) -> ApprovalRule {
         let covers = |patterns: &[String]| {
             let mut patterns = patterns.iter().cloned().map(NamePattern);
             patterns.any(|pattern| clusters.iter().any(|name| is_match(&pattern, name)))
@@ -57,7 +57,7 @@ impl ApprovalRules {
     /// A sentence about the first of the clusters that has a rule.
     pub(super) fn describe(&self, clusters: &[String]) -> Option<String> {
         clusters.iter().find_map(|cluster| {
-            let rule = self.on(std::slice::from_ref(cluster));
+            let rule = self.rule_for(std::slice::from_ref(cluster));
             let who = if rule.two_approvers {
                 "two approvers"
             } else {

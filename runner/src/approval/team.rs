@@ -155,7 +155,7 @@ impl Runner {
                 .connection()
                 .map(windlass_cluster::Connection::context_servers);
             for (name, server) in own.unwrap_or_default() {
-                if !is_generated(&name) && rules.on(std::slice::from_ref(&name)).applies() {
+                if !is_generated(&name) && rules.rule_for(std::slice::from_ref(&name)).applies() {
                     contexts.entry(server).or_default().push(name);
                 }
             }

@@ -86,7 +86,7 @@ impl Caller {
 
     /// What applies to approvals on these clusters.
     pub(crate) fn rule_on(&self, clusters: &[String]) -> ApprovalRule {
-        self.rules.on(clusters)
+        self.rules.rule_for(clusters)
     }
 
     /// A start is held by the journal's rules, which a failed reload or another server may have

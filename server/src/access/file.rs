@@ -180,8 +180,8 @@ require two-approvers prod-*
         assert_eq!(roles("group:Change Board", "", "any"), [false; 3]);
         assert_eq!(roles("bo", "ana", "prod-1"), [false; 3]);
         let fleet = ["dev-1".to_owned(), "prod-1".to_owned()];
-        assert!(file.rules.on(&fleet).two_approvers);
-        assert!(!file.rules.on(&fleet[..1]).applies());
+        assert!(file.rules.rule_for(&fleet).two_approvers);
+        assert!(!file.rules.rule_for(&fleet[..1]).applies());
     }
 
     #[test]

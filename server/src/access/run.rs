@@ -24,7 +24,7 @@ impl<'a> RunRights<'a> {
         Self {
             tracker,
             run,
-            rule: tracker.caller().rules.on(&ruled),
+            rule: tracker.caller().rules.rule_for(&ruled),
             ruled,
             clusters,
         }
@@ -79,7 +79,7 @@ impl<'a> RunRights<'a> {
     /// Another server of the journal may have been given stricter rules than this one.
     pub(crate) fn check_rules_are_current(&self) -> Result<(), Failure> {
         let recorded = self.tracker.runner().approval_rules()?;
-        if self.rule.includes(recorded.on(&self.ruled)) {
+        if self.rule.includes(recorded.rule_for(&self.ruled)) {
             return Ok(());
         }
         Err(Failure::new(

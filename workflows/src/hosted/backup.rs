@@ -134,7 +134,7 @@ async fn clear_plugin_pause(
     let cluster = &run.cluster;
     let now = list_paused(run).await?;
     if !now.running_backups.is_empty() {
-        // The pause may be theirs.
+        // A backup that is still running may have set the pause, and still needs it.
         return Ok(Vec::new());
     }
     let namespace = &cluster.name.namespace;

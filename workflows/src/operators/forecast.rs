@@ -13,7 +13,8 @@ use crate::run::Run;
 const REREADS: u32 = 5;
 
 /// Fails at a dead end that was not accepted, or if the channels and ranges are not those `planned`.
-/// Empty without a read, which runs of earlier builds lack.
+/// `read` is `None` if the input has no settings for operators, as in runs of earlier releases. The
+/// forecast is then empty.
 pub(crate) async fn forecast(
     run: &Run,
     read: Option<ForecastOperators>,

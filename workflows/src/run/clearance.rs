@@ -8,7 +8,7 @@ use windlass_activities::update::pool::is_own_unpause;
 use windlass_engine::context::ActivityCall;
 use windlass_engine::{Activity, ActivityError, Timestamp, WorkflowError, WorkflowResult};
 
-use super::disruption::{CHECKS_HOLD, Disruption};
+use super::disruption::{CHECKS_HOLD, Disruption, Reliance};
 use super::window::{Opening, find_window, in_window, record_if_missed};
 use super::{Boxed, Run};
 use crate::patch::Patch;
@@ -227,11 +227,13 @@ impl<'a> Clearance<'a> {
                 });
             }
             run.status(format!("checking again: {}", stage.what));
-            for rank in relies_on.iter().flat_map(|(ranks, _)| *ranks) {
-                run.revert(*rank).await?;
+            if let Some(Reliance { ranks, .. }) = relies_on {
+                for rank in *ranks {
+                    run.revert(*rank).await?;
+                }
             }
             self.decide(self.await_window().await?, true).await?;
-            if let Some((_, make)) = relies_on {
+            if let Some(Reliance { make, .. }) = relies_on {
                 // Hooks take time, and `make` has to find the cluster as the step will.
                 if !run.extras.hooks.is_empty() && run.patched_onward(Patch::HooksBeforeSafeguards)
                 {
@@ -270,7 +272,8 @@ impl<'a> Clearance<'a> {
             {
                 // The first of the checks is already too old. If they always take this long, the
                 // second round has to do.
-                (was_slow, again) = (true, true);
+                was_slow = true;
+                again = true;
             } else {
                 self.note_decision(opening, run.now());
                 return Ok(());

@@ -27,7 +27,7 @@ pub(crate) struct Disruption<'a> {
     pub(super) is_own_stage: bool,
     /// What its checks take, beyond the usual minute.
     lead: Duration,
-    pub(super) relies_on: Option<(&'static [Rank], Make<'a>)>,
+    pub(super) relies_on: Option<Reliance<'a>>,
     /// Whether it keeps to the run's calendar, also to one that the run gets later.
     pub(super) needs_window: bool,
     /// That of the run's input.
@@ -37,6 +37,14 @@ pub(crate) struct Disruption<'a> {
     pub(super) is_in_rounds: bool,
     pub(super) check: Check<'a>,
     pub(super) news: Option<News<'a>>,
+}
+
+/// The temporary changes that must be in force when a disruption starts.
+pub(super) struct Reliance<'a> {
+    /// They are reverted while the run waits for a new clearance.
+    pub(super) ranks: &'static [Rank],
+    /// Makes them again after that wait.
+    pub(super) make: Make<'a>,
 }
 
 impl Run {
@@ -116,7 +124,8 @@ impl<'a> Disruption<'a> {
         ranks: &'static [Rank],
         make: impl Fn() -> F + Send + Sync + 'a,
     ) -> Self {
-        self.relies_on = Some((ranks, Box::new(move || Box::pin(make()))));
+        let make: Make<'a> = Box::new(move || Box::pin(make()));
+        self.relies_on = Some(Reliance { ranks, make });
         self
     }
 

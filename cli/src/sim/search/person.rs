@@ -299,7 +299,7 @@ impl Play {
     }
 
     async fn start_by_options(&mut self) -> Reply {
-        let options = self.setting.words(&self.scratch, &self.blackouts);
+        let options = self.setting.arguments(&self.scratch, &self.blackouts);
         let options: Vec<&str> = options.iter().map(String::as_str).collect();
         if self.setting.approves_all {
             let words = [&["start"], &options[..], &["--yes"]].concat();

@@ -312,7 +312,7 @@ impl Setting {
     }
 
     /// The workflow and its options on a command line.
-    pub(super) fn words(&self, dir: &Path, blackouts: &[NaiveDate]) -> Vec<String> {
+    pub(super) fn arguments(&self, dir: &Path, blackouts: &[NaiveDate]) -> Vec<String> {
         let mut words = vec![self.workflow.name.to_owned()];
         for (name, value) in self.all_options(dir, blackouts) {
             words.push(format!("--{name}"));

@@ -63,7 +63,7 @@ impl PoolRollout<'_> {
 
     /// Resumes them, once nothing is under way any more.
     pub(crate) async fn resume_health_checks(&self) -> WorkflowResult<()> {
-        is_at_rest(self.run);
+        mark_at_rest(self.run);
         self.run.revert(Rank::HostedNode).await
     }
 
@@ -142,7 +142,7 @@ async fn resume(run: Run, step: impl ClusterActivity) -> WorkflowResult<Reverted
 }
 
 /// Something goes on whatever becomes of the run. If that ends now, the health checks stay paused.
-pub(crate) fn is_under_way(run: &Run, what: String) {
+pub(crate) fn mark_under_way(run: &Run, what: String) {
     run.on_end(UNDER_WAY, Rank::Reboots, |run| async move {
         run.note(format!("{what} was accepted, and continues by itself."));
         if !run.pending(Rank::HostedNode).is_empty() {
@@ -152,13 +152,13 @@ pub(crate) fn is_under_way(run: &Run, what: String) {
     });
 }
 
-pub(crate) fn is_at_rest(run: &Run) {
+pub(crate) fn mark_at_rest(run: &Run) {
     run.settle(UNDER_WAY);
 }
 
-fn is_accepted(run: &Run, release: &ReleaseChange) {
+fn mark_accepted(run: &Run, release: &ReleaseChange) {
     let subject = release.subject();
-    is_under_way(
+    mark_under_way(
         run,
         format!("The update of {subject} to {}", release.what()),
     );
@@ -173,7 +173,7 @@ async fn withdraw(run: Run, step: WithdrawHostedRelease) -> WorkflowResult<Rever
         record_hold(&run, cluster, pool)?;
     }
     if run.step(step).await? == ReleaseWithdrawal::TooLate {
-        is_accepted(&run, &release);
+        mark_accepted(&run, &release);
         if let Some(pool) = held {
             run.settle(&hold_key(cluster, pool));
         }
@@ -227,7 +227,7 @@ async fn request(
     };
     match accepted.await {
         Ok(_) => {
-            is_accepted(run, release);
+            mark_accepted(run, release);
             run.settle(&key);
             Ok(())
         }

@@ -24,7 +24,7 @@ use super::steps::HostedRun;
 use crate::activities::{Activities, cards};
 use crate::mirror::check_again;
 use crate::run::{Rank, Reverted};
-pub(super) use changes::is_under_way;
+pub(super) use changes::mark_under_way;
 
 pub(super) const ACTIVITIES: &[Activities] = &[
     Activities::Always(cards! {

@@ -15,7 +15,7 @@ use windlass_activities::update::release::Release;
 use windlass_engine::{Approval, WorkflowResult};
 
 use super::PoolRollout;
-use super::changes::{is_at_rest, is_under_way};
+use super::changes::{mark_at_rest, mark_under_way};
 use super::holds::WHILE_HELD;
 use crate::duration::format_duration;
 use crate::hosted::steps::{Latest, p90, was_shown};
@@ -152,7 +152,7 @@ impl PoolRollout<'_> {
         clearance: &Clearance<'_>,
     ) -> WorkflowResult<()> {
         let run = self.run;
-        is_at_rest(run);
+        mark_at_rest(run);
         let broken = self.broken_machines(pool).await?;
         for machine in &broken {
             self.delete_machine(pool, machine, approval, clearance)
@@ -164,7 +164,7 @@ impl PoolRollout<'_> {
             time
         };
         self.await_goal(pool, NodePoolGoal::Ready, first).await?;
-        is_at_rest(run);
+        mark_at_rest(run);
         let mut machines = self.outdated_machines(pool).await?;
         // A plan still finds them.
         machines.retain(|machine| !broken.contains(machine));
@@ -179,7 +179,7 @@ impl PoolRollout<'_> {
             let PoolMachine { name, uid, .. } = machine;
             self.await_goal(pool, NodePoolGoal::MachineReplaced { name, uid }, time)
                 .await?;
-            is_at_rest(run);
+            mark_at_rest(run);
         }
         Ok(())
     }
@@ -244,7 +244,7 @@ impl PoolRollout<'_> {
         };
         let delete = run.step(delete).approved(approval).starts(clearance);
         delete.or_ask(format!("pool-{}", pool.name)).await?;
-        is_under_way(run, format!("The replacement of machine {}", machine.name));
+        mark_under_way(run, format!("The replacement of machine {}", machine.name));
         Ok(())
     }
 

@@ -15,7 +15,7 @@ use windlass_engine::WorkflowResult;
 use super::run::Update;
 use crate::hosted::etcd_snapshot::take_snapshot;
 use crate::hosted::etcd_steps::await_healthy;
-use crate::hosted::rollout::is_under_way;
+use crate::hosted::rollout::mark_under_way;
 use crate::hosted::steps::{Latest, p90};
 use crate::run::Basis;
 use crate::steps::acknowledgements::confirm_gates;
@@ -33,7 +33,7 @@ impl Update<'_> {
     pub(super) async fn take_over_hop(&self, release: &Release) -> WorkflowResult<String> {
         let version = &release.version;
         let what = format!("The update of the control plane to {version}");
-        is_under_way(self.run, what);
+        mark_under_way(self.run, what);
         self.pause_health_checks(None).await?;
         self.finish_hop("hop-0", release).await
     }

@@ -1,6 +1,6 @@
 # Why a workflow does not run a check. tests/system/coverage.rs compares this with the plans of all
 # workflows: each empty cell needs a reason, and a filled one must have none.
-# `scopes` stands for the rows of activities/src/preflight/table.rs with such a scope, so a new row
+# `scopes` stands for the rows of activities/openshift/src/preflight/table.rs with such a scope, so a new row
 # there needs no entry here.
 
 groups:

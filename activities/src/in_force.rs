@@ -8,14 +8,14 @@ use windlass_cluster::views::{
 };
 use windlass_cluster::{Cluster, HostedName, Query};
 use windlass_engine::{ActivityError, Json};
-
-use crate::network::NetworkPlugin;
-use crate::operators::act::OperatorHold;
-use crate::update::guard::policy::{TICKETS, VERSION};
-use crate::update::machine_health::{self, is_ours};
-use crate::update::pending::pending_update;
-use crate::update::rhel::PLAYBOOK_MARK;
-use crate::update::{max_unavailable, prepull};
+use windlass_network::NetworkPlugin;
+use windlass_openshift::guard::policy::{TICKETS, VERSION};
+use windlass_openshift::machine_health::{self, is_ours};
+use windlass_openshift::max_unavailable;
+use windlass_openshift::pending::pending_update;
+use windlass_operators::act::OperatorHold;
+use windlass_update::prepull;
+use windlass_update::rhel::PLAYBOOK_MARK;
 
 /// Looks up the change with this persisted key. `None` if the cluster's API can't show it, as for
 /// a VM or a file on a node.

@@ -1,42 +1,23 @@
 //! Operations on clusters and hosts, each an activity of the engine. Never touches the journal.
 //!
-//! Activities are grouped by subject: [`update`], [`network`], [`kuryr`], [`ovn`], [`hosted`],
-//! [`preflight`], [`drain`] and [`windows`]. They reach a cluster through
-//! [`windlass_cluster::Cluster`] only.
-//! [`condition`] holds the pure functions that [`wait_for`] evaluates.
+//! Each subject is a crate, and none imports another. This crate gives them one root, and has the
+//! little that spans them. They reach a cluster through [`windlass_cluster::Cluster`] only.
 
-pub mod alerts;
-pub mod backup;
-pub mod card;
-pub mod condition;
-pub mod drain;
 pub mod fleet;
-pub mod helper_pod;
-pub mod hooks;
-pub mod hosted;
 pub mod in_force;
-pub mod kuryr;
-mod local;
-pub mod mirror;
-pub mod network;
-pub mod operators;
-pub mod ovn;
-mod owner;
-pub mod parse;
-pub mod poll;
-pub mod preflight;
-pub mod rbac;
-pub mod recorder;
-pub mod registry;
-mod spread;
-#[cfg(test)]
-mod testing;
-mod text;
-mod undone;
-pub mod update;
-pub mod vsphere;
-mod wait;
-pub mod watch;
-pub mod windows;
 
-pub use wait::{API_LOST, OUTAGE_BUDGET, WaitOptions, WaitOutcome, wait_for};
+pub use windlass_hosted as hosted;
+pub use windlass_kuryr as kuryr;
+pub use windlass_mirror as mirror;
+pub use windlass_network as network;
+pub use windlass_operators as operators;
+pub use windlass_ovn_central as ovn_central;
+pub use windlass_update as update;
+pub use windlass_vsphere as vsphere;
+
+pub use windlass_common::wait::{API_LOST, OUTAGE_BUDGET, WaitOptions, WaitOutcome, wait_for};
+pub use windlass_common::{card, condition, drain, parse, rbac, recorder, release, windows};
+pub use windlass_openshift::{self as openshift, alerts, backup, hooks, preflight, registry};
+
+#[cfg(test)]
+mod tests;

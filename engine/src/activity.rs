@@ -437,8 +437,8 @@ impl<W> ActivityContext<W> {
         self.clock.sleep(duration).await;
     }
 
-    /// One future type for all activities, whatever their world.
-    fn into_sleep(self, duration: Duration) -> BoxFuture<'static, ()> {
+    /// Like [`sleep`](Self::sleep), but lets go of the world first.
+    pub fn into_sleep(self, duration: Duration) -> BoxFuture<'static, ()> {
         sleep_on(self.clock, duration)
     }
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 use serde_json::Value;
 use windlass_sim::disruption::{Cause, Disruption, Kind};
-use windlass_sim::kube_ovn::KubeOvn;
 use windlass_sim::ledger::ApiOutage;
 use windlass_sim::openstack::{CloudRecord, OpenStack};
+use windlass_sim::ovn_central::KubeOvn;
 use windlass_sim::vsphere::{Vcenter, VcenterCall};
 use windlass_sim::{AuditRecord, Sim};
 

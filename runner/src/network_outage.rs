@@ -1,8 +1,8 @@
 //! The outage of an offline migration. It comes first in a report, whatever the run waits for.
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::network::reboot::{ArmReboot, AwaitReboots, ReadServers};
 use windlass_activities::network::switch::SwitchPlugin;
-use windlass_engine::Activity as _;
 use windlass_engine::view::{RunView, StepKind, StepState};
 
 /// The sentence that a report begins with. The error of a run that has ended says it already.

@@ -4,10 +4,11 @@
 use std::time::Duration;
 
 use windlass_activities::OUTAGE_BUDGET;
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::network::reboot::{ArmReboot, Boot, ReadServers, describe_reachability};
 use windlass_cluster::Settings;
 use windlass_engine::view::{RunView, StepKind, StepView};
-use windlass_engine::{Activity as _, OpenRun, Timestamp};
+use windlass_engine::{OpenRun, Timestamp};
 
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::windows::FindWindow;
 use windlass_cluster::Cluster;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::JournalError;
 use windlass_engine::view::{RunView, StepKind};
-use windlass_engine::{Activity as _, Json, OpenCommand, OpenRun, RunId};
+use windlass_engine::{Json, OpenCommand, OpenRun, RunId};
 use windlass_workflows::NEWS;
 use windlass_workflows::{FLEET, Override, WINDOW_SIGNAL};
 

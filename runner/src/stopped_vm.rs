@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::vsphere::{PowerOnVm, StartLeftVms, UpgradeVm};
 use windlass_cluster::Cluster;
-use windlass_engine::{Activity as _, Event, OpenRun};
+use windlass_engine::{Event, OpenRun};
 use windlass_workflows::vsphere::VsphereHardware;
 use windlass_workflows::{VSPHERE_HARDWARE, stopped_vm};
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use windlass_activities::watch::{FindUpdate, last_look};
+use windlass_activities::update::watch::{FindUpdate, last_look};
 use windlass_cluster::Cluster;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::{Json, OpenRun, RunId, Timestamp};

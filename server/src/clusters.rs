@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 use windlass_activities::update::goal::FindReached;
-use windlass_activities::watch::Stage;
+use windlass_activities::update::watch::Stage;
 use windlass_activities::windows::{Calendar, Window};
 use windlass_engine::{Clock as _, Json, OpenRun, RunEnd, SystemClock, Timestamp};
 use windlass_runner::report::explain::explain;

@@ -1,4 +1,4 @@
-/* Stands between a process and the kernel, for the crash tests (tests/tests/shim/): loaded with LD_PRELOAD, it kills the process
+/* Stands between a process and the kernel, for the crash tests (tests/tests/system/shim/): loaded with LD_PRELOAD, it kills the process
  * around a chosen system call, lets calls fail, and keeps a trace of everything that changes files.
  *
  *   SHIM_DIR     only this directory and what is below it is looked at; everything else passes through

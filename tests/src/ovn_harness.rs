@@ -7,16 +7,16 @@ use anyhow::Context as _;
 use chrono::{TimeZone as _, Utc};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use windlass_activities::ovn::kick::KickServer;
-use windlass_activities::ovn::label::{LabelNode, NodeLabel};
-use windlass_activities::ovn::{Central, Database, MemberPlacement, OvnNamespace};
+use windlass_activities::card::ClusterActivity;
+use windlass_activities::ovn_central::kick::KickServer;
+use windlass_activities::ovn_central::label::{LabelNode, NodeLabel};
+use windlass_activities::ovn_central::{Central, Database, MemberPlacement, OvnNamespace};
 use windlass_cluster::{Cluster, NodeName, Settings};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId,
-    Timestamp,
+    ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId, Timestamp,
 };
-use windlass_sim::kube_ovn::real::RealRaft;
-use windlass_sim::kube_ovn::{KubeOvn, KubeOvnShape};
+use windlass_sim::ovn_central::real::RealRaft;
+use windlass_sim::ovn_central::{KubeOvn, KubeOvnShape};
 use windlass_sim::store::ApiError;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
@@ -114,7 +114,7 @@ impl OvnHarness {
     }
 
     /// Runs one attempt of an activity as step number `step`.
-    pub async fn attempt<A: Activity<World = Cluster>>(
+    pub async fn attempt<A: ClusterActivity>(
         &self,
         step: u32,
         activity: &A,
@@ -145,7 +145,7 @@ impl OvnHarness {
 
     /// Retries an activity until it succeeds, as a worker does after lost replies; returns the
     /// attempt count.
-    pub async fn retry<A: Activity<World = Cluster>>(
+    pub async fn retry<A: ClusterActivity>(
         &self,
         step: u32,
         activity: &A,

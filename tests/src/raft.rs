@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use tempfile::TempDir;
-use windlass_activities::ovn::{Membership, RaftStatus};
+use windlass_activities::ovn_central::{Membership, RaftStatus};
 use windlass_sim::containers::Output;
-use windlass_sim::kube_ovn::real::{self, RealRaft, RealSettings};
-use windlass_sim::kube_ovn::{Backend, Database, Health, Member};
+use windlass_sim::ovn_central::real::{self, RealRaft, RealSettings};
+use windlass_sim::ovn_central::{Backend, Database, Health, Member};
 
 pub use cases::{CASES, Case};
 
@@ -262,7 +262,7 @@ impl Pods {
     }
 
     fn leader_of(&self, node: usize, status: &RaftStatus) -> Option<usize> {
-        use windlass_activities::ovn::ServerRef;
+        use windlass_activities::ovn_central::ServerRef;
         match &status.leader {
             ServerRef::Oneself => Some(node),
             ServerRef::Unknown => None,

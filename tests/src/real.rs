@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
-use windlass_activities::ovn::{RaftStatus, ServerRef};
+use windlass_activities::ovn_central::{RaftStatus, ServerRef};
 use windlass_engine::control::Action;
 use windlass_engine::journal::Journal;
 use windlass_engine::{AttemptHook, OpenCommand};
 use windlass_sim::ClusterShape;
-use windlass_sim::kube_ovn::real::{RealRaft, RealSettings};
-use windlass_sim::kube_ovn::{Database, Health, KubeOvn, KubeOvnShape};
+use windlass_sim::ovn_central::real::{RealRaft, RealSettings};
+use windlass_sim::ovn_central::{Database, Health, KubeOvn, KubeOvnShape};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::NODES;
 

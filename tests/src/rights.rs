@@ -7,14 +7,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use http::{Method, Request, Uri};
 use serde_json::Value;
 use tower::util::MapRequest;
-use windlass_activities::ovn::OvnNamespace;
+use windlass_activities::ovn_central::OvnNamespace;
 use windlass_activities::rbac::Permission;
 use windlass_engine::Json;
 use windlass_sim::Sim;
 use windlass_sim::store::resources::{DEPLOYMENTS, NAMESPACES};
 use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::roles::{self, Purpose};
-use windlass_workflows::{Extras, Options};
+use windlass_workflows::{Extras, options_of};
 
 /// The main role, and those that a run uses if it has them.
 const OF_EVERY_RUN: [Purpose; 5] = [
@@ -79,7 +79,7 @@ impl Accesses {
 
 /// `None` for a workflow without roles, or an input that it can't read.
 fn granted(sim: &Sim, workflow: &str, input: &Json) -> Option<Vec<Permission>> {
-    let mut purposes = Options::of(workflow, input)?.roles;
+    let mut purposes = options_of(workflow, input)?.roles;
     purposes.extend(OF_EVERY_RUN);
     let value: Value = input.to().ok()?;
     let settings = value

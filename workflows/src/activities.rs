@@ -29,7 +29,7 @@ impl Activities {
 
 type Cards = &'static [fn() -> Card];
 
-/// Lists activities by their paths in `windlass_activities`: `cards! { update::pool::{PausePool} }`.
+/// Lists activities by their paths in `windlass_activities`: `cards! { openshift::pool::{PausePool} }`.
 /// Generic ones follow a semicolon, and must be in scope.
 macro_rules! cards {
     ($($($module:ident::)+{$($activity:ident),+}),+ $(,)? $(; $($generic:ty),+)?) => {{

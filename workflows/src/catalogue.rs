@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use windlass_activities::card::Card;
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::fleet::NoFleet;
 use windlass_activities::preflight::{Preflight, RunActivities};
 use windlass_activities::windows::ClocksAgree;
 use windlass_cluster::Cluster;
-use windlass_engine::{Activity as _, Json, Registry};
+use windlass_engine::{Json, Registry};
 
 use crate::activities::Activities;
 use crate::declaration::Declaration;

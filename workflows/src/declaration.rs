@@ -130,7 +130,8 @@ pub(crate) enum RoleScope {
 
 #[cfg(test)]
 mod tests {
-    use windlass_activities::update::pool::ListPools;
+    use windlass_activities::card::OnCluster;
+    use windlass_activities::openshift::pool::ListPools;
 
     use windlass_engine::{Event, Record, RunId, Timestamp, replay};
 
@@ -138,14 +139,14 @@ mod tests {
     use crate::activities::cards;
 
     async fn list_pools(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
-        ctx.run(ListPools {}).await.map(drop)
+        ctx.run(OnCluster(ListPools {})).await.map(drop)
     }
 
     const COMPLETE: Declaration = Declaration {
         name: "example",
         revision: 1,
         summary: "",
-        activities: &[&[Activities::Always(cards! { update::pool::{ListPools} })]],
+        activities: &[&[Activities::Always(cards! { openshift::pool::{ListPools} })]],
         scope: RoleScope::Cluster,
         input: InputForm::Own,
         options: |_| Ok(Options::default()),
@@ -154,7 +155,7 @@ mod tests {
         register: |declaration, registry| declaration.bind(registry, list_pools),
     };
     const INCOMPLETE: Declaration = Declaration {
-        activities: &[&[Activities::Always(cards! { update::pool::{PausePool} })]],
+        activities: &[&[Activities::Always(cards! { openshift::pool::{PausePool} })]],
         ..COMPLETE
     };
 

@@ -2,7 +2,7 @@
 
 use windlass_activities::hosted::config::ConfigChanges;
 use windlass_activities::hosted::pools::PoolChoice;
-use windlass_activities::update::release::Minor;
+use windlass_activities::release::Minor;
 use windlass_cluster::HostedName;
 use windlass_engine::Json;
 

@@ -1,8 +1,8 @@
 //! A run's actions on the local machine. A run's input is effectively a program for that machine.
 
 use windlass_activities::hooks::Hooks;
+use windlass_activities::openshift::health::HealthProbes;
 use windlass_activities::registry::RegistryAccess;
-use windlass_activities::update::health::HealthProbes;
 use windlass_activities::vsphere::HardwareGoal;
 use windlass_cluster::PlainHttp;
 use windlass_cluster::shell::quote;

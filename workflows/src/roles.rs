@@ -9,13 +9,13 @@ use windlass_activities::hosted::interference::{FindChangingMachines, FindHosted
 use windlass_activities::hosted::rbac::{OPTIONAL, beyond_control_plane, for_hosted};
 use windlass_activities::hosted::restore::DeleteHosted;
 use windlass_activities::network::{beyond_old_namespace, narrowed};
-use windlass_activities::ovn::{OvnNamespace, in_namespace};
+use windlass_activities::ovn_central::{OvnNamespace, in_namespace};
 use windlass_activities::preflight::table::ROLE_ACCESS;
 use windlass_activities::preflight::{Check, CheckFindings};
 use windlass_activities::rbac::{LEASE, MIRROR, Permission, lacking, on};
-use windlass_activities::watch::FollowUpdate;
+use windlass_activities::update::watch::FollowUpdate;
 use windlass_cluster::{CallError, Cluster, HostedName};
-use windlass_engine::{Activity as _, ActivityError};
+use windlass_engine::ActivityError;
 
 pub use crate::activities::Purpose;
 use crate::catalogue::{CATALOGUE, declaration_of};

@@ -2,7 +2,7 @@
 //! reads. It has no plan, because it decides nothing.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::watch::{FollowUpdate, Sighting, Stage};
+use windlass_activities::update::watch::{FollowUpdate, Sighting, Stage};
 use windlass_engine::WorkflowResult;
 
 use crate::activities::{Activities, cards};
@@ -35,7 +35,7 @@ pub(crate) const WATCH: Declaration = Declaration {
     register: |declaration, registry| declaration.bind(registry, watch),
 };
 
-const ACTIVITIES: &[Activities] = &[Activities::Always(cards! { watch::{FollowUpdate} })];
+const ACTIVITIES: &[Activities] = &[Activities::Always(cards! { update::watch::{FollowUpdate} })];
 
 async fn watch(run: Run, input: UpdateWatch) -> WorkflowResult<WatchedUpdate> {
     let mut last = input.first;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::ValueEnum;
 use serde_json::{Value, json};
 use windlass_activities::alerts::service_account_of;
-use windlass_activities::ovn::OvnNamespace;
+use windlass_activities::ovn_central::OvnNamespace;
 use windlass_activities::rbac::{Grantee, Permission, bindings, on, roles_granting};
 use windlass_cluster::{HostedName, lease};
 use windlass_runner::report::wrap::wrap;

@@ -1,7 +1,7 @@
 //! `windlass status`
 
 use windlass_activities::alerts::AlertNote;
-use windlass_activities::watch::WatchLog;
+use windlass_activities::update::watch::WatchLog;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{Progress, Registry, RunId, Timestamp};
 use windlass_runner::approval::FirstApproval;

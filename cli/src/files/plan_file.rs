@@ -1,4 +1,4 @@
-//! Plan files on disk and their signing key. For the format, see `workflows/src/plan/file.rs`.
+//! Plan files on disk and their signing key. For the format, see `runner/src/plan/file.rs`.
 
 use std::fs::OpenOptions;
 use std::io::Write as _;

@@ -1,6 +1,6 @@
 //! Arguments for ovn-central membership changes.
 
-use windlass_activities::ovn::check::CENTRAL_CHECKS;
+use windlass_activities::ovn_central::check::CENTRAL_CHECKS;
 use windlass_cluster::NodeName;
 use windlass_cluster::hosts::HostAccess;
 use windlass_runner::Failure;

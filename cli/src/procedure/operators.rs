@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use windlass_activities::operators::{Catalog, OperatorSettings, Rules};
-use windlass_activities::update::release::Minor;
+use windlass_activities::release::Minor;
 use windlass_input::limits::CATALOG;
 use windlass_runner::Failure;
 

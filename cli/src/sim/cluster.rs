@@ -13,8 +13,8 @@ use windlass_engine::{Clock, Timestamp};
 use windlass_runner::report::format::PushLine as _;
 use windlass_runner::{Failure, FailureClass};
 use windlass_sim::hazards::{self, Faults};
-use windlass_sim::kube_ovn::real::{RealRaft, RealSettings};
-use windlass_sim::kube_ovn::{self, KubeOvnShape};
+use windlass_sim::ovn_central::real::{RealRaft, RealSettings};
+use windlass_sim::ovn_central::{self, KubeOvnShape};
 use windlass_sim::scenario::BUILT_IN;
 use windlass_sim::serve::random_id;
 use windlass_sim::shape::{NetworkPlugin, PoolShape};
@@ -41,7 +41,7 @@ pub(crate) struct ShapeArgs {
     #[arg(long, value_name = "VERSION", global = true, help_heading = CLUSTER)]
     version: Option<String>,
     /// Kube-OVN of this version on plain Kubernetes, instead of OpenShift
-    #[arg(long, value_name = "VERSION", num_args = 0..=1, default_missing_value = kube_ovn::VERSION, value_parser = kube_ovn_version,
+    #[arg(long, value_name = "VERSION", num_args = 0..=1, default_missing_value = ovn_central::VERSION, value_parser = kube_ovn_version,
         global = true, help_heading = CLUSTER)]
     kube_ovn: Option<String>,
     /// Pod network plugin

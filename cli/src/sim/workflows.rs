@@ -2,14 +2,14 @@
 
 use windlass_activities::hosted::update::HostedTarget;
 use windlass_activities::mirror::MirrorTarget;
-use windlass_activities::update::release::Minor;
+use windlass_activities::release::Minor;
 use windlass_cluster::HostedName;
 use windlass_runner::{Failure, Planner, PreparedRun};
 use windlass_sim::ClusterShape;
 use windlass_sim::graph::Release;
 use windlass_sim::hosted::etcd::{EtcdRecovery, EtcdState};
 use windlass_sim::hosted::shape::target;
-use windlass_sim::registry::{MIRROR, eus_path, newest_patch};
+use windlass_sim::mirror::{MIRROR, eus_path, newest_patch};
 use windlass_sim::shape::{NetworkPlugin, Platform};
 use windlass_sim::vsphere::SERVER;
 

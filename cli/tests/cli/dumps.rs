@@ -152,7 +152,7 @@ async fn a_failed_kubelet_config_stops_the_rehearsal() {
 #[tokio::test(start_paused = true)]
 async fn a_dump_from_the_middle_of_an_update_rehearses_the_rest() {
     let sim = cluster();
-    let release: Release = windlass_sim::registry::newest_patch(&ClusterShape::default()).unwrap();
+    let release: Release = windlass_sim::mirror::newest_patch(&ClusterShape::default()).unwrap();
     let request = |version: &mut Value| {
         version["spec"]["desiredUpdate"] = json!({ "image": release.image() });
     };

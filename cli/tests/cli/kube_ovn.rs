@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-use windlass_sim::kube_ovn::real;
+use windlass_sim::ovn_central::real;
 
 use crate::support::CliHarness;
 

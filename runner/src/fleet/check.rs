@@ -3,14 +3,14 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::fleet::MemberHealth;
 use windlass_activities::hosted::health::AwaitHostedHealthy;
-use windlass_activities::update::health::ProbeHealth;
+use windlass_activities::openshift::health::ProbeHealth;
 use windlass_activities::update::verify::CheckHealth;
 use windlass_cluster::Cluster;
 use windlass_engine::{
-    Activity as _, ActivityContext, ActivityError, Attempt, CommandId, FailureKind, OrFail as _,
-    RunId,
+    ActivityContext, ActivityError, Attempt, CommandId, FailureKind, OrFail as _, RunId,
 };
 
 use crate::locate::ReachedCluster;

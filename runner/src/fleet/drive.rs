@@ -4,9 +4,8 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::broadcast;
 use windlass_activities::fleet::AwaitChild;
-use windlass_engine::{
-    Activity as _, Clock, OpenCommand, OpenRun, Phase, Registry, RunId, Update, WorkerHandle,
-};
+use windlass_engine::Activity as _;
+use windlass_engine::{Clock, OpenCommand, OpenRun, Phase, Registry, RunId, Update, WorkerHandle};
 use windlass_workflows::fleet::{self, FLEET, FleetInput};
 
 use super::board::{BoardRuns, RunBoard};

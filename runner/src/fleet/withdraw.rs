@@ -4,13 +4,12 @@
 use std::collections::BTreeSet;
 
 use windlass_activities::alerts::SilenceAlerts;
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::fleet::Withdrawal;
 use windlass_activities::hooks::{DeclareHook, GuardedHook, OnceHook};
 use windlass_activities::update::prepull::{PinImages, UnpinImages};
 use windlass_engine::control::{Action, Request};
-use windlass_engine::{
-    Activity as _, ActivityError, ActivityName, Effect, Event, OpenRun, Record, RunId,
-};
+use windlass_engine::{ActivityError, ActivityName, Effect, Event, OpenRun, Record, RunId};
 
 use super::word::FleetWord;
 use crate::failure::Failure;

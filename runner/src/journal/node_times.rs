@@ -45,7 +45,7 @@ fn times_in(history: &ClusterHistory, counted: &mut BTreeSet<(String, String)>) 
 
 #[cfg(test)]
 mod tests {
-    use windlass_activities::watch::{Gap, GapCause, Stage};
+    use windlass_activities::update::watch::{Gap, GapCause, Stage};
     use windlass_engine::Timestamp;
 
     use super::*;

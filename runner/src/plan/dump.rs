@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use windlass_activities::preflight::{CheckVerdict, OLDEST, PreflightReport};
+use windlass_activities::release::{Minor, Release, present};
 use windlass_activities::update::path::{Hop, UpdatePath};
-use windlass_activities::update::release::{Minor, Release, present};
 use windlass_activities::update::target::Wanted;
 use windlass_cluster::views::{ClusterVersion, Conditions as _, Status};
 use windlass_cluster::{Cluster, Settings};

@@ -1,18 +1,19 @@
 //! The input of any workflow: the user's arguments and the values pinned by the plan.
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::hooks::Hooks;
+use windlass_activities::openshift::health::HealthProbes;
 use windlass_activities::operators::OperatorSettings;
-use windlass_activities::ovn::check::CheckCentral;
+use windlass_activities::ovn_central::check::CheckCentral;
 use windlass_activities::update::canary::Wave;
 use windlass_activities::update::estimate::{Estimated, Estimates};
-use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::path::ResolvePath;
 use windlass_activities::update::target::ResolveTarget;
 use windlass_activities::windows::Calendar;
 use windlass_cluster::PoolName;
 use windlass_engine::dry_run::DryRunStep;
 use windlass_engine::secrets::scrub;
-use windlass_engine::{Activity as _, ActivityName, Json, Timestamp};
+use windlass_engine::{ActivityName, Json, Timestamp};
 use windlass_workflows::hosted::HostedInput;
 use windlass_workflows::kuryr::KuryrMigration;
 use windlass_workflows::local::LocalUse;

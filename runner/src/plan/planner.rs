@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use windlass_activities::hosted::ResolveHosted;
 use windlass_activities::operators::ListPackages;
-use windlass_activities::ovn::check::CentralReport;
+use windlass_activities::ovn_central::check::CentralReport;
 use windlass_activities::preflight::PreflightReport;
 use windlass_activities::update::canary::FindLeftWaves;
 use windlass_activities::update::estimate::{Estimates, ReadEstimates};

@@ -1,9 +1,10 @@
 //! The checks of a workflow. They come from its plan, so the two can't disagree.
 
+use windlass_activities::openshift::mirrored::FindMirrored;
 use windlass_activities::operators::ForecastOperators;
+use windlass_activities::preflight::AcceptChecks as _;
 use windlass_activities::preflight::{Check, CheckVerdict, PLAN_CHECK, PreflightReport};
-use windlass_activities::update::mirrored::FindMirrored;
-use windlass_activities::update::release::{Minor, present};
+use windlass_activities::release::{Minor, present};
 use windlass_cluster::views::ClusterVersion;
 use windlass_workflows::update::EusUpdate;
 

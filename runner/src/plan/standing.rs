@@ -4,6 +4,7 @@ use windlass_activities::hosted::config::CheckHostedConfig;
 use windlass_activities::hosted::update::{CheckHostedUpdate, HostedTarget};
 use windlass_activities::network::NetworkPlugin::{self, Kuryr};
 use windlass_activities::network::goal::{FindMigration, MigrationStanding};
+use windlass_activities::preflight::AcceptChecks as _;
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::target::Wanted;
 use windlass_activities::vsphere::{CheckHardware, HardwareGoal};

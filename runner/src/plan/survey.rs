@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use windlass_activities::card::ClusterActivity;
 use windlass_cluster::Cluster;
 use windlass_engine::dry_run::DryRunError;
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId,
+    ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId,
 };
 
 use crate::failure::{Failure, FailureClass};
@@ -24,10 +25,7 @@ pub(crate) struct Survey<'a> {
 }
 
 impl Survey<'_> {
-    pub(crate) async fn read<A: Activity<World = Cluster>>(
-        &self,
-        activity: A,
-    ) -> Result<A::Output, Failure> {
+    pub(crate) async fn read<A: ClusterActivity>(&self, activity: A) -> Result<A::Output, Failure> {
         let attempt = Attempt {
             run: RunId::from_bytes([0; 16]),
             command: CommandId(0),

@@ -3,13 +3,14 @@
 use std::fmt;
 use std::time::Duration;
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::condition::{Finding, PoolRollout, Severity, WaitReport};
 use windlass_activities::hooks::is_hook_activity;
-use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
-use windlass_activities::update::deadline::ReadDeadlines;
-use windlass_activities::watch::FollowUpdate;
+use windlass_activities::openshift::admin_ack::UNKNOWN_UNTIL_HOP;
+use windlass_activities::openshift::deadline::ReadDeadlines;
+use windlass_activities::update::watch::FollowUpdate;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
-use windlass_engine::{Activity as _, ActivityError, FailureKind, Progress, RunEnd, Timestamp};
+use windlass_engine::{ActivityError, FailureKind, Progress, RunEnd, Timestamp};
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
 use windlass_workflows::plan::reworded_from;
 use windlass_workflows::recorded::is_deadline_timer;

@@ -1,9 +1,10 @@
 //! Explains why a run is not progressing: the cause, the evidence, then the options.
 
 use serde_json::{Value, json};
+use windlass_activities::card::ClusterActivity as _;
 use windlass_cluster::shell::quote;
 use windlass_engine::view::{GateView, RunStatus, StepKind, StepState};
-use windlass_engine::{Activity as _, Effect, OpenCommand, OpenRun, RunEnd, Timestamp};
+use windlass_engine::{Effect, OpenCommand, OpenRun, RunEnd, Timestamp};
 
 use crate::approval::holds_start;
 use crate::labels;
@@ -498,7 +499,7 @@ mod tests {
             registry: &Registry::default(),
             replica: None,
             fleet: None,
-            watch: &windlass_activities::watch::WatchLog::default(),
+            watch: &windlass_activities::update::watch::WatchLog::default(),
             last_look: None,
             hints: &Hints::default(),
             now: Timestamp::default(),

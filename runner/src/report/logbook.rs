@@ -10,14 +10,15 @@ use std::time::Duration;
 use console::Style;
 use serde::Deserialize;
 use windlass_activities::alerts::AlertNote;
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::condition::recorded::delays_in;
 use windlass_activities::hooks::{HookOutput, is_hook_activity};
+use windlass_activities::openshift::deadline::ReadDeadlines;
 use windlass_activities::preflight::AcceptedCheck;
-use windlass_activities::update::deadline::ReadDeadlines;
-use windlass_activities::watch::Warning;
+use windlass_activities::update::watch::Warning;
 use windlass_engine::{
-    Activity as _, ActivityError, CommandId, Effect, Event, Json, Observation, OpenRun,
-    OutcomeVerdict, ParkReason, PendingRevert, Record, Timestamp,
+    ActivityError, CommandId, Effect, Event, Json, Observation, OpenRun, OutcomeVerdict,
+    ParkReason, PendingRevert, Record, Timestamp,
 };
 use windlass_workflows::recorded::is_deadline_timer;
 use windlass_workflows::{HOOK_SIGNAL, Override, WINDOW_SIGNAL, is_request};

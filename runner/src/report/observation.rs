@@ -1,7 +1,7 @@
 //! An observation as a line of the logbook.
 
 use windlass_activities::recorder::{ClusterChanges, NodeStage, NodeState};
-use windlass_activities::watch::{Gap, Warning};
+use windlass_activities::update::watch::{Gap, Warning};
 use windlass_cluster::SentRequest;
 use windlass_engine::Observation;
 

@@ -2,7 +2,7 @@
 //! engine would refuse.
 
 use windlass_activities::hooks::HookStep;
-use windlass_activities::watch::WarningKind;
+use windlass_activities::update::watch::WarningKind;
 use windlass_engine::control::{Action, DecisionContext, Refusal, Request, decide};
 use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, ParkReason};

@@ -3,11 +3,12 @@
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::drain::FindBlockedDrains;
-use windlass_activities::update::health::ProbeHealth;
+use windlass_activities::openshift::health::ProbeHealth;
 use windlass_activities::update::round::{AwaitRound, OpenRound, PoolProgress};
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
-use windlass_engine::{Activity as _, CommandId, Json, Record, Timestamp};
+use windlass_engine::{CommandId, Json, Record, Timestamp};
 
 use crate::report::cause::{is_watch, not_started, rough};
 use crate::report::cluster_history::{ClusterHistory, NodeUpdate, is_late};

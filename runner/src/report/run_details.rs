@@ -1,7 +1,7 @@
 //! The facts behind `status` and `explain`.
 
 use windlass_activities::alerts::AlertNote;
-use windlass_activities::watch::WatchLog;
+use windlass_activities::update::watch::WatchLog;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::RunView;
 use windlass_engine::{Progress, Registry, Timestamp};

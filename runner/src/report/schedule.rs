@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
+use windlass_activities::card::ClusterActivity;
+use windlass_activities::openshift::deadline::{Deadline, ReadDeadlines};
 use windlass_activities::windows::{Calendar, FindWindow, MissedWindow, Placement, Window};
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
-use windlass_engine::{Activity, Effect, OpenCommand, Timestamp};
+use windlass_engine::{Effect, OpenCommand, Timestamp};
 use windlass_workflows::{WINDOW_SIGNAL, paused_pool};
 
 use crate::local_time;
@@ -312,11 +313,11 @@ fn used_windows(view: &RunView) -> Vec<Window> {
 }
 
 /// The input and output of an activity's last success.
-fn last<A: Activity>(view: &RunView) -> Option<(A, A::Output)> {
+fn last<A: ClusterActivity>(view: &RunView) -> Option<(A, A::Output)> {
     view.steps.iter().rev().find_map(success::<A>)
 }
 
-fn success<A: Activity>(step: &StepView) -> Option<(A, A::Output)> {
+fn success<A: ClusterActivity>(step: &StepView) -> Option<(A, A::Output)> {
     let StepKind::Activity { name, input, .. } = &step.kind else {
         return None;
     };

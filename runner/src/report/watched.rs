@@ -1,7 +1,7 @@
 //! The state of one watched run.
 
 use windlass_activities::alerts::AlertNote;
-use windlass_activities::watch::WatchLog;
+use windlass_activities::update::watch::WatchLog;
 use windlass_engine::view::{RunView, StepState, StepView};
 use windlass_engine::{Progress, Record, Timestamp};
 use windlass_workflows::fleet::{FleetHistory, MemberProgress};

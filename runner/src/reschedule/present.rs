@@ -3,19 +3,20 @@
 use std::collections::BTreeMap;
 
 use serde_json::json;
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::hosted::pools::AwaitNodePool;
 use windlass_activities::hosted::restart::AwaitRestart;
 use windlass_activities::hosted::update::AwaitHostedControlPlane;
 use windlass_activities::network::live::AwaitLivePhase;
 use windlass_activities::network::reboot::AwaitReboots;
+use windlass_activities::openshift::pool::AwaitPool;
 use windlass_activities::update::control_plane::AwaitControlPlane;
-use windlass_activities::update::pool::AwaitPool;
 use windlass_activities::update::rhel::AwaitPlaybook;
 use windlass_activities::update::round::AwaitRound;
 use windlass_activities::windows::Calendar;
 use windlass_engine::control::Action;
 use windlass_engine::{
-    Activity as _, ActivityName, Event, Json, LABELS_FIELD, OpenCommand, OpenRun, Record, Timestamp,
+    ActivityName, Event, Json, LABELS_FIELD, OpenCommand, OpenRun, Record, Timestamp,
 };
 use windlass_workflows::calendar::{self, CALENDAR_SIGNAL, CalendarChange};
 

@@ -1,8 +1,9 @@
 //! An activity of a dry run or a history, and its requests as `oc` commands.
 
+use windlass_activities::card::ClusterActivity;
 use windlass_cluster::DryRunWrite;
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep, TimedStep};
-use windlass_engine::{Activity, Json, Timestamp};
+use windlass_engine::{Json, Timestamp};
 
 use super::text::sh;
 
@@ -24,18 +25,18 @@ impl<'a> ActivityUse<'a> {
         })
     }
 
-    pub(super) fn is<A: Activity>(&self) -> bool {
+    pub(super) fn is<A: ClusterActivity>(&self) -> bool {
         self.asked.activity == A::NAME.as_str()
     }
 
-    pub(super) fn input<A: Activity>(&self) -> Option<A> {
+    pub(super) fn input<A: ClusterActivity>(&self) -> Option<A> {
         if !self.is::<A>() {
             return None;
         }
         self.asked.input.to().ok()
     }
 
-    pub(super) fn output<A: Activity>(&self) -> Option<A::Output> {
+    pub(super) fn output<A: ClusterActivity>(&self) -> Option<A::Output> {
         if !self.is::<A>() {
             return None;
         }
@@ -44,7 +45,7 @@ impl<'a> ActivityUse<'a> {
 }
 
 /// The command for an activity that makes one request.
-pub(super) fn oc(activity: &impl Activity) -> Option<String> {
+pub(super) fn oc(activity: &impl ClusterActivity) -> Option<String> {
     match activity.requests().as_slice() {
         [request] => oc_for(request),
         _ => None,

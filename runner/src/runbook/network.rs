@@ -17,7 +17,7 @@ use windlass_activities::network::remove::{
 };
 use windlass_activities::network::stranded::AwaitPods;
 use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
-use windlass_activities::update::pool::AwaitPool;
+use windlass_activities::openshift::pool::AwaitPool;
 use windlass_cluster::hosts::HostAccess;
 
 use super::call::{ActivityUse, oc};

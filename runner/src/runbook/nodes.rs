@@ -1,7 +1,7 @@
 //! By hand: the steps around every reboot of OpenShift's nodes.
 
-use windlass_activities::update::machine_health::{PauseHealthCheck, ResumeHealthCheck};
-use windlass_activities::update::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
+use windlass_activities::openshift::machine_health::{PauseHealthCheck, ResumeHealthCheck};
+use windlass_activities::openshift::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
 use windlass_activities::update::verify::CheckHealth;
 use windlass_cluster::HealthCheckName;
 

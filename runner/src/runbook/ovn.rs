@@ -2,21 +2,25 @@
 
 use std::net::IpAddr;
 
-use windlass_activities::ovn::backup::BackUpDatabase;
-use windlass_activities::ovn::central::{AwaitCentralRollout, RemoveCentralPod, SetCentralMembers};
-use windlass_activities::ovn::check::{CentralReport, CheckCentral};
-use windlass_activities::ovn::clients::{AwaitClient, ClientKind, OvnClient, SetDatabaseAddresses};
-use windlass_activities::ovn::directory::{
+use windlass_activities::card::ClusterActivity;
+use windlass_activities::ovn_central::backup::BackUpDatabase;
+use windlass_activities::ovn_central::central::{
+    AwaitCentralRollout, RemoveCentralPod, SetCentralMembers,
+};
+use windlass_activities::ovn_central::check::{CentralReport, CheckCentral};
+use windlass_activities::ovn_central::clients::{
+    AwaitClient, ClientKind, OvnClient, SetDatabaseAddresses,
+};
+use windlass_activities::ovn_central::directory::{
     DatabaseDirectory, LookAtDirectory, MoveDirectoryAside, SweepHostPods, host_pod,
 };
-use windlass_activities::ovn::kick::KickServer;
-use windlass_activities::ovn::label::LabelNode;
-use windlass_activities::ovn::members::AwaitMembers;
-use windlass_activities::ovn::monitor::MoveMonitor;
-use windlass_activities::ovn::{Database, OvnNamespace, list};
+use windlass_activities::ovn_central::kick::KickServer;
+use windlass_activities::ovn_central::label::LabelNode;
+use windlass_activities::ovn_central::members::AwaitMembers;
+use windlass_activities::ovn_central::monitor::MoveMonitor;
+use windlass_activities::ovn_central::{Database, OvnNamespace, list};
 use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::{DryRunWrite, NodeName};
-use windlass_engine::Activity;
 
 use super::call::{ActivityUse, oc};
 use super::document::RunbookStep;
@@ -155,7 +159,7 @@ fn kick(server: &KickServer, known: &KnownSoFar<'_>) -> RunbookStep {
 }
 
 /// Its first request names containers and variables, which the script looks up.
-fn patch(workload: &str, activity: &impl Activity) -> Option<String> {
+fn patch(workload: &str, activity: &impl ClusterActivity) -> Option<String> {
     let write = DryRunWrite::parse(activity.requests().first()?)?;
     Some(sh!("patch_workload {} {}", workload, write.patch()?.1))
 }

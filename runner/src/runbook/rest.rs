@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use windlass_activities::update::enforce_pause::{DeletePausePolicy, HELD_BY, POLICY};
-use windlass_activities::update::guard::{GUARDED, HELD, LiftGuard};
+use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::openshift::enforce_pause::{DeletePausePolicy, HELD_BY, POLICY};
+use windlass_activities::openshift::guard::{GUARDED, HELD, LiftGuard};
 use windlass_activities::windows::FindWindow;
 use windlass_cluster::lease::{self, LeaseRecord};
 use windlass_cluster::views::Lease;
 use windlass_cluster::{Cluster, PoolName};
 use windlass_engine::control::Refusal;
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep, TimedStep};
-use windlass_engine::{Activity as _, Event, OpenRun, Record, RunId, WorkflowError};
+use windlass_engine::{Event, OpenRun, Record, RunId, WorkflowError};
 use windlass_workflows::plan::{Draft, draft_rest};
 use windlass_workflows::{CATALOGUE, is_guard, options_of, paused_pool};
 

@@ -1,8 +1,8 @@
 //! Turns the steps of a dry run into those of a runbook.
 
 use windlass_activities::alerts::FindBlockingAlerts;
-use windlass_activities::ovn::clients::RestartOvsPod;
-use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
+use windlass_activities::openshift::admin_ack::UNKNOWN_UNTIL_HOP;
+use windlass_activities::ovn_central::clients::RestartOvsPod;
 use windlass_activities::update::round::{AwaitRound, OpenRound, RoundGoal};
 use windlass_activities::windows::{FindWindow, MissedWindow};
 use windlass_cluster::Cluster;

@@ -2,17 +2,19 @@
 
 use serde_json::json;
 use windlass_activities::drain::CheckDrains;
+use windlass_activities::openshift::admin_ack::{AcknowledgeGate, UNKNOWN_UNTIL_HOP};
+use windlass_activities::openshift::channel::{AwaitUpdatesRetrieved, SetChannel};
+use windlass_activities::openshift::enforce_pause::{
+    AllowUnpause, DeletePausePolicy, EnforcePause,
+};
+use windlass_activities::openshift::guard::{CloseHeldPools, GuardPools, LiftGuard};
+use windlass_activities::openshift::max_unavailable::{SetMaxUnavailable, as_written};
+use windlass_activities::openshift::pool::{AwaitPool, PausePool, ReleasePool};
+use windlass_activities::openshift::return_pool::ReturnPool;
 use windlass_activities::preflight::Preflight;
-use windlass_activities::update::admin_ack::{AcknowledgeGate, UNKNOWN_UNTIL_HOP};
-use windlass_activities::update::channel::{AwaitUpdatesRetrieved, SetChannel};
+use windlass_activities::release::{Minor, Release};
 use windlass_activities::update::control_plane::{AwaitControlPlane, RequestUpdate};
-use windlass_activities::update::enforce_pause::{AllowUnpause, DeletePausePolicy, EnforcePause};
-use windlass_activities::update::guard::{CloseHeldPools, GuardPools, LiftGuard};
-use windlass_activities::update::max_unavailable::{SetMaxUnavailable, as_written};
 use windlass_activities::update::path::{ResolveHop, ResolvePath};
-use windlass_activities::update::pool::{AwaitPool, PausePool, ReleasePool};
-use windlass_activities::update::release::{Minor, Release};
-use windlass_activities::update::return_pool::ReturnPool;
 use windlass_activities::update::round::{AwaitRound, FindRollout, PoolProgress};
 use windlass_activities::update::target::{CheckRisks, ResolveTarget, SetUpstream};
 use windlass_activities::update::verify::FinalVerification;

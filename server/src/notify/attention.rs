@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::update::round::FindRollout;
+use windlass_engine::Timestamp;
 use windlass_engine::view::{RunView, StepKind};
-use windlass_engine::{Activity as _, Timestamp};
 use windlass_runner::report::format;
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::watched::WatchedRun;

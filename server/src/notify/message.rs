@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::fleet::StartChild;
+use windlass_engine::Activity as _;
 use windlass_engine::view::RunStatus;
-use windlass_engine::{Activity as _, Event, Record, Timestamp};
+use windlass_engine::{Event, Record, Timestamp};
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::{format, replica};
 use windlass_workflows::fleet::child_id;

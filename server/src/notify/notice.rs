@@ -1,7 +1,7 @@
 //! What a run has to tell a person, derived from its state.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::watch::Stage;
+use windlass_activities::update::watch::Stage;
 use windlass_cluster::shell::quote;
 use windlass_engine::secrets::scrub;
 use windlass_engine::view::RunStatus;

@@ -1,7 +1,7 @@
 //! The parts of a page that only a watch has.
 
 use maud::{Markup, html};
-use windlass_activities::watch::WatchLog;
+use windlass_activities::update::watch::WatchLog;
 use windlass_runner::report::watch::{PartProgress, PartState, WatchStatus, latest_unseen, unseen};
 
 use super::text;

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
-use windlass_sim::kube_ovn::Database::{self, Northbound, Southbound};
+use windlass_sim::ovn_central::Database::{self, Northbound, Southbound};
 
 use super::{Pods, until};
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use tokio::runtime::Runtime;
-use windlass_activities::ovn::RaftStatus;
+use windlass_activities::ovn_central::RaftStatus;
 use windlass_sim::snapshot::{KINDS, SnapshotFile};
 use windlass_sim::store::resources;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
@@ -86,7 +86,8 @@ pub fn verify_snapshot(bytes: &[u8]) -> Result<(), String> {
 
 /// Captured database output, and fuzzer findings that caused overlong errors.
 pub fn raft_statuses() -> Vec<Vec<u8>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../activities/src/ovn/captures");
+    let folder =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../activities/ovn-central/src/captures");
     let mut files: Vec<PathBuf> = fs::read_dir(folder)
         .unwrap()
         .map(|entry| entry.unwrap().path())

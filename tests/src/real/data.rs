@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 
 use anyhow::{Context as _, Result, ensure};
 use windlass_sim::containers::Output;
-use windlass_sim::kube_ovn::{Database, KubeOvn};
+use windlass_sim::ovn_central::{Database, KubeOvn};
 
 /// Writes a name to a node's database; returns whether it was acknowledged.
 pub(super) async fn write(kube_ovn: &KubeOvn, node: &str, database: Database, name: &str) -> bool {

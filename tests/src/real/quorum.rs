@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use windlass_activities::ovn::RaftStatus;
-use windlass_sim::kube_ovn::{Database, KubeOvn};
+use windlass_activities::ovn_central::RaftStatus;
+use windlass_sim::ovn_central::{Database, KubeOvn};
 
 const NODES: [&str; 4] = [
     "control-plane-0",

@@ -10,9 +10,10 @@ use windlass_activities::backup::{
     AwaitEtcdBackup, BackupSettings, CopyEtcdBackup, FindBackupHost, RemoveBackupScratch,
     StartEtcdBackup,
 };
+use windlass_activities::card::ClusterActivity;
 use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::{Cluster, ExternalTransport, Settings};
-use windlass_engine::{Activity, ActivityContext, Attempt, Clock, CommandId, RunId, SystemClock};
+use windlass_engine::{ActivityContext, Attempt, Clock, CommandId, RunId, SystemClock};
 use windlass_sim::store::resources::NODES;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::etcd::EtcdMembers;
@@ -58,10 +59,7 @@ fn host(sim: &Sim, etcd: &EtcdMembers) -> Result<Option<(Sshd, PathBuf)>> {
     Ok(Some((sshd, root)))
 }
 
-async fn run<A: Activity<World = Cluster>>(
-    cluster: &Arc<Cluster>,
-    activity: A,
-) -> Result<A::Output> {
+async fn run<A: ClusterActivity>(cluster: &Arc<Cluster>, activity: A) -> Result<A::Output> {
     let attempt = Attempt {
         run: RunId::from_bytes([1; 16]),
         command: CommandId(1),

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
-use windlass_activities::update::guard::policy::{TICKETS, VERSION};
-use windlass_activities::watch::WatchLog;
+use windlass_activities::openshift::guard::policy::{TICKETS, VERSION};
+use windlass_activities::update::watch::WatchLog;
 use windlass_engine::Event;
 use windlass_judge::{Ledger, Start, Verdict, Word, judge};
 use windlass_sim::check::{ClusterBaseline, hops_completed, pools_updated};

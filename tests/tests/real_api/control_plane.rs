@@ -9,7 +9,7 @@ use anyhow::{Result, bail, ensure};
 use http::Method;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use serde_json::{Value, json};
-use windlass_activities::update::guard::policy::CONTROLLER;
+use windlass_activities::openshift::guard::policy::CONTROLLER;
 use windlass_sim::SimClock;
 use windlass_sim::serve::{CLOCK_EXTENSION, random_id};
 use windlass_tests::TIMEOUT;

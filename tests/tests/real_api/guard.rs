@@ -6,8 +6,8 @@ use anyhow::{Result, ensure};
 use chrono::{TimeDelta, Utc};
 use http::Method;
 use serde_json::{Value, json};
-use windlass_activities::update::guard::Grants;
-use windlass_activities::update::guard::policy::{
+use windlass_activities::openshift::guard::Grants;
+use windlass_activities::openshift::guard::policy::{
     CONTROLLER, TICKETS, VERSION, binding, tickets_policy, version_policy,
 };
 use windlass_sim::store::resources::CLUSTERVERSIONS;

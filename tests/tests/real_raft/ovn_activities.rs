@@ -11,15 +11,16 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::json;
-use windlass_activities::ovn::check::{CentralReport, CheckCentral};
-use windlass_activities::ovn::kick::{KickServer, ServerKicked};
-use windlass_activities::ovn::members::AwaitMembers;
-use windlass_activities::ovn::{
+use windlass_activities::card::ClusterActivity;
+use windlass_activities::ovn_central::check::{CentralReport, CheckCentral};
+use windlass_activities::ovn_central::kick::{KickServer, ServerKicked};
+use windlass_activities::ovn_central::members::AwaitMembers;
+use windlass_activities::ovn_central::{
     Central, Database, MemberPlacement, OvnNamespace, Raft, RaftMember, RaftProblemKind,
 };
-use windlass_engine::{Activity, Clock, FailureKind, OutcomeCheck};
-use windlass_sim::kube_ovn::real::RealSettings;
-use windlass_sim::kube_ovn::{Backend, KubeOvn, KubeOvnShape};
+use windlass_engine::{Clock, FailureKind, OutcomeCheck};
+use windlass_sim::ovn_central::real::RealSettings;
+use windlass_sim::ovn_central::{Backend, KubeOvn, KubeOvnShape};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::raft::real_raft;
 use windlass_tests::{ConnectedCluster, SimulatedTime};

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use windlass_sim::kube_ovn::real::RealSettings;
-use windlass_sim::kube_ovn::{KubeOvnShape, MemberSelection};
+use windlass_sim::ovn_central::real::RealSettings;
+use windlass_sim::ovn_central::{KubeOvnShape, MemberSelection};
 use windlass_tests::real::{Case, LeavingMember, RealOvnHarness, try_all, watch_quorum};
 
 async fn exchange(leaving: LeavingMember) -> Result<()> {

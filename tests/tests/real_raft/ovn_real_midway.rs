@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, ensure};
 use chrono::{DateTime, TimeDelta, Utc};
 use futures::FutureExt as _;
 use windlass_engine::{AttemptHook, AttemptInfo, Before};
-use windlass_sim::kube_ovn::{Database, KubeOvn};
+use windlass_sim::ovn_central::{Database, KubeOvn};
 use windlass_sim::{Audit, SimClock};
 use windlass_tests::RunOutcome;
 use windlass_tests::raft::until;

@@ -1,7 +1,7 @@
 //! Checks that block a workflow, and accepting them.
 
 use serde_json::{Value, json};
-use windlass_sim::kube_ovn::KubeOvnShape;
+use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::{

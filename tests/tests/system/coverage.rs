@@ -10,7 +10,7 @@ use windlass_activities::preflight::{CHECKS, Check, CheckScope, CheckVerdict};
 use windlass_sim::api::Verb;
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::hosted::HostedShape;
-use windlass_sim::kube_ovn::KubeOvnShape;
+use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_sim::shape::MirrorShape;
 use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::{

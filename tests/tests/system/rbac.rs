@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use windlass_sim::audit::AuditedAccess;
-use windlass_sim::kube_ovn::KubeOvnShape;
+use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::migration::{by_openstack, to_ovn};

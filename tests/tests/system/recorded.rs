@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use windlass_activities::ovn::OvnNamespace;
+use windlass_activities::ovn_central::OvnNamespace;
 use windlass_tests::migration::{from_kuryr, live, to_ovn, to_sdn};
 use windlass_tests::{Proof, on_paused_time};
 use windlass_workflows::{CATALOGUE, Plan, roles};

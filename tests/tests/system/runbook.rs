@@ -7,7 +7,7 @@ use windlass_engine::{Event, Json, Update};
 use windlass_runner::{
     ClusterAccess, ClusterEndpoint, GatePolicy, PreparedRun, Runner, StartOptions, WorkflowInput,
 };
-use windlass_sim::kube_ovn::KubeOvnShape;
+use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::TestCluster;
 

@@ -29,7 +29,7 @@ const PHRASES: &[(&str, &str)] = &[
 
 /// Crates with user-facing text.
 const SOURCES: [&str; 11] = [
-    "activities/src",
+    "activities",
     "cli/src",
     "cluster/src",
     "engine/src",
@@ -37,7 +37,7 @@ const SOURCES: [&str; 11] = [
     "input/src",
     "runner/src",
     "server/src",
-    "sim/src",
+    "sim",
     "snapshot/src",
     "workflows/src",
 ];

@@ -5,7 +5,7 @@ use windlass_activities::card::Spread;
 use windlass_activities::hosted::config::{CheckHostedConfig, ConfigChanges, ConfigFindings};
 use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::pools::PoolChoice;
-use windlass_activities::update::health::HealthProbes;
+use windlass_activities::openshift::health::HealthProbes;
 use windlass_cluster::HostedName;
 use windlass_engine::{Json, WorkflowResult};
 

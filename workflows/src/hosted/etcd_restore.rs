@@ -10,7 +10,7 @@ use windlass_activities::card::ClusterActivity;
 use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::etcd::restore::{
     CheckEtcdRestore, CopyEtcdDatabase, EtcdRestoreReport, InspectEtcdVolumes, MemberVolume,
-    ResumeEtcdWriter, StageEtcdData, StagedData, StopEtcdRepair, SwapEtcdData,
+    ResumeEtcdWriter, StageEtcdData, StagedData, StopEtcdRepair, SwapEtcdData, describe_snapshot,
 };
 use windlass_activities::hosted::etcd::{AwaitEtcdHealthy, EtcdFile, STATEFUL_SET, WRITERS};
 use windlass_activities::hosted::interference::HostedChange;
@@ -142,7 +142,7 @@ async fn check(run: &HostedRun, from: Option<&str>) -> WorkflowResult<EtcdRestor
 fn question(cluster: &HostedRef, report: &EtcdRestoreReport) -> String {
     let (source, loss) = match &report.file {
         Some(file) => (
-            file.describe(report.origin.as_ref()),
+            describe_snapshot(file, report.origin.as_ref()),
             "Every write after the snapshot is lost.",
         ),
         None if report.status.is_split() => (

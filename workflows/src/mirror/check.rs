@@ -1,7 +1,7 @@
 //! Checks before a disruption that a mirror registry still has the releases.
 
 use windlass_activities::card::ClusterActivity;
-use windlass_activities::update::mirrored::MirrorFindings;
+use windlass_activities::openshift::mirrored::MirrorFindings;
 use windlass_engine::WorkflowResult;
 
 use crate::run::Run;

@@ -13,7 +13,7 @@ use windlass_activities::mirror::{
 use windlass_activities::preflight::PlanFindings;
 use windlass_activities::preflight::table::STORAGE;
 use windlass_activities::registry::{Image, RegistryAccess};
-use windlass_activities::update::release::Minor;
+use windlass_activities::release::Minor;
 use windlass_cluster::Channel;
 use windlass_cluster::shell::{join, quote};
 use windlass_engine::{WorkflowError, WorkflowResult};

@@ -8,7 +8,7 @@ use windlass_activities::network::live::{
     ANNOTATION, AwaitLivePhase, EndLiveMigration, LivePhase, StartLiveMigration,
 };
 use windlass_activities::network::operator::ConfigurePlugin;
-use windlass_activities::update::pool::rollout_limit;
+use windlass_activities::openshift::pool::rollout_limit;
 use windlass_engine::{Approval, WorkflowResult};
 
 use super::steps::{Unfinished, count_nodes};

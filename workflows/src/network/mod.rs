@@ -1,5 +1,5 @@
 //! `sdn-to-ovn` and `ovn-to-sdn`: switch a cluster's network plugin, offline or live. Source: the
-//! vendor's procedures; docs/sdn-to-ovn.md explains the deviations.
+//! vendor's procedures; docs/network.md explains the deviations.
 //!
 //! Seam: `kuryr` uses `Migration` with its input and result, `catch_up` and `ACTIVITIES`.
 
@@ -43,7 +43,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         network::tunnels::{CheckTunnels},
         update::accounts::{ReadNodes, ReportUnasked, WatchNodes},
         update::estimate::{ReadEstimates},
-        update::pool::{AwaitPool, ListPools},
+        openshift::pool::{AwaitPool, ListPools},
         update::verify::{CheckHealth},
         windows::{FindWindow, MissedWindow},
     }),

@@ -60,8 +60,8 @@ pub(crate) const OVN_TO_SDN: Declaration = Declaration {
         live::ACTIVITIES,
         &[Activities::Conditional(cards! {
             network::nodes::{FindNodesReady},
-            update::pool::{PausePool, ReleasePool},
-            update::return_pool::{ReturnPool},
+            openshift::pool::{PausePool, ReleasePool},
+            openshift::return_pool::{ReturnPool},
         })],
     ],
     scope: RoleScope::Migration {

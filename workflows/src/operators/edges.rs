@@ -1,11 +1,12 @@
 //! Takes the operators of one namespace, or one extension, to their targets.
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::operators::Target;
 use windlass_activities::operators::act::{
     ApproveInstallPlan, AwaitEdge, AwaitExtension, DeleteInstallPlans, FindInstallPlan,
     MoveExtension, NextStep, PinExtension, PlanRef, SetOperatorChannel, WakeOlm,
 };
-use windlass_engine::{Activity as _, ActivityError, WorkflowError, WorkflowResult};
+use windlass_engine::{ActivityError, WorkflowError, WorkflowResult};
 
 use super::slot::{ApprovedSlot, Outcome, edge_time};
 

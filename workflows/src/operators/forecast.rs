@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use windlass_activities::operators::{Forecast, ForecastOperators};
+use windlass_activities::preflight::AcceptChecks as _;
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_engine::{WorkflowError, WorkflowResult};
 

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use windlass_activities::operators::act::OperatorHolds;
 use windlass_activities::operators::{Forecast, OperatorForecast, OperatorSettings};
-use windlass_activities::update::release::Minor;
+use windlass_activities::release::Minor;
 use windlass_activities::windows::Calendar;
 
 use crate::activities::{Activities, Purpose, cards};

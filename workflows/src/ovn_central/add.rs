@@ -1,7 +1,7 @@
 //! `ovn-central-add`: joins a node to both databases and adds its address wherever it is needed.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::ovn::check::CheckCentral;
+use windlass_activities::ovn_central::check::CheckCentral;
 use windlass_cluster::NodeName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 

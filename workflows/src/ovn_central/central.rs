@@ -4,13 +4,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use uuid::Uuid;
-use windlass_activities::ovn::backup::BackUpDatabase;
-use windlass_activities::ovn::central::{AwaitCentralRollout, SetCentralMembers};
-use windlass_activities::ovn::check::{CentralReport, CheckCentral, Leaving};
-use windlass_activities::ovn::clients::OvnClient;
-use windlass_activities::ovn::interference::FindCentralInterference;
-use windlass_activities::ovn::members::AwaitMembers;
-use windlass_activities::ovn::{Database, MemberPlacement, Raft, RaftMember};
+use windlass_activities::ovn_central::backup::BackUpDatabase;
+use windlass_activities::ovn_central::central::{AwaitCentralRollout, SetCentralMembers};
+use windlass_activities::ovn_central::check::{CentralReport, CheckCentral, Leaving};
+use windlass_activities::ovn_central::clients::OvnClient;
+use windlass_activities::ovn_central::interference::FindCentralInterference;
+use windlass_activities::ovn_central::members::AwaitMembers;
+use windlass_activities::ovn_central::{Database, MemberPlacement, Raft, RaftMember};
+use windlass_activities::preflight::AcceptChecks as _;
 use windlass_cluster::shell::quote;
 use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use windlass_activities::ovn::check::CentralReport;
-use windlass_activities::ovn::clients::{
+use windlass_activities::ovn_central::check::CentralReport;
+use windlass_activities::ovn_central::clients::{
     AwaitClient, ClientKind, ListClients, ListStalePods, OvnClient, RestartOvsPod,
     SetDatabaseAddresses,
 };
-use windlass_activities::ovn::list;
+use windlass_activities::ovn_central::list;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::run::Run;

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use windlass_activities::ovn::check::Leaving;
-use windlass_activities::ovn::directory::{
+use windlass_activities::ovn_central::check::Leaving;
+use windlass_activities::ovn_central::directory::{
     DatabaseDirectory, DirectoryFound, LookAtDirectory, MoveDirectoryAside, SweepHostPods,
 };
 use windlass_cluster::NodeName;

@@ -29,16 +29,16 @@ use crate::activities::{Activities, cards};
 
 /// Activities used by the three workflows.
 const ACTIVITIES: &[Activities] = &[Activities::Always(cards! {
-    ovn::backup::{BackUpDatabase},
-    ovn::central::{AwaitCentralRollout, RemoveCentralPod, SetCentralMembers},
-    ovn::check::{CheckCentral},
-    ovn::clients::{AwaitClient, ListClients, ListStalePods, RestartOvsPod, SetDatabaseAddresses},
-    ovn::directory::{LookAtDirectory, MoveDirectoryAside, SweepHostPods},
-    ovn::interference::{FindCentralInterference},
-    ovn::kick::{KickServer},
-    ovn::label::{LabelNode},
-    ovn::members::{AwaitMembers},
-    ovn::monitor::{MoveMonitor},
+    ovn_central::backup::{BackUpDatabase},
+    ovn_central::central::{AwaitCentralRollout, RemoveCentralPod, SetCentralMembers},
+    ovn_central::check::{CheckCentral},
+    ovn_central::clients::{AwaitClient, ListClients, ListStalePods, RestartOvsPod, SetDatabaseAddresses},
+    ovn_central::directory::{LookAtDirectory, MoveDirectoryAside, SweepHostPods},
+    ovn_central::interference::{FindCentralInterference},
+    ovn_central::kick::{KickServer},
+    ovn_central::label::{LabelNode},
+    ovn_central::members::{AwaitMembers},
+    ovn_central::monitor::{MoveMonitor},
     windows::{FindWindow, MissedWindow},
 })];
 

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use windlass_activities::ovn::label::LabelNode;
-use windlass_activities::ovn::monitor::MoveMonitor;
-use windlass_activities::ovn::{Installation, MemberPlacement};
+use windlass_activities::ovn_central::label::LabelNode;
+use windlass_activities::ovn_central::monitor::MoveMonitor;
+use windlass_activities::ovn_central::{Installation, MemberPlacement};
 use windlass_cluster::NodeName;
 use windlass_engine::WorkflowResult;
 

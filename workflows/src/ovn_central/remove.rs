@@ -4,10 +4,10 @@
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::ovn::Database;
-use windlass_activities::ovn::central::RemoveCentralPod;
-use windlass_activities::ovn::check::{CheckCentral, Leaving};
-use windlass_activities::ovn::kick::KickServer;
+use windlass_activities::ovn_central::Database;
+use windlass_activities::ovn_central::central::RemoveCentralPod;
+use windlass_activities::ovn_central::check::{CheckCentral, Leaving};
+use windlass_activities::ovn_central::kick::KickServer;
 use windlass_cluster::NodeName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 

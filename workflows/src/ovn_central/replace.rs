@@ -2,7 +2,7 @@
 //! other way round.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::ovn::check::CheckCentral;
+use windlass_activities::ovn_central::check::CheckCentral;
 use windlass_cluster::NodeName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 

@@ -4,8 +4,8 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
-use windlass_activities::ovn::check::CentralReport;
-use windlass_activities::ovn::{Database, Installation, list};
+use windlass_activities::ovn_central::check::CentralReport;
+use windlass_activities::ovn_central::{Database, Installation, list};
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::windows::Calendar;
 use windlass_cluster::hosts::HostAccess;

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use serde::Deserialize as _;
 use serde_json::Value;
 use windlass_activities::hosted::PeerContext;
-use windlass_activities::preflight::{AcceptedCheck, Check, CheckVerdict};
+use windlass_activities::openshift::enforce_pause::HELD_BY;
+use windlass_activities::preflight::{AcceptedCheck, Check, CheckVerdict, with_acceptance};
 use windlass_activities::update::control_plane::RequestUpdate;
-use windlass_activities::update::enforce_pause::HELD_BY;
 use windlass_cluster::{Cluster, DryRunVerdict, DryRunWrite};
 use windlass_engine::dry_run::ActivityRequest;
 use windlass_engine::{Effect, Registry};
@@ -202,7 +202,7 @@ impl Answers {
 
     fn checks(self, accepted: &[AcceptedCheck]) -> Vec<Check> {
         let check = |verdict, line: String, remedy: Option<String>| {
-            let mut check = Check {
+            let check = Check {
                 number: String::new(),
                 id: DRY_RUN_CHECK.to_owned(),
                 title: "the API server accepts the planned writes".to_owned(),
@@ -210,8 +210,8 @@ impl Answers {
                 evidence: vec![line],
                 remedy,
                 accepted: None,
-            }
-            .accepted(accepted);
+            };
+            let mut check = with_acceptance(check, accepted);
             // A plan shows only the evidence of a check without a number.
             if check.accepted.is_none() {
                 check.evidence = vec![check.to_string()];

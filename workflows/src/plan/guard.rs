@@ -1,11 +1,11 @@
 //! What a plan says about the guard of an update.
 
-use windlass_activities::update::control_plane::RequestUpdate;
-use windlass_activities::update::enforce_pause::POLICIES_SINCE;
-use windlass_activities::update::guard::{
+use windlass_activities::openshift::enforce_pause::POLICIES_SINCE;
+use windlass_activities::openshift::guard::{
     CloseHeldPools, FindGuardObstacle, GuardPools, LiftGuard,
 };
-use windlass_activities::update::pool::ReleasePool;
+use windlass_activities::openshift::pool::ReleasePool;
+use windlass_activities::update::control_plane::RequestUpdate;
 use windlass_activities::update::round::OpenRound;
 use windlass_engine::dry_run::ActivityRequest;
 

@@ -11,14 +11,15 @@ use windlass_activities::kuryr::KuryrInventory;
 use windlass_activities::kuryr::capture::CaptureKuryr;
 use windlass_activities::network::check::{CheckMigration, MigrationReport};
 use windlass_activities::network::infer::{InferStep, Inferred};
-use windlass_activities::ovn::check::{CentralReport, CheckCentral};
+use windlass_activities::openshift::machine_health::{HealthCheck, ListHealthChecks};
+use windlass_activities::openshift::pool::{ListPools, PoolState};
+use windlass_activities::ovn_central::check::{CentralReport, CheckCentral};
+use windlass_activities::preflight::AcceptChecks as _;
 use windlass_activities::preflight::{PlanFindings, PreflightReport};
 use windlass_activities::update::canary::{ChooseWaves, Waves};
 use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::estimate::{Estimates, at_once};
-use windlass_activities::update::machine_health::{HealthCheck, ListHealthChecks};
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
-use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::rhel::{FindRhelNodes, RhelNode};
 use windlass_activities::update::round::{AwaitRound, PoolProgress, RoundGoal};
 use windlass_activities::windows::{FindWindow, MissedWindow, Placement};
@@ -28,8 +29,7 @@ use windlass_engine::dry_run::{
     dry_run_from,
 };
 use windlass_engine::{
-    Activity as _, ActivityError, Clock, FailureKind, Json, OpenRun, Record, Registry, RunId,
-    Timestamp,
+    ActivityError, Clock, FailureKind, Json, OpenRun, Record, Registry, RunId, Timestamp,
 };
 
 use super::nights::Nights;

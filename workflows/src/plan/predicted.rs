@@ -1,11 +1,12 @@
 //! Finds activities and their results in a dry run.
 
+use windlass_activities::card::ClusterActivity;
 use windlass_activities::hosted::guest::InHosted;
-use windlass_activities::update::admin_ack::{AcknowledgeGate, UNKNOWN_UNTIL_HOP};
+use windlass_activities::openshift::admin_ack::{AcknowledgeGate, UNKNOWN_UNTIL_HOP};
 use windlass_engine::dry_run::{ActivityRequest, DryRun, DryRunStep};
-use windlass_engine::{Activity, ActivityError, Json};
+use windlass_engine::{ActivityError, Json};
 
-pub(super) fn is<A: Activity>(asked: &ActivityRequest) -> bool {
+pub(super) fn is<A: ClusterActivity>(asked: &ActivityRequest) -> bool {
     asked.activity == A::NAME.as_str()
 }
 
@@ -17,7 +18,7 @@ pub(super) fn is_unknown_until_hop(asked: &ActivityRequest) -> bool {
 }
 
 /// `None` for another activity.
-pub(super) fn input<A: Activity>(asked: &ActivityRequest) -> Option<A> {
+pub(super) fn input<A: ClusterActivity>(asked: &ActivityRequest) -> Option<A> {
     if is::<A>(asked) {
         asked.input.to().ok()
     } else {
@@ -26,7 +27,7 @@ pub(super) fn input<A: Activity>(asked: &ActivityRequest) -> Option<A> {
 }
 
 /// An activity's predicted results, in order.
-pub(super) fn results<A: Activity>(dry_run: &DryRun) -> impl Iterator<Item = A::Output> {
+pub(super) fn results<A: ClusterActivity>(dry_run: &DryRun) -> impl Iterator<Item = A::Output> {
     let of_kind = predicted(dry_run).filter(|(asked, _)| is::<A>(asked));
     of_kind.filter_map(|(_, result)| result.as_ref().ok()?.to().ok())
 }

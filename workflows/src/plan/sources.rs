@@ -1,11 +1,12 @@
 //! The inputs of a plan, and queries on them.
 
+use windlass_activities::card::ClusterActivity;
 use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::inventory::Inventory;
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
-use windlass_engine::{Activity, Effect, Json, Registry};
+use windlass_engine::{Effect, Json, Registry};
 
 use super::oracle::Draft;
 use super::predicted::{is, predicted, results};
@@ -31,7 +32,7 @@ pub struct PlanSources<'a> {
 }
 
 /// Extracts values from an activity's predicted results, in order.
-pub(super) fn from_results<A: Activity, R>(
+pub(super) fn from_results<A: ClusterActivity, R>(
     sources: &PlanSources<'_>,
     extract: impl Fn(A::Output) -> Vec<R>,
 ) -> Vec<R> {
@@ -64,7 +65,7 @@ pub fn is_step(asked: &ActivityRequest) -> bool {
     !(short_read && asked.class == Effect::Observe)
 }
 
-pub(super) fn activities<'a, A: Activity>(
+pub(super) fn activities<'a, A: ClusterActivity>(
     sources: &'a PlanSources<'_>,
 ) -> impl Iterator<Item = &'a ActivityRequest> {
     let all = predicted(&sources.draft.dry_run).map(|(asked, _)| asked);

@@ -4,7 +4,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use windlass_activities::update::pool::is_own_unpause;
+use windlass_activities::openshift::pool::is_own_unpause;
 use windlass_engine::context::ActivityCall;
 use windlass_engine::{Activity, ActivityError, Timestamp, WorkflowError, WorkflowResult};
 

@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use windlass_activities::card::{ActivityOptions, ClusterActivity};
+use windlass_activities::card::{ActivityOptions, ClusterActivity, OnCluster};
 use windlass_engine::context::ActivityCall;
 use windlass_engine::{
     ActivityError, Approval, Effect, RetryPolicy, Timestamp, WorkflowError, WorkflowResult,
@@ -23,7 +23,7 @@ pub(crate) struct Step<'a, A: ClusterActivity> {
     run: &'a Run,
     activity: A,
     /// Made at once, so that the history has the caller's place in the source.
-    first: Option<ActivityCall<A>>,
+    first: Option<ActivityCall<OnCluster<A>>>,
     limits: ActivityOptions,
     fails_when_exhausted: bool,
     approval: Option<&'a Approval>,
@@ -36,12 +36,22 @@ pub(crate) struct Step<'a, A: ClusterActivity> {
 }
 
 impl Run {
+    /// Has the runner restore a change if another actor undoes it.
+    pub(crate) fn keep(&self, key: impl Into<String>, change: &impl ClusterActivity) {
+        self.ctx.keep(key, &OnCluster(change.clone()));
+    }
+
+    /// Has the runner look for news without a step, and send it as this signal.
+    pub(crate) fn watch<T>(&self, signal: &str, look: &impl ClusterActivity<Output = Option<T>>) {
+        self.ctx.watch(signal, &OnCluster(look.clone()));
+    }
+
     /// Runs an activity. A permanent failure is returned, unless [`Step::or_ask`] is set.
     #[track_caller]
     pub(crate) fn step<A: ClusterActivity>(&self, activity: A) -> Step<'_, A> {
         Step {
             run: self,
-            first: Some(self.ctx.run(activity.clone())),
+            first: Some(self.ctx.run(OnCluster(activity.clone()))),
             limits: activity.limits(),
             activity,
             fails_when_exhausted: false,
@@ -128,8 +138,8 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
         self.run.close_while_at_rest()
     }
 
-    fn call(&mut self) -> ActivityCall<A> {
-        let again = || self.run.ctx.run(self.activity.clone());
+    fn call(&mut self) -> ActivityCall<OnCluster<A>> {
+        let again = || self.run.ctx.run(OnCluster(self.activity.clone()));
         let call = self.first.take().unwrap_or_else(again);
         let mut call = call.timeout(self.limits.timeout).retry(self.limits.retry);
         if self.fails_when_exhausted {
@@ -154,7 +164,10 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
     }
 
     /// Returns the result, and whether this call may have begun.
-    async fn send(&mut self, mut call: ActivityCall<A>) -> (WorkflowResult<A::Output>, bool) {
+    async fn send(
+        &mut self,
+        mut call: ActivityCall<OnCluster<A>>,
+    ) -> (WorkflowResult<A::Output>, bool) {
         let outcome = (&mut call).await;
         let may_have_begun = !call.has_not_begun();
         self.may_have_begun |= may_have_begun;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::card::{ClusterActivity as _, OnCluster};
 use windlass_activities::windows::{Calendar, FindWindow, Placement};
 use windlass_engine::context::ActivityCall;
 use windlass_engine::{
@@ -138,7 +138,9 @@ pub(super) async fn in_window(
             return Ok(asked);
         };
         let find = find_window(&calendar, what, needs());
-        let call = run.run(find.clone()).timeout(find.limits().timeout);
+        let call = run
+            .run(OnCluster(find.clone()))
+            .timeout(find.limits().timeout);
         let found: Placement = match call.await {
             Err(WorkflowError::Activity { error, .. }) => {
                 // The calendar has run out, which only a person can change.
@@ -207,7 +209,7 @@ pub(super) async fn record_if_missed(
     latest_start: Timestamp,
 ) -> WorkflowResult<()> {
     if ctx.now() > latest_start && ctx.patched_onward(Patch::MissedWindows.id()) {
-        ctx.run(find.missed(latest_start)).await?;
+        ctx.run(OnCluster(find.missed(latest_start))).await?;
     }
     Ok(())
 }

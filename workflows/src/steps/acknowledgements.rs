@@ -1,7 +1,7 @@
 //! What the vendor requires an administrator to confirm before an update.
 
-use windlass_activities::update::admin_ack::AdminGate;
-use windlass_activities::update::release::Release;
+use windlass_activities::openshift::admin_ack::AdminGate;
+use windlass_activities::release::Release;
 use windlass_engine::WorkflowResult;
 
 use crate::run::Run;

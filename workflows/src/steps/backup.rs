@@ -6,6 +6,7 @@ use windlass_activities::backup::{
     AwaitEtcdBackup, BACKUP_FAILED, BackupHost, BackupSettings, CopyEtcdBackup, FindBackupHost,
     FindBackupProblems, RemoveBackupScratch, SCRATCH, StartEtcdBackup, UploadEtcdBackup,
 };
+use windlass_activities::preflight::AcceptChecks as _;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::activities::{Activities, Purpose, cards};

@@ -1,12 +1,12 @@
 //! Health checks are paused while nodes reboot, or they would replace the slow ones.
 
-use windlass_activities::update::machine_health::{
+use windlass_activities::openshift::machine_health::{
     ListHealthChecks, PauseHealthCheck, ResumeHealthCheck, is_ours,
 };
-use windlass_activities::update::node_health::{
+use windlass_activities::openshift::node_health::{
     ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck,
 };
-use windlass_activities::update::pending::FindPendingReboots;
+use windlass_activities::openshift::pending::FindPendingReboots;
 use windlass_cluster::HealthCheckName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
@@ -16,11 +16,11 @@ use crate::run::{Change, Rank, Reverted, Run};
 
 pub(crate) const ACTIVITIES: &[Activities] = &[
     Activities::Always(cards! {
-        update::machine_health::{ListHealthChecks, PauseHealthCheck, ResumeHealthCheck},
-        update::pending::{FindPendingReboots},
+        openshift::machine_health::{ListHealthChecks, PauseHealthCheck, ResumeHealthCheck},
+        openshift::pending::{FindPendingReboots},
     }),
     Activities::Conditional(cards! {
-        update::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck},
+        openshift::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck},
     }),
 ];
 

@@ -1,8 +1,9 @@
 //! Takes one node out of service, for a reboot that the run makes itself.
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::update::canary::{CordonNode, DrainNode, UncordonNode};
 use windlass_cluster::NodeName;
-use windlass_engine::{Activity as _, ActivityError, WorkflowError, WorkflowResult};
+use windlass_engine::{ActivityError, WorkflowError, WorkflowResult};
 
 use crate::run::{Change, Clearance, Rank, Run};
 

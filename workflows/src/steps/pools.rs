@@ -1,10 +1,10 @@
 //! Pools are paused so that their nodes reboot only after an approval.
 
-use windlass_activities::update::max_unavailable::{CHANGED, SetMaxUnavailable};
-use windlass_activities::update::pool::{
+use windlass_activities::openshift::max_unavailable::{CHANGED, SetMaxUnavailable};
+use windlass_activities::openshift::pool::{
     AwaitPool, PausePool, PoolPause, PoolState, rollout_limit,
 };
-use windlass_activities::update::return_pool::{PoolReturned, ReturnPool};
+use windlass_activities::openshift::return_pool::{PoolReturned, ReturnPool};
 use windlass_cluster::{PoolName, RenderedConfig};
 use windlass_engine::WorkflowResult;
 

@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::openshift::health::ProbeHealth;
 use windlass_activities::update::canary::{
     AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered,
     CanarySpec, ChooseWaves, CordonNode, CreateWavePool, DeleteWavePool, DrainNode, LabelWave,
     NodeUncordoned, OnFailure, ReadWave, UncordonNode, UnlabelWave, Wave, WaveState,
 };
-use windlass_activities::update::health::ProbeHealth;
 use windlass_activities::windows::Calendar;
 use windlass_cluster::NodeName;
 use windlass_engine::{WorkflowError, WorkflowResult};
@@ -29,7 +29,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
         update::canary::{AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy,
             AwaitWaveRendered, ChooseWaves, CordonNode, CreateWavePool, DeleteWavePool, DrainNode,
             LabelWave, ReadWave, UncordonNode, UnlabelWave},
-        update::health::{ProbeHealth},
+        openshift::health::{ProbeHealth},
     },
 )];
 

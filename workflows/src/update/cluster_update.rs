@@ -2,11 +2,11 @@
 //! the procedure.
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::openshift::graph::UNREAD;
 use windlass_activities::preflight::Preflight;
+use windlass_activities::release::Minor;
 use windlass_activities::update::goal::FindReached;
-use windlass_activities::update::graph::UNREAD;
 use windlass_activities::update::path::Hop;
-use windlass_activities::update::release::Minor;
 use windlass_activities::update::target::{CheckDisconnected, ResolveTarget, UpdateTarget, Wanted};
 use windlass_cluster::Channel;
 use windlass_cluster::shell::quote;

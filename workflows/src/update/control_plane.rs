@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use windlass_activities::hooks::StageKind;
+use windlass_activities::openshift::admin_ack::{AcknowledgeGate, AdminGate, ReadGates};
+use windlass_activities::openshift::channel::AwaitUpdatesRetrieved;
+use windlass_activities::openshift::guard::policy::{VERSION, lift_command};
+use windlass_activities::openshift::rendering::{FindSkippedPools, WAITS_SINCE};
+use windlass_activities::release::{Minor, Release};
 use windlass_activities::update::accounts::Opened;
-use windlass_activities::update::admin_ack::{AcknowledgeGate, AdminGate, ReadGates};
-use windlass_activities::update::channel::AwaitUpdatesRetrieved;
 use windlass_activities::update::control_plane::{
     AwaitControlPlane, ReadUpdateState, RequestUpdate, UpdateState,
 };
-use windlass_activities::update::guard::policy::{VERSION, lift_command};
 use windlass_activities::update::path::{Hop, ResolveHop};
-use windlass_activities::update::release::{Minor, Release};
-use windlass_activities::update::rendering::{FindSkippedPools, WAITS_SINCE};
 use windlass_activities::update::target::CheckRisks;
 use windlass_activities::update::withdraw::{UpdateWithdrawal, WithdrawUpdate};
 use windlass_engine::{WorkflowError, WorkflowResult};

@@ -2,12 +2,12 @@
 //! the vendor's "Updating clusters", chapter 7; docs/eus-update.md lists the manual and automated
 //! steps.
 
+use windlass_activities::release::Release;
 use windlass_activities::update::credentials::{
     AwaitCredentialsUpgradeable, CheckCredentialFiles, CredentialFiles, CredentialsMode,
     CredentialsSpec, CredentialsState, ExtractRequests, ReadCredentials, RunCcoctl,
     SetUpgradeableTo,
 };
-use windlass_activities::update::release::Release;
 use windlass_cluster::shell::{join, quote};
 use windlass_engine::WorkflowResult;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use windlass_activities::update::deadline::{Deadline, PausedPool, ReadDeadlines};
+use windlass_activities::openshift::deadline::{Deadline, PausedPool, ReadDeadlines};
 use windlass_engine::{RetryPolicy, Timestamp, WorkflowError};
 
 use crate::recorded::DEADLINE_CHECK;

@@ -1,10 +1,10 @@
 //! When a run gets its guard, and what `--enforce-pause` means in runs of earlier releases: the API
 //! server refuses to unpause the pools that a run holds.
 
-use windlass_activities::update::enforce_pause::{
+use windlass_activities::openshift::enforce_pause::{
     AllowUnpause, DeletePausePolicy, EnforcePause, HELD_BY, POLICIES_SINCE, POLICY,
 };
-use windlass_activities::update::release::{Minor, Release};
+use windlass_activities::release::{Minor, Release};
 use windlass_cluster::PoolName;
 use windlass_engine::WorkflowResult;
 

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
+use windlass_activities::release::Release;
 use windlass_activities::update::gitops::{FindVersionManager, ManagedVersion};
-use windlass_activities::update::release::Release;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::settings::UpdateSettings;

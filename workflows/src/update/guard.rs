@@ -1,7 +1,7 @@
 //! The guard: the cluster itself refuses a worker's update that the run has not started.
 
-use windlass_activities::update::guard::policy::{TICKETS, VERSION};
-use windlass_activities::update::guard::{
+use windlass_activities::openshift::guard::policy::{TICKETS, VERSION};
+use windlass_activities::openshift::guard::{
     CloseHeldPools, FindGuardObstacle, GUARDED, GuardPools, HELD, LiftGuard, WatchGuard,
 };
 use windlass_cluster::PoolName;

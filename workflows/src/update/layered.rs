@@ -1,8 +1,8 @@
 //! Layered products, which a person updates after each hop, before the next starts.
 
 use windlass_activities::operators::Forecast;
+use windlass_activities::release::{Minor, Release};
 use windlass_activities::update::inventory::FindLayeredBehind;
-use windlass_activities::update::release::{Minor, Release};
 use windlass_engine::WorkflowResult;
 
 use super::settings::UpdateSettings;

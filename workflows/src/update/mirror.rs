@@ -1,9 +1,10 @@
 //! What an update asks of a mirror registry: before its first change, and before each disruption.
 
-use windlass_activities::update::admin_ack::AdminGate;
-use windlass_activities::update::mirrored::{FindMirrored, FindPruned, MirrorFindings};
+use windlass_activities::openshift::admin_ack::AdminGate;
+use windlass_activities::openshift::mirrored::{FindMirrored, FindPruned, MirrorFindings};
+use windlass_activities::preflight::AcceptChecks as _;
+use windlass_activities::release::Release;
 use windlass_activities::update::path::Hop;
-use windlass_activities::update::release::Release;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::settings::UpdateSettings;

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use windlass_activities::openshift::pool::{FindPools, PoolState};
 use windlass_activities::update::new_pools::{PauseNewPools, WatchNewPools};
-use windlass_activities::update::pool::{FindPools, PoolState};
 use windlass_cluster::PoolName;
 use windlass_engine::WorkflowResult;
 

@@ -1,10 +1,10 @@
 //! The operators' slots in an update: one before its first hop, and one after each.
 
+use windlass_activities::openshift::pool::PoolState;
 use windlass_activities::operators::act::AwaitOlm;
 use windlass_activities::operators::{Forecast, ForecastOperators};
+use windlass_activities::release::{Minor, Release};
 use windlass_activities::update::path::Hop;
-use windlass_activities::update::pool::PoolState;
-use windlass_activities::update::release::{Minor, Release};
 use windlass_engine::WorkflowResult;
 
 use super::safeguards::Safeguards;

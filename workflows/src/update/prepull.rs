@@ -2,11 +2,11 @@
 //! Whatever becomes of that, the hop goes ahead: its health check first unpins the images.
 
 use windlass_activities::card::WAIT_RETRIES;
+use windlass_activities::release::Release;
 use windlass_activities::update::path::Hop;
 use windlass_activities::update::prepull::{
     AwaitImages, FindPinning, PinImages, UNPIN_BY_HAND, UnpinImages,
 };
-use windlass_activities::update::release::Release;
 use windlass_engine::{Either, WorkflowError, WorkflowResult};
 
 use super::settings::UpdateSettings;

@@ -2,10 +2,10 @@
 //! worker pools, update the control plane hop by hop, unpause the pools, verify. Source: the vendor's
 //! "Updating clusters", chapter 6; docs/eus-update.md explains the deviations.
 
+use windlass_activities::openshift::pool::{ListPools, PoolState};
+use windlass_activities::release::Release;
 use windlass_activities::update::canary::{FindLeftWaves, Wave};
 use windlass_activities::update::path::Hop;
-use windlass_activities::update::pool::{ListPools, PoolState};
-use windlass_activities::update::release::Release;
 use windlass_activities::update::verify::FinalVerification;
 use windlass_cluster::PoolName;
 use windlass_engine::WorkflowResult;

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use windlass_activities::card::minutes;
 use windlass_activities::hooks::StageKind;
+use windlass_activities::openshift::pool::{AwaitPool, PoolState, rollout_limit};
+use windlass_activities::preflight::AcceptChecks as _;
 use windlass_activities::preflight::Check;
+use windlass_activities::release::{Minor, Release};
 use windlass_activities::update::canary::{CordonNode, Wave};
 use windlass_activities::update::path::Hop;
-use windlass_activities::update::pool::{AwaitPool, PoolState, rollout_limit};
-use windlass_activities::update::release::{Minor, Release};
 use windlass_activities::update::rhel::{
     AwaitPlaybook, FindRhelHost, FindRhelNodes, FindRhelProblems, PLAYBOOK_MARK, ReturnRhelNode,
     RhelNode, RhelSettings, RunPlaybook, playbook_time,

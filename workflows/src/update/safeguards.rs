@@ -3,12 +3,12 @@
 
 use std::sync::OnceLock;
 
+use windlass_activities::openshift::deadline::PausedPool;
+use windlass_activities::openshift::health::ProbeHealth;
+use windlass_activities::openshift::pool::{ListPools, PoolState};
+use windlass_activities::release::Release;
 use windlass_activities::update::accounts::Opened;
 use windlass_activities::update::canary::Wave;
-use windlass_activities::update::deadline::PausedPool;
-use windlass_activities::update::health::ProbeHealth;
-use windlass_activities::update::pool::{ListPools, PoolState};
-use windlass_activities::update::release::Release;
 use windlass_activities::update::verify::CheckHealth;
 use windlass_engine::{Either, WorkflowResult};
 

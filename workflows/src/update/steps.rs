@@ -1,12 +1,12 @@
 //! The steps of `eus-update` and `cluster-update` around the hops.
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::openshift::channel::SetChannel;
+use windlass_activities::openshift::rendering::FindSkippedPools;
 use windlass_activities::preflight::Preflight;
+use windlass_activities::release::Release;
 use windlass_activities::update::canary::{CanarySpec, Wave};
-use windlass_activities::update::channel::SetChannel;
 use windlass_activities::update::path::Hop;
-use windlass_activities::update::release::Release;
-use windlass_activities::update::rendering::FindSkippedPools;
 use windlass_activities::update::target::SetUpstream;
 use windlass_cluster::shell::quote;
 use windlass_cluster::{Channel, PoolName};
@@ -26,23 +26,23 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         operators::{ForecastOperators},
         preflight::{Preflight},
         update::accounts::{ReadNodes, ReportUnasked, WatchNodes},
-        update::admin_ack::{AcknowledgeGate, ReadGates},
+        openshift::admin_ack::{AcknowledgeGate, ReadGates},
         update::canary::{FindLeftWaves},
-        update::channel::{AwaitUpdatesRetrieved, SetChannel},
+        openshift::channel::{AwaitUpdatesRetrieved, SetChannel},
         update::control_plane::{AwaitControlPlane, ReadUpdateState, RequestUpdate},
-        update::deadline::{ReadDeadlines},
+        openshift::deadline::{ReadDeadlines},
         update::estimate::{ReadEstimates},
         update::gitops::{FindVersionManager},
-        update::guard::{FindGuardObstacle},
-        update::health::{ProbeHealth},
+        openshift::guard::{FindGuardObstacle},
+        openshift::health::{ProbeHealth},
         update::inventory::{FindLayeredBehind, ReadInventory},
-        update::max_unavailable::{SetMaxUnavailable},
+        openshift::max_unavailable::{SetMaxUnavailable},
         update::new_pools::{PauseNewPools, WatchNewPools},
         update::new_target::{FindNewTarget},
         update::path::{ResolveHop},
-        update::pool::{AwaitPool, FindPools, ListPools, PausePool, ReleasePool},
-        update::rendering::{FindSkippedPools},
-        update::return_pool::{ReturnPool},
+        openshift::pool::{AwaitPool, FindPools, ListPools, PausePool, ReleasePool},
+        openshift::rendering::{FindSkippedPools},
+        openshift::return_pool::{ReturnPool},
         update::round::{AwaitRound, FindRollout, OpenRound},
         update::target::{CheckRisks, SetUpstream},
         update::verify::{CheckHealth, FinalVerification},
@@ -51,13 +51,13 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
     }),
     Activities::Optional(
         Purpose::Disconnected,
-        cards! { update::mirrored::{FindMirrored, FindPruned}, update::target::{CheckDisconnected} },
+        cards! { openshift::mirrored::{FindMirrored, FindPruned}, update::target::{CheckDisconnected} },
     ),
     Activities::Optional(
         Purpose::EnforcePause,
         cards! {
-            update::enforce_pause::{AllowUnpause, DeletePausePolicy, EnforcePause},
-            update::guard::{CloseHeldPools, GuardPools, LiftGuard, WatchGuard},
+            openshift::enforce_pause::{AllowUnpause, DeletePausePolicy, EnforcePause},
+            openshift::guard::{CloseHeldPools, GuardPools, LiftGuard, WatchGuard},
         },
     ),
 ];

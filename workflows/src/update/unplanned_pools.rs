@@ -3,7 +3,7 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use windlass_activities::update::pool::{FindPools, PoolState};
+use windlass_activities::openshift::pool::{FindPools, PoolState};
 use windlass_cluster::PoolName;
 use windlass_engine::WorkflowResult;
 

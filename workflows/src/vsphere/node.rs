@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::card::minutes;
 use windlass_activities::update::verify::CheckHealth;
 use windlass_activities::vsphere::{
@@ -11,7 +12,7 @@ use windlass_activities::vsphere::{
 use windlass_cluster::NodeName;
 use windlass_cluster::shell::quote;
 use windlass_engine::{
-    Activity as _, ActivityError, Approval, Either, RetryPolicy, WorkflowError, WorkflowResult,
+    ActivityError, Approval, Either, RetryPolicy, WorkflowError, WorkflowResult,
 };
 
 use super::VsphereHardware;

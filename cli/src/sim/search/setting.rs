@@ -6,7 +6,7 @@ use chrono::{DateTime, NaiveDate, NaiveTime, Utc};
 use clap::{FromArgMatches as _, Subcommand as _};
 use serde_json::{Map, Value, json};
 use windlass_judge::{Hours, Start, Window};
-use windlass_sim::registry::MIRROR;
+use windlass_sim::mirror::MIRROR;
 use windlass_sim::shape::Timing;
 use windlass_sim::vsphere::SERVER;
 use windlass_sim::{ClusterShape, Rng};

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Deserialize;
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::condition::recorded::SubjectKind;
 use windlass_activities::recorder::{
     ClusterChanges, Hold, HopState, NodeStage, NodeState, OperatorState, PoolCompletion,
 };
 use windlass_activities::update::control_plane::{AwaitControlPlane, ControlPlaneUpdated};
-use windlass_activities::watch::WatchLog;
-use windlass_engine::{Activity as _, CommandId, Event, Json, Observation, Record, Timestamp};
+use windlass_activities::update::watch::WatchLog;
+use windlass_engine::{CommandId, Event, Json, Observation, Record, Timestamp};
 
 use super::{ClusterHistory, Hop, Moment, NodeUpdate, OperatorUpdate, PoolUpdate};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use windlass_activities::watch::WatchLog;
+use windlass_activities::update::watch::WatchLog;
 use windlass_engine::Timestamp;
 
 /// What the cluster did during a run, each list in the order of time.

@@ -1,6 +1,6 @@
 //! The times in which a watch saw nothing.
 
-use windlass_activities::watch::WatchLog;
+use windlass_activities::update::watch::WatchLog;
 
 use crate::local_time;
 use crate::report::cause::rough;

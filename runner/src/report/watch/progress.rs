@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use windlass_activities::recorder::HopState;
-use windlass_activities::watch::{Overview, PoolOverview, Stage};
+use windlass_activities::update::watch::{Overview, PoolOverview, Stage};
 use windlass_engine::Timestamp;
 
 use crate::local_time;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use windlass_activities::condition::Finding;
-use windlass_activities::watch::{Overview, Stage, Warning, WatchLog, WatchReport};
+use windlass_activities::update::watch::{Overview, Stage, Warning, WatchLog, WatchReport};
 use windlass_engine::Timestamp;
 
 use super::progress::{PartProgress, describe_hop, parts};

@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 use windlass_activities::recorder::{ClusterChanges, HopState};
-use windlass_activities::watch::{Gap, GapCause, Warning};
+use windlass_activities::update::watch::{Gap, GapCause, Warning};
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::RunView;
 use windlass_engine::{

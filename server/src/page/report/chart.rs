@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use windlass_activities::watch::Gap;
+use windlass_activities::update::watch::Gap;
 use windlass_activities::windows::Calendar;
 use windlass_engine::Timestamp;
 use windlass_runner::local_time;

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use windlass_activities::alerts::{AlertsSeen, FindNewAlerts};
+use windlass_activities::card::ClusterActivity;
 use windlass_cluster::{Cluster, PlainHttp};
-use windlass_engine::{Activity, SystemClock};
+use windlass_engine::SystemClock;
 use windlass_sim::monitoring::TOKEN_MARK;
 use windlass_sim::store::resources::{CONFIGMAPS, ROUTES};
 use windlass_tests::{Fixture, ServedCluster, attempt};
@@ -39,10 +40,7 @@ pub(super) fn reroute(served: &ServedCluster, name: &str, host: Option<&str>) ->
     found
 }
 
-pub(super) async fn run<A: Activity<World = Cluster>>(
-    cluster: &Arc<Cluster>,
-    step: A,
-) -> A::Output {
+pub(super) async fn run<A: ClusterActivity>(cluster: &Arc<Cluster>, step: A) -> A::Output {
     attempt(cluster, SystemClock, step)
         .await
         .expect("these steps never fail")

@@ -1,7 +1,7 @@
 //! With tickets, the cluster keeps the promise: against other clients, and without a worker.
 
-use windlass_activities::update::guard::policy::{TICKETS, VERSION};
-use windlass_activities::update::guard::{GUARDED, HELD};
+use windlass_activities::openshift::guard::policy::{TICKETS, VERSION};
+use windlass_activities::openshift::guard::{GUARDED, HELD};
 use windlass_sim::check::paused_pools;
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultScript, FaultTrigger, Match};
 use windlass_sim::store::resources::{BINDINGS, MACHINECONFIGPOOLS, POLICIES};

@@ -6,7 +6,7 @@ use chrono::{TimeZone as _, Timelike as _, Utc};
 use tokio::sync::Notify;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before};
 use windlass_sim::check::{paused_checks, paused_pools};
-use windlass_sim::kube_ovn::KubeOvnShape;
+use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_tests::migration::{OPERATOR, cluster_for, live, patch_by_hand, to_ovn, to_sdn};
 use windlass_tests::{Proof, on_paused_time};

@@ -30,9 +30,9 @@ const READ_IN_PODS: [&str; 12] = [
 /// The files that exempt a step from the check.
 const EXEMPTING: [&str; 3] = [
     // The default, which is no.
-    "activities/src/card.rs",
+    "activities/common/src/card.rs",
     // Undo actions, and the wait for a Job that has begun.
-    "activities/src/hooks/step.rs",
+    "activities/openshift/src/hooks/step.rs",
     // Passes it on for those, and for the run's list of reverts.
     "workflows/src/run/step.rs",
 ];
@@ -72,7 +72,7 @@ fn collect_exempting(root: &Path, folder: &str, found: &mut BTreeSet<String>) {
 fn no_other_step_exempts_itself_from_the_check() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut found = BTreeSet::new();
-    for folder in ["activities/src", "workflows/src"] {
+    for folder in ["activities", "workflows/src"] {
         collect_exempting(&root, folder, &mut found);
     }
     assert_eq!(found, BTreeSet::from(EXEMPTING.map(str::to_owned)));

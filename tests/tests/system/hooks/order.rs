@@ -13,7 +13,7 @@ use windlass_engine::{
 };
 use windlass_sim::Scenario;
 use windlass_sim::hosted::HostedShape;
-use windlass_sim::kube_ovn::KubeOvnShape;
+use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_tests::assert_rule;
 use windlass_tests::migration::{cluster_for, to_ovn};
 

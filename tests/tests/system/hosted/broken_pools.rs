@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use windlass_activities::card::Spread;
 use windlass_activities::hosted::pools::{AwaitNodePool, NodePoolGoal};
-use windlass_activities::update::release::Release;
+use windlass_activities::release::Release;
 use windlass_cluster::HostedName;
 use windlass_sim::ClusterShape;
 use windlass_sim::hosted::shape::{managed, target};

@@ -1,6 +1,6 @@
 //! Compares the requests of a run with the roles that `windlass rbac --cluster` prints.
 
-use windlass_activities::ovn::OvnNamespace;
+use windlass_activities::ovn_central::OvnNamespace;
 use windlass_activities::rbac::Permission;
 use windlass_cluster::HostedName;
 use windlass_sim::api::Verb;

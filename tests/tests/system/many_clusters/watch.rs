@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::json;
 use tokio::time::sleep;
 use windlass_activities::preflight::CheckVerdict;
-use windlass_activities::watch::{GapCause, Stage, WarningKind, WatchLog};
+use windlass_activities::update::watch::{GapCause, Stage, WarningKind, WatchLog};
 use windlass_cluster::views::{ClusterVersion, MachineConfigPool};
 use windlass_cluster::{Cluster, DryRunWrite, Patch};
 use windlass_engine::control::Action;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_engine::{Event, RunEnd};
-use windlass_sim::registry::{Access, MIRROR, MIRROR_RELEASES, Pruned, RELEASES, Registries};
+use windlass_sim::mirror::{Access, MIRROR, MIRROR_RELEASES, Pruned, RELEASES, Registries};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{
     CONFIGMAPS, IMAGECONTENTSOURCEPOLICIES, IMAGEDIGESTMIRRORSETS, IMAGETAGMIRRORSETS,
@@ -14,7 +14,7 @@ use windlass_sim::store::resources::{
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Hooks, Proof, TestCluster, proofs};
 use windlass_workflows::RELEASE_MIRROR;
-use windlass_workflows::release_mirror::MirrorReport;
+use windlass_workflows::mirror::MirrorReport;
 
 const OURS: &str = "windlass-releases";
 /// The cluster has rules for the top of the mirror only.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use serde_json::json;
+use windlass_activities::card::ClusterActivity;
 use windlass_activities::network::reboot::{
     CheckServers, HostServer, HostServers, ReadBoots, ReadServers, RebootServer,
 };
@@ -16,7 +17,7 @@ use windlass_cluster::openstack::{CloudAccess, Secret};
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::dry_run::DryRunStep;
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, Attempt, AttemptHook, AttemptInfo, Before, CommandId,
+    ActivityContext, ActivityError, Attempt, AttemptHook, AttemptInfo, Before, CommandId,
     FailureKind, Json, OutcomeCheck, Registry,
 };
 use windlass_sim::openstack::{CloudKind, CloudRecord, OpenStack};
@@ -183,10 +184,7 @@ impl<'a> CloudSteps<'a> {
         )
     }
 
-    async fn attempt<A: Activity<World = Cluster>>(
-        &self,
-        activity: &A,
-    ) -> Result<A::Output, ActivityError> {
+    async fn attempt<A: ClusterActivity>(&self, activity: &A) -> Result<A::Output, ActivityError> {
         activity.clone().run(self.context()).await
     }
 

@@ -1,15 +1,16 @@
 //! Errors in the vendor's network migration docs, row by row. Each is rejected or impossible here.
 //! Rows 000 cover the Kuryr doc, rows 001 the OpenShift SDN doc. The security group and router rows
-//! are in `activities/src/kuryr/capture/tests.rs`.
+//! are in `activities/kuryr/src/capture/tests.rs`.
 
 use serde_json::{Value, json};
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::policies::{DeleteHostPolicy, HostPolicy};
 use windlass_activities::network::reboot::Boots;
 use windlass_activities::network::settings::{ClusterRange, OvnSettings};
 use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::update::verify::Healthy;
-use windlass_engine::{Activity as _, Event};
+use windlass_engine::Event;
 use windlass_sim::{ClusterShape, Scenario, shape};
 use windlass_tests::{TestCluster, on_paused_time};
 

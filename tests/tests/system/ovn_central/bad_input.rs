@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use windlass_sim::kube_ovn::{Database, KubeOvn, KubeOvnShape};
+use windlass_sim::ovn_central::{Database, KubeOvn, KubeOvnShape};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{DEPLOYMENTS, NODES};
 use windlass_sim::{ClusterShape, Scenario};

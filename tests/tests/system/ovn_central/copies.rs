@@ -5,10 +5,10 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use windlass_activities::ovn::Database;
-use windlass_activities::ovn::OvnNamespace;
-use windlass_activities::ovn::backup::BackUpDatabase;
-use windlass_sim::kube_ovn::real::RealSettings;
+use windlass_activities::ovn_central::Database;
+use windlass_activities::ovn_central::OvnNamespace;
+use windlass_activities::ovn_central::backup::BackUpDatabase;
+use windlass_sim::ovn_central::real::RealSettings;
 use windlass_tests::ovn_harness::OvnHarness;
 use windlass_tests::raft::real_raft;
 

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
-use windlass_activities::ovn::OvnNamespace;
-use windlass_activities::ovn::central::RemoveCentralPod;
-use windlass_activities::ovn::directory::{LookAtDirectory, MoveDirectoryAside, SweepHostPods};
+use windlass_activities::ovn_central::OvnNamespace;
+use windlass_activities::ovn_central::central::RemoveCentralPod;
+use windlass_activities::ovn_central::directory::{
+    LookAtDirectory, MoveDirectoryAside, SweepHostPods,
+};
 use windlass_cluster::NodeName;
 use windlass_cluster::hosts::HostAccess;
 use windlass_engine::FailureKind;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use windlass_engine::Event;
 use windlass_engine::control::Action;
-use windlass_sim::kube_ovn::{KubeOvn, KubeOvnShape};
+use windlass_sim::ovn_central::{KubeOvn, KubeOvnShape};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::{NODES, PODS};
 use windlass_sim::store::{Preconditions, Removal};

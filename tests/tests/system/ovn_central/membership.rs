@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
-use windlass_sim::kube_ovn::{Database, KubeOvnShape, MemberSelection};
+use windlass_sim::ovn_central::{Database, KubeOvnShape, MemberSelection};
 use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, proofs};
 
 /// Three members and some spare nodes.

@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
-use windlass_activities::ovn::backup::BackUpDatabase;
-use windlass_activities::ovn::central::{AwaitCentralRollout, RemoveCentralPod, SetCentralMembers};
-use windlass_activities::ovn::clients::{
+use windlass_activities::ovn_central::backup::BackUpDatabase;
+use windlass_activities::ovn_central::central::{
+    AwaitCentralRollout, RemoveCentralPod, SetCentralMembers,
+};
+use windlass_activities::ovn_central::clients::{
     AwaitClient, ListClients, ListStalePods, OvnClient, RestartOvsPod, SetDatabaseAddresses,
 };
-use windlass_activities::ovn::label::{LabelNode, NodeLabel};
-use windlass_activities::ovn::{Database, OvnNamespace, RaftMemberState};
+use windlass_activities::ovn_central::label::{LabelNode, NodeLabel};
+use windlass_activities::ovn_central::{Database, OvnNamespace, RaftMemberState};
 use windlass_cluster::NodeName;
 use windlass_engine::FailureKind;
 use windlass_sim::store::resources::PODS;

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use windlass_sim::kube_ovn::Database;
-use windlass_sim::kube_ovn::real::RealSettings;
+use windlass_sim::ovn_central::Database;
+use windlass_sim::ovn_central::real::RealSettings;
 use windlass_tests::raft::{CASES, Pods, real_raft, until};
 
 async fn check(name: &str) -> Result<()> {

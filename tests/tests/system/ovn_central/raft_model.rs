@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use windlass_sim::SimClock;
-use windlass_sim::kube_ovn::Modelled;
+use windlass_sim::ovn_central::Modelled;
 use windlass_tests::raft::{CASES, Case, Pods};
 
 async fn outcome(case: &Case, seed: u64) -> Result<Vec<String>> {

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use chrono::Timelike as _;
 use serde_json::{Value, json};
-use windlass_activities::ovn::label::LabelNode;
+use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::ovn_central::label::LabelNode;
+use windlass_engine::ActivityError;
 use windlass_engine::control::Action;
-use windlass_engine::{Activity as _, ActivityError};
-use windlass_sim::kube_ovn::{Database, KubeOvn, KubeOvnShape};
+use windlass_sim::ovn_central::{Database, KubeOvn, KubeOvnShape};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{DEPLOYMENTS, NODES, PODS};

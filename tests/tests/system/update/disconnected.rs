@@ -6,17 +6,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use http::{Request, Response, StatusCode};
 use serde_json::{Value, json};
+use windlass_activities::openshift::mirrored::FindMirrored;
 use windlass_activities::preflight::{Check, CheckVerdict};
 use windlass_activities::registry::RegistryAccess;
-use windlass_activities::update::mirrored::FindMirrored;
 use windlass_activities::update::path::Hop;
 use windlass_engine::control::Action;
 use windlass_sim::faults::FaultScript;
 use windlass_sim::graph::Release;
-use windlass_sim::outside::OutsideServer;
-use windlass_sim::registry::{
+use windlass_sim::mirror::{
     Access, MIRROR, MIRROR_COMPONENTS, Pruned, Quirk, RELEASES, Registries, eus_path,
 };
+use windlass_sim::outside::OutsideServer;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, IMAGEDIGESTMIRRORSETS, NODES};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, proofs};

@@ -1,7 +1,7 @@
 //! `--enforce-pause`: an admission policy holds the pools, and is gone when the run ends.
 
 use serde_json::{Value, json};
-use windlass_activities::update::enforce_pause::HELD_BY;
+use windlass_activities::openshift::enforce_pause::HELD_BY;
 use windlass_engine::control::Action;
 use windlass_sim::store::resources::{BINDINGS, MACHINECONFIGPOOLS, POLICIES};
 use windlass_sim::store::{Edit, Scope};

@@ -12,9 +12,10 @@ use windlass_activities::backup::{
     AwaitEtcdBackup, BackupSettings, CopyEtcdBackup, EtcdFile, FindBackupHost, FindBackupProblems,
     StartEtcdBackup,
 };
+use windlass_activities::card::ClusterActivity as _;
 use windlass_cluster::hosts::HostAccess;
 use windlass_engine::control::Action;
-use windlass_engine::{Activity as _, Before, Event, RunEnd, Timestamp};
+use windlass_engine::{Before, Event, RunEnd, Timestamp};
 use windlass_sim::store::resources::CLUSTERVERSIONS;
 use windlass_sim::{BACKUP_SECRET, ClusterShape, Scenario};
 use windlass_tests::migration::to_ovn;

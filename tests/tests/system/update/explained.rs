@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::Value;
+use windlass_activities::card::ClusterActivity;
+use windlass_activities::openshift::pool::AwaitPool;
+use windlass_activities::release::Release;
 use windlass_activities::update::control_plane::{
     AwaitControlPlane, ReadUpdateState, RequestUpdate,
 };
-use windlass_activities::update::pool::AwaitPool;
-use windlass_activities::update::release::Release;
-use windlass_cluster::Cluster;
-use windlass_engine::Activity;
 use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
 use windlass_sim::store::resources::{
     CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINES, NODES,
@@ -37,7 +36,7 @@ async fn start(world: Vec<WorldFault>) -> ConnectedCluster {
 }
 
 /// When `fact` first held, and when a message or failure first contained `says`.
-async fn watch<A: Activity<World = Cluster>>(
+async fn watch<A: ClusterActivity>(
     connected: &ConnectedCluster,
     wait: A,
     fact: &dyn Fn(&Sim) -> bool,

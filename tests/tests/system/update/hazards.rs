@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta};
 use serde_json::{Value, json};
+use windlass_activities::card::ClusterActivity;
 use windlass_activities::preflight::{CheckVerdict, Preflight};
 use windlass_activities::update::path::ResolvePath;
-use windlass_cluster::Cluster;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{
-    Activity, ActivityError, Event, Json, Record, Registry, RunId, Until, Update, Worker,
-    WorkerHandle, WorkerOptions,
+    ActivityError, Event, Json, Record, Registry, RunId, Until, Update, Worker, WorkerHandle,
+    WorkerOptions,
 };
 use windlass_sim::hazards::{self, Hazard};
 use windlass_sim::store::ResourceType;
@@ -280,7 +280,7 @@ async fn cluster_with(hazard: &Hazard) -> ConnectedCluster {
     connected
 }
 
-async fn look<A: Activity<World = Cluster>>(
+async fn look<A: ClusterActivity>(
     connected: &ConnectedCluster,
     input: Value,
 ) -> Result<A::Output, ActivityError> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
-use windlass_activities::update::health::{
+use windlass_activities::openshift::health::{
     CommandProbe, HealthProbes, HttpProbe, ProbeHealth, PrometheusProbe,
 };
 use windlass_cluster::Cluster;

@@ -265,7 +265,7 @@ async fn a_served_simulator_plays_the_vendors_service() {
         .current_dir(scratch.path())
         .args(["--journal", "journal", "--kubeconfig", "sim/kubeconfig"])
         .args(["plan", "release-mirror", "--to", "4.18", "--registry"])
-        .arg(format!("{}/other", windlass_sim::registry::MIRROR))
+        .arg(format!("{}/other", windlass_sim::mirror::MIRROR))
         .env("HTTPS_PROXY", proxy.local_addr().unwrap().to_string())
         .env("NO_PROXY", "127.0.0.1")
         .kill_on_drop(true)

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use windlass_activities::registry::RegistryAccess;
+use windlass_activities::release::{Minor, Release};
 use windlass_activities::update::credentials::{
     AwaitCredentialsUpgradeable, CredentialsMode, ReadCredentials, SetUpgradeableTo,
 };
-use windlass_activities::update::release::{Minor, Release};
 use windlass_activities::update::target::{
     CheckDisconnected, CheckRisks, ResolveTarget, SetUpstream, UpdateTarget,
 };

@@ -7,7 +7,7 @@ use windlass_activities::hosted::update::{
     AwaitReleaseAccepted, ReleaseChange, ReleaseWithdrawal, RequestHostedRelease,
     RequestPoolRelease, WithdrawHostedRelease,
 };
-use windlass_activities::update::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
+use windlass_activities::openshift::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
 use super::PoolRollout;

@@ -12,12 +12,12 @@ use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::hosted::health::AwaitHostedHealthy;
 use windlass_activities::hosted::pools::{DownMachines, HeldPool, NodePoolSummary};
 use windlass_activities::hosted::update::FindHostedPruned;
+use windlass_activities::openshift::health::{HealthProbes, ProbeHealth};
+use windlass_activities::openshift::mirrored::MirrorFindings;
+use windlass_activities::openshift::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
 use windlass_activities::preflight::PlanFindings;
 use windlass_activities::registry::RegistryAccess;
-use windlass_activities::update::health::{HealthProbes, ProbeHealth};
-use windlass_activities::update::mirrored::MirrorFindings;
-use windlass_activities::update::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
-use windlass_activities::update::release::Release;
+use windlass_activities::release::Release;
 use windlass_engine::WorkflowResult;
 
 use super::steps::HostedRun;
@@ -32,7 +32,7 @@ pub(super) const ACTIVITIES: &[Activities] = &[
         hosted::pools::{AwaitNodePool, CheckPoolDrains},
         hosted::remediation::{ListHostedHealthChecks, SetPoolHealthCheck},
         hosted::update::{AwaitReleaseAccepted, RequestPoolRelease, WithdrawHostedRelease},
-        update::health::{ProbeHealth};
+        openshift::health::{ProbeHealth};
         InHosted<PauseNodeHealthCheck>, InHosted<ResumeNodeHealthCheck>
     }),
     Activities::Conditional(cards! {

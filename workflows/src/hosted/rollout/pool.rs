@@ -11,7 +11,7 @@ use windlass_activities::hosted::pools::{
     NodePoolSummary, PoolMachine, ReadPoolTarget, RolloutStyle,
 };
 use windlass_activities::hosted::update::ReleaseChange;
-use windlass_activities::update::release::Release;
+use windlass_activities::release::Release;
 use windlass_engine::{Approval, WorkflowResult};
 
 use super::PoolRollout;

@@ -1,7 +1,7 @@
 //! Updates the management cluster's multicluster engine before a hop that needs a newer one.
 
 use windlass_activities::hosted::update::AwaitHostedSupport;
-use windlass_activities::update::release::{Minor, Release};
+use windlass_activities::release::{Minor, Release};
 use windlass_engine::WorkflowResult;
 
 use super::run::Update;

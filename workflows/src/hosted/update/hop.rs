@@ -8,8 +8,8 @@ use windlass_activities::hosted::update::{
     AwaitHostedControlPlane, AwaitHostedOffer, HOP_TIME, ReadHostedGates, ReleaseChange,
     RemoveForcedUpdate, SetHostedChannel,
 };
-use windlass_activities::update::admin_ack::{AcknowledgeGate, AdminGate};
-use windlass_activities::update::release::{Minor, Release};
+use windlass_activities::openshift::admin_ack::{AcknowledgeGate, AdminGate};
+use windlass_activities::release::{Minor, Release};
 use windlass_engine::WorkflowResult;
 
 use super::run::Update;

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::update::{CheckHostedUpdate, UpdateFindings};
-use windlass_activities::update::admin_ack::AcknowledgeGate;
-use windlass_activities::update::release::{Minor, Release};
+use windlass_activities::openshift::admin_ack::AcknowledgeGate;
+use windlass_activities::release::{Minor, Release};
 use windlass_cluster::HostedName;
 use windlass_engine::{Json, WorkflowResult};
 

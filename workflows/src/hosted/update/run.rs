@@ -8,9 +8,9 @@ use windlass_activities::hosted::config::ConfigChanges;
 use windlass_activities::hosted::update::{
     HostedPath, HostedPathQuery, PoolChoice, UpdateFindings,
 };
+use windlass_activities::openshift::health::HealthProbes;
 use windlass_activities::operators::{Forecast, ForecastOperators, OperatorSettings};
-use windlass_activities::update::health::HealthProbes;
-use windlass_activities::update::release::Minor;
+use windlass_activities::release::Minor;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::hosted::rollout::{Pace, PoolRollout};

@@ -15,7 +15,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::check::MigrationReport;
 use windlass_activities::network::reboot::RebootMethod;
-use windlass_activities::update::pool::PoolState;
+use windlass_activities::openshift::pool::PoolState;
 use windlass_engine::{Timestamp, WorkflowResult};
 
 pub(super) use early_end::Unfinished;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use windlass_activities::card::ClusterActivity;
-use windlass_activities::network::THROUGH_OUTAGE;
+use windlass_activities::card::THROUGH_OUTAGE;
 use windlass_activities::network::reboot::{
     ArmReboot, AwaitReboots, Boot, Boots, ReadBoots, ReadServers, RebootMethod, RebootServer,
 };

@@ -3,7 +3,7 @@
 use windlass_activities::card::minutes;
 use windlass_activities::network::operator::AwaitNetworkOperator;
 use windlass_activities::network::withdraw::WithdrawMigration;
-use windlass_activities::update::pool::PoolState;
+use windlass_activities::openshift::pool::PoolState;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::Migration;

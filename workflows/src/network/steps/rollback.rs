@@ -7,7 +7,7 @@ use windlass_activities::network::egress::UNCONVERTIBLE;
 use windlass_activities::network::infer::Inferred;
 use windlass_activities::network::nodes::FindNodesReady;
 use windlass_activities::network::operator::POOL_NOT_PAUSED;
-use windlass_activities::update::pool::{PausePool, PoolState, ReleasePool};
+use windlass_activities::openshift::pool::{PausePool, PoolState, ReleasePool};
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
 use super::prepare::{FIRST_NODE_P90, PREPARE_GATE};

@@ -1,9 +1,10 @@
 //! Waits for the network operator, the pools and the cluster's health.
 
+use windlass_activities::card::THROUGH_OUTAGE;
+use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::infer::Inferred;
 use windlass_activities::network::operator::AwaitNetworkOperator;
-use windlass_activities::network::{NetworkPlugin, THROUGH_OUTAGE};
-use windlass_activities::update::pool::{ListPools, PoolState};
+use windlass_activities::openshift::pool::{ListPools, PoolState};
 use windlass_activities::update::verify::CheckHealth;
 use windlass_engine::{Either, WorkflowResult};
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use windlass_activities::hosted::update::{ReleaseChange, RequestPoolRelease};
-use windlass_activities::update::release::Release;
+use windlass_activities::release::Release;
 use windlass_cluster::HostedName;
 use windlass_sim::hosted::shape::{managed, target};
 use windlass_sim::store::resources::{HOSTEDCLUSTERS, NODEPOOLS, NODES, PDBS};

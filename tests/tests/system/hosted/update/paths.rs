@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use windlass_activities::hosted::readiness::CertificateValidity;
 use windlass_sim::hosted::shape::{managed, target};
-use windlass_sim::registry::Pruned;
+use windlass_sim::mirror::Pruned;
 use windlass_sim::store::resources::{CLUSTEROPERATORS, HOSTEDCONTROLPLANES, NODEPOOLS};
 
 use super::support::{HostedTrial, MINUTE, assert_has, hosted, inside, only, staged};
@@ -146,7 +146,7 @@ async fn the_mirrors_of_control_plane_and_nodes_are_asked_for_the_release() {
 #[tokio::test(start_paused = true)]
 async fn nodes_are_not_taken_to_reach_what_the_management_cluster_does() {
     let trial = HostedTrial::new(UPDATE, only("shop")).await;
-    let source = windlass_sim::registry::RELEASES;
+    let source = windlass_sim::mirror::RELEASES;
     let rules = json!([{"source": source, "mirrors": ["mirror.example.com/releases"]}]);
     trial.edit_shop(|shop| shop["spec"]["imageContentSources"] = rules.clone());
     let checks = trial.cluster.checks(&input("shop", PATCH)).await.unwrap();

@@ -3,7 +3,7 @@
 use http::Request;
 use serde_json::Value;
 use windlass_sim::graph::{digest, release_images};
-use windlass_sim::registry::{MIRROR, public_key, signature};
+use windlass_sim::mirror::{MIRROR, public_key, signature};
 use windlass_sim::store::resources::CONFIGMAPS;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::mirror::{PASSWORD, RealRegistry, RegistryReply, Workstation};

@@ -202,7 +202,7 @@ async fn a_refused_login_or_signature_copies_nothing_and_is_not_repeated() {
     site.log_in("auth.json", &[&source], PASSWORD);
     site.write(
         "signature",
-        windlass_sim::registry::signature(&release.digest),
+        windlass_sim::mirror::signature(&release.digest),
     );
     let output = site.fail("outer", &copy).await;
     assert!(output.contains("has no good signature"), "{output}");

@@ -1,7 +1,7 @@
 //! The hazards, the changes they threaten, and the expected outcomes.
 
 use serde_json::{Value, json};
-use windlass_sim::kube_ovn::KubeOvn;
+use windlass_sim::ovn_central::KubeOvn;
 
 /// A hazard, the change it threatens, and the expected outcome.
 pub(crate) struct Case {

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use windlass_activities::ovn::central::SetCentralMembers;
+use windlass_activities::ovn_central::central::SetCentralMembers;
 use windlass_engine::RunEnd;
-use windlass_sim::kube_ovn::{InstallerShape, KubeOvn, KubeOvnShape, MemberSelection};
+use windlass_sim::ovn_central::{InstallerShape, KubeOvn, KubeOvnShape, MemberSelection};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{DEPLOYMENTS, NODES};
 use windlass_sim::{ClusterShape, Scenario, Sim};

@@ -16,7 +16,7 @@ use cases::{Case, MemberFault, cases};
 use serde_json::Value;
 use windlass_engine::{AttemptHook, AttemptInfo, Before};
 use windlass_sim::hazards::{self, KUBE_OVN};
-use windlass_sim::kube_ovn::KubeOvn;
+use windlass_sim::ovn_central::KubeOvn;
 use windlass_sim::store::resources::PODS;
 use windlass_sim::{ClusterShape, Scenario, SimClock};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};

@@ -1,0 +1,91 @@
+//! The result of one check: verdict, evidence and remedy.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Check {
+    /// The catalog number: `P09`. Empty in older reports, and in a `CheckFamily`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub number: String,
+    /// A stable, machine-readable ID: `budgets`.
+    pub id: String,
+    pub title: String,
+    pub verdict: CheckVerdict,
+    pub evidence: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remedy: Option<String>,
+    /// Set if it would block but was accepted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted: Option<AcceptedCheck>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CheckVerdict {
+    Pass,
+    /// Nothing was found, but not everything could be checked.
+    NotChecked,
+    Warn,
+    /// The update must not start.
+    Block,
+}
+
+impl fmt::Display for CheckVerdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Pass => "pass",
+            Self::NotChecked => "not checked",
+            Self::Warn => "warn",
+            Self::Block => "block",
+        })
+    }
+}
+
+impl Check {
+    /// Whether it is one line of a `CheckFamily`, whose other lines may have the same ID.
+    pub fn is_line(&self) -> bool {
+        self.number.is_empty()
+    }
+
+    /// As a plan shows it. The digest covers the wording of blockers.
+    pub fn line(&self) -> String {
+        if self.is_line() && self.accepted.is_none() {
+            self.evidence.join("; ")
+        } else {
+            self.to_string()
+        }
+    }
+}
+
+impl fmt::Display for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: ", self.id)?;
+        if let Some(accepted) = &self.accepted {
+            return write!(f, "{accepted}: {}", self.evidence.join("; "));
+        }
+        if self.verdict == CheckVerdict::NotChecked {
+            f.write_str("not checked: ")?;
+        }
+        f.write_str(&self.evidence.join("; "))?;
+        self.remedy
+            .iter()
+            .try_for_each(|remedy| write!(f, "; {remedy}"))
+    }
+}
+
+/// A blocking check that the user has accepted.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AcceptedCheck {
+    /// The check's ID: `budgets`.
+    pub check: String,
+    pub reason: String,
+    pub by: String,
+}
+
+impl fmt::Display for AcceptedCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "accepted by {} ({})", self.by, self.reason)
+    }
+}

@@ -1,0 +1,39 @@
+//! Cluster conditions: pure functions over one snapshot that return met, failed, or why not yet.
+//!
+//! A condition never trusts a status older than its spec: generation, target and observed
+//! generation are compared first. Sources: the ClusterVersion, ClusterOperator and
+//! MachineConfigPool APIs, and the thresholds of `oc adm upgrade status`.
+
+mod acceptance;
+mod control_plane;
+mod diagnostics;
+mod evictions;
+mod nodes;
+mod operators;
+mod pods;
+mod pools;
+pub mod recorded;
+mod refusal;
+mod report;
+mod rounds;
+mod updates;
+mod verdict;
+
+pub use acceptance::UpdateAcceptance;
+pub use control_plane::control_plane_done;
+pub use diagnostics::{Diagnostics, merged};
+pub use evictions::{
+    BlockedEvictions, DrainObstacle, Evictions, evictions, held_together, namespaces_left,
+};
+pub use nodes::{configuring, not_ready};
+pub use nodes::{drains_blocked, nodes_healthy};
+pub use operators::{objections, operator_progress};
+pub use operators::{operator_troubles, operators_healthy};
+pub use pods::{pod_trouble, stays_unready, unschedulable};
+pub use pools::{pool_rolled_out, pool_troubles};
+pub use report::{
+    Finding, NodePhase, NodeRollout, PoolRollout, READING, Severity, WaitReport, rollouts,
+};
+pub use rounds::{Round, moves};
+pub use updates::{offers_minor, updates_retrieved};
+pub use verdict::{Concern, Reason, Verdict, summarize_reasons};

@@ -1,0 +1,218 @@
+//! Checks a pool for drain blockers just before requesting approval to reboot its nodes.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{Budget, MachineConfigPool, Node, Pod, View as _};
+use windlass_cluster::{Cluster, PoolName, Query, membership};
+use windlass_engine::{ActivityContext, ActivityError};
+
+use super::{Allowance, BudgetIndex, full_name};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
+use crate::rbac::{LIST_POOLS, Permission, on};
+
+/// Finds PDBs that would block draining a pool's nodes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CheckDrains {
+    pub pool: PoolName,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DrainsChecked {
+    /// One line per PDB that needs manual intervention.
+    pub blocked: Vec<String>,
+}
+
+impl DrainsChecked {
+    /// The lines about PDBs that `known` does not name. Another node or pod is no news.
+    pub fn beyond(&self, known: &str) -> Vec<String> {
+        let known: Vec<&str> = objects_in(known).collect();
+        let is_new = |line: &&String| {
+            let budgets = line.split(" (pod ").next().unwrap_or(line);
+            objects_in(budgets).any(|budget| !known.contains(&budget))
+        };
+        self.blocked.iter().filter(is_new).cloned().collect()
+    }
+}
+
+/// The words of the form `namespace/name`.
+fn objects_in(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| c.is_whitespace() || ",:;()".contains(c))
+        .filter(|word| word.contains('/'))
+}
+
+/// Maximum PDBs listed; the rest are counted.
+const MAX_LISTED: usize = 5;
+
+impl ClusterActivity for CheckDrains {
+    card!("check-drains", Observe);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = DrainsChecked;
+
+    fn summary(&self) -> String {
+        format!("check whether the nodes of pool {} can drain", self.pool)
+    }
+
+    /// The preflight already checked the current PDBs.
+    fn assumed(&self) -> Option<DrainsChecked> {
+        Some(DrainsChecked {
+            blocked: Vec::new(),
+        })
+    }
+
+    fn permissions() -> Vec<Permission> {
+        vec![
+            LIST_POOLS,
+            on("list", "", "nodes"),
+            on("list", "", "pods"),
+            on("list", "policy", "poddisruptionbudgets"),
+        ]
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        lists_all_pods()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<DrainsChecked, ActivityError> {
+        let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
+        let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
+        let pods = cx.world().list_pods_for_drains().await?;
+        let budgets: Vec<Budget> = cx.world().list(&Query::default()).await?;
+        let is_inside = |node: &&Node| {
+            membership(node, pools.iter()).is_some_and(|pool| pool.name() == self.pool.as_str())
+        };
+        let inside: Vec<&str> = nodes.iter().filter(is_inside).map(Node::name).collect();
+        Ok(DrainsChecked {
+            blocked: blocked(&inside, &pods, &budgets),
+        })
+    }
+}
+
+/// The same check once more, after the approval. A plan does not list it again.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FindBlockedDrains(pub CheckDrains);
+
+impl ClusterActivity for FindBlockedDrains {
+    card!("find-blocked-drains", Observe);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = DrainsChecked;
+
+    fn summary(&self) -> String {
+        format!("{} now", self.0.summary())
+    }
+
+    fn assumed(&self) -> Option<DrainsChecked> {
+        self.0.assumed()
+    }
+
+    fn permissions() -> Vec<Permission> {
+        CheckDrains::permissions()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        lists_all_pods()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<DrainsChecked, ActivityError> {
+        self.0.run(cx).await
+    }
+}
+
+/// The PDBs that never allow an eviction from these nodes, each with one of its pods.
+fn blocked(nodes: &[&str], pods: &[Pod], budgets: &[Budget]) -> Vec<String> {
+    let all = BudgetIndex::new(budgets, pods);
+    let mut found: BTreeMap<String, String> = BTreeMap::new();
+    for pod in pods {
+        let Some(node) = pod
+            .spec
+            .node_name
+            .as_deref()
+            .filter(|node| nodes.contains(node) && pod.must_be_evicted())
+        else {
+            continue;
+        };
+        let Some(hold) = all.hold(pod) else { continue };
+        let names = hold.names().join(" and ");
+        let why = match hold.allowance {
+            Allowance::Allowed | Allowance::NotNow => continue,
+            Allowance::Never => format!("PDB {names} never allows an eviction"),
+            Allowance::Failed(_) | Allowance::Uncounted => {
+                format!("PDB {names} can't count its pods and allows no eviction")
+            }
+            Allowance::Several => {
+                format!("PDBs {names} cover the same pods, so every eviction fails")
+            }
+        };
+        found.entry(names).or_insert_with(|| {
+            let advice = all.advice_on(&hold).map(|advice| format!("; {advice}"));
+            let advice = advice.unwrap_or_default();
+            format!("node {node}: {why} (pod {}){advice}", full_name(pod))
+        });
+    }
+    let more = found.len().saturating_sub(MAX_LISTED);
+    let more = (more > 0).then(|| format!("and {more} more: `windlass preflight` lists them"));
+    found.into_values().take(MAX_LISTED).chain(more).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Catches: reboots are approved although the first drain would never finish.
+    #[test]
+    fn budgets_that_never_allow_an_eviction_are_named() {
+        let pod = |name: &str, node: &str| -> Pod {
+            let owners =
+                json!([{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": "u"}]);
+            serde_json::from_value(json!({
+                "metadata": {
+                    "name": name,
+                    "namespace": "shop",
+                    "labels": {"app": name},
+                    "ownerReferences": owners,
+                },
+                "spec": {"nodeName": node},
+                "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
+            }))
+            .unwrap()
+        };
+        let budget = |name: &str, app: &str, pods: i32| -> Budget {
+            serde_json::from_value(json!({
+                "metadata": {"name": name, "namespace": "shop"},
+                "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": app}}},
+                "status": {
+                    "disruptionsAllowed": pods - 1,
+                    "currentHealthy": pods,
+                    "desiredHealthy": 1,
+                    "expectedPods": pods,
+                },
+            }))
+            .unwrap()
+        };
+        let pods = [
+            pod("till", "worker-0"),
+            pod("cart", "worker-1"),
+            pod("mail", "infra-0"),
+        ];
+        let budgets = [
+            budget("till", "till", 1),
+            budget("cart", "cart", 2),
+            budget("mail", "mail", 1),
+        ];
+        let found = blocked(&["worker-0", "worker-1"], &pods, &budgets);
+        assert_eq!(
+            found,
+            ["node worker-0: PDB shop/till never allows an eviction (pod shop/till)"]
+        );
+        let twice = [budget("till", "till", 2), budget("all", "till", 2)];
+        let found = blocked(&["worker-0"], &pods, &twice);
+        assert_eq!(found.len(), 1);
+        assert!(found[0].contains("cover the same pods"), "{found:?}");
+        assert_eq!(
+            blocked(&["worker-1"], &pods, &budgets),
+            Vec::<String>::new()
+        );
+    }
+}

@@ -1,0 +1,14 @@
+//! Explains stuck drains and predicts future ones.
+
+mod ahead;
+pub mod blocked;
+pub mod budgets;
+pub mod capacity;
+mod operators;
+mod predicted;
+
+pub use ahead::{CheckDrains, DrainsChecked, FindBlockedDrains};
+pub use blocked::{BlockedDrain, BlockedEvictions, blocked, explain_blocked_drain};
+pub use budgets::{Allowance, BudgetIndex, full_name};
+pub use capacity::{ClusterCapacity, SchedulingFailure};
+pub use predicted::{BlockCause, Blocker, PredictedDrain};

@@ -1,0 +1,83 @@
+//! What a checking activity contributes to `plan` and `preflight`.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::check::Check;
+use crate::drain::PredictedDrain;
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PlanFindings {
+    pub checks: Vec<Check>,
+    /// Labelled lines at the top of the plan. The digest covers them, so they must not change from
+    /// one minute to the next.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub facts: Vec<(String, String)>,
+    /// Values that the plan records in the run's input, by description.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub pins: BTreeMap<String, String>,
+    /// The release before an update, then each release that the control plane is updated to.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub releases: Vec<String>,
+    /// How many nodes reboot or are replaced.
+    pub nodes: usize,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub drains: Vec<PredictedDrain>,
+    /// See `PreflightReport::at_once`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub at_once: BTreeMap<String, u32>,
+}
+
+impl PlanFindings {
+    pub fn of(checks: Vec<Check>) -> Self {
+        Self {
+            checks,
+            ..Self::default()
+        }
+    }
+
+    #[must_use]
+    pub fn fact(mut self, label: &str, text: impl Into<String>) -> Self {
+        self.facts.push((label.to_owned(), text.into()));
+        self
+    }
+
+    #[must_use]
+    pub fn pin(mut self, what: &str, value: impl Into<String>) -> Self {
+        self.pins.insert(what.to_owned(), value.into());
+        self
+    }
+
+    /// Adds what is new. A workflow repeats its checks before each disruptive step.
+    pub fn merge(&mut self, more: Self) {
+        for check in more.checks {
+            let is_same = |known: &&mut Check| {
+                known.id == check.id && (!check.is_line() || known.evidence == check.evidence)
+            };
+            match self.checks.iter_mut().find(is_same) {
+                Some(known) if known.verdict < check.verdict => *known = check,
+                Some(_) => {}
+                None => self.checks.push(check),
+            }
+        }
+        self.checks.sort_by(|a, b| a.number.cmp(&b.number));
+        for fact in more.facts {
+            if !self.facts.contains(&fact) {
+                self.facts.push(fact);
+            }
+        }
+        for (what, value) in more.pins {
+            self.pins.entry(what).or_insert(value);
+        }
+        if self.releases.is_empty() {
+            self.releases = more.releases;
+        }
+        if self.drains.is_empty() {
+            self.drains = more.drains;
+        }
+        self.at_once.extend(more.at_once);
+        self.nodes = self.nodes.max(more.nodes);
+    }
+}

@@ -1,0 +1,7 @@
+//! Helpers for messages and plans.
+
+pub mod bytes;
+pub mod duration;
+pub mod list;
+pub mod plural;
+pub mod requests;

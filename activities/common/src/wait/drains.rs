@@ -1,0 +1,267 @@
+//! Inspects draining nodes: early, then with backoff, and only a few at a time.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use windlass_cluster::views::{Budget, Pod};
+use windlass_cluster::{CallError, Cluster, NodeName, Query, Snapshot};
+use windlass_engine::Timestamp;
+
+use crate::condition::recorded::SubjectKind;
+use crate::condition::{
+    BlockedEvictions, Concern, Evictions, Reason, evictions, held_together, namespaces_left,
+};
+
+/// Delay before the first inspection: most pods terminate within 30 seconds.
+const FIRST_POLL: Duration = Duration::from_secs(30);
+/// Maximum interval between inspections.
+const LONGEST_PAUSE: Duration = Duration::from_secs(5 * 60);
+/// Maximum nodes per batch; each takes a handful of calls.
+const CONCURRENT_READS: usize = 3;
+/// With more namespaces than this, PDBs are listed cluster-wide.
+const FEW_NAMESPACES: usize = 3;
+
+/// The state of each active drain.
+#[derive(Default)]
+pub(super) struct DrainTracker {
+    looks: BTreeMap<NodeName, DrainObservation>,
+}
+
+struct DrainObservation {
+    since: Timestamp,
+    next: Timestamp,
+    pause: Duration,
+    found: Vec<Reason>,
+    held: Option<BlockedEvictions>,
+}
+
+impl DrainObservation {
+    fn new(since: Timestamp, now: Timestamp) -> Self {
+        Self {
+            since,
+            next: since.plus(FIRST_POLL).max(now),
+            pause: FIRST_POLL,
+            found: Vec::new(),
+            held: None,
+        }
+    }
+
+    /// Records findings. The next check is after twice the interval, or when a pod would count as
+    /// stuck.
+    fn note(&mut self, found: Evictions, now: Timestamp) {
+        self.next = now.plus(self.pause);
+        if let Some(again) = found.look_again_at {
+            self.next = self.next.min(again);
+        }
+        self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+        (self.found, self.held) = (found.reasons, found.held);
+    }
+}
+
+impl DrainTracker {
+    /// Inspects the due drains in `reasons` and returns their blockers.
+    pub(super) async fn look(
+        &mut self,
+        cluster: &Cluster,
+        snapshot: &Snapshot,
+        reasons: &[Reason],
+    ) -> Vec<Reason> {
+        let now = snapshot.now;
+        self.follow(snapshot, reasons);
+        for node in self.due(now) {
+            let Some(look) = self.looks.get_mut(&node) else {
+                continue;
+            };
+            match read(cluster, &node).await {
+                Ok((pods, budgets)) => {
+                    look.note(evictions(&node, look.since, &pods, &budgets, now), now);
+                }
+                Err(error) => {
+                    // Keep waiting; the next check may succeed.
+                    let what = format!("is being drained; its pods could not be read: {error}");
+                    let found = Reason::waiting(SubjectKind::Node.named(&node), what)
+                        .since(Some(look.since));
+                    let reasons = vec![found.graded(Concern::Draining(node.clone()))];
+                    look.note(
+                        Evictions {
+                            reasons,
+                            ..Evictions::default()
+                        },
+                        now,
+                    );
+                }
+            }
+        }
+        self.looks
+            .values()
+            .flat_map(|look| look.found.clone())
+            .collect()
+    }
+
+    /// Merges drains that share a blocker.
+    pub(super) fn gathered(&self, reasons: &[Reason]) -> Vec<Reason> {
+        let held = |reason: &Reason| {
+            let Concern::BlockedDrain(node) = &reason.concern else {
+                return None;
+            };
+            let (node, look) = self.looks.get_key_value(node)?;
+            Some((node, look.held.as_ref()?, look.since))
+        };
+        let mut drains: BTreeMap<&[String], Vec<_>> = BTreeMap::new();
+        for drain in reasons.iter().filter_map(held) {
+            drains.entry(&drain.1.budgets).or_default().push(drain);
+        }
+        let mut gathered = Vec::new();
+        for reason in reasons {
+            let group = held(reason)
+                .and_then(|(node, held, _)| Some((node, drains.get(held.budgets.as_slice())?)));
+            match group.filter(|(_, drains)| drains.len() > 1) {
+                None => gathered.push(reason.clone()),
+                Some((node, drains))
+                    if drains.first().is_some_and(|(first, _, _)| *first == node) =>
+                {
+                    gathered.extend(held_together(drains));
+                }
+                Some(_) => {}
+            }
+        }
+        gathered
+    }
+
+    /// Time until the next check.
+    pub(super) fn pause(&self, now: Timestamp) -> Option<Duration> {
+        self.looks.values().map(|look| look.next.since(now)).min()
+    }
+
+    fn follow(&mut self, snapshot: &Snapshot, reasons: &[Reason]) {
+        let named: Vec<&NodeName> = reasons
+            .iter()
+            .filter_map(|reason| reason.concern.drained())
+            .collect();
+        let since = |node: &NodeName| snapshot.draining_since.get(node.as_str()).copied();
+        self.looks
+            .retain(|node, look| named.contains(&node) && since(node) == Some(look.since));
+        for node in named {
+            if let Some(since) = since(node) {
+                self.looks
+                    .entry(node.clone())
+                    .or_insert_with(|| DrainObservation::new(since, snapshot.now));
+            }
+        }
+    }
+
+    /// The nodes due for a check, longest-waiting first.
+    fn due(&self, now: Timestamp) -> Vec<NodeName> {
+        let mut due: Vec<(&NodeName, &DrainObservation)> = self
+            .looks
+            .iter()
+            .filter(|(_, look)| look.next <= now)
+            .collect();
+        due.sort_by_key(|(_, look)| look.next);
+        due.into_iter()
+            .take(CONCURRENT_READS)
+            .map(|(node, _)| node.clone())
+            .collect()
+    }
+}
+
+/// Those of these nodes whose drains are blocked just now, however young they are.
+pub async fn blocked_now(
+    cluster: &Cluster,
+    draining_since: &BTreeMap<String, Timestamp>,
+    now: Timestamp,
+) -> Result<Vec<NodeName>, CallError> {
+    let mut blocked = Vec::new();
+    for (node, since) in draining_since {
+        let node = NodeName::new(node);
+        let (pods, budgets) = read(cluster, &node).await?;
+        let reasons = evictions(&node, *since, &pods, &budgets, now).reasons;
+        if reasons
+            .iter()
+            .any(|it| matches!(it.concern, Concern::BlockedDrain(_)))
+        {
+            blocked.push(node);
+        }
+    }
+    Ok(blocked)
+}
+
+/// A node's pods, and the PDBs of namespaces with pods left to evict.
+async fn read(cluster: &Cluster, node: &NodeName) -> Result<(Vec<Pod>, Vec<Budget>), CallError> {
+    let pods: Vec<Pod> = cluster
+        .list(&Query {
+            fields: Some(format!("spec.nodeName={node}")),
+            ..Query::default()
+        })
+        .await?;
+    let namespaces = namespaces_left(node, &pods);
+    if namespaces.len() > FEW_NAMESPACES {
+        let budgets = cluster.list(&Query::default()).await?;
+        return Ok((pods, budgets));
+    }
+    let mut budgets = Vec::new();
+    for namespace in namespaces {
+        let query = Query {
+            namespace: Some(namespace.to_owned()),
+            ..Query::default()
+        };
+        budgets.extend(cluster.list::<Budget>(&query).await?);
+    }
+    Ok((pods, budgets))
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_cluster::testing::fixtures::at;
+
+    use super::*;
+
+    #[test]
+    fn checks_start_early_and_back_off() {
+        let mut look = DrainObservation::new(at(0), at(0));
+        let mut seconds = Vec::new();
+        for _ in 0..7 {
+            let now = look.next;
+            seconds.push(now.since(at(0)).as_secs());
+            look.note(Evictions::default(), now);
+        }
+        assert_eq!(seconds, [30, 60, 120, 240, 480, 780, 1080]);
+        // A drain that predates the wait is checked immediately.
+        assert_eq!(DrainObservation::new(at(-20), at(0)).next, at(0));
+        // Check again as soon as a pod would count as stuck.
+        let mut late = DrainObservation {
+            pause: LONGEST_PAUSE,
+            ..DrainObservation::new(at(-20), at(0))
+        };
+        late.note(
+            Evictions {
+                look_again_at: Some(at(2)),
+                ..Evictions::default()
+            },
+            at(0),
+        );
+        assert_eq!(late.next, at(2));
+    }
+
+    #[test]
+    fn checks_are_batched_and_skip_finished_drains() {
+        let mut snapshot = windlass_cluster::testing::fixtures::healthy();
+        let names: Vec<String> = (0..5).map(|number| format!("worker-{number}")).collect();
+        let begun = (1..)
+            .zip(&names)
+            .map(|(minute, name)| (name.clone(), at(-minute)));
+        snapshot.draining_since = std::sync::Arc::new(begun.collect());
+        let reason =
+            |name: &String| Reason::waiting("", "").graded(Concern::Draining(NodeName::new(name)));
+        let mut reasons: Vec<Reason> = names.iter().map(reason).collect();
+        let mut drains = DrainTracker::default();
+        drains.follow(&snapshot, &reasons);
+        assert_eq!(drains.due(at(0)).len(), CONCURRENT_READS);
+        assert_eq!(drains.pause(at(0)), Some(Duration::ZERO));
+        reasons.truncate(1);
+        drains.follow(&snapshot, &reasons);
+        assert_eq!(drains.due(at(0)), [NodeName::new("worker-0")]);
+        drains.follow(&snapshot, &[]);
+        assert_eq!((drains.due(at(0)).len(), drains.pause(at(0))), (0, None));
+    }
+}

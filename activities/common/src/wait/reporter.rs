@@ -1,0 +1,191 @@
+//! Reports a wait's progress and diagnostics.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use windlass_cluster::views::Conditions as _;
+use windlass_cluster::{Cluster, Snapshot};
+use windlass_engine::{ActivityContext, Timestamp};
+
+use super::drains::DrainTracker;
+use super::machines::MachineTracker;
+use super::neighbours::NeighbourTracker;
+use crate::condition::recorded::{SubjectKind, delay};
+use crate::condition::{
+    Concern, Diagnostics, Reason, Severity, Verdict, WaitReport, merged, rollouts,
+    summarize_reasons,
+};
+use crate::recorder::record_holds;
+use crate::text::duration::span;
+
+/// Reports progress on change, and periodically as the attempt's heartbeat.
+pub struct Reporter<'a> {
+    cx: &'a ActivityContext<Cluster>,
+    last_text: String,
+    report: WaitReport,
+    diagnostics: Diagnostics,
+    drains: DrainTracker,
+    machines: MachineTracker,
+    neighbours: NeighbourTracker,
+    began: Timestamp,
+    /// Problems seen so far, by subject.
+    troubles: BTreeMap<String, WaitProblem>,
+}
+
+/// A past or current problem that delayed the wait.
+struct WaitProblem {
+    text: String,
+    since: Timestamp,
+    until: Timestamp,
+}
+
+/// Shorter problems are left out of the history.
+const WORTH_A_LINE: Duration = Duration::from_secs(10 * 60);
+
+impl<'a> Reporter<'a> {
+    pub fn new(cx: &'a ActivityContext<Cluster>) -> Self {
+        Self {
+            cx,
+            last_text: String::new(),
+            report: WaitReport::default(),
+            diagnostics: Diagnostics::default(),
+            drains: DrainTracker::default(),
+            machines: MachineTracker::default(),
+            neighbours: NeighbourTracker::default(),
+            began: cx.now(),
+            troubles: BTreeMap::new(),
+        }
+    }
+
+    /// Adds the delays to a finished wait's evidence, to explain later why it took so long.
+    pub fn with_troubles(&self, evidence: String) -> String {
+        let lasting = self
+            .troubles
+            .values()
+            .filter(|trouble| trouble.until.since(trouble.since) >= WORTH_A_LINE);
+        let line = |trouble: &WaitProblem| {
+            delay(
+                &span(trouble.until.since(trouble.since).as_secs()),
+                &trouble.text,
+            )
+        };
+        std::iter::once(evidence)
+            .chain(lasting.map(line))
+            .collect::<Vec<_>>()
+            .join("\n")
+    }
+
+    fn remember(&mut self, report: &WaitReport) {
+        let now = self.cx.now();
+        for finding in report
+            .findings
+            .iter()
+            .filter(|finding| finding.severity == Severity::Problem)
+        {
+            let subject = finding
+                .text
+                .split(':')
+                .next()
+                .unwrap_or_default()
+                .to_owned();
+            let since = finding.since.unwrap_or(now).max(self.began);
+            let trouble = self.troubles.entry(subject).or_insert_with(|| WaitProblem {
+                text: String::new(),
+                since,
+                until: now,
+            });
+            trouble.text.clone_from(&finding.text);
+            trouble.until = now;
+        }
+    }
+
+    /// Reports free-form text.
+    pub fn report_progress(&mut self, text: String) {
+        self.send(text, WaitReport::default());
+    }
+
+    /// Reports reasons, most severe first.
+    pub fn give(&mut self, reasons: &[Reason]) {
+        self.send(
+            summarize_reasons(reasons).join(";\n"),
+            WaitReport::of(reasons),
+        );
+    }
+
+    fn send(&mut self, text: String, report: WaitReport) {
+        self.remember(&report);
+        if self.last_text != text || self.report != report {
+            (self.last_text, self.report) = (text, report);
+            self.beat();
+        }
+    }
+
+    /// Stays silent until something changes, while another reporter is active.
+    pub(super) fn clear_report(&mut self) {
+        self.last_text.clear();
+    }
+
+    pub fn beat(&self) {
+        if !self.last_text.is_empty() {
+            self.cx.progress_with(self.last_text.clone(), &self.report);
+        }
+    }
+
+    /// Compares a snapshot with earlier ones. Must see every snapshot, or changes are missed.
+    pub(super) fn compare(&mut self, snapshot: &Snapshot) -> Vec<Reason> {
+        self.diagnostics.look(snapshot)
+    }
+
+    /// Reports why the condition is not met, with diagnostics.
+    pub(super) async fn explain(
+        &mut self,
+        verdict: &Verdict,
+        mut noticed: Vec<Reason>,
+        snapshot: &Snapshot,
+    ) {
+        noticed.extend(
+            self.drains
+                .look(self.cx.world(), snapshot, verdict.reasons())
+                .await,
+        );
+        noticed.extend(self.machines.look(self.cx.world(), snapshot).await);
+        let causes = self.neighbours.look(self.cx.world(), snapshot).await;
+        // A cause goes before what it makes late.
+        noticed.splice(..0, causes.iter().cloned());
+        let mut each = merged(verdict.reasons(), noticed);
+        calm_pools(&mut each, snapshot);
+        record_holds(&each, snapshot.now);
+        let reasons = self.drains.gathered(&each);
+        let report = WaitReport {
+            rollouts: rollouts(snapshot, &each),
+            ..WaitReport::of(&reasons)
+        };
+        self.send(summarize_reasons(&reasons).join(";\n"), report);
+    }
+
+    /// Time until the next check, if any.
+    pub(super) fn pause(&self, snapshot: &Snapshot) -> Option<Duration> {
+        [
+            self.drains.pause(snapshot.now),
+            self.machines.pause(snapshot.now),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
+    }
+}
+
+/// In a hop, pools are degraded for some seconds after their controller has restarted.
+fn calm_pools(reasons: &mut [Reason], snapshot: &Snapshot) {
+    let is_hop = (snapshot.version()).is_some_and(|version| version.holds("Progressing").is_some());
+    let is_recent = |since: Timestamp| snapshot.now.since(since) < Duration::from_secs(60);
+    for reason in reasons.iter_mut() {
+        if is_hop
+            && SubjectKind::Pool.is_kind_of(&reason.subject)
+            && reason.since.is_some_and(is_recent)
+        {
+            reason.concern = Concern::Waiting;
+        }
+    }
+    reasons.sort_by(|a, b| a.concern.cmp(&b.concern));
+}

@@ -1,0 +1,100 @@
+//! The pods of a hosted control plane that hang, with the events that explain them.
+
+use windlass_cluster::views::hosted::PlaneEvent;
+use windlass_cluster::views::{Pod, View as _};
+use windlass_cluster::{Cluster, Query};
+use windlass_common::condition::{Concern, Reason, pod_trouble};
+use windlass_engine::ActivityError;
+use windlass_openshift::preflight::OptionalRead;
+
+use crate::target::HostedRef;
+
+/// The newest warning about each of the pod's claims while it is pending, and about the pod.
+fn warnings(pod: &Pod, events: &[PlaneEvent]) -> String {
+    let newest = |is_about: &dyn Fn(&PlaneEvent) -> bool| {
+        let about = events.iter().filter(|event| is_about(event));
+        about.max_by_key(|event| event.last_timestamp)
+    };
+    let is_pending = pod.status.phase.as_deref() == Some("Pending");
+    let volumes = pod.spec.volumes.iter().filter(|_| is_pending);
+    let of_claims = volumes.filter_map(|volume| {
+        let claim = &volume.persistent_volume_claim.as_ref()?.claim_name;
+        let event = newest(&|event| {
+            let subject = &event.involved_object;
+            subject.kind == "PersistentVolumeClaim" && subject.name == *claim
+        })?;
+        Some(format!("; claim {claim}: {}", event.message))
+    });
+    // The pod's status has these already.
+    let own = newest(&|event| {
+        event.involved_object.uid == pod.uid_text()
+            && !matches!(event.reason.as_str(), "FailedScheduling" | "BackOff")
+    });
+    let own = own.map(|event| format!("; {}: {}", event.reason, event.message));
+    of_claims.chain(own).collect()
+}
+
+/// Names those of a control plane's pods that hang, each with its cause.
+pub(crate) async fn stuck_pods(
+    cluster: &HostedRef,
+    management: &Cluster,
+    pods: &[Pod],
+) -> Result<Vec<Reason>, ActivityError> {
+    let now = management.time();
+    if pods.iter().all(|pod| pod_trouble(pod, now).is_none()) {
+        return Ok(Vec::new());
+    }
+    let query = Query {
+        fields: Some("type=Warning".to_owned()),
+        ..cluster.in_control_plane(None)
+    };
+    let events = OptionalRead::of(management.list::<PlaneEvent>(&query).await)?;
+    let reason = |pod: &Pod| {
+        let name = pod.name();
+        let what = pod_trouble(pod, now)? + &warnings(pod, events.all());
+        let reason = Reason::waiting(format!("pod {name}"), what).graded(Concern::Slow);
+        Some(reason.look(format!("{} describe pod {name}", cluster.oc())))
+    };
+    Ok(pods.iter().filter_map(reason).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use windlass_common::testing::{ago, view};
+
+    use super::*;
+
+    fn pod(phase: &str) -> Pod {
+        let volumes = json!([{"persistentVolumeClaim": {"claimName": "data"}}]);
+        view(
+            json!({"metadata": {"uid": "u1"}, "spec": {"volumes": volumes}, "status": {"phase": phase}}),
+        )
+    }
+
+    #[test]
+    fn only_the_newest_warnings_of_this_pod_and_its_claims_are_added() {
+        let event = |subject: Value, reason: &str, minutes| -> PlaneEvent {
+            let at = ago(minutes);
+            view(
+                json!({"involvedObject": subject, "reason": reason, "message": reason, "lastTimestamp": at}),
+            )
+        };
+        let claim = |name| json!({"kind": "PersistentVolumeClaim", "name": name});
+        let events = [
+            event(json!({"uid": "u1"}), "FailedMount", 2),
+            event(json!({"uid": "u1"}), "FailedAttachVolume", 9),
+            event(json!({"uid": "u1"}), "FailedScheduling", 1),
+            event(json!({"uid": "earlier"}), "Unhealthy", 0),
+            event(claim("data"), "ProvisioningFailed", 3),
+            event(claim("other"), "VolumeMismatch", 0),
+        ];
+        let of = |phase| warnings(&pod(phase), &events);
+        let own = "; FailedMount: FailedMount";
+        assert_eq!(
+            of("Pending"),
+            format!("; claim data: ProvisioningFailed{own}")
+        );
+        assert_eq!(of("Running"), own);
+    }
+}

@@ -1,0 +1,386 @@
+//! Detects migration blockers before anything is changed.
+//!
+//! The cluster is read once; each check is a pure function of the result. docs/preflight.md lists
+//! them.
+
+mod facts;
+mod hosts;
+mod live;
+mod packets;
+mod state;
+mod subnets;
+mod workloads;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::View as _;
+use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
+use windlass_common::rbac::{CONFIG, MACHINE_CONFIG, Permission, on, within};
+use windlass_engine::{ActivityContext, ActivityError};
+use windlass_openshift::pool::PoolState;
+use windlass_openshift::preflight::table::{self, families};
+use windlass_openshift::preflight::{
+    Check, CheckFamily, CheckIds, PlanFindings, reconcilers, shared,
+};
+
+use crate::NetworkPlugin;
+use crate::egress::{Egress, Moment, ranges_unknown, stalls_live_rollback};
+use crate::machines::INSTALL_CONFIG;
+use crate::policies::{HostPolicy, in_the_way};
+use crate::rbac::{
+    CHECK_FROM_SDN, CHECK_TO_OVN, FEATURE_GATES, HOST_POLICIES, LIST_EGRESS, LIST_OLD_DAEMONS,
+    ONLY_ON_OVN, READ_CONFIG, READ_OPERATOR,
+};
+use crate::settings::{ClusterRange, Features, OvnSettings};
+use facts::NetworkFacts;
+
+pub(crate) use facts::PROBED_MTU;
+
+/// The checks of all three migrations.
+pub const NETWORK_CHECKS: CheckFamily = CheckFamily {
+    row: families::NETWORK,
+    shares: shared::BEFORE_REBOOTS,
+    others: &[
+        DAEMON_SETS,
+        EGRESS,
+        MTU,
+        NODE_IP,
+        PROXY_CHECK,
+        REBOOTS,
+        TOKEN,
+        TUNNELS,
+        table::RECONCILERS.id,
+    ],
+};
+
+const DAEMON_SETS: &str = "daemon-sets";
+const EGRESS: &str = "egress";
+const MTU: &str = "mtu";
+const NODE_IP: &str = "node-ip";
+/// It finds a rollout that the run does not start itself.
+pub const PROXY_CHECK: &str = "proxy-rollout";
+pub(crate) const REBOOTS: &str = "reboots";
+const TOKEN: &str = "token";
+pub(crate) const TUNNELS: &str = "tunnels";
+
+/// Checks for anything that would stop a migration halfway.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CheckMigration {
+    /// The expected current plugin.
+    pub from: NetworkPlugin,
+    /// The plugin to migrate to.
+    pub to: NetworkPlugin,
+    /// The features to migrate.
+    #[serde(default, skip_serializing_if = "Features::is_default")]
+    pub features: Features,
+    /// Settings of the new plugin.
+    #[serde(default, skip_serializing_if = "OvnSettings::is_default")]
+    pub settings: OvnSettings,
+    /// New pod ranges, if they change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cluster_network: Vec<ClusterRange>,
+    /// Whether the migration was already requested, so pools may be rolling.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub adopt: bool,
+    /// Use the operator-driven limited live migration instead of the offline one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub live: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct MigrationReport {
+    /// Problems to fix first, one line each.
+    pub blockers: Vec<String>,
+    #[serde(default, skip_serializing_if = "CheckIds::is_empty")]
+    pub check_ids: CheckIds,
+    /// One line each.
+    pub warnings: Vec<String>,
+    /// The checks that it shares with the updates. Older reports have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<Check>,
+    /// Non-empty pools, sorted by name.
+    pub pools: Vec<PoolState>,
+    /// The UID of the old plugin's namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub old_namespace: Option<String>,
+    /// An offline migration that was requested earlier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leftover: Option<String>,
+    /// Host network policies that conflict with the new plugin's bridge.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub host_policies: Vec<HostPolicy>,
+    /// Egress config for the operator to migrate, if the plugin supports it. Absent in reports from
+    /// older builds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub egress: Option<Egress>,
+    /// Method-specific blockers. Absent for Kuryr, which has one method, and in reports from older
+    /// builds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ways: Option<ModeBlockers>,
+}
+
+impl MigrationReport {
+    pub fn findings(&self) -> PlanFindings {
+        let nodes: u32 = self.pools.iter().map(|pool| pool.nodes).sum();
+        let passed = format!(
+            "the network can be migrated on {nodes} nodes in {} pools",
+            self.pools.len()
+        );
+        let mut findings =
+            NETWORK_CHECKS.findings(&self.blockers, &self.check_ids, &self.warnings, &passed);
+        findings.checks.extend(self.checks.iter().cloned());
+        findings
+    }
+}
+
+/// Blockers that apply to only one migration method.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct ModeBlockers {
+    pub offline: Vec<String>,
+    pub live: Vec<String>,
+}
+
+impl ClusterActivity for CheckMigration {
+    card!("check-network-migration", Observe);
+    const PLANNING: Planning<Self> = Planning::Check(|report: &mut MigrationReport| {
+        let findings = report.findings();
+        report.blockers.clear();
+        report.checks.clear();
+        findings
+    });
+    type Output = MigrationReport;
+
+    fn summary(&self) -> String {
+        format!(
+            "check what blocks the migration from {} to {}",
+            self.from, self.to
+        )
+    }
+
+    fn permissions() -> Vec<Permission> {
+        [
+            CHECK_REQUIRED,
+            LIST_EGRESS,
+            CHECK_OPTIONAL,
+            CHECK_TO_OVN,
+            CHECK_FROM_SDN,
+            ONLY_ON_OVN,
+            &windlass_openshift::preflight::rbac::before_reboots(),
+        ]
+        .concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        lists_all_pods()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationReport, ActivityError> {
+        let facts = Box::pin(NetworkFacts::read(cx.world(), self.from)).await?;
+        // A rollback, or the rest of a migration, may be what brings the cluster back.
+        let is_repair = self.adopt || self.to == NetworkPlugin::OpenShiftSdn;
+        Ok(MigrationReport {
+            checks: shared::before_reboots(&cx, is_repair).await?,
+            ..self.judge(&facts)
+        })
+    }
+}
+
+const CHECK_REQUIRED: &[Permission] = &[
+    on("get", CONFIG, "infrastructures").named("cluster"),
+    READ_CONFIG,
+    READ_OPERATOR,
+    on("get", CONFIG, "clusterversions").named("version"),
+    on("list", MACHINE_CONFIG, "machineconfigpools"),
+    on("list", "", "nodes"),
+    on("list", "nmstate.io", HOST_POLICIES),
+    on("list", "nmstate.io", "nodenetworkstates"),
+    within("kube-system", "get", "", "configmaps").named(INSTALL_CONFIG.1),
+    on("get", "", "namespaces"),
+    // Egress router pods, wherever they are.
+    on("list", "", "pods"),
+];
+
+/// Without one of these, or of the next three lists, the check warns that it skipped the subject.
+const CHECK_OPTIONAL: &[Permission] = &[
+    within(PROBED_MTU.0, "get", "", "configmaps").named(PROBED_MTU.1),
+    FEATURE_GATES,
+    LIST_OLD_DAEMONS,
+    on("list", "", "services"),
+    on("get", CONFIG, "proxies").named("cluster"),
+];
+
+#[derive(Default)]
+struct Objections {
+    blockers: Vec<String>,
+    check_ids: CheckIds,
+    warnings: Vec<String>,
+}
+
+impl Objections {
+    /// Adds blockers that the user may accept as the check `id`.
+    fn block_acceptably(&mut self, id: &str, lines: impl IntoIterator<Item = String>) {
+        for line in lines {
+            self.check_ids.insert(line.clone(), id.to_owned());
+            self.blockers.push(line);
+        }
+    }
+}
+
+/// Both methods are always checked, so a plan can compare them.
+#[derive(Default)]
+struct ByMode {
+    both: Objections,
+    offline: Objections,
+    live: Objections,
+}
+
+impl CheckMigration {
+    fn judge(&self, facts: &NetworkFacts) -> MigrationReport {
+        let mut found = ByMode::default();
+        let accepted = self.live && self.adopt && live::is_accepted(facts, self.to);
+        if accepted {
+            // The operator continues regardless of these findings.
+            found.live.warnings.extend(state::stalled_pools(facts));
+        } else {
+            for subject in [
+                state::check,
+                live::check,
+                packets::check,
+                subnets::check,
+                hosts::check,
+                workloads::check,
+                Self::egress,
+                Self::reconcilers,
+            ] {
+                subject(self, facts, &mut found);
+            }
+            found.both.warnings.extend(facts.unchecked.warning());
+        }
+        let ways = ModeBlockers {
+            offline: found.offline.blockers.clone(),
+            live: found.live.blockers.clone(),
+        };
+        let chosen = if self.live { found.live } else { found.offline };
+        let mut pools: Vec<PoolState> = facts
+            .pools
+            .iter()
+            .map(PoolState::of)
+            .filter(|pool| pool.nodes > 0)
+            .collect();
+        pools.sort_by(|a, b| a.name.cmp(&b.name));
+        let needs_bridge = self.to == NetworkPlugin::OvnKubernetes && !accepted;
+        MigrationReport {
+            blockers: [found.both.blockers, chosen.blockers].concat(),
+            check_ids: found
+                .both
+                .check_ids
+                .into_iter()
+                .chain(chosen.check_ids)
+                .collect(),
+            warnings: [found.both.warnings, chosen.warnings].concat(),
+            checks: Vec::new(),
+            pools,
+            old_namespace: facts
+                .namespace
+                .as_ref()
+                .map(|namespace| namespace.uid_text().to_owned()),
+            leftover: facts.offline_migration().map(str::to_owned),
+            host_policies: if needs_bridge {
+                in_the_way(&facts.policies, &facts.states)
+            } else {
+                Vec::new()
+            },
+            egress: self.carried(facts),
+            ways: (self.from != NetworkPlugin::Kuryr).then_some(ways),
+        }
+    }
+
+    fn egress(&self, facts: &NetworkFacts, found: &mut ByMode) {
+        let features = self.features(facts);
+        let moment = match (self.adopt, self.live) {
+            (false, _) => Moment::BeforeRequest,
+            (true, false) => Moment::AfterRequest,
+            (true, true) => Moment::Live,
+        };
+        for object in &facts.unconvertible {
+            found
+                .both
+                .blockers
+                .extend(object.describe(features, moment));
+        }
+        found
+            .both
+            .block_acceptably(EGRESS, facts.egress.blockers(features));
+        found
+            .offline
+            .warnings
+            .extend(facts.egress.early_removal(features));
+        found.both.warnings.extend(facts.egress.warnings(features));
+        if self.to == NetworkPlugin::OpenShiftSdn
+            && self
+                .carried(facts)
+                .is_some_and(|egress| !egress.ips.is_empty())
+        {
+            found
+                .offline
+                .warnings
+                .extend(ranges_unknown(&facts.nodes, facts.is_at_least(16)));
+        }
+        found.live.blockers.extend(
+            stalls_live_rollback(&facts.nodes).filter(|_| self.to == NetworkPlugin::OpenShiftSdn),
+        );
+    }
+
+    /// GitOps tools that own a field which the migration changes.
+    fn reconcilers(&self, facts: &NetworkFacts, found: &mut ByMode) {
+        let advised = |line: String| format!("{line}; {}", reconcilers::REMEDY);
+        let plugin = [
+            reconcilers::owned(&facts.network, "network.config", "networkType"),
+            reconcilers::owned(&facts.operator, "network.operator", "migration"),
+        ];
+        let checks = facts
+            .node_health_checks
+            .iter()
+            .map(reconcilers::owned_pause_requests);
+        let both = plugin.into_iter().chain(checks).flatten();
+        found
+            .both
+            .block_acceptably(table::RECONCILERS.id, both.map(advised));
+        if self.to == NetworkPlugin::OpenShiftSdn {
+            let pools = facts.pools.iter().filter_map(reconcilers::owned_pool_pause);
+            found
+                .offline
+                .block_acceptably(table::RECONCILERS.id, pools.map(advised));
+        }
+    }
+
+    /// The egress config that the new plugin must end up with.
+    fn carried(&self, facts: &NetworkFacts) -> Option<Egress> {
+        let moved = facts.moved_egress.egress().unwrap_or_default();
+        Some(
+            facts
+                .egress
+                .egress()?
+                .with_moved(moved)
+                .carried(self.features(facts)),
+        )
+    }
+
+    /// An adopted migration's features are read from the cluster.
+    fn features(&self, facts: &NetworkFacts) -> Features {
+        if self.adopt {
+            Features::requested(&facts.operator)
+        } else {
+            self.features
+        }
+    }
+}
+
+/// The command that merges `fields` into the settings of OVN-Kubernetes.
+fn patch_command(fields: &serde_json::Value) -> String {
+    let patch = serde_json::json!({"spec": {"defaultNetwork": {"ovnKubernetesConfig": fields}}});
+    format!("`oc patch network.operator cluster --type=merge -p '{patch}'`")
+}
+
+#[cfg(test)]
+mod tests;

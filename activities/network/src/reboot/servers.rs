@@ -1,0 +1,220 @@
+//! Checks that the hosts' cloud servers can be rebooted, and records their state beforehand.
+
+use futures::{FutureExt as _, StreamExt as _};
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::Node;
+use windlass_cluster::{Cluster, NodeName, Query, ServerId};
+use windlass_common::card::{
+    ActivityOptions, ClusterActivity, Planning, card, minutes, slow, through_outage,
+};
+use windlass_common::rbac::{Permission, on};
+use windlass_engine::{ActivityContext, ActivityError, FailureKind};
+
+use super::login::by_cause;
+use super::server_status::ServerObservation;
+use super::{Boot, Boots, Logins};
+
+/// Maximum concurrent reads: cloud services handle a few dozen requests per second.
+const CONCURRENCY: usize = 8;
+
+/// A host and its server before the reboot request.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct HostServer {
+    pub node: NodeName,
+    /// The boot ID before the reboot.
+    pub boot_id: String,
+    pub id: ServerId,
+    /// Reboot requests already known to the cloud; any other is newer.
+    pub reboots: Vec<String>,
+}
+
+/// Checks that each host is a running server that we can read.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CheckServers {
+    /// The cloud's name in `clouds.yaml`.
+    pub cloud: String,
+}
+
+impl ClusterActivity for CheckServers {
+    card!("check-servers", Observe);
+    const PLANNING: Planning<Self> = Planning::Check(Logins::take_findings);
+    type Output = Logins;
+
+    fn summary(&self) -> String {
+        format!(
+            "check that every host is a running server in cloud {}",
+            self.cloud
+        )
+    }
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("list", "", "nodes")]
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        slow(minutes(30))
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Logins, ActivityError> {
+        let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
+        let mut boots: Vec<Boot> = nodes.iter().map(Boot::of).collect();
+        boots.sort_by(|a, b| a.node.cmp(&b.node));
+        let found = read_all(cx.world(), &self.cloud, boots.iter()).await;
+        let blockers = troubles(boots.iter(), &found)
+            .into_iter()
+            .map(|trouble| format!("{trouble}; fix that, or choose another --reboot-by"));
+        Ok(Logins {
+            hosts: u32::try_from(boots.len()).unwrap_or(u32::MAX),
+            blockers: blockers.collect(),
+        })
+    }
+}
+
+/// Records each host's and server's state just before the reboots.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ReadServers {
+    /// The cloud's name in `clouds.yaml`.
+    pub cloud: String,
+    /// The nodes and their boot IDs before the reboot.
+    pub boots: Boots,
+}
+
+/// The hosts with their servers.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct HostServers {
+    /// Sorted by name.
+    pub control_plane: Vec<HostServer>,
+    /// All other nodes, sorted by name.
+    pub workers: Vec<HostServer>,
+}
+
+impl ReadServers {
+    /// Derives the servers from the nodes, so a plan need not query the cloud again.
+    pub fn foreseen(&self) -> HostServers {
+        let named = |boots: &[Boot]| {
+            let each = boots
+                .iter()
+                .filter_map(|boot| Some(HostServer::new(boot, boot.server.clone()?, Vec::new())));
+            each.collect()
+        };
+        HostServers {
+            control_plane: named(&self.boots.control_plane),
+            workers: named(&self.boots.workers),
+        }
+    }
+}
+
+impl ClusterActivity for ReadServers {
+    card!("read-servers", Observe);
+    const PLANNING: Planning<Self> = Planning::Predict(|read, _| Some(read.foreseen()));
+    type Output = HostServers;
+
+    fn summary(&self) -> String {
+        format!(
+            "read the earlier reboots of every host in cloud {}",
+            self.cloud
+        )
+    }
+
+    fn permissions() -> Vec<Permission> {
+        Vec::new()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        through_outage(minutes(15))
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<HostServers, ActivityError> {
+        let found = read_all(cx.world(), &self.cloud, self.boots.all()).await;
+        let troubles = troubles(self.boots.all(), &found);
+        if !troubles.is_empty() {
+            let message = format!("{}; fix that, then retry", troubles.join("; "));
+            let passes = found
+                .iter()
+                .filter_map(|found| found.as_ref().err())
+                .any(|error| error.kind == FailureKind::Transient);
+            let error = if passes {
+                ActivityError::transient
+            } else {
+                ActivityError::permanent
+            };
+            return Err(error("servers", message));
+        }
+        let mut workers: Vec<HostServer> = found.into_iter().flatten().collect();
+        let control_plane = workers.split_off(self.boots.workers.len());
+        Ok(HostServers {
+            control_plane,
+            workers,
+        })
+    }
+}
+
+impl HostServer {
+    fn new(boot: &Boot, id: ServerId, reboots: Vec<String>) -> Self {
+        Self {
+            node: boot.node.clone(),
+            boot_id: boot.boot_id.clone(),
+            id,
+            reboots,
+        }
+    }
+
+    /// Reads one server. The same failure gives the same text on every host.
+    async fn read(cluster: &Cluster, cloud: &str, boot: &Boot) -> Result<Self, ActivityError> {
+        let off = |cause: String| ActivityError::permanent("no-server", cause);
+        let id = boot
+            .server
+            .clone()
+            .ok_or_else(|| off("its spec.providerID is not an OpenStack server".to_owned()))?;
+        let seen = ServerObservation::of(cluster, cloud, &id)
+            .await
+            .map_err(|error| {
+                let message = error.message.replace(&format!("/{id}"), "");
+                ActivityError {
+                    message: message
+                        .trim_end_matches("; fix that, then retry")
+                        .to_owned(),
+                    ..error
+                }
+            })?;
+        let seen = seen.ok_or_else(|| off(format!("cloud {cloud} does not have its server")))?;
+        if !seen.runs() {
+            return Err(off(format!("its server is {}", seen.server.status)));
+        }
+        // A reboot already in progress suffices; no new request is needed.
+        let under_way = usize::from(seen.is_rebooting());
+        let before = seen
+            .reboots
+            .into_iter()
+            .skip(under_way)
+            .map(|reboot| reboot.request_id);
+        Ok(Self::new(boot, id, before.collect()))
+    }
+}
+
+async fn read_all(
+    cluster: &Cluster,
+    cloud: &str,
+    boots: impl Iterator<Item = &Boot>,
+) -> Vec<Result<HostServer, ActivityError>> {
+    let reads: Vec<_> = boots
+        .map(|boot| HostServer::read(cluster, cloud, boot).boxed())
+        .collect();
+    futures::stream::iter(reads)
+        .buffered(CONCURRENCY)
+        .collect()
+        .await
+}
+
+/// Hosts that cannot be rebooted, one line per cause.
+fn troubles<'a>(
+    boots: impl Iterator<Item = &'a Boot>,
+    found: &[Result<HostServer, ActivityError>],
+) -> Vec<String> {
+    let causes = found
+        .iter()
+        .map(|found| found.as_ref().err().map(|error| error.message.clone()));
+    let each = by_cause(boots.zip(causes)).into_iter();
+    each.map(|(names, cause)| format!("{names} can't be rebooted by OpenStack: {cause}"))
+        .collect()
+}

@@ -1,0 +1,227 @@
+//! Removes the old plugin's settings and namespace (by UID) once the cluster is healthy.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use windlass_cluster::views::{
+    Condition, Conditions as _, Namespace, NetworkOperator, Status, View as _,
+};
+use windlass_cluster::{Cluster, Patch};
+use windlass_common::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
+use windlass_common::poll;
+use windlass_common::rbac::{Permission, on};
+use windlass_common::text::requests::{ASSUMED, patch_line};
+use windlass_engine::{ActivityContext, ActivityError};
+
+use crate::rbac::{PATCH_OPERATOR, READ_OPERATOR};
+use crate::{CLUSTER, NetworkPlugin};
+
+const PAUSE: Duration = Duration::from_secs(3);
+
+/// Removes a plugin's settings from the network operator's config.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ClearPluginSettings {
+    /// The plugin, which must not be the managed one.
+    pub plugin: NetworkPlugin,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SettingsCleared {
+    pub already: bool,
+}
+
+impl ClearPluginSettings {
+    fn patch(&self) -> Patch {
+        Patch::Merge(json!({"spec": {"defaultNetwork": {self.plugin.settings_field(): null}}}))
+    }
+}
+
+impl ClusterActivity for ClearPluginSettings {
+    card!("clear-network-settings", Declare);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = SettingsCleared;
+
+    fn summary(&self) -> String {
+        format!(
+            "remove the settings of {} from the network operator's configuration",
+            self.plugin
+        )
+    }
+
+    fn requests(&self) -> Vec<String> {
+        vec![patch_line::<NetworkOperator>(None, CLUSTER, &self.patch())]
+    }
+
+    fn assumed(&self) -> Option<SettingsCleared> {
+        Some(SettingsCleared { already: false })
+    }
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_OPERATOR, PATCH_OPERATOR]
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<SettingsCleared, ActivityError> {
+        let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
+        let network = &operator.spec.default_network;
+        if network.kind == self.plugin.name() {
+            let message = format!(
+                "{} is the active network, so its settings were kept; plan again",
+                self.plugin
+            );
+            return Err(ActivityError::permanent("in-use", message));
+        }
+        let there = match self.plugin {
+            NetworkPlugin::OvnKubernetes => network.ovn.is_some(),
+            NetworkPlugin::OpenShiftSdn => network.sdn.is_some(),
+            NetworkPlugin::Kuryr => network.kuryr.is_some(),
+        };
+        if there {
+            cx.world()
+                .patch::<NetworkOperator>(None, CLUSTER, &self.patch())
+                .await?;
+        }
+        Ok(SettingsCleared { already: !there })
+    }
+}
+
+/// Deletes the old plugin's namespace by UID.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DeleteNamespace {
+    pub name: String,
+    /// The UID from before the migration; a recreated namespace is left alone.
+    pub uid: String,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NamespaceDeleted {
+    /// Deletion was requested.
+    Deleted,
+    Gone,
+    /// A different namespace now has this name and was left alone.
+    Another,
+}
+
+impl ClusterActivity for DeleteNamespace {
+    card!("delete-namespace", Guarded);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = NamespaceDeleted;
+
+    fn summary(&self) -> String {
+        format!("delete namespace {} and everything in it", self.name)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        vec![format!("DELETE /api/v1/namespaces/{}", self.name)]
+    }
+
+    fn assumed(&self) -> Option<NamespaceDeleted> {
+        Some(NamespaceDeleted::Deleted)
+    }
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("get", "", "namespaces"), on("delete", "", "namespaces")]
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<NamespaceDeleted, ActivityError> {
+        let Some(found) = cx.world().get::<Namespace>(None, &self.name).await? else {
+            return Ok(NamespaceDeleted::Gone);
+        };
+        if found.uid_text() != self.uid {
+            return Ok(NamespaceDeleted::Another);
+        }
+        if found.metadata.deletion_timestamp.is_none() {
+            cx.world()
+                .delete::<Namespace>(None, &self.name, &self.uid)
+                .await?;
+        }
+        Ok(NamespaceDeleted::Deleted)
+    }
+}
+
+/// Waits until a namespace is gone, and reports what blocks it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitNamespaceGone {
+    pub name: String,
+    /// The UID of the deleted namespace.
+    pub uid: String,
+}
+
+/// The namespace controller's explanation of what blocks deletion.
+fn what_holds(found: &Namespace) -> String {
+    let finalizers = found
+        .metadata
+        .finalizers
+        .iter()
+        .flatten()
+        .map(|one| format!("held by {one}"));
+    let remaining = |condition: &&Condition| {
+        condition.kind.starts_with("Namespace") && condition.status == Status::True
+    };
+    let detail = found
+        .conditions()
+        .iter()
+        .filter(remaining)
+        .map(|condition| condition.message.clone());
+    let all: Vec<String> = finalizers.chain(detail).collect();
+    if all.is_empty() {
+        String::new()
+    } else {
+        format!(": {}", all.join("; "))
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct NamespaceGone {
+    pub evidence: String,
+}
+
+impl ClusterActivity for AwaitNamespaceGone {
+    card!("await-namespace-gone", Observe);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = NamespaceGone;
+
+    fn summary(&self) -> String {
+        format!("wait until namespace {} is gone", self.name)
+    }
+
+    fn assumed(&self) -> Option<NamespaceGone> {
+        Some(NamespaceGone {
+            evidence: ASSUMED.to_owned(),
+        })
+    }
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("get", "", "namespaces")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::RECONCILE
+    }
+
+    /// A plugin's namespace has a few hundred objects.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(30))
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<NamespaceGone, ActivityError> {
+        poll::until_clear(&cx, PAUSE, || async {
+            let found: Option<Namespace> = cx.world().get(None, &self.name).await?;
+            let Some(found) = found.filter(|found| found.uid_text() == self.uid) else {
+                return Ok(None);
+            };
+            Ok(Some(format!(
+                "namespace {} is being deleted{}",
+                self.name,
+                what_holds(&found)
+            )))
+        })
+        .await?;
+        Ok(NamespaceGone {
+            evidence: format!("namespace {} does not exist", self.name),
+        })
+    }
+}

@@ -1,0 +1,15 @@
+//! The alerts of a cluster, and silences.
+
+mod find;
+pub mod reading;
+mod route;
+mod settings;
+mod silence;
+
+pub use find::check;
+pub use find::{
+    AlertsSeen, Baseline, FindAlerts, FindBlockingAlerts, FindNewAlerts, NOT_CHECKED, Objection,
+};
+pub use route::service_account_of;
+pub use settings::{AlertMode, AlertNote, AlertSettings, WATCHDOG};
+pub use silence::{SilenceAlerts, SilenceGoal};

@@ -1,0 +1,212 @@
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{Node, Pod, View as _};
+use windlass_cluster::{CallError, CallFailure, Cluster, NodeName, Query};
+use windlass_common::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
+use windlass_common::drain::explain_blocked_drain;
+use windlass_common::rbac::{Permission, on};
+use windlass_common::text::requests::ASSUMED;
+use windlass_engine::{ActivityContext, ActivityError};
+
+/// PDBs recover as replacement pods start, which takes a few seconds.
+const BETWEEN_ROUNDS: Duration = Duration::from_secs(15);
+
+/// Evicts a cordoned node's pods as far as their PDBs allow; never forces.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DrainNode {
+    pub node: NodeName,
+    /// Pods remaining after this long are left in place.
+    pub limit_minutes: u32,
+    /// Also evicts pods without a controller, as before a reboot. The guards of the control plane
+    /// are such pods, and their PDBs keep its quorum.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub evicts_bare: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct NodeDrained {
+    pub node: NodeName,
+    /// Pods that this attempt evicted.
+    pub evicted: usize,
+    /// Remaining pods and why they remain; empty if fully drained.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left: Vec<String>,
+    /// Whether the time ran out on pods that it was to evict.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_blocked: bool,
+}
+
+impl ClusterActivity for DrainNode {
+    card!("drain-node", Guarded);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = NodeDrained;
+
+    fn summary(&self) -> String {
+        format!("drain node {} as far as its PDBs allow", self.node)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        vec![format!(
+            "POST /api/v1/namespaces/…/pods/…/eviction for each pod of node {}, with the pod's uid",
+            self.node
+        )]
+    }
+
+    fn assumed(&self) -> Option<NodeDrained> {
+        Some(NodeDrained {
+            node: self.node.clone(),
+            evicted: 0,
+            left: vec![format!("node {}: {ASSUMED}", self.node)],
+            is_blocked: false,
+        })
+    }
+
+    fn permissions() -> Vec<Permission> {
+        vec![
+            on("get", "", "nodes"),
+            on("list", "", "pods"),
+            on("list", "policy", "poddisruptionbudgets"),
+            on("create", "", "pods/eviction"),
+        ]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::minutes(3, 10)
+    }
+
+    /// It has its own timeout.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(60))
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<NodeDrained, ActivityError> {
+        let until = cx
+            .now()
+            .plus(Duration::from_secs(60 * u64::from(self.limit_minutes)));
+        let mut gone = BTreeSet::new();
+        loop {
+            let node: Node = cx.world().must_get(None, self.node.as_str()).await?;
+            if !node.spec.unschedulable {
+                let message = format!(
+                    "node {} is not cordoned, so its pods would come back; cordon it, then retry",
+                    self.node
+                );
+                // The run keeps its cordon, so the next attempt finds it restored.
+                return Err(ActivityError::transient("not-cordoned", message));
+            }
+            let fields = Some(format!("spec.nodeName={}", self.node));
+            let pods: Vec<Pod> = cx
+                .world()
+                .list(&Query {
+                    fields,
+                    ..Query::default()
+                })
+                .await?;
+            let on_it = sort(&pods, self.evicts_bare);
+            if on_it.movable.is_empty() {
+                return Ok(NodeDrained {
+                    node: self.node,
+                    evicted: gone.len(),
+                    left: on_it.bare,
+                    is_blocked: false,
+                });
+            }
+            if cx.now() >= until {
+                let blocked = explain_blocked_drain(cx.world(), &self.node).await?;
+                let left = on_it
+                    .bare
+                    .into_iter()
+                    .chain([blocked.to_string()])
+                    .collect();
+                return Ok(NodeDrained {
+                    node: self.node,
+                    evicted: gone.len(),
+                    left,
+                    is_blocked: true,
+                });
+            }
+            for pod in on_it
+                .movable
+                .iter()
+                .filter(|pod| pod.metadata.deletion_timestamp.is_none())
+            {
+                if evict(cx.world(), pod).await? {
+                    gone.insert(pod.uid_text().to_owned());
+                }
+            }
+            cx.progress(format!(
+                "node {}: {} pods evicted, {} still on it",
+                self.node,
+                gone.len(),
+                on_it.movable.len()
+            ));
+            cx.sleep(BETWEEN_ROUNDS).await;
+        }
+    }
+}
+
+/// A node's pods that are subject to the drain.
+struct PodsOnNode<'a> {
+    movable: Vec<&'a Pod>,
+    /// Descriptions of pods that no controller would recreate.
+    bare: Vec<String>,
+}
+
+fn sort(pods: &[Pod], evicts_bare: bool) -> PodsOnNode<'_> {
+    let has_owner = |pod: &&Pod| {
+        pod.metadata
+            .owner_references
+            .as_ref()
+            .is_some_and(|owners| !owners.is_empty())
+    };
+    let (movable, bare): (Vec<&Pod>, Vec<&Pod>) = pods
+        .iter()
+        .filter(|pod| pod.must_be_evicted())
+        .partition(|pod| evicts_bare || has_owner(pod));
+    let describe = |pod: &Pod| {
+        format!(
+            "pod {}/{} was not evicted: no controller would recreate it",
+            pod.namespace_name(),
+            pod.name()
+        )
+    };
+    PodsOnNode {
+        movable,
+        bare: bare.into_iter().map(describe).collect(),
+    }
+}
+
+/// Returns whether this pod was evicted. A PDB that forbids it now may allow it later.
+pub async fn evict(cluster: &Cluster, pod: &Pod) -> Result<bool, ActivityError> {
+    match cluster
+        .evict(pod.namespace_name(), pod.name(), pod.uid_text())
+        .await
+    {
+        Ok(()) => Ok(true),
+        // Gone, or replaced by a pod with the same name.
+        Err(error) if error.is_not_found() || error.is_precondition() => Ok(false),
+        Err(error) if is_held(&error) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Whether a PDB blocked the eviction. With two PDBs on one pod, the server returns an internal
+/// error.
+fn is_held(error: &CallError) -> bool {
+    match &error.failure {
+        CallFailure::Answered { status, .. } => {
+            status.code == 429
+                || (status.code == 500 && status.message.contains("PodDisruptionBudget"))
+        }
+        CallFailure::NotSent(_)
+        | CallFailure::Lost(_)
+        | CallFailure::TimedOut(_)
+        | CallFailure::NoCredentials(_)
+        | CallFailure::Fenced(_)
+        | CallFailure::Unreadable(_) => false,
+    }
+}

@@ -1,0 +1,73 @@
+//! Whether the guard holds a pool, and the annotations that show it.
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+use windlass_cluster::views::{MachineConfigPool, View as _};
+use windlass_cluster::{Cluster, Patch, PoolName};
+use windlass_engine::ActivityError;
+
+use super::grants::Grants;
+
+/// The annotation of a held pool. The cluster shows no refusal, so this tells a stranger.
+pub const HELD: &str = "windlass.dev/held";
+
+/// The annotation of a pool that is held, or was. It stays as long as the policies do, so that a later
+/// run finds the guard of a lost one.
+pub const GUARDED: &str = "windlass.dev/guarded";
+
+/// What a pool's annotations say of the guard.
+#[derive(Clone, Copy)]
+pub(super) enum Marks<'a> {
+    Held(&'a str),
+    Released,
+    None,
+}
+
+impl<'a> Marks<'a> {
+    fn annotations(self) -> [(&'static str, Option<&'a str>); 2] {
+        match self {
+            Self::Held(text) => [(HELD, Some(text)), (GUARDED, Some("true"))],
+            Self::Released => [(HELD, None), (GUARDED, Some("true"))],
+            Self::None => [(HELD, None), (GUARDED, None)],
+        }
+    }
+
+    pub(super) fn patch(self) -> Patch {
+        let annotations = BTreeMap::from(self.annotations());
+        Patch::Merge(json!({"metadata": {"annotations": annotations}}))
+    }
+
+    /// A pool that was deleted needs none.
+    pub(super) async fn put_on(
+        self,
+        cluster: &Cluster,
+        pool: &MachineConfigPool,
+    ) -> Result<(), ActivityError> {
+        let wanted = self.annotations();
+        if (wanted.iter()).all(|(key, value)| pool.annotation(key) == *value) {
+            return Ok(());
+        }
+        let patch = self.patch();
+        let patched = cluster.patch::<MachineConfigPool>(None, pool.name(), &patch);
+        match patched.await {
+            Err(error) if !error.is_not_found() => Err(error.into()),
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+}
+
+/// Whether the guard exists, and has not released this pool.
+pub async fn holds(cluster: &Cluster, pool: &PoolName) -> Result<bool, ActivityError> {
+    let grants = Grants::read(cluster).await?;
+    Ok(grants.is_some_and(|it| !it.released.contains(pool)))
+}
+
+/// From now on the pool rolls whenever it is not paused.
+pub async fn release(cluster: &Cluster, pool: &MachineConfigPool) -> Result<(), ActivityError> {
+    Marks::Released.put_on(cluster, pool).await?;
+    Grants::change(cluster, |grants| {
+        grants.released.insert(PoolName::new(pool.name()));
+    })
+    .await
+}

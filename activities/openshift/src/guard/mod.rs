@@ -1,0 +1,250 @@
+//! The guard: the API server refuses to let the machine-config controller start a worker's update,
+//! unless a round has issued a ticket or the pool is released. It holds without a worker.
+//!
+//! Only a run that has the guard lets other activities touch it, so their rights to do so are those
+//! of [`GuardPools`].
+
+pub(crate) mod grants;
+pub(crate) mod marks;
+mod names;
+pub mod policy;
+mod presence;
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{AdmissionPolicy, AdmissionPolicyBinding, MachineConfigPool, View};
+use windlass_cluster::{Cluster, PoolName, Query};
+use windlass_common::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use windlass_common::rbac::{LIST_POOLS, PATCH_POOL, Permission, on};
+use windlass_common::text::requests::patch_line;
+use windlass_engine::{ActivityContext, ActivityError};
+
+use crate::enforce_pause::{
+    BINDINGS, GROUP, HELD_BY, POLICIES, create_named, delete_named, delete_pause_policy,
+};
+use crate::pool::{PoolState, set_paused};
+use crate::return_pool::{PoolReturned, ReturnPool, outcome_of_unpause};
+pub use grants::Grants;
+pub use grants::{issue_ticket, release_line, ticket_lines, tickets_hold_for, withdraw_tickets};
+use marks::Marks;
+pub use marks::{GUARDED, HELD, holds};
+use policy::{TICKETS, VERSION, binding, lift_command, tickets_policy, version_policy};
+pub use presence::{FindGuardObstacle, WatchGuard};
+
+fn held_text(run: &str) -> String {
+    format!(
+        "The nodes of this pool start an update only in a round of windlass run {run}, even if the \
+         pool is unpaused. To lift that, pause the pools that must not reboot, then run: {}",
+        lift_command(TICKETS)
+    )
+}
+
+/// The pools that the guard holds.
+async fn held_pools(cluster: &Cluster) -> Result<Vec<MachineConfigPool>, ActivityError> {
+    let Some(grants) = Grants::read(cluster).await? else {
+        return Ok(Vec::new());
+    };
+    let mut pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
+    pools.retain(|pool| !grants.released.contains(&PoolName::new(pool.name())));
+    pools.sort_by(|a, b| a.name().cmp(b.name()));
+    Ok(pools)
+}
+
+/// Those that exist stay as they are.
+async fn create_policies(
+    cluster: &Cluster,
+    released: BTreeSet<PoolName>,
+) -> Result<(), ActivityError> {
+    let grants = Grants {
+        released,
+        ..Grants::default()
+    };
+    for (name, policy) in [
+        (TICKETS, tickets_policy(&grants)),
+        (VERSION, version_policy()),
+    ] {
+        create_named::<AdmissionPolicy>(cluster, name, policy).await?;
+        create_named::<AdmissionPolicyBinding>(cluster, name, binding(name)).await?;
+    }
+    Ok(())
+}
+
+fn rights(verbs: &[&'static str]) -> Vec<Permission> {
+    let mut all = Vec::new();
+    for verb in verbs {
+        for resource in [POLICIES, BINDINGS] {
+            all.extend([TICKETS, VERSION].map(|name| on(verb, GROUP, resource).named(name)));
+        }
+    }
+    all
+}
+
+/// Puts these pools under the guard. A new guard releases the other pools that exist, and so holds
+/// each that is created later.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct GuardPools {
+    pub pools: Vec<PoolName>,
+    /// Only adds to the run's guard. What a person has lifted of that stays lifted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_adds: bool,
+}
+
+impl ClusterActivity for GuardPools {
+    card!("guard-pools", Declare);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = ();
+
+    fn summary(&self) -> String {
+        let pools: Vec<&str> = self.pools.iter().map(PoolName::as_str).collect();
+        if pools.is_empty() {
+            return format!("take over admission policy {TICKETS}, or create it");
+        }
+        format!(
+            "let the cluster refuse updates of the nodes of {}, until this run starts them",
+            pools.join(", ")
+        )
+    }
+
+    fn requests(&self) -> Vec<String> {
+        let policies = [tickets_policy(&Grants::default()), version_policy()]
+            .map(|it| format!("POST {} {it}", AdmissionPolicy::RESOURCE.path(None)));
+        let bindings = [binding(TICKETS), binding(VERSION)]
+            .map(|it| format!("POST {} {it}", AdmissionPolicyBinding::RESOURCE.path(None)));
+        let held = Marks::Held(&held_text("RUN")).patch();
+        let pools = self.pools.iter();
+        let annotated = pools.map(|it| patch_line::<MachineConfigPool>(None, it.as_str(), &held));
+        let created = policies.into_iter().chain(bindings);
+        let created = created.filter(|_| !self.only_adds);
+        created.chain(annotated).collect()
+    }
+
+    fn assumed(&self) -> Option<()> {
+        Some(())
+    }
+
+    fn permissions() -> Vec<Permission> {
+        let others = vec![
+            on("create", GROUP, POLICIES),
+            on("create", GROUP, BINDINGS),
+            on("patch", GROUP, POLICIES).named(TICKETS),
+            LIST_POOLS,
+            PATCH_POOL,
+        ];
+        [rights(&["get"]), others].concat()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
+        let cluster = cx.world();
+        if self.only_adds && Grants::read(cluster).await?.is_none() {
+            return Ok(());
+        }
+        let all: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
+        let is_named = |name: &str| self.pools.iter().any(|it| it.as_str() == name);
+        // The annotations come first: by them a later run finds the guard of a lost one.
+        let text = held_text(&format!("{:#}", cx.attempt().run));
+        for pool in all.iter().filter(|pool| is_named(pool.name())) {
+            Marks::Held(&text).put_on(cluster, pool).await?;
+        }
+        if !self.only_adds {
+            let others = all.iter().map(View::name).filter(|name| !is_named(name));
+            create_policies(cluster, others.map(PoolName::new).collect()).await?;
+        }
+        Grants::change(cluster, |grants| {
+            grants.released.retain(|pool| !is_named(pool.as_str()));
+        })
+        .await?;
+        // What a lost run of an earlier release has left would refuse this run's own unpause.
+        if all.iter().any(|pool| pool.annotation(HELD_BY).is_some()) {
+            delete_pause_policy(cluster).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Pauses each held pool that would roll without the guard. Returns those.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CloseHeldPools {}
+
+impl ClusterActivity for CloseHeldPools {
+    card!("close-held-pools", Declare);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = Vec<PoolState>;
+
+    fn summary(&self) -> String {
+        format!("pause any pool that only admission policy {TICKETS} holds back")
+    }
+
+    fn assumed(&self) -> Option<Vec<PoolState>> {
+        Some(Vec::new())
+    }
+
+    fn permissions() -> Vec<Permission> {
+        [
+            vec![on("get", GROUP, POLICIES).named(TICKETS)],
+            ReturnPool::permissions(),
+        ]
+        .concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::ZERO
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<PoolState>, ActivityError> {
+        let cluster = cx.world();
+        let mut closed = Vec::new();
+        for pool in held_pools(cluster).await? {
+            let state = PoolState::of(&pool);
+            if state.paused || state.required {
+                continue;
+            }
+            if let PoolReturned::Owed { .. } = outcome_of_unpause(cluster, &pool).await? {
+                set_paused(cluster, &state.name, true).await?;
+                closed.push(state);
+            }
+        }
+        Ok(closed)
+    }
+}
+
+/// Deletes both policies, and the annotations. No pool is unpaused.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct LiftGuard {}
+
+impl ClusterActivity for LiftGuard {
+    card!("lift-guard", Declare);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = ();
+
+    fn summary(&self) -> String {
+        format!("delete admission policies {TICKETS} and {VERSION}")
+    }
+
+    fn requests(&self) -> Vec<String> {
+        let kinds = [AdmissionPolicyBinding::RESOURCE, AdmissionPolicy::RESOURCE];
+        let of_policy = |name| kinds.map(|kind| format!("DELETE {}/{name}", kind.path(None)));
+        [VERSION, TICKETS].map(of_policy).concat()
+    }
+
+    fn assumed(&self) -> Option<()> {
+        Some(())
+    }
+
+    fn permissions() -> Vec<Permission> {
+        [rights(&["get", "delete"]), vec![LIST_POOLS, PATCH_POOL]].concat()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
+        let cluster = cx.world();
+        for name in [VERSION, TICKETS] {
+            delete_named::<AdmissionPolicyBinding>(cluster, name).await?;
+            delete_named::<AdmissionPolicy>(cluster, name).await?;
+        }
+        let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
+        for pool in &pools {
+            Marks::None.put_on(cluster, pool).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,208 @@
+//! Image mode: nodes that run an operating system image built on the cluster.
+//!
+//! Such an image belongs to a pool by the pool's name. A node reboots into another image although
+//! its rendered configuration stays the same: when its pool gets a new image, and when it moves to
+//! a pool with another image or none. Source: the machine-config operator's `getConfigAndBuild` and
+//! `CheckNodeCandidacyForUpdate`.
+
+use windlass_cluster::views::{MachineConfigPool, MachineOsConfig, Node, View as _};
+use windlass_cluster::{CallError, Cluster, Query};
+
+/// The images that are built on a cluster, by pool.
+#[derive(Debug, Default)]
+pub struct ImageMode {
+    configs: Vec<MachineOsConfig>,
+}
+
+impl ImageMode {
+    /// Most clusters have no images. Without permission to list them, node annotations are used
+    /// instead.
+    pub async fn read(cluster: &Cluster) -> Result<Self, CallError> {
+        match cluster.list_if_served(&Query::default()).await {
+            Err(error) if error.is_forbidden() => Ok(Self::default()),
+            outcome => Ok(Self { configs: outcome? }),
+        }
+    }
+
+    fn of_pool(&self, pool: &str) -> Option<&MachineOsConfig> {
+        self.configs
+            .iter()
+            .find(|config| config.spec.machine_config_pool.name == pool)
+    }
+
+    /// Why nodes that move from one pool to another would reboot, if they would.
+    pub fn reboots_on_move<'a>(
+        &self,
+        pools: [&str; 2],
+        mut nodes: impl Iterator<Item = &'a Node>,
+    ) -> Option<String> {
+        const WHY: &str = "a node that changes pools is drained and reboots into another image";
+        let built = pools
+            .into_iter()
+            .find_map(|pool| Some((pool, self.of_pool(pool)?)));
+        let built = built.map(|(pool, config)| {
+            format!(
+                "MachineOSConfig {} builds an image for pool {pool}: {WHY}",
+                config.name()
+            )
+        });
+        built.or_else(|| {
+            let node = nodes.find(|node| node.desired_image().is_some())?;
+            Some(format!(
+                "node {} runs an image that was built for its pool: {WHY}",
+                node.name()
+            ))
+        })
+    }
+
+    /// The image that unpausing would reboot a pool's nodes into, despite an unchanged config.
+    pub fn pending<'a>(
+        &self,
+        pool: &MachineConfigPool,
+        mut nodes: impl Iterator<Item = &'a Node>,
+    ) -> Option<String> {
+        let Some(config) = self.of_pool(pool.name()) else {
+            let node = nodes.find(|node| node.desired_image().is_some())?;
+            return Some(format!(
+                "the release's own image; node {} still has one that was built for the pool",
+                node.name()
+            ));
+        };
+        let newest = &config.status.current_image_pull_spec;
+        let mut nodes = nodes.peekable();
+        if nodes.peek().is_some() && config.is_building() {
+            return Some(format!(
+                "the image that is being built for MachineOSConfig {}",
+                config.name()
+            ));
+        }
+        nodes
+            .any(|node| node.desired_image() != Some(newest))
+            .then(|| format!("image {newest}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use windlass_cluster::testing::fixtures::{healthy, node};
+
+    use super::*;
+
+    const IMAGE: &str = "registry.example.com/os/worker@sha256:aa";
+
+    fn built_for(pool: &str) -> MachineOsConfig {
+        serde_json::from_value(json!({
+            "metadata": {"name": "layered", "generation": 2, "annotations": {CURRENT: "layered-1"}},
+            "spec": {"machineConfigPool": {"name": pool}},
+            "status": {
+                "observedGeneration": 2,
+                "currentImagePullSpec": IMAGE,
+                "machineOSBuild": {"name": "layered-1"},
+            },
+        }))
+        .unwrap()
+    }
+
+    const CURRENT: &str = "machineconfiguration.openshift.io/current-machine-os-build";
+
+    /// The workers of a healthy cluster with these images.
+    fn workers(images: [Option<&str>; 2]) -> Vec<Node> {
+        let mut snapshot = healthy();
+        let names = ["worker-0", "worker-1"];
+        for (name, image) in names.into_iter().zip(images) {
+            let Some(image) = image else { continue };
+            node(&mut snapshot, name, |node| {
+                let annotations = node.metadata.annotations.get_or_insert_default();
+                annotations.insert(
+                    "machineconfiguration.openshift.io/desiredImage".to_owned(),
+                    image.to_owned(),
+                );
+            });
+        }
+        names
+            .iter()
+            .map(|name| (*snapshot.nodes[*name]).clone())
+            .collect()
+    }
+
+    /// upstream: image-mode-by-pool-name
+    #[test]
+    fn an_unpaused_pool_reboots_nothing_only_if_every_node_has_the_newest_image() {
+        let snapshot = healthy();
+        let check =
+            |configs: Vec<MachineOsConfig>, images: [Option<&str>; 2], expect: Option<&str>| {
+                let worker = snapshot.pool(&"worker".into()).unwrap();
+                let pending = ImageMode { configs }.pending(worker, workers(images).iter());
+                assert_eq!(pending.as_deref(), expect);
+            };
+        let changed = |edit: fn(&mut MachineOsConfig)| {
+            let mut config = built_for("worker");
+            edit(&mut config);
+            vec![config]
+        };
+        let both = [Some(IMAGE); 2];
+        let building = "the image that is being built for MachineOSConfig layered";
+        check(Vec::new(), [None; 2], None);
+        check(vec![built_for("infra")], [None; 2], None);
+        check(vec![built_for("worker")], both, None);
+        check(
+            vec![built_for("worker")],
+            [Some(IMAGE), Some("old")],
+            Some("image registry.example.com/os/worker@sha256:aa"),
+        );
+        check(
+            vec![built_for("worker")],
+            [None; 2],
+            Some("image registry.example.com/os/worker@sha256:aa"),
+        );
+        check(
+            changed(|config| config.metadata.generation = Some(3)),
+            both,
+            Some(building),
+        );
+        let newer = |config: &mut MachineOsConfig| {
+            config.metadata.annotations =
+                Some([(CURRENT.to_owned(), "layered-2".to_owned())].into());
+        };
+        check(changed(newer), both, Some(building));
+        check(
+            changed(|config| config.status.current_image_pull_spec.clear()),
+            [None; 2],
+            Some(building),
+        );
+        let plain =
+            "the release's own image; node worker-0 still has one that was built for the pool";
+        check(Vec::new(), both, Some(plain));
+    }
+
+    /// upstream: image-mode-by-pool-name
+    #[test]
+    fn a_node_changes_pools_without_a_reboot_only_if_neither_has_an_image() {
+        let check =
+            |configs: Vec<MachineOsConfig>, images: [Option<&str>; 2], expect: Option<&str>| {
+                let why = ImageMode { configs }
+                    .reboots_on_move(["worker", "workerpool-canary"], workers(images).iter());
+                assert_eq!(
+                    why.as_deref().and_then(|why| why.split(": ").next()),
+                    expect
+                );
+            };
+        check(vec![built_for("infra")], [None; 2], None);
+        check(
+            vec![built_for("worker")],
+            [None; 2],
+            Some("MachineOSConfig layered builds an image for pool worker"),
+        );
+        check(
+            vec![built_for("workerpool-canary")],
+            [None; 2],
+            Some("MachineOSConfig layered builds an image for pool workerpool-canary"),
+        );
+        check(
+            Vec::new(),
+            [None, Some(IMAGE)],
+            Some("node worker-1 runs an image that was built for its pool"),
+        );
+    }
+}

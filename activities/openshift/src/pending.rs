@@ -1,0 +1,132 @@
+//! Reboots that the cluster will make by itself, whatever becomes of the run.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{
+    ClusterVersion, Conditions as _, HistoryState, MachineConfigPool, Node, Status, View as _,
+};
+use windlass_cluster::{Cluster, Query};
+use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
+use windlass_engine::{ActivityContext, ActivityError};
+
+use crate::rhel::nodes::with_unfinished_playbook;
+
+/// Says why nodes are about to reboot, if they are.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FindPendingReboots {}
+
+impl ClusterActivity for FindPendingReboots {
+    card!("find-pending-reboots", Observe);
+    const PLANNING: Planning<Self> = Planning::Run;
+    type Output = Option<String>;
+
+    fn summary(&self) -> String {
+        "find out whether nodes are still going to reboot".to_owned()
+    }
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_VERSION, LIST_POOLS, on("list", "", "nodes")]
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Option<String>, ActivityError> {
+        let version: ClusterVersion = cx.world().must_get(None, "version").await?;
+        let pools = cx.world().list(&Query::default()).await?;
+        let nodes = cx.world().list(&Query::default()).await?;
+        Ok(pending_update(&version).or_else(|| pending_rollout(&pools, &nodes)))
+    }
+}
+
+/// Describes an update that is under way, or that the cluster may start at any time.
+pub fn pending_update(version: &ClusterVersion) -> Option<String> {
+    let desired = &version.status.desired;
+    let head = version.status.history.first();
+    let accepted = version.condition("ReleaseAccepted");
+    if head.is_some_and(|head| head.state != HistoryState::Completed) {
+        let to = &desired.version;
+        Some(format!("the control plane goes on updating to {to}"))
+    } else if let Some(request) = open_request(version) {
+        Some(request)
+    } else {
+        // A request that is withdrawn while its release is being fetched may still be accepted.
+        accepted
+            .is_some_and(|accepted| accepted.status != Status::True)
+            .then(|| "the cluster has not settled on its release (ReleaseAccepted)".to_owned())
+    }
+}
+
+/// Describes a request for another release than the one that the cluster has accepted.
+pub fn open_request(version: &ClusterVersion) -> Option<String> {
+    let desired = &version.status.desired;
+    let asked = version.spec.desired_update.as_ref()?;
+    let is_open = match (asked.image.as_str(), asked.version.as_str()) {
+        ("", "") => false,
+        ("", number) => number != desired.version,
+        (image, _) => image != desired.image,
+    };
+    let to = format!("{} {}", asked.version, asked.image);
+    is_open.then(|| format!("an update to {} is requested", to.trim()))
+}
+
+pub fn is_rolling(pool: &MachineConfigPool) -> bool {
+    !pool.spec.paused
+        && pool.status.machine_count > 0
+        && pool.spec.configuration.name != pool.status.configuration.name
+}
+
+fn pending_rollout(pools: &[MachineConfigPool], nodes: &[Node]) -> Option<String> {
+    // A node that was chosen goes on, also in a paused pool.
+    let moves = |node: &&Node| node.current_config() != node.desired_config();
+    let pool = pools.iter().find(|pool| is_rolling(pool));
+    pool.map(|pool| format!("pool {} goes on rolling out", pool.name()))
+        .or_else(|| {
+            Some(format!(
+                "node {} is updating",
+                nodes.iter().find(moves)?.name()
+            ))
+        })
+        .or_else(|| {
+            let marked = with_unfinished_playbook(nodes)?;
+            Some(format!(
+                "the playbook on node {} is unfinished",
+                marked.name()
+            ))
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_cluster::testing::fixtures::healthy;
+    use windlass_cluster::views::DesiredUpdate;
+
+    use super::*;
+
+    /// upstream: request-is-retried
+    #[test]
+    fn an_update_is_pending_from_its_request_until_it_has_completed() {
+        let check = |edit: &dyn Fn(&mut ClusterVersion), expect: Option<&str>| {
+            let mut version = healthy().version().unwrap().clone();
+            edit(&mut version);
+            let found = pending_update(&version);
+            assert_eq!(found.is_some(), expect.is_some(), "{found:?}");
+            assert!(
+                found
+                    .unwrap_or_default()
+                    .contains(expect.unwrap_or_default())
+            );
+        };
+        let ask = |version: &mut ClusterVersion, image: &str| {
+            version.spec.desired_update = Some(DesiredUpdate {
+                image: image.to_owned(),
+                ..DesiredUpdate::default()
+            });
+        };
+        check(&|_| {}, None);
+        check(&|it| ask(it, ""), None);
+        check(&|it| ask(it, &it.status.desired.image.clone()), None);
+        check(&|it| ask(it, "r@sha256:9"), Some("r@sha256:9 is requested"));
+        check(
+            &|it| it.status.history[0].state = HistoryState::Partial,
+            Some("goes on updating"),
+        );
+    }
+}

@@ -1,0 +1,125 @@
+//! Checks the impact on pods while their nodes are down.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use windlass_cluster::views::{MachineConfigPool, View as _};
+use windlass_common::drain::{BlockCause, BudgetIndex, SchedulingFailure};
+
+use super::{CheckFindings, CheckOutcome, Facts, Preflight, named};
+use crate::preflight::drains::{homeless, predict};
+
+/// With a pool's `maxUnavailable` largest nodes down, their pods fit on the others.
+pub(super) fn capacity(facts: &Facts, _: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    for pool in &facts.pools {
+        let members = facts.members(pool).len();
+        if members == 0 || facts.nodes.len() < 2 {
+            continue;
+        }
+        let away = pool.at_once(members);
+        let crowded: Vec<String> = homeless(facts, pool, away)
+            .into_iter()
+            .filter(|(_, lack)| *lack == SchedulingFailure::Room)
+            .map(|(pod, _)| format!("{}/{}", pod.namespace_name(), pod.name()))
+            .collect();
+        if !crowded.is_empty() {
+            let count = crowded.len();
+            let names = named(&crowded);
+            let name = pool.name();
+            found.warn([format!(
+                "pool {name}: with {away} of {members} nodes down, these pods have no room on the \
+                 others ({count}): {names}"
+            )]);
+        }
+        found.fine(format!(
+            "pool {}: with {away} of {members} nodes down, all pods have room on the others",
+            pool.name()
+        ));
+    }
+    if found.fine.is_empty() {
+        found.fine("single node: everything is down while it reboots");
+    }
+    found.conclude(
+        "lower the pool's maxUnavailable, add nodes, or scale workloads down during the update",
+    )
+}
+
+/// For a run with windows, the highest `maxUnavailable` of each pool that it pauses.
+pub(super) fn allowed_at_once(facts: &Facts, plan: &Preflight) -> BTreeMap<String, u32> {
+    let is_paused = |pool: &&MachineConfigPool| !pool.is_required_for_upgrade();
+    let pools = facts.pools.iter().filter(is_paused);
+    let allowed = pools.filter(|_| plan.window_seconds.is_some()).map(|pool| {
+        let values: Vec<usize> = (1..=allowed_by_budgets(facts, pool)).collect();
+        let fitting = values.partition_point(|away| {
+            let lacking = homeless(facts, pool, *away);
+            !(lacking.iter()).any(|(_, lack)| *lack == SchedulingFailure::Room)
+        });
+        let allowed = u32::try_from(fitting.max(1)).unwrap_or(u32::MAX);
+        (pool.name().to_owned(), allowed)
+    });
+    allowed.collect()
+}
+
+/// The most nodes that hold, on average, no more of any PDB's pods than it lets go at once. With
+/// more, the drains only queue up. At most half the pool.
+fn allowed_by_budgets(facts: &Facts, pool: &MachineConfigPool) -> usize {
+    let members = facts.members(pool);
+    let members: BTreeSet<&str> = members.iter().map(|node| node.name()).collect();
+    let index = BudgetIndex::new(&facts.budgets, &facts.pods);
+    let mut held = BTreeMap::new();
+    for pod in facts.pods.iter().filter(|pod| pod.must_be_evicted()) {
+        if (pod.spec.node_name.as_deref()).is_some_and(|node| members.contains(node)) {
+            for budget in index.on(pod) {
+                let lets_go = usize::try_from(budget.status.disruptions_allowed).unwrap_or(0);
+                let key = (budget.namespace_name(), budget.name());
+                held.entry(key).or_insert((lets_go.max(1), 0)).1 += 1;
+            }
+        }
+    }
+    let limits = held.into_values();
+    let limits = limits.map(|(lets_go, pods)| lets_go * members.len() / pods);
+    limits.fold(members.len() / 2, usize::min)
+}
+
+/// No drain loses or takes down a pod (F15, F35): bare pods, pinned pods, non-migratable VMs.
+pub(super) fn evictable(facts: &Facts, _: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    let mut by_cause: BTreeMap<(bool, BlockCause), Vec<String>> = BTreeMap::new();
+    for drain in predict(facts) {
+        for blocker in drain.blockers {
+            let pod = format!("{}/{} on {}", blocker.namespace, blocker.pod, drain.node);
+            by_cause
+                .entry((blocker.for_ever, blocker.cause))
+                .or_default()
+                .push(pod);
+        }
+    }
+    for ((for_ever, cause), pods) in by_cause {
+        let line = format!("{}: {cause}", named(&pods));
+        match cause {
+            // Reported by the PDB and capacity checks.
+            BlockCause::SeveralBudgets
+            | BlockCause::BudgetForbids
+            | BlockCause::BudgetFailed
+            | BlockCause::BudgetShort
+            | BlockCause::NoRoom => {}
+            BlockCause::BudgetWithoutPlace
+            | BlockCause::VirtualMachine
+            | BlockCause::Terminating
+                if for_ever =>
+            {
+                found.block([line]);
+            }
+            BlockCause::BudgetWithoutPlace
+            | BlockCause::VirtualMachine
+            | BlockCause::Terminating
+            | BlockCause::LocalVolume
+            | BlockCause::Pinned
+            | BlockCause::Bare => found.warn([line]),
+        }
+    }
+    found.unread("volumes", &facts.volumes);
+    found.unread("virtual machines", &facts.virtual_machines);
+    found.fine("no pod would be lost, tied to its node or stuck");
+    found.conclude("ask the owners to move or stop these pods before their node is drained")
+}

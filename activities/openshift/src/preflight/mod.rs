@@ -1,0 +1,185 @@
+//! Checks before the first change. Each is a pure function over facts read once, and returns a
+//! verdict, evidence and a remedy.
+
+mod accept;
+mod capacity;
+pub mod drains;
+pub mod facts;
+mod family;
+mod input;
+mod nodes;
+mod others;
+mod platform;
+mod pools;
+mod quorum;
+pub mod rbac;
+pub mod reconcilers;
+mod releases;
+mod report;
+mod row;
+mod services;
+pub mod shared;
+mod systems;
+pub mod table;
+mod tenants;
+mod time;
+mod upgradeable;
+pub mod webhooks;
+mod workloads;
+
+pub use accept::acceptable_among;
+pub use accept::{AcceptChecks, NotAcceptable, PLAN_CHECK, acceptable, why_firm, with_acceptance};
+pub use facts::{ComponentReplicas, Fact, Facts, OptionalRead, OwnImage};
+pub use family::{CheckFamily, CheckIds};
+pub use input::{LongestStep, Preflight};
+pub use platform::OLDEST;
+pub use rbac::RunActivities;
+use report::CheckOutcome;
+pub use report::{CheckFindings, PreflightReport};
+pub use row::{CheckRow, CheckScope};
+pub use table::CHECKS;
+pub use windlass_common::check::{AcceptedCheck, Check, CheckVerdict};
+pub use windlass_common::findings::PlanFindings;
+
+use std::sync::Arc;
+
+use windlass_cluster::Cluster;
+use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
+use windlass_common::rbac::{Permission, READ_GATES};
+use windlass_common::release::Minor;
+use windlass_common::text::list;
+use windlass_engine::{ActivityContext, ActivityError, Registry, StepDef};
+
+use crate::deadline::signer_permissions;
+use crate::preflight::rbac::{OPTIONAL_READS, REQUIRED_READS, before_reboots};
+use drains::predict;
+
+/// Runs every check and predicts every drain.
+pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
+    let checks = CHECKS
+        .iter()
+        .filter_map(|row| row.run(facts, plan))
+        .map(|check| with_acceptance(check, &plan.accepted_checks));
+    PreflightReport {
+        checks: checks.collect(),
+        drains: predict(facts),
+        at_once: capacity::allowed_at_once(facts, plan),
+        has_mirror_rules: facts.has_mirror_rules.seen() == Some(&true),
+    }
+}
+
+/// Maximum items of one kind listed per line.
+const MAX_LISTED: usize = 6;
+
+fn named(names: &[impl std::fmt::Display]) -> String {
+    list::and_more(names, MAX_LISTED)
+}
+
+impl Preflight {
+    /// Registers a preflight that checks the permissions of these activities. Its card would
+    /// register one that checks only its own.
+    #[inline(never)]
+    pub fn register(
+        registry: Registry,
+        cluster: &Arc<Cluster>,
+        activities: RunActivities,
+    ) -> Registry {
+        let activities = Arc::new(activities);
+        let step = StepDef::new(Self::NAME.as_str(), Self::EFFECT);
+        registry.step(&step, cluster, move |cx, preflight: Self| {
+            preflight.check(cx, activities.clone())
+        })
+    }
+
+    async fn check(
+        self,
+        cx: ActivityContext<Cluster>,
+        activities: Arc<RunActivities>,
+    ) -> Result<PreflightReport, ActivityError> {
+        let required = activities.permissions(&self.activities);
+        let mut facts = Box::pin(Facts::read(&cx, &self, required)).await?;
+        for pool in &mut facts.pools {
+            let name = windlass_cluster::PoolName::new(windlass_cluster::views::View::name(pool));
+            if let Some(value) = self.max_unavailable.get(&name) {
+                pool.spec.max_unavailable = Some(crate::max_unavailable::as_written(value));
+            }
+        }
+        Ok(judge(&facts, &self.rest_of(&facts)))
+    }
+
+    /// The minor releases on the path.
+    pub fn minors(&self) -> Vec<Minor> {
+        if !self.hops.is_empty() {
+            return self.hops.clone();
+        }
+        self.target.since_last_eus()
+    }
+
+    /// Whether the update leaves the current minor release.
+    fn leaves_minor(&self, facts: &Facts) -> bool {
+        let here = facts.minor();
+        self.minors().into_iter().any(|hop| Some(hop) != here)
+    }
+
+    /// For a manually started or stopped update, checks only the remainder.
+    fn rest_of(mut self, facts: &Facts) -> Self {
+        let Some(here) = facts.minor().filter(|_| self.hops.is_empty()) else {
+            return self;
+        };
+        self.hops = here.path_to(self.target);
+        if here == self.target {
+            // Only pools remain, so treat it as within one minor: no control-plane step must fit a
+            // window.
+            (self.hops, self.longest_step) = (vec![here], None);
+        }
+        self
+    }
+
+    /// The final minor release.
+    fn last_hop(&self) -> Minor {
+        self.minors().last().copied().unwrap_or(self.target)
+    }
+}
+
+impl ClusterActivity for Preflight {
+    card!("preflight", Observe);
+    const PLANNING: Planning<Self> = Planning::Check(|report: &mut PreflightReport| PlanFindings {
+        drains: std::mem::take(&mut report.drains),
+        at_once: std::mem::take(&mut report.at_once),
+        ..PlanFindings::of(std::mem::take(&mut report.checks))
+    });
+    type Output = PreflightReport;
+
+    fn summary(&self) -> String {
+        format!(
+            "check whether the cluster is ready for the update to {}",
+            self.target
+        )
+    }
+
+    fn permissions() -> Vec<Permission> {
+        [
+            REQUIRED_READS,
+            OPTIONAL_READS,
+            &before_reboots(),
+            READ_GATES,
+            &signer_permissions(),
+        ]
+        .concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        lists_all_pods()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<PreflightReport, ActivityError> {
+        let own = RunActivities {
+            required: vec![Self::card()],
+            known: Vec::new(),
+        };
+        self.check(cx, Arc::new(own)).await
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,217 @@
+//! Checks of the nodes.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
+use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, SigningRequest, View};
+use windlass_common::condition::{configuring, not_ready};
+use windlass_common::release::{Minor, Release};
+use windlass_common::text::plural::count;
+
+use super::{CheckFindings, CheckOutcome, Facts, Preflight};
+use crate::rhel::nodes::{RhelNode, is_rhel};
+
+/// The first minor release without package-based nodes.
+const ONLY_COREOS: Minor = Minor::new(4, 19);
+
+/// Every node is ready, free of pressure and on its desired config. None is in two custom pools
+/// (F12), has a kubelet too old for the target (F27), or runs a RHEL that can't be updated (F10).
+pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    if facts.nodes.is_empty() {
+        found.blocking.push("the cluster has no nodes".to_owned());
+    }
+    let left = left_rhel_nodes(facts, plan);
+    let mut are_all_healthy = true;
+    for node in &facts.nodes {
+        let trouble = not_ready(node).or_else(|| configuring(node));
+        let trouble = trouble.map(|reason| reason.to_string());
+        let pressure = pressure(node);
+        if trouble.is_some() || pressure.is_some() {
+            are_all_healthy = false;
+        }
+        if (left.iter()).any(|it| it.is_down && it.name.as_str() == node.name()) {
+            found.warn(trouble);
+        } else {
+            found.block(trouble);
+        }
+        found.warn(pressure);
+        found.block(torn(node, facts));
+        // Windows nodes are updated separately.
+        if !node.is_windows() {
+            found.block(outdated(node, plan));
+            found.block(never_chosen(node, facts));
+            unmanaged(node, plan, &mut found);
+        }
+    }
+    found.fine.push(format!(
+        "{} ready, none being configured",
+        count(facts.nodes.len(), "node")
+    ));
+    // A healthy node gets a warning only if it needs the playbook for RHEL.
+    let remedy = if are_all_healthy && !found.blocks() {
+        "the run starts it with --rhel-inventory, and otherwise asks you to"
+    } else {
+        "bring these nodes back first (`oc describe node`)"
+    };
+    found.conclude(remedy)
+}
+
+fn pressure(node: &Node) -> Option<String> {
+    let kind = ["DiskPressure", "MemoryPressure", "PIDPressure"]
+        .into_iter()
+        .find(|kind| node.holds(kind).is_some())?;
+    Some(format!("node {} has {kind}", node.name()))
+}
+
+/// Pools stay on their release until the control plane reaches the target.
+fn outdated(node: &Node, plan: &Preflight) -> Option<String> {
+    let has = node.kubelet_minor()?;
+    let to = plan.last_hop();
+    let least = to.oldest_kubelet();
+    (has < least).then(|| {
+        format!(
+            "node {} runs kubelet 1.{has}, but {to} needs at least 1.{least}",
+            node.name()
+        )
+    })
+}
+
+/// The node controller passes over these nodes without a word.
+fn never_chosen(node: &Node, facts: &Facts) -> Option<String> {
+    let cause = if !facts.pools.iter().any(|pool| pool.selects(node)) {
+        "no pool selects it; give it the label of a pool, which may reboot it"
+    } else if node.holds("NetworkUnavailable").is_some() {
+        "it reports NetworkUnavailable"
+    } else {
+        return None;
+    };
+    Some(format!(
+        "node {} would not be updated: {cause}",
+        node.name()
+    ))
+}
+
+/// The operator refuses to configure a node that two custom pools select.
+fn torn(node: &Node, facts: &Facts) -> Option<String> {
+    let custom = facts
+        .pools
+        .iter()
+        .filter(|pool| !matches!(pool.name(), "master" | "worker"));
+    let names: Vec<&str> = custom
+        .filter(|pool| pool.selects(node))
+        .map(View::name)
+        .collect();
+    (names.len() > 1).then(|| {
+        format!(
+            "node {} is in several custom pools: {}",
+            node.name(),
+            names.join(", ")
+        )
+    })
+}
+
+/// Nodes with plain RHEL get their packages from the vendor's playbook.
+fn unmanaged(node: &Node, plan: &Preflight, found: &mut CheckFindings) {
+    if !is_rhel(node) {
+        return;
+    }
+    let system = &node.status.node_info.os_image;
+    let runs = format!("node {} runs {system}", node.name());
+    let version = system.split(' ').find_map(|word| {
+        let (major, minor) = word.split_once('.')?;
+        Some((major.parse::<u32>().ok()?, minor.parse::<u32>().ok()?))
+    });
+    if plan.last_hop() >= ONLY_COREOS {
+        found.block([format!(
+            "{runs}, which {ONLY_COREOS} no longer supports: replace it with a CoreOS node"
+        )]);
+    } else if version.is_some_and(|version| version < (8, 4)) {
+        found.block([format!(
+            "{runs}, which the vendor's playbook refuses: it needs 8.4 or later"
+        )]);
+    } else {
+        found.warn([format!(
+            "{runs}: it needs the vendor's playbook, which reboots it a second time"
+        )]);
+    }
+}
+
+/// The RHEL nodes that an update has left behind, for a run that only finishes that update.
+pub(super) fn left_rhel_nodes(facts: &Facts, plan: &Preflight) -> Vec<RhelNode> {
+    let is_applied = |release: &Release| release.image == facts.version.status.desired.image;
+    let has_no_hop = facts.minor() == Some(plan.target) && plan.releases.iter().all(is_applied);
+    let mut nodes = RhelNode::all(&facts.pools, &facts.nodes);
+    nodes.retain(|node| node.is_behind && plan.updates_rhel && has_no_hop);
+    nodes
+}
+
+/// Only the machine-config operator has cordoned nodes; other cordons use up a pool's
+/// `maxUnavailable` (F4).
+pub(super) fn cordons(facts: &Facts, _: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    for node in facts
+        .nodes
+        .iter()
+        .filter(|node| node.spec.unschedulable && !node.is_drained_by_operator())
+    {
+        let since = node
+            .cordoned_at()
+            .map(|at| format!(" since {}", at.to_datetime().format("%Y-%m-%d %H:%MZ")));
+        let who = who_cordoned(node).unwrap_or("someone");
+        found.worrying.push(format!(
+            "node {} is cordoned by {who}{}",
+            node.name(),
+            since.unwrap_or_default()
+        ));
+    }
+    found.warn(facts.pools.iter().filter_map(|pool| eaten(pool, facts)));
+    found.fine.push("no node is cordoned".to_owned());
+    found.conclude(
+        "uncordon it with `oc adm uncordon NODE`; until then it counts as unavailable in its pool",
+    )
+}
+
+/// The field manager that set the cordon.
+fn who_cordoned(node: &Node) -> Option<&str> {
+    let entries = node.metadata.managed_fields.as_deref().unwrap_or_default();
+    let cordons = |entry: &&ManagedFieldsEntry| {
+        entry
+            .fields_v1
+            .as_ref()
+            .is_some_and(|fields| fields.0["f:spec"].get("f:unschedulable").is_some())
+    };
+    entries
+        .iter()
+        .filter(cordons)
+        .find_map(|entry| entry.manager.as_deref())
+}
+
+/// A pool already at `maxUnavailable` updates no further node.
+fn eaten(pool: &MachineConfigPool, facts: &Facts) -> Option<String> {
+    let members = facts.members(pool);
+    let away = members
+        .iter()
+        .filter(|node| node.spec.unschedulable && !node.is_drained_by_operator())
+        .count();
+    let allowed = pool.at_once(members.len());
+    (away > 0 && away >= allowed).then(|| {
+        format!(
+            "pool {} allows {allowed} unavailable and has {away}: its update won't start",
+            pool.name()
+        )
+    })
+}
+
+/// No node waits for a certificate (F9).
+pub(super) fn signing_requests(facts: &Facts, _: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    let waits = |request: &&SigningRequest| request.conditions().is_empty();
+    found.worrying.extend(
+        facts
+            .signing_requests
+            .iter()
+            .filter(waits)
+            .map(|request| format!("request {} is pending", request.name())),
+    );
+    found.fine.push("no pending requests".to_owned());
+    found.conclude("check them with `oc get csr` and approve those of your own nodes")
+}

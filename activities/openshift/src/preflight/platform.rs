@@ -1,0 +1,186 @@
+//! Platform-wide checks: version, operators and acknowledgements.
+
+use std::time::Duration;
+
+use windlass_cluster::views::{Conditions as _, HistoryState, Status};
+use windlass_common::condition::operator_troubles;
+use windlass_common::release::Minor;
+
+use super::{CheckFindings, CheckOutcome, Facts, Preflight};
+use crate::admin_ack::open_gates;
+use crate::pending::open_request;
+
+/// Windows, deadlines and certificates depend on both clocks; more skew needs attention.
+const SKEW_LIMIT: Duration = Duration::from_secs(60);
+
+/// The oldest release whose behaviour windlass knows.
+pub const OLDEST: Minor = Minor::new(4, 12);
+
+/// Removed network plugins, each with the first minor release without it.
+const GONE_PLUGINS: [(&str, Minor); 2] = [
+    ("Kuryr", Minor::new(4, 15)),
+    ("OpenShiftSDN", Minor::new(4, 17)),
+];
+
+/// The procedure fits the cluster: the hops follow its release, it runs its own control plane, and
+/// its network plugin stays supported.
+pub(super) fn platform(facts: &Facts, plan: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    let ways = plan.minors();
+    let here = facts.minor();
+    found.block(here.filter(|here| *here < OLDEST).map(|here| {
+        format!(
+            "{here} is not supported: update the cluster to {OLDEST} with `oc adm upgrade` first"
+        )
+    }));
+    let mut last = here;
+    for hop in &ways {
+        let follows = last.is_none_or(|last| *hop == last || *hop == last.next());
+        found.block((!follows).then(|| {
+            format!(
+                "{hop} does not follow {}",
+                last.map(|last| last.to_string()).unwrap_or_default()
+            )
+        }));
+        last = Some(*hop);
+    }
+    let platform = facts.platform.seen();
+    if platform.is_some_and(|platform| platform.status.control_plane_topology == "External") {
+        found.block([
+            "the control plane is hosted outside this cluster: run hosted-update on its \
+             management cluster"
+                .to_owned(),
+        ]);
+    }
+    let plugin = facts
+        .network
+        .seen()
+        .map(|network| network.status.network_type.as_str())
+        .unwrap_or_default();
+    let gone = GONE_PLUGINS
+        .iter()
+        .find(|(name, minor)| *name == plugin && plan.last_hop() >= *minor);
+    found.block(gone.map(|(name, minor)| {
+        format!("network plugin {name} is removed in {minor}: migrate to OVNKubernetes first")
+    }));
+    found.unread("the platform", &facts.platform);
+    found.unread("the network", &facts.network);
+    let mut path: Vec<String> = here.iter().chain(&ways).map(Minor::to_string).collect();
+    path.dedup();
+    let kind = platform
+        .map(|platform| platform.status.platform_status.kind.as_str())
+        .filter(|kind| !kind.is_empty());
+    let on = kind.map(|kind| format!(" on {kind}")).unwrap_or_default();
+    found.fine(match path.as_slice() {
+        [minor] => format!("a patch release of {minor}{on}"),
+        _ => format!("{}{on}", path.join(" → ")),
+    });
+    found.conclude("do what the finding says, or choose another workflow or target (--to)")
+}
+
+/// No update is in progress, failed or rejected.
+pub(super) fn version(facts: &Facts, plan: &Preflight) -> CheckOutcome {
+    let version = &facts.version;
+    let mut found = CheckFindings::default();
+    match version.status.history.first() {
+        Some(head) if head.state == HistoryState::Completed => {
+            found.fine.push(format!("{} is installed", head.version));
+        }
+        Some(head) => found
+            .blocking
+            .push(format!("the update to {} is not finished", head.version)),
+        None => found
+            .blocking
+            .push("the installation is not finished".to_owned()),
+    }
+    for kind in ["Progressing", "Failing", "Invalid"] {
+        if let Some(condition) = version.holds(kind) {
+            found
+                .blocking
+                .push(format!("{kind}: {}", condition.explanation()));
+        }
+    }
+    if let Some(refused) = version
+        .condition("ReleaseAccepted")
+        .filter(|accepted| accepted.status == Status::False)
+    {
+        let text = format!(
+            "the last requested update was rejected: {}; `oc adm upgrade --clear` withdraws it",
+            refused.explanation()
+        );
+        // It would start as soon as the run gives the pending acknowledgement, and a run that
+        // requests no release of its own does not replace it.
+        if plan.leaves_minor(facts) || plan.releases.is_empty() {
+            found.block([text]);
+        } else {
+            found.warn([text]);
+        }
+    } else {
+        found.block(open_request(version));
+    }
+    found.conclude("wait until `oc adm upgrade` shows no update in progress and no error")
+}
+
+/// Acknowledgements required before the next minor release.
+pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> CheckOutcome {
+    let gates = open_gates(&facts.version, &facts.gates, &facts.acks);
+    let mut found = CheckFindings::default();
+    if plan.leaves_minor(facts) {
+        found.warn(
+            gates
+                .missing
+                .iter()
+                .map(|gate| format!("{}: {}", gate.key, gate.text)),
+        );
+        found.fine(format!(
+            "{} given, none missing for this release",
+            gates.acknowledged.len()
+        ));
+    } else {
+        found.fine("a patch release needs none");
+    }
+    found.conclude(
+        "check what the text asks for; the run has you confirm each one before the update that \
+         needs it",
+    )
+}
+
+/// Every operator is available, not degraded and not progressing.
+pub(super) fn operators(facts: &Facts, _: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    if facts.operators.is_empty() {
+        found
+            .blocking
+            .push("the cluster has no operators".to_owned());
+    }
+    for operator in &facts.operators {
+        let troubles = operator_troubles(operator, facts.now)
+            .into_iter()
+            .map(|trouble| trouble.to_string());
+        // The run waits for progressing operators before each step.
+        if operator.says("Available") == Status::True && operator.says("Degraded") == Status::False
+        {
+            found.warn(troubles);
+        } else {
+            found.block(troubles);
+        }
+    }
+    found.fine.push(format!(
+        "{} operators are available, not degraded and not progressing",
+        facts.operators.len()
+    ));
+    found.conclude("wait for these operators, or fix them first (`oc get clusteroperators`)")
+}
+
+/// Our clock and the cluster's agree.
+pub(super) fn clock(facts: &Facts, _: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    let seconds = facts.clock_skew.as_secs();
+    if facts.clock_skew > SKEW_LIMIT {
+        found.worrying.push(format!(
+            "this machine's clock and the cluster's are {seconds} s apart"
+        ));
+    }
+    found.fine.push(format!("{seconds} s apart"));
+    found.conclude("synchronise this machine's clock: maintenance windows depend on it")
+}

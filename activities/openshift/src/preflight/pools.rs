@@ -1,0 +1,335 @@
+//! Checks of the pools, and of what would hurt nodes whose pool is paused or rebooting.
+
+use std::time::Duration;
+
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View};
+use windlass_common::condition::pool_troubles;
+use windlass_common::release::Minor;
+use windlass_common::text::plural::count;
+use windlass_engine::Timestamp;
+
+use super::{CheckFindings, CheckOutcome, Facts, OptionalRead, Preflight, named};
+use crate::deadline::synced;
+use crate::enforce_pause::POLICIES_SINCE;
+use crate::guard::HELD;
+use crate::machine_health::{described, is_ours};
+use crate::node_health::{NodeHealthCheckState, version_among};
+use crate::pool::PoolState;
+use crate::rendering::{FailedSettings, WAITS_SINCE, obstacles};
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+/// Certificates must outlast the pause by this much: rotation itself rolls nodes.
+const MARGIN_DAYS: u64 = 7;
+/// Warn about certificates that expire sooner than this.
+const NOTEWORTHY_DAYS: u64 = 60;
+/// The yearly kubelet signer rotates with 73 days left. If paused pools receive the new one, a
+/// longer pause is harmless.
+const RENEWED_DAYS: u64 = 70;
+/// Valid for two months and rotated after one.
+const MONTHLY: &str = "csr-signer-signer";
+
+/// The message for a pool manually paused for a half-finished EUS update.
+const STAYS: &str = "the run keeps it paused, and asks before it unpauses it";
+
+/// Every pool is rolled out or held back on purpose, and not degraded.
+pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    if !facts.pools.iter().any(|pool| pool.name() == "master") {
+        found.blocking.push("there is no pool master".to_owned());
+    }
+    for name in plan.max_unavailable.keys() {
+        let named = facts.pools.iter().find(|pool| pool.name() == name.as_str());
+        let what = match named {
+            None => "does not exist",
+            Some(pool) if pool.is_required_for_upgrade() => "updates with the control plane",
+            Some(_) => continue,
+        };
+        found.block([format!(
+            "--max-unavailable names pool {name}, which {what}; leave it out"
+        )]);
+    }
+    let rhel_nodes = super::nodes::left_rhel_nodes(facts, plan);
+    for pool in &facts.pools {
+        let name = pool.name();
+        let by = pool
+            .paused_by()
+            .map(|(by, since)| format!(", by {by} since {since}"))
+            .unwrap_or_default();
+        if pool.spec.paused && pool.is_required_for_upgrade() {
+            found.block([format!(
+                "pool {name} is paused: the control plane's update would never finish; unpause it"
+            )]);
+        } else if pool.spec.paused && is_left_behind(pool, facts) {
+            found.warn([format!(
+                "pool {name} is paused behind the control plane{by}"
+            )]);
+        } else if pool.spec.paused && plan.left_paused.iter().any(|left| left.as_str() == name)
+            || PoolState::of(pool).is_left_mid_update()
+        {
+            found.warn([format!(
+                "pool {name} is still paused from an earlier run, which this one continues"
+            )]);
+        } else if pool.spec.paused {
+            found.block([format!(
+                "pool {name} is already paused{by}; perhaps its nodes must not reboot"
+            )]);
+        }
+        if !pool.is_observed() {
+            found.blocking.push(format!(
+                "pool {name}: the machine-config operator has not processed its last change yet"
+            ));
+        }
+        found
+            .blocking
+            .extend(pool_troubles(pool).iter().map(ToString::to_string));
+        let target = &pool.spec.configuration.name;
+        let rolled_out = &pool.status.configuration.name;
+        if !pool.spec.paused && (target != rolled_out || pool.says("Updated") != Status::True) {
+            let updated = pool.status.updated_machine_count;
+            let all = pool.status.machine_count;
+            let moving =
+                format!("pool {name} is moving to {target}: {updated} of {all} nodes updated");
+            if rhel_nodes.iter().any(|node| node.pool.as_str() == name) {
+                found.warn([format!("{moving}; this run finishes its RHEL nodes")]);
+            } else if pool.annotation(HELD).is_some() {
+                found.block([format!(
+                    "pool {name} is not paused, and only an earlier run's admission policy holds \
+                     its nodes; pause it: oc patch mcp/{name} --type=merge -p \
+                     '{{\"spec\":{{\"paused\":true}}}}'"
+                )]);
+            } else {
+                found.block([moving]);
+            }
+        }
+        let nodes = count(
+            usize::try_from(pool.status.machine_count).unwrap_or_default(),
+            "node",
+        );
+        found
+            .fine
+            .push(format!("pool {name} has {nodes} at {rolled_out}"));
+    }
+    let advice = if found.blocking.is_empty() {
+        STAYS
+    } else {
+        "let updating pools finish; if a pool is paused on purpose, accept this check: the run \
+         then asks before unpausing it"
+    };
+    found.conclude(advice)
+}
+
+/// Whether a pool awaits the second half of an update, so unpausing now would cost an extra reboot.
+fn is_left_behind(pool: &MachineConfigPool, facts: &Facts) -> bool {
+    let control_plane = facts.minor().map(Minor::kubernetes);
+    facts
+        .members(pool)
+        .iter()
+        .any(|node| node.kubelet_minor() < control_plane)
+}
+
+/// Why the node controller would choose no node of a pool, without a condition that says so.
+fn never_rolls(pool: &MachineConfigPool) -> Option<String> {
+    let is_share = |text: &str| {
+        text.strip_suffix('%')
+            .is_some_and(|it| it.parse::<u32>().is_ok())
+    };
+    let cause = match &pool.spec.max_unavailable {
+        _ if pool.status.machine_count == 0 => return None,
+        _ if pool.metadata.deletion_timestamp.is_some() => "it is being deleted".to_owned(),
+        Some(IntOrString::String(text)) if !is_share(text) => {
+            format!("its maxUnavailable is the text {text:?}; write a number without quotes")
+        }
+        Some(IntOrString::Int(..0)) => "its maxUnavailable is negative".to_owned(),
+        Some(_) | None => return None,
+    };
+    Some(format!("pool {} updates no node: {cause}", pool.name()))
+}
+
+/// Every pool gets new configurations, every referenced one exists (F3), and a custom pool with the
+/// same sources as `worker` renders the same (F12).
+pub(super) fn rendered_configs(facts: &Facts, plan: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    let mut failed: &[FailedSettings] = &[];
+    if plan.last_hop() >= WAITS_SINCE {
+        failed = facts.failed_settings.all();
+        found.unread(
+            "KubeletConfigs and ContainerRuntimeConfigs",
+            &facts.failed_settings,
+        );
+    }
+    found.block(facts.pools.iter().flat_map(|pool| obstacles(pool, failed)));
+    found.block(facts.outdated_targets.iter().cloned());
+    found.block(facts.pools.iter().filter_map(never_rolls));
+    let remedy = if found.blocks() {
+        "a repair can reboot the pool at once; to choose the time, pause it first (`oc patch \
+         mcp/POOL --type=merge -p '{\"spec\":{\"paused\":true}}'`), then correct or delete the \
+         cause, and update with --accept-check pools"
+    } else {
+        "have the machine-config operator render them again, or restore them from a backup or \
+         another cluster"
+    };
+    for name in facts.unrendered.seen().into_iter().flatten() {
+        let naming = |node: &&Node| node.current_config() == name || node.desired_config() == name;
+        let nodes: Vec<&str> = facts.nodes.iter().filter(naming).map(View::name).collect();
+        let whose = if nodes.is_empty() {
+            "a pool".to_owned()
+        } else {
+            named(&nodes)
+        };
+        found.block([format!("{name} does not exist but is used by {whose}")]);
+    }
+    found.unread("rendered configurations", &facts.unrendered);
+    if let Some(worker) = facts.pools.iter().find(|pool| pool.name() == "worker") {
+        let custom = facts
+            .pools
+            .iter()
+            .filter(|pool| !matches!(pool.name(), "master" | "worker"));
+        let same = custom
+            .filter(|pool| pool.spec.configuration.source == worker.spec.configuration.source);
+        let differing = same.filter(|pool| {
+            !worker.spec.configuration.source.is_empty() && contents(pool) != contents(worker)
+        });
+        found.warn(differing.map(|pool| {
+            let name = pool.name();
+            format!(
+                "pool {name} has the same machine configs as worker but renders differently: a \
+                 node that moves between them reboots"
+            )
+        }));
+    }
+    found.fine("all that are in use exist");
+    found.conclude(remedy)
+}
+
+/// The content hash at the end of a rendered config's name.
+fn contents(pool: &MachineConfigPool) -> &str {
+    pool.spec
+        .configuration
+        .name
+        .rsplit('-')
+        .next()
+        .unwrap_or_default()
+}
+
+/// Which machine and node health checks the run will pause.
+pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    for check in facts.health_checks.iter().map(described) {
+        let name = format!("machine health check {}", check.name);
+        match check.paused {
+            None => found.fine(format!("{name} will be paused and resumed")),
+            Some(by) if is_ours(&by) => found.warn([format!("{name} is still paused by run {by}")]),
+            Some(by) if by.is_empty() => {
+                found.warn([format!("{name} is already paused and stays paused")]);
+            }
+            Some(by) => found.warn([format!("{name} is paused by {by} and stays paused")]),
+        }
+    }
+    let operator = version_among(facts.installed.all());
+    for check in facts.node_health_checks.all() {
+        let state = NodeHealthCheckState::of(check, operator.as_ref());
+        let name = format!("node health check {}", state.name);
+        let requests = state.pause_requests.join(", ");
+        match check.status.phase.as_str() {
+            "Remediating" => found.block([format!("{name} is remediating a node")]),
+            _ if state.is_paused_by_us() => found.warn([format!(
+                "{name} is still paused by an earlier run: {requests}"
+            )]),
+            _ if !state.pause_requests.is_empty() => {
+                found.warn([format!("{name} is already paused: {requests}")]);
+            }
+            _ if state.spares_updates => {
+                found.fine(format!("{name} ignores nodes that are being updated"));
+            }
+            _ => found.fine(format!("{name} will be paused and resumed")),
+        }
+    }
+    found.unread("node health checks", &facts.node_health_checks);
+    if found.fine.is_empty() {
+        found.fine.push("there are no health checks".to_owned());
+    }
+    found.conclude(
+        "let a remediation finish; if a pause was forgotten, remove it (annotation \
+         cluster.x-k8s.io/paused, spec.pauseRequests)",
+    )
+}
+
+/// Signers outlast the pool pause (F5, F9). Each rotates long before expiry, so one near expiry
+/// failed to rotate. A pool's `status.certExpirys` is ignored: it lists what kubelets trust, mostly
+/// rotated every few weeks, and exists only in releases where nodes get new signers without a
+/// rollout.
+pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    let mut needed = u64::from(plan.pause_days) + MARGIN_DAYS;
+    if synced(&facts.version) {
+        needed = needed.min(RENEWED_DAYS);
+    }
+    let mut soonest: Option<u64> = None;
+    for (name, ends) in facts
+        .signers
+        .iter()
+        .filter_map(|secret| Some((secret.name(), secret.not_after()?)))
+    {
+        let at = Timestamp::from(ends);
+        let date = ends.format("%Y-%m-%d");
+        let days = at.since(facts.now).as_secs() / DAY.as_secs();
+        soonest = Some(soonest.map_or(days, |soonest| soonest.min(days)));
+        if at <= facts.now {
+            found.block([format!("signer {name} expired on {date}")]);
+            continue;
+        }
+        let text = format!("signer {name} expires in {days} days, on {date}");
+        match days {
+            days if name == MONTHLY => {
+                found.warn(
+                    (days < MARGIN_DAYS)
+                        .then(|| format!("{text}; it should have been renewed long ago")),
+                );
+            }
+            days if days < needed => found.block([format!(
+                "{text}; pools may stay paused for {} days",
+                plan.pause_days
+            )]),
+            days if days < NOTEWORTHY_DAYS => found.warn([text]),
+            _ => {}
+        }
+    }
+    match soonest {
+        Some(days) => {
+            found.fine(format!(
+                "the first one expires in {days} days; pools may stay paused for {} days",
+                plan.pause_days
+            ));
+        }
+        None => found.unknown(
+            "no signer with an expiry date was found",
+            "check `oc get secret -n openshift-kube-apiserver-operator -o yaml`",
+        ),
+    }
+    found.conclude("rotate them first, or plan a shorter pause (--pause-days)")
+}
+
+/// The cluster serves admission policies, now or after a hop.
+pub(super) fn enforce_pause(facts: &Facts, plan: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    if facts.policies == OptionalRead::Absent {
+        let is_older = facts.minor().is_some_and(|here| here < POLICIES_SINCE);
+        if is_older && plan.last_hop() >= POLICIES_SINCE {
+            found.warn([format!(
+                "the pause is enforced only once the control plane runs {POLICIES_SINCE}; until \
+                 then it is only watched"
+            )]);
+        } else {
+            found.block([format!(
+                "the cluster does not serve ValidatingAdmissionPolicy, which needs {POLICIES_SINCE} \
+                 or later"
+            )]);
+        }
+    }
+    found.unread("the admission policies", &facts.policies);
+    found.fine("the cluster serves admission policies");
+    found.conclude(
+        "keep other tools from unpausing the pools; if this blocks, leave out --enforce-pause",
+    )
+}

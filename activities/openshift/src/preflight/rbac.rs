@@ -1,0 +1,108 @@
+//! The permissions that the preflight needs, and those that it checks for the run.
+
+use std::collections::BTreeSet;
+
+use windlass_common::card::Card;
+use windlass_common::rbac::{
+    CONFIG, LEASE, LIST_HEALTH_CHECKS, LIST_OS_CONFIGS, LIST_POOLS, OPERATOR_GROUP, Permission,
+    READ_VERSION, on, within,
+};
+
+use crate::rendering::{LIST_SETTINGS, READ_RENDERED};
+use crate::tenants::LIST_HOSTED;
+
+pub(super) const REQUIRED_READS: &[Permission] = &[
+    READ_VERSION,
+    on("list", CONFIG, "clusteroperators"),
+    LIST_POOLS,
+    on("list", "", "nodes"),
+    on("list", "apiserver.openshift.io", "apirequestcounts"),
+];
+
+/// What the checks of any run that drains nodes need. The updates require it.
+const DRAIN_READS: &[Permission] = &[
+    on("list", "", "pods"),
+    on("list", "policy", "poddisruptionbudgets"),
+    on("list", "certificates.k8s.io", "certificatesigningrequests"),
+    LIST_HEALTH_CHECKS,
+];
+
+/// Optional preflight reads, like the next two lists. A check without its input reports the missing
+/// permission.
+pub(super) const OPTIONAL_READS: &[Permission] = &[
+    on("list", CONFIG, "imagedigestmirrorsets"),
+    on("list", OPERATOR_GROUP, "imagecontentsourcepolicies"),
+    crate::registry::READ_RESTRICTIONS[0],
+    crate::registry::READ_RESTRICTIONS[1],
+    LIST_OS_CONFIGS,
+    LIST_HOSTED,
+    windlass_common::rbac::LIST_SIGNING_REQUESTS,
+    on("get", CONFIG, "networks").named("cluster"),
+    on("get", CONFIG, "proxies").named("cluster"),
+    on("list", "operators.coreos.com", "clusterserviceversions"),
+    LEASE[0],
+];
+
+const REBOOT_READS: &[Permission] = &[
+    on("get", CONFIG, "infrastructures").named("cluster"),
+    on("get", "operator.openshift.io", "etcds").named("cluster"),
+    READ_RENDERED,
+    LIST_SETTINGS[0],
+    LIST_SETTINGS[1],
+    on("list", "", "persistentvolumes"),
+    on("list", "ceph.rook.io", "cephclusters"),
+    on("list", "kubevirt.io", "virtualmachineinstances"),
+    on("list", "metal3.io", "baremetalhosts"),
+    on("list", "remediation.medik8s.io", "nodehealthchecks"),
+    within("openshift-etcd", "get", "", "configmaps").named("etcd-endpoints"),
+    within("openshift-image-registry", "list", "apps", "deployments"),
+    within("openshift-ingress", "list", "apps", "deployments"),
+    within("openshift-monitoring", "list", "apps", "deployments"),
+    within("openshift-monitoring", "list", "apps", "statefulsets"),
+    within("openshift-image-registry", "list", "apps", "statefulsets"),
+    within("openshift-ingress", "list", "apps", "statefulsets"),
+];
+
+const WEBHOOK_READS: &[Permission] = &[
+    on("list", ADMISSION, "mutatingwebhookconfigurations"),
+    on("list", ADMISSION, "validatingwebhookconfigurations"),
+    on("list", "", "namespaces"),
+    on("list", "", "services"),
+];
+
+const ADMISSION: &str = "admissionregistration.k8s.io";
+
+/// For `shared::before_reboots`.
+pub fn before_reboots() -> Vec<Permission> {
+    [DRAIN_READS, REBOOT_READS, WEBHOOK_READS, &[LIST_HOSTED]].concat()
+}
+
+/// For `shared::before_new_pods`. A webhook's pods can be in any namespace.
+pub fn before_new_pods() -> Vec<Permission> {
+    [WEBHOOK_READS, &[on("list", "", "pods")]].concat()
+}
+
+/// The activities whose permissions the preflight can check.
+pub struct RunActivities {
+    /// Those whose permissions every run needs.
+    pub required: Vec<Card>,
+    /// All that an input may name instead.
+    pub known: Vec<Card>,
+}
+
+impl RunActivities {
+    /// The permissions that the login must have. Optional reads and Secrets never block a run.
+    pub(super) fn permissions(&self, named: &[String]) -> BTreeSet<Permission> {
+        let is_named = |card: &&Card| named.iter().any(|name| name == card.name());
+        let cards: Vec<&Card> = if named.is_empty() {
+            self.required.iter().collect()
+        } else {
+            self.known.iter().filter(is_named).collect()
+        };
+        let permissions = cards.into_iter().flat_map(Card::permissions);
+        let optional = [OPTIONAL_READS, REBOOT_READS, WEBHOOK_READS].concat();
+        permissions
+            .filter(|permission| !optional.contains(permission) && !permission.is_on_secrets())
+            .collect()
+    }
+}

@@ -1,0 +1,164 @@
+//! The report of a preflight, and how findings become a verdict.
+
+use serde::{Deserialize, Serialize};
+use windlass_common::check::{Check, CheckVerdict};
+use windlass_common::drain::PredictedDrain;
+use windlass_engine::ActivityError;
+
+use super::facts::OptionalRead;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PreflightReport {
+    /// Every check, by number.
+    pub checks: Vec<Check>,
+    /// How each node will drain, by name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub drains: Vec<PredictedDrain>,
+    /// For a run with windows: how many nodes of each pool capacity and PDBs allow to be down.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub at_once: std::collections::BTreeMap<String, u32>,
+    /// If so, an update asks the mirrors for its releases.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_mirror_rules: bool,
+}
+
+impl PreflightReport {
+    /// The checks that block the update.
+    pub fn blockers(&self) -> impl Iterator<Item = &Check> {
+        self.checks
+            .iter()
+            .filter(|check| check.verdict == CheckVerdict::Block)
+    }
+
+    /// The checks that warned or could not run.
+    pub fn warnings(&self) -> impl Iterator<Item = &Check> {
+        self.checks
+            .iter()
+            .filter(|check| matches!(check.verdict, CheckVerdict::Warn | CheckVerdict::NotChecked))
+    }
+
+    /// Fails if any check blocks, with one line listing each blocker and its remedy.
+    pub fn refuse_blocked(&self) -> Result<(), ActivityError> {
+        let blockers: Vec<String> = self.blockers().map(ToString::to_string).collect();
+        if blockers.is_empty() {
+            Ok(())
+        } else {
+            Err(ActivityError::permanent(
+                "preflight-blocked",
+                blockers.join(" | "),
+            ))
+        }
+    }
+}
+
+/// What the function of a check returns. The check's row adds the number, id and title.
+pub struct CheckOutcome {
+    pub verdict: CheckVerdict,
+    pub evidence: Vec<String>,
+    pub remedy: Option<String>,
+}
+
+impl CheckOutcome {
+    /// A check with unreadable inputs does not pass.
+    pub(super) fn mark_unread(&mut self, why: &str) {
+        if self.verdict == CheckVerdict::Pass {
+            self.verdict = CheckVerdict::NotChecked;
+            self.evidence.clear();
+        }
+        if self.verdict == CheckVerdict::NotChecked {
+            self.remedy = Some(GRANT.to_owned());
+        }
+        self.evidence.push(format!("could not be read: {why}"));
+    }
+}
+
+/// The remedy for a check with unreadable inputs.
+const GRANT: &str = "if a permission is missing, ask an administrator to run the preflight, or \
+     for the roles of `windlass rbac WORKFLOW` (see its --with)";
+
+/// A check's findings, before the verdict.
+#[derive(Clone, Default)]
+pub struct CheckFindings {
+    pub(super) blocking: Vec<String>,
+    pub(super) worrying: Vec<String>,
+    pub(super) unchecked: Vec<String>,
+    pub(super) fine: Vec<String>,
+    /// The remedy for unchecked items.
+    to_check: Option<&'static str>,
+}
+
+/// Maximum findings shown per severity; the rest are counted.
+const SHOWN: usize = 12;
+
+impl CheckFindings {
+    pub fn block(&mut self, found: impl IntoIterator<Item = String>) {
+        self.blocking.extend(found);
+    }
+
+    pub fn blocks(&self) -> bool {
+        !self.blocking.is_empty()
+    }
+
+    pub fn warn(&mut self, found: impl IntoIterator<Item = String>) {
+        self.worrying.extend(found);
+    }
+
+    /// Records a failed read and its reason.
+    pub fn unread<T>(&mut self, what: &str, read: &OptionalRead<T>) {
+        self.unchecked
+            .extend(read.unreadable().map(|why| format!("{what} {why}")));
+    }
+
+    /// Records something the cluster cannot report, and how to check it.
+    pub fn unknown(&mut self, what: impl Into<String>, to_check: &'static str) {
+        self.unchecked.push(what.into());
+        self.to_check.get_or_insert(to_check);
+    }
+
+    /// Evidence to show if there are no other findings.
+    pub fn fine(&mut self, found: impl Into<String>) {
+        self.fine.push(found.into());
+    }
+
+    /// The most severe findings decide the verdict. Passing evidence is shown only if there are no
+    /// others.
+    pub fn conclude(self, remedy: &str) -> CheckOutcome {
+        let verdict = match (
+            self.blocking.is_empty(),
+            self.worrying.is_empty(),
+            self.unchecked.is_empty(),
+        ) {
+            (false, _, _) => CheckVerdict::Block,
+            (true, false, _) => CheckVerdict::Warn,
+            (true, true, false) => CheckVerdict::NotChecked,
+            (true, true, true) => CheckVerdict::Pass,
+        };
+        let evidence = match verdict {
+            CheckVerdict::Pass => self.fine,
+            CheckVerdict::NotChecked | CheckVerdict::Warn | CheckVerdict::Block => {
+                [self.blocking, self.worrying, self.unchecked]
+                    .map(shortened)
+                    .concat()
+            }
+        };
+        let remedy = match verdict {
+            CheckVerdict::Pass => None,
+            CheckVerdict::NotChecked => Some(self.to_check.unwrap_or(GRANT).to_owned()),
+            CheckVerdict::Warn | CheckVerdict::Block => Some(remedy.to_owned()),
+        };
+        CheckOutcome {
+            verdict,
+            evidence,
+            remedy,
+        }
+    }
+}
+
+fn shortened(mut found: Vec<String>) -> Vec<String> {
+    let more = found.len().saturating_sub(SHOWN);
+    found.truncate(SHOWN);
+    if more > 0 {
+        found.push(format!("and {more} more"));
+    }
+    found
+}

@@ -1,0 +1,184 @@
+//! The row that describes a check, in the table of the updates or in a subject's own.
+
+use serde::Deserialize;
+use windlass_common::check::{Check, CheckVerdict};
+
+use super::facts::{Fact, Facts};
+use super::input::Preflight;
+use super::report::{CheckFindings, CheckOutcome};
+
+/// All that is known of a check without running it.
+#[derive(Clone, Copy)]
+pub struct CheckRow {
+    /// `P09`. Related checks share one. Empty if the check reports one line per finding.
+    pub number: &'static str,
+    pub id: &'static str,
+    /// What is true if it passes.
+    title: &'static str,
+    pub(super) firmness: Firmness,
+    pub scope: CheckScope,
+    /// If a dump lacks one of these, the check's findings mean nothing.
+    pub needs: &'static [Fact],
+    /// Without one of these, its findings count, but it can't pass.
+    pub reads: &'static [Fact],
+    /// `None` if an activity collects the findings itself, and calls [`Self::judge`].
+    function: Option<CheckFn>,
+    applies: fn(&Facts, &Preflight) -> bool,
+}
+
+type CheckFn = fn(&Facts, &Preflight) -> CheckOutcome;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Firmness {
+    OnlyWarns,
+    /// It blocks unless the user accepts it.
+    Acceptable,
+    /// It can't be accepted, for this reason.
+    Firm(&'static str),
+}
+
+/// The runs that call a check's function. The updates of a cluster call all of them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum CheckScope {
+    /// Only the workflows whose table has the row.
+    Own,
+    /// Also runs that give a hosted cluster a new release.
+    Releases,
+    /// Also runs that drain the nodes of any cluster, hosted or not.
+    Drains,
+    /// Also runs that drain and reboot the nodes of machine config pools.
+    Reboots,
+}
+
+impl CheckRow {
+    /// A check that can block, and that users can accept.
+    pub const fn new(number: &'static str, id: &'static str, title: &'static str) -> Self {
+        Self {
+            number,
+            id,
+            title,
+            firmness: Firmness::Acceptable,
+            scope: CheckScope::Own,
+            needs: &[],
+            reads: &[],
+            function: None,
+            applies: |_, _| true,
+        }
+    }
+
+    pub const fn unnumbered(id: &'static str, title: &'static str) -> Self {
+        Self::new("", id, title)
+    }
+
+    /// The same check, for an activity that looks at the hazard in its own way.
+    #[must_use]
+    pub const fn titled(self, title: &'static str) -> Self {
+        Self { title, ..self }
+    }
+
+    /// `why` says what would happen if a run ignored the check.
+    #[must_use]
+    pub const fn firm(self, why: &'static str) -> Self {
+        Self {
+            firmness: Firmness::Firm(why),
+            ..self
+        }
+    }
+
+    #[must_use]
+    pub const fn only_warns(self) -> Self {
+        Self {
+            firmness: Firmness::OnlyWarns,
+            ..self
+        }
+    }
+
+    pub(super) const fn calls(self, function: CheckFn) -> Self {
+        Self {
+            function: Some(function),
+            ..self
+        }
+    }
+
+    /// Leaves the check out of the report unless `applies` holds.
+    pub(super) const fn only_if(self, applies: fn(&Facts, &Preflight) -> bool) -> Self {
+        Self { applies, ..self }
+    }
+
+    pub(super) const fn also_before(self, scope: CheckScope) -> Self {
+        Self { scope, ..self }
+    }
+
+    pub(super) const fn needs(self, needs: &'static [Fact]) -> Self {
+        Self { needs, ..self }
+    }
+
+    pub(super) const fn reads(self, reads: &'static [Fact]) -> Self {
+        Self { reads, ..self }
+    }
+
+    pub(super) fn has_number(&self, name: &str) -> bool {
+        !self.number.is_empty() && self.number.eq_ignore_ascii_case(name)
+    }
+
+    /// Whether this is its id or its number.
+    pub(super) fn is_named(&self, name: &str) -> bool {
+        self.id == name || self.has_number(name)
+    }
+
+    pub(super) fn why_firm(&self) -> Option<&'static str> {
+        match self.firmness {
+            Firmness::Firm(why) => Some(why),
+            Firmness::OnlyWarns | Firmness::Acceptable => None,
+        }
+    }
+
+    /// Calls the check's function, if it has one and applies.
+    pub(super) fn run(&self, facts: &Facts, plan: &Preflight) -> Option<Check> {
+        let function = self.function?;
+        if !(self.applies)(facts, plan) {
+            return None;
+        }
+        let mut outcome = function(facts, plan);
+        let unread = facts
+            .unread
+            .iter()
+            .rfind(|(fact, _)| self.needs.contains(fact) || self.reads.contains(fact));
+        if let Some((_, why)) = unread {
+            outcome.mark_unread(why);
+        }
+        Some(self.with_outcome(outcome))
+    }
+
+    /// The most severe findings decide the verdict.
+    pub fn judge(&self, findings: CheckFindings, remedy: &str) -> Check {
+        self.with_outcome(findings.conclude(remedy))
+    }
+
+    /// A single finding, whose text includes the remedy.
+    pub fn line(&self, verdict: CheckVerdict, text: String) -> Check {
+        self.with_outcome(CheckOutcome {
+            verdict,
+            evidence: vec![text],
+            remedy: None,
+        })
+    }
+
+    pub(super) fn with_outcome(&self, outcome: CheckOutcome) -> Check {
+        debug_assert!(
+            outcome.verdict != CheckVerdict::Block || self.firmness != Firmness::OnlyWarns,
+            "the check {} blocks, but its row says that it only warns",
+            self.id
+        );
+        Check {
+            number: self.number.to_owned(),
+            id: self.id.to_owned(),
+            title: self.title.to_owned(),
+            verdict: outcome.verdict,
+            evidence: outcome.evidence,
+            remedy: outcome.remedy,
+            accepted: None,
+        }
+    }
+}

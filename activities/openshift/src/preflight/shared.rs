@@ -1,0 +1,130 @@
+//! Runs checks of the updates for other workflows that meet the same hazards.
+
+use windlass_cluster::Cluster;
+use windlass_cluster::views::{Condition, EtcdOperator, Node};
+use windlass_common::rbac::{OPERATOR_GROUP, Permission, on, within};
+use windlass_common::release::Minor;
+use windlass_engine::{ActivityContext, ActivityError};
+
+use super::{
+    Check, CheckRow, CheckScope, CheckVerdict, Facts, OptionalRead, Preflight, quorum, table,
+    webhooks,
+};
+
+/// The checks that [`before_reboots`] runs.
+pub const BEFORE_REBOOTS: &[CheckScope] = &[CheckScope::Drains, CheckScope::Reboots];
+
+/// The checks that [`in_hosted_cluster`] may run.
+pub const IN_HOSTED_CLUSTER: &[CheckScope] = &[CheckScope::Drains, CheckScope::Releases];
+
+/// Runs these checks for an update through `hops`, or for a run that keeps the release.
+fn run_checks<'a>(
+    rows: impl IntoIterator<Item = &'a CheckRow>,
+    facts: &Facts,
+    hops: &[Minor],
+) -> Vec<Check> {
+    let here = facts.minor().unwrap_or(Minor::new(4, 0));
+    let mut plan = Preflight::new(hops.last().copied().unwrap_or(here), 0);
+    plan.hops = if hops.is_empty() {
+        vec![here]
+    } else {
+        hops.to_vec()
+    };
+    rows.into_iter()
+        .filter_map(|row| row.run(facts, &plan))
+        .collect()
+}
+
+/// For a run that has every node drained and rebooted. Nothing blocks one that `is_repair`.
+pub async fn before_reboots(
+    cx: &ActivityContext<Cluster>,
+    is_repair: bool,
+) -> Result<Vec<Check>, ActivityError> {
+    let facts = Box::pin(Facts::read_for_reboots(cx)).await?;
+    let mut checks = run_checks(table::of_scopes(BEFORE_REBOOTS), &facts, &[]);
+    if is_repair {
+        for check in &mut checks {
+            check.verdict = check.verdict.min(CheckVerdict::Warn);
+        }
+    }
+    Ok(checks)
+}
+
+pub const READ_ETCD: [Permission; 2] = [
+    on("get", OPERATOR_GROUP, "etcds").named("cluster"),
+    within("openshift-etcd", "get", "", "configmaps").named("etcd-endpoints"),
+];
+
+/// Why etcd can't lose a member now. Unlike the check, it fails if it can't tell. It leaves out
+/// each condition of etcd's operator that `is_expected`.
+pub async fn etcd_troubles(
+    cluster: &Cluster,
+    nodes: Vec<Node>,
+    is_expected: impl Fn(&Condition) -> bool,
+) -> Result<Vec<String>, ActivityError> {
+    let endpoints = cluster
+        .must_get(Some("openshift-etcd"), "etcd-endpoints")
+        .await?;
+    let operator: EtcdOperator = cluster.must_get(None, "cluster").await?;
+    let expected: Vec<String> = operator
+        .status
+        .conditions
+        .iter()
+        .filter(|condition| is_expected(condition))
+        .map(quorum::describe_etcd_condition)
+        .collect();
+    let facts = Facts {
+        nodes,
+        etcd_endpoints: OptionalRead::Seen(endpoints),
+        etcd: OptionalRead::Seen(operator),
+        ..Facts::default()
+    };
+    let mut outcome = quorum::etcd(&facts, &Preflight::new(Minor::new(4, 0), 0));
+    if outcome.verdict != CheckVerdict::Block {
+        return Ok(Vec::new());
+    }
+    outcome.evidence.retain(|line| !expected.contains(line));
+    Ok(outcome.evidence)
+}
+
+/// For a run that drains hosted nodes, or takes a hosted control plane through `hops`.
+pub async fn in_hosted_cluster(
+    cx: &ActivityContext<Cluster>,
+    api: &Cluster,
+    hops: &[Minor],
+    drains: bool,
+) -> Result<Vec<Check>, ActivityError> {
+    let facts = Box::pin(Facts::read_hosted(cx, api)).await?;
+    let mut scopes = Vec::new();
+    if drains {
+        scopes.push(CheckScope::Drains);
+    }
+    if !hops.is_empty() {
+        scopes.push(CheckScope::Releases);
+    }
+    let mut checks = run_checks(table::of_scopes(&scopes), &facts, hops);
+    for line in checks.iter_mut().flat_map(|check| &mut check.evidence) {
+        line.insert_str(0, "in the hosted cluster, ");
+    }
+    Ok(checks)
+}
+
+/// For a run that has the pods of one namespace made again.
+pub async fn before_new_pods(
+    cx: &ActivityContext<Cluster>,
+    cluster: &Cluster,
+    namespace: &str,
+) -> Result<Check, ActivityError> {
+    let facts = Box::pin(Facts::read_admission(cx, cluster, namespace)).await?;
+    let row = table::WEBHOOKS.titled("no webhook keeps pods from being created");
+    Ok(row.with_outcome(webhooks::pod_creation(&facts, namespace)))
+}
+
+/// For any run: it may have windows.
+pub fn clock(cluster: &Cluster) -> Vec<Check> {
+    let facts = Facts {
+        clock_skew: cluster.clock_skew(),
+        ..Facts::default()
+    };
+    run_checks(&[table::CLOCK], &facts, &[])
+}

@@ -1,0 +1,116 @@
+//! Workload checks: PDBs that block drains, and removed APIs.
+
+use std::collections::BTreeSet;
+
+use windlass_cluster::views::View as _;
+use windlass_common::drain::{Allowance, BudgetIndex, full_name};
+use windlass_common::release::Minor;
+use windlass_common::text::plural::count;
+
+use super::{CheckFindings, CheckOutcome, Facts, Preflight};
+
+/// Maximum users listed per API.
+const MAX_LISTED_USERS: usize = 4;
+
+/// These call whatever the server serves, so they miss no API that is removed.
+const WALK_ALL_APIS: [&str; 4] = [
+    "system:cluster-policy-controller",
+    "system:kube-controller-manager",
+    "system:serviceaccount:kube-system:generic-garbage-collector",
+    "system:serviceaccount:kube-system:namespace-controller",
+];
+
+/// No PDB forbids all evictions (F1, F2), and no pod has two PDBs, which makes eviction fail with a
+/// server error.
+pub(super) fn budgets(facts: &Facts, _: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    if facts.are_drained() {
+        found.budgets(facts);
+    } else {
+        found.fine("a single node reboots without a drain");
+    }
+    found.conclude("ask the owner to add a replica, or to relax a PDB that protects no data")
+}
+
+impl CheckFindings {
+    fn budgets(&mut self, facts: &Facts) {
+        let budgets = BudgetIndex::new(&facts.budgets, &facts.pods);
+        for budget in &facts.budgets {
+            let name = full_name(budget);
+            let status = &budget.status;
+            let healthy = status.current_healthy;
+            let all = status.expected_pods;
+            let desired = status.desired_healthy;
+            let counts =
+                format!("{healthy} of {all} pods are healthy and {desired} must stay healthy");
+            let allowance = budgets.judge(budget);
+            let line = match allowance {
+                Allowance::Allowed | Allowance::Several => continue,
+                Allowance::NotNow if budgets.holds_none(budget) => continue,
+                Allowance::NotNow => format!("allows no eviction right now: {counts}"),
+                Allowance::Never => format!("never allows an eviction: {counts}"),
+                Allowance::Failed(why) => format!("allows no eviction: SyncFailed: {why}"),
+                Allowance::Uncounted => {
+                    "never allows an eviction: it covers pods, but expects 0".to_owned()
+                }
+            };
+            let advice = budgets.advice(budget).map(|advice| format!("; {advice}"));
+            let line = format!("PDB {name} {line}{}", advice.unwrap_or_default());
+            if allowance == Allowance::NotNow {
+                self.warn([line]);
+            } else if budgets.holds_none(budget) {
+                self.warn([format!("{line}; its pods can go only until they are ready")]);
+            } else {
+                self.block([line]);
+            }
+        }
+        let evicted = facts.pods.iter().filter(|pod| pod.must_be_evicted());
+        let names: BTreeSet<String> = evicted
+            .filter_map(|pod| budgets.hold(pod))
+            .filter(|hold| hold.allowance == Allowance::Several)
+            .map(|hold| hold.names().join(" and "))
+            .collect();
+        self.block(names.into_iter().map(|names| {
+            format!("PDBs {names} cover the same pods, which therefore can't be evicted")
+        }));
+        self.fine(format!(
+            "{}, each allows an eviction",
+            count(facts.budgets.len(), "PDB")
+        ));
+    }
+}
+
+/// No API removed in either hop is in use (F19).
+pub(super) fn removed_apis(facts: &Facts, plan: &Preflight) -> CheckOutcome {
+    let mut found = CheckFindings::default();
+    let from = facts.minor().map_or(0, Minor::kubernetes);
+    let to = plan.last_hop().kubernetes();
+    for api in &facts.request_counts {
+        let gone = api
+            .removed_in_minor()
+            .filter(|minor| *minor > from && *minor <= to);
+        let (Some(minor), 1..) = (gone, api.status.request_count) else {
+            continue;
+        };
+        let mut users = Vec::from_iter(api.users());
+        if !users.is_empty() && users.iter().all(|user| WALK_ALL_APIS.contains(user)) {
+            continue;
+        }
+        users.retain(|user| !WALK_ALL_APIS.contains(user));
+        users.truncate(MAX_LISTED_USERS);
+        let by = if users.is_empty() {
+            String::new()
+        } else {
+            format!(" by {}", users.join(", "))
+        };
+        let count = api.status.request_count;
+        found.worrying.push(format!(
+            "{} was used {count} times in the last day{by} and is removed in Kubernetes 1.{minor}",
+            api.name()
+        ));
+    }
+    found.fine.push(format!(
+        "no API that is removed up to Kubernetes 1.{to} was used in the last day"
+    ));
+    found.conclude("have these clients use the newer API version before that update")
+}

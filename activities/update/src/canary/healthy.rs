@@ -1,0 +1,147 @@
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::{Cluster, Snapshot};
+use windlass_common::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
+use windlass_common::condition::Verdict;
+use windlass_common::rbac::{Permission, WAIT};
+use windlass_common::text::requests::ASSUMED;
+use windlass_common::wait::{SETTLED, wait_for};
+use windlass_engine::{ActivityContext, ActivityError, Timestamp};
+use windlass_openshift::wave::Wave;
+
+use crate::verify::healthy;
+
+/// Waits until the cluster is healthy with a wave on the new release. Fails permanently on timeout.
+///
+/// Other waits leave that decision to the user; here, a wave that does not become healthy has
+/// failed.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitWaveHealthy {
+    pub wave: Wave,
+    pub limit_minutes: u32,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct WaveHealthy {
+    /// Describes the last sample.
+    pub evidence: String,
+}
+
+impl ClusterActivity for AwaitWaveHealthy {
+    card!("await-wave-healthy", Observe);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = WaveHealthy;
+
+    fn summary(&self) -> String {
+        format!(
+            "wait up to {} min until the cluster is healthy with wave {}",
+            self.limit_minutes, self.wave.name
+        )
+    }
+
+    fn assumed(&self) -> Option<WaveHealthy> {
+        Some(WaveHealthy {
+            evidence: ASSUMED.to_owned(),
+        })
+    }
+
+    fn permissions() -> Vec<Permission> {
+        WAIT.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::SETTLE
+    }
+
+    /// It has its own timeout; this one covers outages of the API server.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(2 * 60))
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveHealthy, ActivityError> {
+        let until = cx
+            .now()
+            .plus(Duration::from_secs(60 * u64::from(self.limit_minutes)));
+        let seen = wait_for(&cx, SETTLED, |snapshot| {
+            judge(snapshot, &self.wave, cx.now(), until)
+        })
+        .await?;
+        Ok(WaveHealthy {
+            evidence: seen.evidence,
+        })
+    }
+}
+
+fn judge(snapshot: &Snapshot, wave: &Wave, now: Timestamp, until: Timestamp) -> Verdict {
+    let verdict = match gone(snapshot, wave) {
+        Some(gone) => return gone,
+        None => healthy(snapshot, false),
+    };
+    if verdict.is_met() || now < until {
+        return verdict;
+    }
+    Verdict::Failed {
+        code: "not-healthy",
+        message: verdict.to_string(),
+    }
+}
+
+/// A missing node does not count as healthy.
+fn gone(snapshot: &Snapshot, wave: &Wave) -> Option<Verdict> {
+    let missing = wave
+        .nodes
+        .iter()
+        .find(|node| !snapshot.nodes.contains_key(node.name.as_str()))?;
+    let message = format!(
+        "node {} of wave {} no longer exists; end this run and start another",
+        missing.name, wave.name
+    );
+    Some(Verdict::Failed {
+        code: "not-healthy",
+        message,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_cluster::testing::fixtures::{at, healthy as healthy_cluster, operator};
+    use windlass_cluster::views::Status;
+    use windlass_openshift::wave::fixtures::wave;
+
+    use super::*;
+
+    #[test]
+    fn a_cluster_that_does_not_become_healthy_in_time_has_failed_its_wave() {
+        let check = |minute: i64, edit: &dyn Fn(&mut Snapshot), expect: &str| {
+            let mut snapshot = healthy_cluster();
+            edit(&mut snapshot);
+            let shown = match judge(&snapshot, &wave(), at(minute), at(20)) {
+                Verdict::Met { evidence } => format!("met: {evidence}"),
+                Verdict::NotYet { .. } => "not yet".to_owned(),
+                Verdict::Failed { message, .. } => format!("failed: {message}"),
+            };
+            assert_eq!(shown, expect);
+        };
+        let degraded = |snapshot: &mut Snapshot| {
+            operator(snapshot, "dns", |operator| {
+                operator.status.conditions[2].status = Status::True;
+            });
+        };
+        check(0, &|_| {}, "met: 4 operators and 5 nodes are healthy");
+        check(30, &|_| {}, "met: 4 operators and 5 nodes are healthy");
+        check(19, &degraded, "not yet");
+        check(
+            20,
+            &degraded,
+            "failed: !! operator dns is degraded: all is well (since 2026-03-01 10:00:00Z)",
+        );
+        check(
+            0,
+            &|snapshot| drop(std::sync::Arc::make_mut(&mut snapshot.nodes).remove("worker-0")),
+            "failed: node worker-0 of wave canary no longer exists; end this run and start another",
+        );
+    }
+}

@@ -1,0 +1,122 @@
+//! Whether a cluster has reached the goal of an update.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{ClusterVersion, HistoryState, MachineConfigPool, View as _};
+use windlass_cluster::{Cluster, Query};
+use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::rbac::Permission;
+use windlass_common::release::{Minor, Release, present};
+use windlass_engine::{ActivityContext, ActivityError, FailureKind};
+use windlass_openshift::pending::is_rolling;
+
+use crate::target::{ResolveTarget, Wanted, is_unfinished};
+
+/// Says in a sentence that the goal is reached, by the control plane and by all pools. It is read
+/// for plans only, with the rights of an update.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FindReached {
+    Minor(Minor),
+    Release(ResolveTarget),
+}
+
+impl ClusterActivity for FindReached {
+    card!("find-reached", Observe);
+    const PLANNING: Planning<Self> = Planning::Run;
+    type Output = Option<String>;
+
+    fn summary(&self) -> String {
+        "find out whether the cluster is at the target".to_owned()
+    }
+
+    fn permissions() -> Vec<Permission> {
+        ResolveTarget::permissions()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Option<String>, ActivityError> {
+        let version: ClusterVersion = cx.world().must_get(None, "version").await?;
+        let release = present(&version)?;
+        let head = version.status.history.first();
+        if head.is_some_and(|head| head.state != HistoryState::Completed) {
+            return Ok(None);
+        }
+        let Some(remark) = self.remark(&release, &cx).await? else {
+            return Ok(None);
+        };
+        if is_unfinished(cx.world()).await? {
+            return Ok(None);
+        }
+        let title = release.title();
+        let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
+        if let Some(pool) = pools.iter().find(|pool| is_rolling(pool)) {
+            let message = format!(
+                "the control plane is at {title}, but pool {} is still rolling out; wait until it \
+                 has finished, then retry",
+                pool.name()
+            );
+            return Err(ActivityError::permanent("rolling-out", message));
+        }
+        Ok(Some(Self::reached(&title, remark)))
+    }
+}
+
+impl FindReached {
+    const AT: &str = "it is at ";
+
+    fn reached(release: &str, remark: &str) -> String {
+        format!("{}{release}{remark}", Self::AT)
+    }
+
+    /// The release that an output names. A fleet's input holds only that text.
+    pub fn release_in(output: &str) -> Option<&str> {
+        output.strip_prefix(Self::AT)?.split([' ', ',', ';']).next()
+    }
+
+    /// `None` if the release falls short of the goal.
+    async fn remark(
+        self,
+        release: &Release,
+        cx: &ActivityContext<Cluster>,
+    ) -> Result<Option<&'static str>, ActivityError> {
+        let order = match self {
+            Self::Minor(target) => Minor::of(&release.version).cmp(&target),
+            Self::Release(mut resolve) => match &resolve.wanted {
+                Wanted::Version(target) => release.version.cmp(target),
+                Wanted::Digest(image) => {
+                    let is_same = Release::unnamed(image).digest() == release.digest();
+                    return Ok(is_same.then_some(""));
+                }
+                Wanted::Newest => {
+                    // Without offers, each accepted risk would be refused as unknown.
+                    resolve.accept_risks.clear();
+                    return match resolve.run(cx.clone()).await {
+                        Err(error) if error.code == "no-update" => {
+                            Ok(Some(", and no newer release is offered"))
+                        }
+                        Err(error) if error.kind != FailureKind::Permanent => Err(error),
+                        // The plan reports the refusal.
+                        Ok(_) | Err(_) => Ok(None),
+                    };
+                }
+            },
+        };
+        let remark = if order.is_gt() {
+            ", past the target"
+        } else {
+            ""
+        };
+        Ok(order.is_ge().then_some(remark))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_release_is_read_as_released() {
+        let output = FindReached::reached("4.18.5", ", past the target");
+        assert_eq!(output, "it is at 4.18.5, past the target");
+        assert_eq!(FindReached::release_in(&output), Some("4.18.5"));
+    }
+}

@@ -1,0 +1,116 @@
+//! Pauses a pool as soon as it is created. Otherwise its nodes would update with the next hop.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{MachineConfigPool, View as _};
+use windlass_cluster::{Cluster, PoolName, Query, Snapshot};
+use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::rbac::{LIST_POOLS, PATCH_POOL, Permission};
+use windlass_common::undone;
+use windlass_engine::{ActivityContext, ActivityError, Upkeep};
+use windlass_openshift::pool::{ListPools, PoolState, set_paused};
+
+/// A run keeps this, and takes the pools over when it next lists them.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PauseNewPools {
+    pub known: BTreeSet<PoolName>,
+}
+
+impl PauseNewPools {
+    fn is_due(&self, pool: &MachineConfigPool) -> bool {
+        !pool.spec.paused
+            && !pool.is_required_for_upgrade()
+            && !self.known.contains(&PoolName::new(pool.name()))
+    }
+
+    async fn due(&self, cluster: &Cluster) -> Result<Vec<MachineConfigPool>, ActivityError> {
+        let mut pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
+        pools.retain(|pool| self.is_due(pool));
+        Ok(pools)
+    }
+}
+
+impl ClusterActivity for PauseNewPools {
+    card!("pause-new-pools", Declare);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    const UPKEEP: Upkeep = Upkeep::Always;
+    type Output = ();
+
+    fn summary(&self) -> String {
+        "pause the pools that were created during the run".to_owned()
+    }
+
+    fn assumed(&self) -> Option<()> {
+        Some(())
+    }
+
+    fn permissions() -> Vec<Permission> {
+        vec![LIST_POOLS, PATCH_POOL]
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
+        for pool in self.due(cx.world()).await? {
+            set_paused(cx.world(), &PoolName::new(pool.name()), true).await?;
+        }
+        Ok(())
+    }
+
+    async fn check_undone(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<Option<String>, ActivityError> {
+        let due = self.due(cx.world()).await?;
+        let line =
+            |pool: &MachineConfigPool| format!("pool {} was created without a pause", pool.name());
+        Ok((!due.is_empty()).then(|| due.iter().map(line).collect::<Vec<_>>().join("; ")))
+    }
+
+    /// A new pool is no reason to stop. If its nodes have moved, that is reported by itself.
+    async fn is_covered(&self, _: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
+        Ok(true)
+    }
+
+    async fn await_undone(&self, cx: ActivityContext<Cluster>) {
+        let has_new = |snapshot: &Snapshot| snapshot.pools.values().any(|it| self.is_due(it));
+        undone::await_sign(&cx, undone::AT_ONCE, &has_new).await;
+    }
+}
+
+/// The watch that tells the run of those pools, so that their pauses go on record.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct WatchNewPools {
+    pub seen: BTreeSet<PoolName>,
+}
+
+impl ClusterActivity for WatchNewPools {
+    card!("watch-new-pools", Observe);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    const UPKEEP: Upkeep = Upkeep::Always;
+    type Output = Option<PoolState>;
+
+    fn summary(&self) -> String {
+        "look for a new pool".to_owned()
+    }
+
+    fn assumed(&self) -> Option<Self::Output> {
+        Some(None)
+    }
+
+    fn permissions() -> Vec<Permission> {
+        vec![LIST_POOLS]
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
+        let pools = ListPools {}.run(cx).await?;
+        Ok(pools.into_iter().find(|it| !self.seen.contains(&it.name)))
+    }
+
+    async fn await_undone(&self, cx: ActivityContext<Cluster>) {
+        let has_new = |snapshot: &Snapshot| {
+            let mut pools = snapshot.pools.values();
+            pools.any(|it| !self.seen.contains(&PoolName::new(it.name())))
+        };
+        undone::await_sign(&cx, undone::AT_ONCE, &has_new).await;
+    }
+}

@@ -1,0 +1,230 @@
+//! Follows the nodes' pulls.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{
+    Condition, Conditions as _, MachineConfigNode, MachineConfigPool, PinnedImageSet, View as _,
+};
+use windlass_cluster::{Cluster, Query};
+use windlass_common::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
+};
+use windlass_common::rbac::{LIST_POOLS, MACHINE_CONFIG, Permission, on};
+use windlass_engine::{ActivityContext, ActivityError, Timestamp};
+
+use super::{LIST_SETS, has_our_set, is_ours};
+
+/// A node tries again by itself, and a registry may be away for a moment.
+const FAILURE_PERSISTS: Duration = minutes(10);
+
+/// Returns how many nodes have all images; `None` if the sets were deleted first.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitImages {
+    /// Whether the run waits for a window at the same time.
+    pub is_ahead_of_window: bool,
+}
+
+impl AwaitImages {
+    fn limit(&self) -> Duration {
+        minutes(if self.is_ahead_of_window { 24 * 60 } else { 60 })
+    }
+}
+
+impl ClusterActivity for AwaitImages {
+    card!("await-images", Observe);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = Option<usize>;
+
+    fn summary(&self) -> String {
+        "wait until the nodes have the images".to_owned()
+    }
+
+    fn assumed(&self) -> Option<Option<usize>> {
+        Some(Some(0))
+    }
+
+    fn permissions() -> Vec<Permission> {
+        vec![
+            LIST_SETS,
+            LIST_POOLS,
+            on("list", MACHINE_CONFIG, "machineconfignodes"),
+        ]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        if self.is_ahead_of_window {
+            Spread::ZERO
+        } else {
+            Spread::minutes(30, 60)
+        }
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        slow(self.limit() + minutes(5))
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Option<usize>, ActivityError> {
+        let cluster = cx.world();
+        let all = Query::default();
+        let until = cx.now().plus(self.limit());
+        let mut streak = FailureStreak::default();
+        loop {
+            let sets: Vec<PinnedImageSet> = cluster.list(&all).await?;
+            let sets = sets
+                .iter()
+                .map(PinnedImageSet::name)
+                .filter(|set| is_ours(set));
+            let sets: Vec<&str> = sets.collect();
+            if sets.is_empty() {
+                return Ok(None);
+            }
+            let pools: Vec<MachineConfigPool> = cluster.list(&all).await?;
+            let pull = PullProgress::of(&pools, &cluster.list(&all).await?);
+            let progress = format!("{} of {} nodes have the images", pull.done, pull.nodes);
+            if pull.nodes > 0 && pull.done == pull.nodes {
+                return Ok(Some(pull.done));
+            }
+            let now = cx.now();
+            let failure = streak.record(pull.failure, now);
+            let late = (now >= until)
+                .then(|| format!("after {} h, {progress}", self.limit().as_secs() / 3600));
+            let degraded = pools
+                .iter()
+                .filter(|pool| has_our_set(pool))
+                .find_map(|pool| {
+                    let why = degraded_by_pull(pool)?.explanation();
+                    Some(format!("pool {} is degraded: {why}", pool.name()))
+                });
+            if let Some(why) = degraded.or(failure).or(late) {
+                return Err(ActivityError::permanent("pull-failed", why));
+            }
+            cx.progress(progress);
+            cx.sleep(minutes(1)).await;
+        }
+    }
+}
+
+pub(super) fn degraded_by_pull(pool: &MachineConfigPool) -> Option<&Condition> {
+    pool.holds("PinnedImageSetsDegraded")
+}
+
+/// Failures that were seen without a break.
+#[derive(Default)]
+struct FailureStreak {
+    since: Option<Timestamp>,
+}
+
+impl FailureStreak {
+    /// Returns the failure once it persists.
+    fn record(&mut self, failure: Option<String>, now: Timestamp) -> Option<String> {
+        if failure.is_none() {
+            self.since = None;
+        } else if now.since(*self.since.get_or_insert(now)) >= FAILURE_PERSISTS {
+            return failure;
+        }
+        None
+    }
+}
+
+#[derive(Default, PartialEq, Eq, Debug)]
+struct PullProgress {
+    nodes: usize,
+    done: usize,
+    failure: Option<String>,
+}
+
+impl PullProgress {
+    /// A pool's own count includes nodes that have not heard of a set.
+    ///
+    /// upstream: pinned-images-progress
+    fn of(pools: &[MachineConfigPool], nodes: &[MachineConfigNode]) -> Self {
+        let mut progress = Self::default();
+        for node in nodes {
+            let pool = pools.iter().find(|pool| pool.name() == node.spec.pool.name);
+            // The controller may not have told all pools yet.
+            let is_default = ["master", "worker"].contains(&node.spec.pool.name.as_str());
+            if !is_default && !pool.is_some_and(has_our_set) {
+                continue;
+            }
+            progress.nodes += 1;
+            let mut sets = node.status.pinned_image_sets.iter();
+            let Some(set) = sets.find(|set| is_ours(&set.name)) else {
+                continue;
+            };
+            let error = &set.last_failed_generation_error;
+            if set.current_generation > 0 && set.current_generation == set.desired_generation {
+                progress.done += 1;
+            } else if !error.is_empty() && !is_timeout(error) {
+                progress.failure = Some(format!("node {}: {error}", node.name()));
+            }
+        }
+        progress
+    }
+}
+
+/// The daemon pulls for two minutes at a time, and reports each break as a failure.
+fn is_timeout(error: &str) -> bool {
+    error.contains("incomplete after timeout") || error.contains("context deadline exceeded")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn two_short_failures_are_not_one_long_one() {
+        let mut streak = FailureStreak::default();
+        for (minute, fails, gives_up) in [
+            (0, true, false),
+            (1, false, false),
+            (180, true, false),
+            (190, true, true),
+        ] {
+            let now = Timestamp::from_micros(0).plus(minutes(minute));
+            let failure = streak.record(fails.then(String::new), now);
+            assert_eq!(failure.is_some(), gives_up, "{minute}");
+        }
+    }
+
+    #[test]
+    fn only_our_set_counts_and_a_break_is_no_failure() {
+        let node = |pool: &str, set: Value| {
+            let node = json!({
+                "metadata": {"name": "a"},
+                "spec": {"pool": {"name": pool}},
+                "status": {"pinnedImageSets": [set]},
+            });
+            from_value::<MachineConfigNode>(node).unwrap()
+        };
+        let done =
+            |name: &str| json!({"name": name, "currentGeneration": 1, "desiredGeneration": 1});
+        let failed = |error: &str| {
+            json!({
+                "name": "windlass-worker",
+                "desiredGeneration": 1,
+                "lastFailedGenerationError": error,
+            })
+        };
+        let mut nodes = vec![
+            node("master", done("windlass-master")),
+            node("worker", done("theirs")),
+            node(
+                "worker",
+                failed("requeue: prefetching images incomplete after timeout: 2m0s"),
+            ),
+            node("apart", done("theirs")),
+        ];
+        let slow = PullProgress {
+            nodes: 3,
+            done: 1,
+            failure: None,
+        };
+        assert_eq!(PullProgress::of(&[], &nodes), slow);
+        nodes.push(node("worker", failed("manifest unknown")));
+        let failure = PullProgress::of(&[], &nodes).failure;
+        assert_eq!(failure.as_deref(), Some("node a: manifest unknown"));
+    }
+}

@@ -1,0 +1,383 @@
+//! Health checks between hops, and the final verification.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{ClusterVersion, Conditions as _, Node, View as _};
+use windlass_cluster::{Cluster, PoolName, Snapshot};
+use windlass_common::card::{
+    ActivityOptions, ClusterActivity, HEALTH_LIMIT, PlanState, Planning, Spread, card, waits,
+};
+use windlass_common::condition::recorded::SubjectKind;
+use windlass_common::condition::{
+    Concern, Reason, Verdict, control_plane_done, nodes_healthy, objections, operators_healthy,
+    pool_rolled_out, pool_troubles,
+};
+use windlass_common::rbac::{LIST_HEALTH_CHECKS, Permission, WAIT};
+use windlass_common::release::{Minor, Release};
+use windlass_common::text::requests::ASSUMED;
+use windlass_common::wait::{SETTLED, wait_for};
+use windlass_engine::{ActivityContext, ActivityError};
+use windlass_openshift::guard::HELD;
+use windlass_openshift::machine_health::{described, health_checks, is_ours};
+use windlass_openshift::rendering::{READ_RENDERED, verify_nodes};
+use windlass_openshift::tenants::{LIST_HOSTED, await_hosted_etcds};
+
+/// An objection outlasts the acknowledgement, or other answer, that the previous step has written.
+const OBJECTIONS_LAG: Duration = Duration::from_secs(150);
+
+/// Waits until the cluster is healthy several times in a row.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct CheckHealth {
+    /// Whether the cluster must also accept a new minor release.
+    pub before_hop: bool,
+    /// Whether to go on although the etcd of a hosted cluster lacks a member.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_hosted: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Healthy {
+    /// Describes the last sample.
+    pub evidence: String,
+    /// Consecutive good samples.
+    pub samples: u32,
+}
+
+impl ClusterActivity for CheckHealth {
+    card!("check-health", Observe);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = Healthy;
+
+    fn summary(&self) -> String {
+        let further = if self.before_hop {
+            " and accepts a new minor release"
+        } else {
+            ""
+        };
+        format!("wait until the cluster is healthy{further}")
+    }
+
+    fn assumed(&self) -> Option<Healthy> {
+        Some(Healthy {
+            evidence: ASSUMED.to_owned(),
+            samples: 0,
+        })
+    }
+
+    fn permissions() -> Vec<Permission> {
+        [WAIT, &[LIST_HOSTED]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::SETTLE
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(HEALTH_LIMIT)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Healthy, ActivityError> {
+        let began = cx.now();
+        let judge = |snapshot: &Snapshot| {
+            let mut verdict = healthy(snapshot, self.before_hop);
+            if let Verdict::NotYet { reasons } = &mut verdict
+                && cx.now().since(began) < OBJECTIONS_LAG
+            {
+                let objections = objections(snapshot);
+                let lagging = reasons.iter_mut().filter(|it| objections.contains(it));
+                lagging.for_each(|reason| reason.concern = Concern::Waiting);
+            }
+            verdict
+        };
+        let seen = wait_for(&cx, SETTLED, judge).await?;
+        if !self.ignore_hosted {
+            await_hosted_etcds(&cx).await?;
+        }
+        Ok(Healthy {
+            evidence: seen.evidence,
+            samples: SETTLED.samples,
+        })
+    }
+}
+
+/// Checks operators, nodes, unpaused pools and the ClusterVersion.
+pub(crate) fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
+    let mut reasons = Vec::new();
+    for verdict in [operators_healthy(snapshot), nodes_healthy(snapshot)] {
+        reasons.extend_from_slice(verdict.reasons());
+    }
+    for pool in snapshot.pools.values() {
+        // A paused pool is behind on purpose, but can still be degraded. So is one that is open
+        // under the guard.
+        let verdict = pool_rolled_out(snapshot, &PoolName::new(pool.name()), None);
+        if pool.spec.paused || pool.annotation(HELD).is_some() {
+            reasons.extend(pool_troubles(pool));
+        } else {
+            reasons.extend_from_slice(verdict.reasons());
+        }
+    }
+    match snapshot.version() {
+        Some(version) => reasons.extend(version_troubles(version)),
+        None => reasons.push(Reason::waiting("the cluster", "shows no ClusterVersion")),
+    }
+    if before_hop {
+        reasons.extend(objections(snapshot));
+    }
+    Verdict::from_reasons(reasons, || {
+        let operators = snapshot.operators.len();
+        let nodes = snapshot.nodes.len();
+        format!("{operators} operators and {nodes} nodes are healthy")
+    })
+}
+
+pub(crate) fn version_troubles(version: &ClusterVersion) -> Vec<Reason> {
+    let mut reasons = Vec::new();
+    for kind in ["Failing", "Progressing"] {
+        if let Some(condition) = version.holds(kind) {
+            let what = format!("is {}: {}", kind.to_lowercase(), condition.explanation());
+            reasons.push(Reason::waiting("the cluster version", what).since(condition.since()));
+        }
+    }
+    reasons
+}
+
+/// Proves that the update is done: the release, every pool and node, and nothing of ours left
+/// behind.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FinalVerification {
+    pub release: Release,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Verified {
+    pub release: Release,
+    /// One line per observation.
+    pub evidence: Vec<String>,
+}
+
+impl ClusterActivity for FinalVerification {
+    card!("final-verification", Observe);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = Verified;
+
+    fn summary(&self) -> String {
+        format!(
+            "verify that the whole cluster is at {}",
+            self.release.title()
+        )
+    }
+
+    fn assumed(&self) -> Option<Verified> {
+        Some(Verified {
+            release: self.release.clone(),
+            evidence: vec![ASSUMED.to_owned()],
+        })
+    }
+
+    fn permissions() -> Vec<Permission> {
+        [WAIT, &[LIST_HEALTH_CHECKS, READ_RENDERED]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::SETTLE
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(HEALTH_LIMIT)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Verified, ActivityError> {
+        let seen = wait_for(&cx, SETTLED, |snapshot| arrived(snapshot, &self.release)).await?;
+        let mut evidence = vec![seen.evidence];
+        evidence.extend(seen.snapshot.pools.values().map(|pool| {
+            format!(
+                "pool {}: {} nodes at {}",
+                pool.name(),
+                pool.status.machine_count,
+                pool.status.configuration.name
+            )
+        }));
+        let nodes: Vec<&Node> = seen.snapshot.nodes.values().map(AsRef::as_ref).collect();
+        evidence.extend(verify_nodes(cx.world(), &nodes, &self.release).await?);
+        let left = leftovers(cx.world()).await?;
+        if !left.is_empty() {
+            let message = format!(
+                "still paused by windlass: {}; resume each with `oc -n openshift-machine-api \
+                 annotate mhc/NAME cluster.x-k8s.io/paused-`, then retry",
+                left.join(", ")
+            );
+            return Err(ActivityError::permanent("leftovers", message));
+        }
+        evidence.push("no machine health check is left paused".to_owned());
+        Ok(Verified {
+            release: self.release,
+            evidence,
+        })
+    }
+}
+
+fn arrived(snapshot: &Snapshot, release: &Release) -> Verdict {
+    let control_plane = control_plane_done(snapshot, release);
+    if let failed @ Verdict::Failed { .. } = control_plane {
+        return failed;
+    }
+    let mut reasons = control_plane.reasons().to_vec();
+    for pool in snapshot.pools.values() {
+        match pool_rolled_out(snapshot, &PoolName::new(pool.name()), None) {
+            Verdict::Met { .. } => {}
+            Verdict::NotYet { reasons: pool } => reasons.extend(pool),
+            failed @ Verdict::Failed { .. } => return failed,
+        }
+    }
+    reasons.extend_from_slice(nodes_healthy(snapshot).reasons());
+    let wanted = Minor::of(&release.version).kubernetes();
+    // Windows kubelets follow their own operator, which the user updates later.
+    let managed = snapshot.nodes.values().filter(|node| !node.is_windows());
+    for node in managed.filter(|node| node.kubelet_minor() != Some(wanted)) {
+        let what = format!(
+            "runs kubelet {}, not 1.{wanted}",
+            node.status.node_info.kubelet_version
+        );
+        reasons.push(Reason::waiting(SubjectKind::Node.named(node.name()), what));
+    }
+    reasons.dedup();
+    Verdict::from_reasons(reasons, || {
+        format!(
+            "{}: {} operators, {} pools, {} nodes",
+            release.version,
+            snapshot.operators.len(),
+            snapshot.pools.len(),
+            snapshot.nodes.len()
+        )
+    })
+}
+
+async fn leftovers(cluster: &Cluster) -> Result<Vec<String>, ActivityError> {
+    let checks = health_checks(cluster).await?;
+    let paused = checks
+        .iter()
+        .map(described)
+        .filter(|check| check.paused.as_deref().is_some_and(is_ours));
+    Ok(paused
+        .map(|check| format!("machine health check {}", check.name))
+        .collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_cluster::testing::fixtures::{
+        condition, healthy as cluster, node, operator, pool, version,
+    };
+    use windlass_cluster::views::Status;
+    use windlass_common::testing::{release, updated_to};
+
+    use super::*;
+
+    #[test]
+    fn paused_pool_counts_as_healthy() {
+        let check = |before_hop: bool, edit: &dyn Fn(&mut Snapshot), expect: &str| {
+            let mut snapshot = cluster();
+            edit(&mut snapshot);
+            assert_eq!(healthy(&snapshot, before_hop).to_string(), expect);
+        };
+        let behind = |paused: bool| {
+            move |snapshot: &mut Snapshot| {
+                pool(snapshot, "worker", |pool| {
+                    pool.spec.paused = paused;
+                    pool.spec.configuration.name = "rendered-worker-r1".to_owned();
+                    pool.status.conditions[0].status = Status::False;
+                });
+            }
+        };
+        check(false, &|_| {}, "4 operators and 5 nodes are healthy");
+        check(false, &behind(true), "4 operators and 5 nodes are healthy");
+        check(
+            false,
+            &behind(false),
+            "pool worker is moving to rendered-worker-r1: 2 of 2 nodes updated, 2 ready (since \
+             2026-03-01 10:00:00Z); 2 nodes wait for their turn, among them worker-0, at \
+             rendered-worker-r0",
+        );
+        let objecting = |snapshot: &mut Snapshot| {
+            version(snapshot, |version| {
+                version.status.conditions.push(condition(
+                    "Upgradeable",
+                    Status::False,
+                    "acknowledge first",
+                ));
+            });
+        };
+        check(false, &objecting, "4 operators and 5 nodes are healthy");
+        check(
+            true,
+            &objecting,
+            "!! the cluster version blocks a new minor release (): acknowledge first (since \
+             2026-03-01 10:00:00Z)",
+        );
+    }
+
+    /// upstream: upgradeable-sum-is-old
+    #[test]
+    fn an_operator_that_objects_holds_a_hop_before_the_cluster_version_says_so() {
+        let mut snapshot = cluster();
+        operator(&mut snapshot, "dns", |dns| {
+            let objection = condition("Upgradeable", Status::False, "not now");
+            dns.status.conditions.retain(|it| it.kind != "Upgradeable");
+            dns.status.conditions.push(objection);
+        });
+        let shown = healthy(&snapshot, true).to_string();
+        let expect = "!! operator dns blocks a new minor release (): not now";
+        assert!(shown.starts_with(expect), "{shown}");
+        assert!(healthy(&snapshot, false).is_met());
+    }
+
+    /// upstream: upgradeable-during-update
+    #[test]
+    fn just_finished_update_raises_no_alarm() {
+        let mut snapshot = cluster();
+        version(&mut snapshot, |version| {
+            let mut objection = condition(
+                "Upgradeable",
+                Status::False,
+                "An update is already in progress",
+            );
+            objection.reason = "UpdateInProgress".to_owned();
+            version.status.conditions.push(objection);
+        });
+        let expect = "the cluster version has not registered the end of the last update yet, \
+             which takes up to two minutes";
+        assert_eq!(healthy(&snapshot, true).to_string(), expect);
+        assert!(healthy(&snapshot, false).is_met());
+    }
+
+    #[test]
+    fn final_verification_checks_every_kubelet() {
+        let mut snapshot = cluster();
+        updated_to(&mut snapshot, &release("4.18.5"));
+        let set = |snapshot: &mut Snapshot, name: &str, kubelet: &str| {
+            node(snapshot, name, |node| {
+                node.status.node_info.kubelet_version = kubelet.to_owned();
+            });
+        };
+        for name in ["master-0", "master-1", "master-2", "worker-0"] {
+            set(&mut snapshot, name, "v1.31.4");
+        }
+        assert_eq!(
+            arrived(&snapshot, &release("4.18.5")).to_string(),
+            "node worker-1 runs kubelet v1.29.6+aba1e8d, not 1.31"
+        );
+        let as_windows = |node: &mut Node| {
+            node.metadata.labels =
+                Some([("kubernetes.io/os".to_owned(), "windows".to_owned())].into());
+        };
+        let mut with_windows = snapshot.clone();
+        node(&mut with_windows, "worker-1", as_windows);
+        assert!(arrived(&with_windows, &release("4.18.5")).is_met());
+        set(&mut snapshot, "worker-1", "v1.31.4");
+        assert_eq!(
+            arrived(&snapshot, &release("4.18.5")).to_string(),
+            "4.18.5: 4 operators, 2 pools, 5 nodes"
+        );
+    }
+}

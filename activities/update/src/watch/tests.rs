@@ -1,0 +1,140 @@
+use std::sync::Arc;
+
+use windlass_cluster::Snapshot;
+use windlass_cluster::testing::fixtures::{at, condition, healthy, node, pool, version};
+use windlass_cluster::views::{DesiredUpdate, Status};
+use windlass_common::card::ClusterActivity as _;
+
+use super::WarningKind::{self, DeadlineAhead, DeadlineNear, DeadlinePassed, Forgotten, NotPaused};
+use super::{FollowUpdate, Sighting, SkippedPools, Stage};
+
+/// The control plane has just reached a release, and the workers have not.
+fn after_hop(channel: &str, release: &str, paused: bool) -> Snapshot {
+    let mut snapshot = healthy();
+    version(&mut snapshot, |it| {
+        it.spec.channel = channel.to_owned();
+        it.status.desired.version = release.to_owned();
+        it.status.history[0].version = release.to_owned();
+        it.status.history[0].completion_time = Some(at(0).to_datetime());
+    });
+    pool(&mut snapshot, "worker", |it| {
+        it.spec.paused = paused;
+        it.spec.configuration.name = "rendered-worker-r1".to_owned();
+        it.status.conditions = vec![condition("Updated", Status::False, "")];
+    });
+    snapshot
+}
+
+fn requested(channel: &str, release: &str) -> Snapshot {
+    let mut snapshot = healthy();
+    version(&mut snapshot, |it| {
+        it.spec.channel = channel.to_owned();
+        it.spec.desired_update = Some(DesiredUpdate {
+            version: release.to_owned(),
+            ..DesiredUpdate::default()
+        });
+    });
+    snapshot
+}
+
+#[track_caller]
+fn check(snapshot: &Snapshot, step: &str, expect: &[WarningKind]) {
+    let cluster = snapshot.version().unwrap();
+    let last = Sighting::first(snapshot, cluster, SkippedPools::default());
+    let warnings = super::warnings::warnings(snapshot, cluster, &last.stage);
+    let kinds: Vec<WarningKind> = warnings.iter().map(|it| it.kind).collect();
+    assert_eq!(kinds, expect);
+    assert_eq!(FollowUpdate { last }.summary(), step);
+}
+
+#[test]
+fn only_an_eus_hop_with_an_open_pool_is_a_mistake() {
+    let hop = "watch the control plane update to 4.17.11";
+    check(&requested("eus-4.18", "4.17.11"), hop, &[NotPaused]);
+    check(&requested("stable-4.17", "4.17.11"), hop, &[]);
+    let patch = "watch the control plane update to 4.16.21";
+    check(&requested("eus-4.18", "4.16.21"), patch, &[]);
+    let early = "watch pool worker update to 4.17.11";
+    check(
+        &after_hop("eus-4.18", "4.17.11", false),
+        early,
+        &[NotPaused],
+    );
+    let between = "wait for the next hop to 4.18";
+    check(&after_hop("eus-4.18", "4.17.11", true), between, &[]);
+    let last = "watch pool worker update to 4.18.5";
+    check(&after_hop("eus-4.18", "4.18.5", false), last, &[]);
+}
+
+#[test]
+fn a_paused_pool_is_first_forgotten_and_then_late() {
+    let mut snapshot = after_hop("eus-4.18", "4.18.5", true);
+    for (day, expect) in [
+        (1, vec![]),
+        (2, vec![Forgotten]),
+        (46, vec![Forgotten, DeadlineAhead]),
+        (53, vec![Forgotten, DeadlineNear]),
+        (60, vec![Forgotten, DeadlinePassed]),
+    ] {
+        snapshot.now = at(day * 24 * 60);
+        check(&snapshot, "wait for pool worker to be unpaused", &expect);
+    }
+}
+
+#[test]
+fn a_new_machine_config_is_no_update() {
+    let mut snapshot = healthy();
+    pool(&mut snapshot, "worker", |it| {
+        it.spec.configuration.name = "rendered-worker-r1".to_owned();
+    });
+    check(&snapshot, "wait for an update of 4.16.20 to begin", &[]);
+    node(&mut snapshot, "worker-0", |it| {
+        it.status.node_info.kubelet_version = "v1.27.9".to_owned();
+    });
+    check(&snapshot, "watch pool worker update to 4.16.20", &[]);
+}
+
+#[test]
+fn a_withdrawn_request_completes_nothing() {
+    let asked = requested("stable-4.16", "4.16.21");
+    let first = Sighting::first(&asked, asked.version().unwrap(), SkippedPools::default());
+    let later = healthy();
+    let next = Sighting::of(
+        &later,
+        later.version().unwrap(),
+        first.settled_at,
+        SkippedPools::default(),
+    );
+    assert!(matches!(next.stage, Stage::Idle { .. }), "{next:?}");
+}
+
+#[test]
+fn an_eus_channel_alone_makes_no_eus_update() {
+    let mut snapshot = after_hop("eus-4.18", "4.17.11", false);
+    snapshot.pools = healthy().pools;
+    for node in Arc::make_mut(&mut snapshot.nodes).values_mut() {
+        Arc::make_mut(node).status.node_info.kubelet_version = "v1.30.5".to_owned();
+    }
+    check(&snapshot, "wait for an update of 4.17.11 to begin", &[]);
+    version(&mut snapshot, |it| {
+        it.spec.desired_update = Some(DesiredUpdate {
+            version: "4.17.15".to_owned(),
+            ..DesiredUpdate::default()
+        });
+    });
+    check(&snapshot, "watch the control plane update to 4.17.15", &[]);
+}
+
+#[test]
+fn a_deadline_says_what_unpausing_costs() {
+    for (release, end) in [("4.17.11", "reboot twice"), ("4.18.5", "reboots its nodes")] {
+        let mut snapshot = after_hop("eus-4.18", release, true);
+        snapshot.now = at(55 * 24 * 60);
+        let cluster = snapshot.version().unwrap();
+        let stage = Sighting::first(&snapshot, cluster, SkippedPools::default()).stage;
+        let warning = super::warnings::warnings(&snapshot, cluster, &stage)
+            .pop()
+            .unwrap();
+        assert!(warning.text.ends_with(end), "{}", warning.text);
+    }
+}

@@ -3,6 +3,9 @@
 mod fleet;
 mod plan;
 mod signal;
+mod suspension;
+
+pub use suspension::{park_reason, suspension_reason};
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,8 +20,8 @@ use windlass_activities::openshift::deadline::ReadDeadlines;
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::watch::Warning;
 use windlass_engine::{
-    ActivityError, CommandId, Effect, Event, Json, Observation, OpenRun, OutcomeVerdict,
-    ParkReason, PendingRevert, Record, Timestamp,
+    ActivityError, CommandId, Effect, Event, Json, Observation, OutcomeVerdict, PendingRevert,
+    Record, Timestamp,
 };
 use windlass_workflows::recorded::is_deadline_timer;
 use windlass_workflows::{HOOK_SIGNAL, Override, WINDOW_SIGNAL, is_request};
@@ -732,22 +735,6 @@ pub fn bound_to(seen: Option<&str>, plan: Option<&str>) -> String {
     }
 }
 
-/// One line on why a run starts no new steps, if so.
-pub fn suspension_reason(run: &OpenRun) -> Option<String> {
-    if let Some(why) = super::parked::hold(run) {
-        return Some(format!("held: {why}"));
-    }
-    let paused = run
-        .paused
-        .as_ref()
-        .map(|pause| format!("paused by {}: {}", pause.by, pause.reason));
-    let reasons: Vec<String> = paused
-        .into_iter()
-        .chain(run.parked.as_ref().map(park_reason))
-        .collect();
-    (!reasons.is_empty()).then(|| reasons.join("; "))
-}
-
 /// What an outcome check saw, and what a hook printed.
 fn findings_of(is_hook: bool, output: &Json, evidence: Option<&str>) -> String {
     let seen = |by: &str| evidence.map(|seen| format!("\n{by}: {seen}"));
@@ -769,33 +756,4 @@ fn held_up(output: &Json) -> Vec<String> {
         .map(str::to_owned)
         .unwrap_or_default();
     delays_in(&evidence).map(str::to_owned).collect()
-}
-
-/// Why a run is parked, in one line.
-pub fn park_reason(why: &ParkReason) -> String {
-    match why {
-        ParkReason::RetriesExhausted {
-            summary,
-            attempts,
-            error,
-            ..
-        } => {
-            format!(
-                "step \"{summary}\" failed {}: {error}",
-                if *attempts == 1 {
-                    "once".to_owned()
-                } else {
-                    format!("{attempts} times")
-                }
-            )
-        }
-        ParkReason::InDoubt {
-            summary, evidence, ..
-        } => {
-            format!("unknown whether this took effect: {summary} ({evidence})")
-        }
-        ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message } => {
-            message.clone()
-        }
-    }
 }

@@ -41,6 +41,7 @@ mod rbac;
 mod recorded;
 mod released_runs;
 mod replicas;
+mod rooms;
 mod runbook;
 mod runner;
 mod shim;

@@ -1,6 +1,5 @@
 use std::time::Duration;
 
-use crate::card::ClusterActivity as _;
 use serde_json::json;
 use windlass_cluster::testing::{
     FakeApiServer, Fault, NODES, OPERATORS, POOLS, ProgressLog, attempt,

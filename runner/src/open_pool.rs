@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::openshift::pool::{ListPools, PausePool};
-use windlass_activities::update::round::{FindRollout, OpenRound};
+use windlass_activities::openshift::round::{FindRollout, OpenRound};
 use windlass_cluster::{Cluster, PoolName};
 use windlass_engine::{Clock, Event, OpenCommand, OpenRun, Record, RunId};
 use windlass_workflows::{is_guard, paused_pool};

@@ -3,6 +3,7 @@
 //! This is the seam between the subjects. What two of them need lives here, so that neither imports
 //! the other.
 
+pub mod accounts;
 pub mod admin_ack;
 pub mod alerts;
 pub mod backup;
@@ -11,6 +12,7 @@ pub mod cordon;
 pub mod credentials;
 pub mod deadline;
 pub mod enforce_pause;
+pub mod estimate;
 pub mod evict;
 pub mod graph;
 pub mod guard;
@@ -30,5 +32,7 @@ pub mod registry;
 pub mod rendering;
 pub mod return_pool;
 pub mod rhel;
+pub mod round;
 pub mod tenants;
+pub mod verify;
 pub mod wave;

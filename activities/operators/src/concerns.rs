@@ -7,7 +7,8 @@ use windlass_common::text::list::and_more;
 use windlass_engine::ActivityError;
 use windlass_openshift::operator_limit::Limit;
 use windlass_openshift::preflight::reconcilers::managed;
-use windlass_openshift::preflight::{Check, CheckRow, CheckVerdict, table};
+use windlass_openshift::preflight::table::options::OPERATOR_UPDATES;
+use windlass_openshift::preflight::{Check, CheckVerdict, table};
 
 use crate::choose::{Move, Slot, Tracked};
 use crate::forecast::{Forecast, ForecastOperators};
@@ -17,7 +18,6 @@ use crate::{MULTICLUSTER_ENGINE, VIRTUALIZATION};
 
 /// It is accepted together with the preflight's check of limits.
 const ID: &str = table::INSTALLED_OPERATORS.id;
-const CHECK: CheckRow = CheckRow::unnumbered(ID, "the operators can follow the update");
 
 const OPERATOR_POLICY: &str = "operatorpolicy.policy.open-cluster-management.io/managed";
 
@@ -34,7 +34,7 @@ pub(crate) struct Concerns<'a> {
 }
 
 pub(crate) fn line(verdict: CheckVerdict, text: &str) -> Check {
-    CHECK.line(verdict, format!("operators: {text}"))
+    OPERATOR_UPDATES.line(verdict, format!("operators: {text}"))
 }
 
 pub(crate) fn unread(error: &ActivityError) -> Check {

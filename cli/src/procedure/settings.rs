@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use windlass_activities::card::Spread;
+use windlass_activities::openshift::estimate::Estimates;
 use windlass_activities::openshift::health::{HealthProbes, PrometheusProbe};
 use windlass_activities::preflight::acceptable;
 use windlass_activities::update::canary::CanarySpec;
 use windlass_activities::update::credentials::CredentialsSpec;
-use windlass_activities::update::estimate::Estimates;
 use windlass_cluster::PoolName;
 use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, refuse_missing_programs};

@@ -7,7 +7,7 @@ use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::fleet::MemberHealth;
 use windlass_activities::hosted::health::AwaitHostedHealthy;
 use windlass_activities::openshift::health::ProbeHealth;
-use windlass_activities::update::verify::CheckHealth;
+use windlass_activities::openshift::verify::CheckHealth;
 use windlass_cluster::Cluster;
 use windlass_engine::{
     ActivityContext, ActivityError, Attempt, CommandId, FailureKind, OrFail as _, RunId,

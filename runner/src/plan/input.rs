@@ -2,11 +2,11 @@
 
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::hooks::Hooks;
+use windlass_activities::openshift::estimate::{Estimated, Estimates};
 use windlass_activities::openshift::health::HealthProbes;
 use windlass_activities::operators::OperatorSettings;
 use windlass_activities::ovn_central::check::CheckCentral;
 use windlass_activities::update::canary::Wave;
-use windlass_activities::update::estimate::{Estimated, Estimates};
 use windlass_activities::update::path::ResolvePath;
 use windlass_activities::update::target::ResolveTarget;
 use windlass_activities::windows::Calendar;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use windlass_activities::hosted::ResolveHosted;
+use windlass_activities::openshift::estimate::{Estimates, ReadEstimates};
 use windlass_activities::operators::ListPackages;
 use windlass_activities::ovn_central::check::CentralReport;
 use windlass_activities::preflight::PreflightReport;
 use windlass_activities::update::canary::FindLeftWaves;
-use windlass_activities::update::estimate::{Estimates, ReadEstimates};
 use windlass_activities::update::inventory::{Inventory, ReadInventory};
 use windlass_activities::update::target::check_address;
 use windlass_cluster::{Cluster, cluster_name};

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::drain::FindBlockedDrains;
 use windlass_activities::openshift::health::ProbeHealth;
-use windlass_activities::update::round::{AwaitRound, OpenRound, PoolProgress};
+use windlass_activities::openshift::round::{AwaitRound, OpenRound, PoolProgress};
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Json, Record, Timestamp};
 

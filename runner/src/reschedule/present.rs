@@ -10,9 +10,9 @@ use windlass_activities::hosted::update::AwaitHostedControlPlane;
 use windlass_activities::network::live::AwaitLivePhase;
 use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::openshift::pool::AwaitPool;
+use windlass_activities::openshift::round::AwaitRound;
 use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::rhel::AwaitPlaybook;
-use windlass_activities::update::round::AwaitRound;
 use windlass_activities::windows::Calendar;
 use windlass_engine::control::Action;
 use windlass_engine::{

@@ -2,7 +2,7 @@
 
 use windlass_activities::openshift::machine_health::{PauseHealthCheck, ResumeHealthCheck};
 use windlass_activities::openshift::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
-use windlass_activities::update::verify::CheckHealth;
+use windlass_activities::openshift::verify::CheckHealth;
 use windlass_cluster::HealthCheckName;
 
 use super::call::{ActivityUse, oc};

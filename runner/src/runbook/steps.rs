@@ -2,8 +2,8 @@
 
 use windlass_activities::alerts::FindBlockingAlerts;
 use windlass_activities::openshift::admin_ack::UNKNOWN_UNTIL_HOP;
+use windlass_activities::openshift::round::{AwaitRound, OpenRound, RoundGoal};
 use windlass_activities::ovn_central::clients::RestartOvsPod;
-use windlass_activities::update::round::{AwaitRound, OpenRound, RoundGoal};
 use windlass_activities::windows::{FindWindow, MissedWindow};
 use windlass_cluster::Cluster;
 use windlass_engine::dry_run::{DryRunStep, TimedStep};

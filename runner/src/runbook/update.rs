@@ -11,13 +11,13 @@ use windlass_activities::openshift::guard::{CloseHeldPools, GuardPools, LiftGuar
 use windlass_activities::openshift::max_unavailable::{SetMaxUnavailable, as_written};
 use windlass_activities::openshift::pool::{AwaitPool, PausePool, ReleasePool};
 use windlass_activities::openshift::return_pool::ReturnPool;
+use windlass_activities::openshift::round::{AwaitRound, FindRollout, PoolProgress};
+use windlass_activities::openshift::verify::FinalVerification;
 use windlass_activities::preflight::Preflight;
 use windlass_activities::release::{Minor, Release};
 use windlass_activities::update::control_plane::{AwaitControlPlane, RequestUpdate};
 use windlass_activities::update::path::{ResolveHop, ResolvePath};
-use windlass_activities::update::round::{AwaitRound, FindRollout, PoolProgress};
 use windlass_activities::update::target::{CheckRisks, ResolveTarget, SetUpstream};
-use windlass_activities::update::verify::FinalVerification;
 use windlass_cluster::PoolName;
 use windlass_engine::secrets::scrub;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use windlass_activities::card::ClusterActivity as _;
-use windlass_activities::update::round::FindRollout;
+use windlass_activities::openshift::round::FindRollout;
 use windlass_engine::Timestamp;
 use windlass_engine::view::{RunView, StepKind};
 use windlass_runner::report::format;

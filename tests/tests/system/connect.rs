@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::json;
-use windlass_activities::update::estimate::Estimates;
+use windlass_activities::openshift::estimate::Estimates;
 use windlass_cluster::views::ClusterVersion;
 use windlass_cluster::{CallBudget, Cluster, Connection, Settings};
 use windlass_engine::{ActivityError, Json};

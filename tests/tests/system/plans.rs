@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use windlass_activities::update::estimate::Estimates;
+use windlass_activities::openshift::estimate::Estimates;
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::dry_run::DryRunStep;
 use windlass_engine::{Effect, Event, Json, Registry};

@@ -33,13 +33,13 @@ fn text_of(path: &Path) -> String {
 /// The pairs of a subject and another one that its room imports.
 fn imports(
     room: fn(&str) -> String,
-    import: fn(&str) -> String,
+    is_imported: fn(&str, &str) -> bool,
 ) -> BTreeSet<(&'static str, &'static str)> {
     let mut found = BTreeSet::new();
     for subject in SUBJECTS {
         let text = text_of(&root().join(room(subject)));
         for other in SUBJECTS {
-            if other != subject && text.contains(&import(other)) {
+            if other != subject && is_imported(other, &text) {
                 found.insert((subject, other));
             }
         }
@@ -47,11 +47,19 @@ fn imports(
     found
 }
 
+/// Whether code imports a subject's workflows or activities, or lists the latter in `cards!`.
+fn names_module(subject: &str, code: &str) -> bool {
+    let module = subject.replace('-', "_");
+    ["crate::", "windlass_activities::", "    ", "cards! { "]
+        .iter()
+        .any(|start| code.contains(&format!("{start}{module}::")))
+}
+
 #[test]
 fn no_subjects_activities_import_anothers() {
     let found = imports(
         |subject| format!("activities/{subject}/Cargo.toml"),
-        |other| format!("windlass-{other}"),
+        |other, text| text.contains(&format!("windlass-{other}")),
     );
     assert_eq!(found, BTreeSet::new());
 }
@@ -60,7 +68,7 @@ fn no_subjects_activities_import_anothers() {
 fn the_simulator_has_one_seam_between_subjects() {
     let found = imports(
         |subject| format!("sim/{subject}/Cargo.toml"),
-        |other| format!("windlass-sim-{other}"),
+        |other, text| text.contains(&format!("windlass-sim-{other}")),
     );
     assert_eq!(found, BTreeSet::from([("hosted", "operators")]));
 }
@@ -69,7 +77,7 @@ fn the_simulator_has_one_seam_between_subjects() {
 fn workflows_use_only_the_stated_subjects() {
     let found = imports(
         |subject| format!("workflows/src/{}", subject.replace('-', "_")),
-        |other| format!("crate::{}", other.replace('-', "_")),
+        names_module,
     );
     let stated = [
         ("hosted", "mirror"),
@@ -80,4 +88,14 @@ fn workflows_use_only_the_stated_subjects() {
         ("update", "vsphere"),
     ];
     assert_eq!(found, BTreeSet::from(stated));
+}
+
+#[test]
+fn what_workflows_share_imports_no_subject() {
+    for folder in ["run", "steps"] {
+        let code = text_of(&root().join("workflows/src").join(folder));
+        for subject in SUBJECTS {
+            assert!(!names_module(subject, &code), "{folder} imports {subject}");
+        }
+    }
 }

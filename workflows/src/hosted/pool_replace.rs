@@ -13,7 +13,7 @@ use windlass_activities::hosted::replace::{
     AwaitNodePoolGone, CheckPoolReplacement, CreateNodePool, DeleteNodePool, DrainHostedNodes,
     PoolChanges, ReplacementFindings,
 };
-use windlass_activities::update::canary::{CordonNode, UncordonNode};
+use windlass_activities::openshift::cordon::{CordonNode, UncordonNode};
 use windlass_cluster::{HostedName, NodeName};
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 

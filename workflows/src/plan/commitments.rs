@@ -4,11 +4,11 @@ use windlass_activities::hosted::config::ChangeHostedConfig;
 use windlass_activities::hosted::replace::DrainHostedNodes;
 use windlass_activities::hosted::update::{ReleaseChange, RequestHostedRelease};
 use windlass_activities::network::operator::{EndMigration, PrepareMigration};
+use windlass_activities::openshift::evict::DrainNode;
 use windlass_activities::openshift::pool::ReleasePool;
+use windlass_activities::openshift::round::OpenRound;
 use windlass_activities::operators::act::{ApproveInstallPlan, MoveExtension};
-use windlass_activities::update::canary::DrainNode;
 use windlass_activities::update::control_plane::RequestUpdate;
-use windlass_activities::update::round::OpenRound;
 use windlass_engine::Effect;
 use windlass_engine::dry_run::ActivityRequest;
 

@@ -3,15 +3,15 @@
 use windlass_activities::alerts::{SilenceAlerts, SilenceGoal};
 use windlass_activities::network::infer::Inferred;
 use windlass_activities::openshift::deadline::{Deadline, ReadDeadlines};
+use windlass_activities::openshift::estimate::Estimated;
 use windlass_activities::openshift::pool::{ListPools, PoolState};
+use windlass_activities::openshift::round::AwaitRound;
 use windlass_activities::operators::{Forecast, ForecastOperators};
 use windlass_activities::ovn_central::check::CentralReport;
 use windlass_activities::ovn_central::list;
 use windlass_activities::preflight::{Check, Preflight};
 use windlass_activities::update::control_plane::AwaitControlPlane;
-use windlass_activities::update::estimate::Estimated;
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
-use windlass_activities::update::round::AwaitRound;
 use windlass_activities::update::target::{ResolveTarget, Risk, UpdateTarget};
 use windlass_activities::windows::{FindWindow, Placement};
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};

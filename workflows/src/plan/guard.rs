@@ -5,8 +5,8 @@ use windlass_activities::openshift::guard::{
     CloseHeldPools, FindGuardObstacle, GuardPools, LiftGuard,
 };
 use windlass_activities::openshift::pool::ReleasePool;
+use windlass_activities::openshift::round::OpenRound;
 use windlass_activities::update::control_plane::RequestUpdate;
-use windlass_activities::update::round::OpenRound;
 use windlass_engine::dry_run::ActivityRequest;
 
 use super::predicted::{is, predicted, results};

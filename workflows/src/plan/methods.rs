@@ -7,8 +7,8 @@ use windlass_activities::card::Spread;
 use windlass_activities::network::check::PROXY_CHECK;
 use windlass_activities::network::live::AwaitLivePhase;
 use windlass_activities::network::reboot::AwaitReboots;
+use windlass_activities::openshift::estimate::Estimates;
 use windlass_activities::openshift::pool::{AwaitPool, PoolState};
-use windlass_activities::update::estimate::Estimates;
 
 use super::sources::{PlanSources, activities, outage};
 use crate::duration::format_duration;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use windlass_activities::openshift::estimate::at_once;
 use windlass_activities::openshift::pool::PoolState;
-use windlass_activities::update::estimate::at_once;
 use windlass_activities::windows::{Calendar, CalendarError, Placement};
 use windlass_engine::Timestamp;
 

@@ -3,7 +3,7 @@
 use windlass_activities::card::ClusterActivity;
 use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::network::switch::SwitchPlugin;
-use windlass_activities::update::estimate::Estimates;
+use windlass_activities::openshift::estimate::Estimates;
 use windlass_activities::update::inventory::Inventory;
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, Json, Registry};

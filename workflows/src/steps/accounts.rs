@@ -5,10 +5,10 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use windlass_activities::card::ClusterActivity as _;
-use windlass_activities::update::accounts::{
+use windlass_activities::openshift::accounts::{
     NodeLedger, Opened, ReadNodes, ReportUnasked, Unasked, WatchNodes,
 };
-use windlass_activities::update::round::PoolProgress;
+use windlass_activities::openshift::round::PoolProgress;
 use windlass_engine::{Event, Json, UNDONE_SIGNAL, Undone, WorkflowResult};
 
 use super::pools::paused_pool;

@@ -1,7 +1,8 @@
 //! Takes one node out of service, for a reboot that the run makes itself.
 
 use windlass_activities::card::ClusterActivity as _;
-use windlass_activities::update::canary::{CordonNode, DrainNode, UncordonNode};
+use windlass_activities::openshift::cordon::{CordonNode, UncordonNode};
+use windlass_activities::openshift::evict::DrainNode;
 use windlass_cluster::NodeName;
 use windlass_engine::{ActivityError, WorkflowError, WorkflowResult};
 

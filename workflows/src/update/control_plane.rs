@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use windlass_activities::hooks::StageKind;
+use windlass_activities::openshift::accounts::Opened;
 use windlass_activities::openshift::admin_ack::{AcknowledgeGate, AdminGate, ReadGates};
 use windlass_activities::openshift::channel::AwaitUpdatesRetrieved;
 use windlass_activities::openshift::guard::policy::{VERSION, lift_command};
 use windlass_activities::openshift::rendering::{FindSkippedPools, WAITS_SINCE};
 use windlass_activities::release::{Minor, Release};
-use windlass_activities::update::accounts::Opened;
 use windlass_activities::update::control_plane::{
     AwaitControlPlane, ReadUpdateState, RequestUpdate, UpdateState,
 };

@@ -6,8 +6,8 @@ use std::time::Duration;
 use windlass_activities::hooks::StageKind;
 use windlass_activities::openshift::pool::PoolState;
 use windlass_activities::openshift::rendering::FindSkippedPools;
+use windlass_activities::openshift::round::{FindRollout, PoolProgress};
 use windlass_activities::update::canary::Wave;
-use windlass_activities::update::round::{FindRollout, PoolProgress};
 use windlass_cluster::RenderedConfig;
 use windlass_engine::{Approval, WorkflowResult};
 

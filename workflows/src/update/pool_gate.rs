@@ -4,9 +4,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use windlass_activities::drain::{CheckDrains, FindBlockedDrains};
+use windlass_activities::openshift::estimate::at_once;
 use windlass_activities::openshift::pool::PoolState;
 use windlass_activities::update::canary::{AwaitWaveRendered, Wave};
-use windlass_activities::update::estimate::at_once;
 use windlass_activities::update::new_target::FindNewTarget;
 use windlass_cluster::RenderedConfig;
 use windlass_engine::{Approval, WorkflowResult};

@@ -3,10 +3,10 @@
 //! "Updating clusters", chapter 6; docs/eus-update.md explains the deviations.
 
 use windlass_activities::openshift::pool::{ListPools, PoolState};
+use windlass_activities::openshift::verify::FinalVerification;
 use windlass_activities::release::Release;
 use windlass_activities::update::canary::{FindLeftWaves, Wave};
 use windlass_activities::update::path::Hop;
-use windlass_activities::update::verify::FinalVerification;
 use windlass_cluster::PoolName;
 use windlass_engine::WorkflowResult;
 

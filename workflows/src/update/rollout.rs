@@ -1,9 +1,9 @@
 //! The rollout of a paused pool in an update, at once or in rounds.
 
+use windlass_activities::openshift::accounts::Opened;
 use windlass_activities::openshift::max_unavailable::SetMaxUnavailable;
 use windlass_activities::openshift::pool::{FindPools, PoolState, ReleasePool};
 use windlass_activities::openshift::return_pool::PoolReturned;
-use windlass_activities::update::accounts::Opened;
 use windlass_activities::update::canary::Wave;
 use windlass_engine::WorkflowResult;
 

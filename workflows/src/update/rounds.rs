@@ -1,9 +1,9 @@
 //! The rollout of a pool over as many windows as it needs. The pool rests paused, so a dead worker
 //! stops it, and is opened briefly for each round.
 
+use windlass_activities::openshift::accounts::Opened;
 use windlass_activities::openshift::return_pool::PoolReturned;
-use windlass_activities::update::accounts::Opened;
-use windlass_activities::update::round::{
+use windlass_activities::openshift::round::{
     AwaitRound, NONE_CHOSEN, OpenRound, PoolProgress, RoundGoal,
 };
 use windlass_cluster::NodeName;

@@ -3,13 +3,13 @@
 
 use std::sync::OnceLock;
 
+use windlass_activities::openshift::accounts::Opened;
 use windlass_activities::openshift::deadline::PausedPool;
 use windlass_activities::openshift::health::ProbeHealth;
 use windlass_activities::openshift::pool::{ListPools, PoolState};
+use windlass_activities::openshift::verify::CheckHealth;
 use windlass_activities::release::Release;
-use windlass_activities::update::accounts::Opened;
 use windlass_activities::update::canary::Wave;
-use windlass_activities::update::verify::CheckHealth;
 use windlass_engine::{Either, WorkflowResult};
 
 use super::deadlines;

@@ -41,8 +41,9 @@ pub(crate) const VSPHERE_HARDWARE: Declaration = Declaration {
     activities: &[
         health_checks::ACTIVITIES,
         &[Activities::Always(cards! {
-            update::canary::{CordonNode, DrainNode, UncordonNode},
-            update::verify::{CheckHealth},
+            openshift::cordon::{CordonNode, UncordonNode},
+            openshift::evict::{DrainNode},
+            openshift::verify::{CheckHealth},
             vsphere::{AwaitNodeBack, AwaitQuorum, AwaitVmStop, CheckHardware, FindNodeVm,
                 FindOldVms, PowerOnVm, RestoreTemplate, UpgradeTemplate, UpgradeVm},
             windows::{FindWindow, MissedWindow},

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::card::minutes;
-use windlass_activities::update::verify::CheckHealth;
+use windlass_activities::openshift::verify::CheckHealth;
 use windlass_activities::vsphere::{
     AwaitNodeBack, AwaitQuorum, AwaitVmStop, FindNodeVm, NodeVm, PowerOnVm, Stop, UpgradeVm,
     VmUpgrade,

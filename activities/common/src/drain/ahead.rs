@@ -23,12 +23,15 @@ pub struct DrainsChecked {
     pub blocked: Vec<String>,
 }
 
+/// Journals hold a blocked drain only as a line. Its PDBs stand before these words.
+const BEFORE_POD: &str = " (pod ";
+
 impl DrainsChecked {
     /// The lines about PDBs that `known` does not name. Another node or pod is no news.
     pub fn beyond(&self, known: &str) -> Vec<String> {
         let known: Vec<&str> = objects_in(known).collect();
         let is_new = |line: &&String| {
-            let budgets = line.split(" (pod ").next().unwrap_or(line);
+            let budgets = line.split(BEFORE_POD).next().unwrap_or(line);
             objects_in(budgets).any(|budget| !known.contains(&budget))
         };
         self.blocked.iter().filter(is_new).cloned().collect()
@@ -146,7 +149,7 @@ fn blocked(nodes: &[&str], pods: &[Pod], budgets: &[Budget]) -> Vec<String> {
         found.entry(names).or_insert_with(|| {
             let advice = all.advice_on(&hold).map(|advice| format!("; {advice}"));
             let advice = advice.unwrap_or_default();
-            format!("node {node}: {why} (pod {}){advice}", full_name(pod))
+            format!("node {node}: {why}{BEFORE_POD}{}){advice}", full_name(pod))
         });
     }
     let more = found.len().saturating_sub(MAX_LISTED);
@@ -206,6 +209,9 @@ mod tests {
             found,
             ["node worker-0: PDB shop/till never allows an eviction (pod shop/till)"]
         );
+        let checked = DrainsChecked { blocked: found };
+        assert!(checked.beyond("PDB shop/till").is_empty());
+        assert_eq!(checked.beyond("PDB shop/cart"), checked.blocked);
         let twice = [budget("till", "till", 2), budget("all", "till", 2)];
         let found = blocked(&["worker-0"], &pods, &twice);
         assert_eq!(found.len(), 1);

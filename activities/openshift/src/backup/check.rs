@@ -9,9 +9,8 @@ use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 use super::BackupSettings;
 use super::host::{FindBackupHost, choose_host};
-use crate::preflight::{CheckRow, CheckVerdict, PlanFindings};
-
-const CHECK: CheckRow = CheckRow::unnumbered("etcd-backup", "etcd can be backed up");
+use crate::preflight::table::options::ETCD_BACKUP;
+use crate::preflight::{CheckVerdict, PlanFindings};
 
 /// The certificates of an installation expire after this time.
 const FIRST_CERTIFICATE_HOURS: i64 = 24;
@@ -43,7 +42,7 @@ impl ClusterActivity for FindBackupProblems {
         let mut checks = Vec::new();
         if let Err(why) = self.settings.check() {
             let text = format!("{why}; correct that, then plan again");
-            checks.push(CHECK.line(CheckVerdict::Block, text));
+            checks.push(ETCD_BACKUP.line(CheckVerdict::Block, text));
         }
         if let Err(error) = choose_host(cx.world(), &self.settings.access, &[]).await {
             // The check of the role covers the daemon, and nothing else covers ssh.
@@ -52,12 +51,12 @@ impl ClusterActivity for FindBackupProblems {
             } else {
                 CheckVerdict::Block
             };
-            checks.push(CHECK.line(verdict, error.message));
+            checks.push(ETCD_BACKUP.line(verdict, error.message));
         }
         if is_new(&cx.world().must_get(None, "version").await?, cx.now()) {
             let text = "the cluster is less than a day old, so a backup may hold certificates \
                         that expire within hours; take another one after its first day";
-            checks.push(CHECK.line(CheckVerdict::Warn, text.to_owned()));
+            checks.push(ETCD_BACKUP.line(CheckVerdict::Warn, text.to_owned()));
         }
         Ok(PlanFindings::of(checks))
     }

@@ -14,9 +14,8 @@ use super::http::HookRequest;
 use super::job::HookJob;
 use super::patch::HookPatch;
 use super::wait::HookWait;
-use crate::preflight::{Check, CheckFindings, CheckRow};
-
-const CHECK: CheckRow = CheckRow::unnumbered("hooks", "the hooks can use the cluster");
+use crate::preflight::table::options::HOOKS;
+use crate::preflight::{Check, CheckFindings};
 
 /// It is part of the names of Jobs.
 const LONGEST_NAME: usize = 30;
@@ -184,7 +183,7 @@ impl Hooks {
         let remedy = format!(
             "correct the file, or apply the roles of `windlass rbac {workflow} --hooks FILE`"
         );
-        let mut check = CHECK.judge(found, &remedy);
+        let mut check = HOOKS.judge(found, &remedy);
         // A plan shows only the evidence of a check without a number.
         check.evidence = vec![check.to_string()];
         Some(check)

@@ -3,6 +3,7 @@
 
 pub mod families;
 pub mod hosted;
+pub mod options;
 
 use super::facts::Fact;
 use super::row::CheckScope::{self, Drains, Reboots, Releases};

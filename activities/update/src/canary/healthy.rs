@@ -10,9 +10,8 @@ use windlass_common::rbac::{Permission, WAIT};
 use windlass_common::text::requests::ASSUMED;
 use windlass_common::wait::{SETTLED, wait_for};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
+use windlass_openshift::verify::healthy;
 use windlass_openshift::wave::Wave;
-
-use crate::verify::healthy;
 
 /// Waits until the cluster is healthy with a wave on the new release. Fails permanently on timeout.
 ///

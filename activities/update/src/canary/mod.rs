@@ -28,7 +28,6 @@ pub use healthy::{AwaitWaveHealthy, WaveHealthy};
 pub use left::{AdoptWave, FindLeftWaves, WaveAdopted};
 pub use select::Waves;
 pub use spec::{CanarySpec, OnFailure, SpecError, WaveSelect, WaveSpec};
-pub(crate) use windlass_openshift::cordon::is_cordoned_by_us;
 pub use windlass_openshift::cordon::{CordonNode, NodeCordoned, NodeUncordoned, UncordonNode};
 pub use windlass_openshift::evict::{DrainNode, NodeDrained};
 pub use windlass_openshift::wave::{CanaryNode, CreateWavePool, Wave, WavePool};

@@ -24,9 +24,8 @@ use windlass_common::poll::{self, Limit, Look};
 use windlass_common::rbac::{LIST_POOLS, MACHINE_CONFIG, Permission, on};
 use windlass_common::release::Release;
 use windlass_common::windows::FindWindow;
-use windlass_openshift::preflight::{CheckRow, CheckVerdict, PlanFindings};
-
-const CHECK: CheckRow = CheckRow::unnumbered("prepull", "images can be pulled ahead").only_warns();
+use windlass_openshift::preflight::table::options::PREPULL;
+use windlass_openshift::preflight::{CheckVerdict, PlanFindings};
 
 /// Our sets, and the roles by which pools select them.
 const SETS: [(&str, &str); 2] = [("windlass-master", "master"), ("windlass-worker", "worker")];
@@ -103,7 +102,7 @@ impl ClusterActivity for FindPinning {
         };
         let text = "--prepull: this cluster has no PinnedImageSets, which came with 4.20; no \
              images are pulled ahead of a hop that starts without them";
-        let warning = CHECK.line(CheckVerdict::Warn, text.to_owned());
+        let warning = PREPULL.line(CheckVerdict::Warn, text.to_owned());
         Ok(Pinning {
             is_served,
             findings: PlanFindings::of(Vec::from_iter((!is_served).then_some(warning))),

@@ -13,16 +13,14 @@ use windlass_common::rbac::{MACHINE_CONFIG, Permission, on};
 use windlass_common::release::Minor;
 use windlass_common::text::list::and_more;
 use windlass_engine::{ActivityContext, ActivityError, OrFail as _};
-use windlass_openshift::preflight::{CheckRow, CheckVerdict, PlanFindings};
+use windlass_openshift::preflight::table::options::RHEL_HOSTS;
+use windlass_openshift::preflight::{CheckVerdict, PlanFindings};
 use windlass_openshift::rhel::nodes::{LIST_NODES, RhelNode, Surroundings};
 
 use super::RhelSettings;
 use super::ad_hoc::{NO_ANSIBLE, hosts_without_oc, run_module};
 use super::playbook::{PLAYBOOK_LIMIT, await_earlier_playbook};
 use crate::canary::owner_of;
-
-const CHECK: CheckRow =
-    CheckRow::unnumbered("rhel-hosts", "the playbook can update the RHEL nodes");
 
 /// Runs on each host. The lookup runs on this machine, with the kubeconfig that the playbook takes.
 const SCRIPT: &str = concat!(
@@ -247,7 +245,7 @@ impl ClusterActivity for FindRhelProblems {
         let cluster = cx.world();
         let survey = match HostSurvey::take(cluster, &self.settings).await {
             Err(error) if error.code == NO_ANSIBLE => {
-                let blocker = CHECK.line(CheckVerdict::Block, error.message);
+                let blocker = RHEL_HOSTS.line(CheckVerdict::Block, error.message);
                 return Ok(PlanFindings::of(vec![blocker]));
             }
             survey => survey?,
@@ -260,9 +258,9 @@ impl ClusterActivity for FindRhelProblems {
             let is_fips = is_fips(cluster, &found.pool).await?;
             let checks = match survey.host_of(node, cluster.id().as_str(), is_fips) {
                 Ok(host) => (host.unprepared(self.target).into_iter())
-                    .map(|text| CHECK.line(CheckVerdict::Warn, text))
+                    .map(|text| RHEL_HOSTS.line(CheckVerdict::Warn, text))
                     .collect(),
-                Err(text) => vec![CHECK.line(CheckVerdict::Block, text)],
+                Err(text) => vec![RHEL_HOSTS.line(CheckVerdict::Block, text)],
             };
             findings.merge(PlanFindings::of(checks));
         }

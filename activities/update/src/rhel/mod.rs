@@ -17,8 +17,8 @@ pub use hosts::{FindRhelHost, FindRhelProblems, RhelHost};
 pub use playbook::RunPlaybook;
 pub use return_node::ReturnRhelNode;
 pub use windlass_openshift::rhel::mark::PLAYBOOK_MARK;
+pub(crate) use windlass_openshift::rhel::nodes::is_rhel;
 pub use windlass_openshift::rhel::nodes::{AwaitPlaybook, FindRhelNodes, RhelNode, playbook_time};
-pub(crate) use windlass_openshift::rhel::nodes::{is_rhel, stalled};
 
 /// Where the RPM installs them.
 const PLAYBOOKS: &str = "/usr/share/ansible/openshift-ansible";

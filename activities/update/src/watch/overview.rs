@@ -8,11 +8,11 @@ use windlass_cluster::{PoolName, Snapshot};
 use windlass_common::condition::WaitReport;
 use windlass_common::recorder::HopState;
 use windlass_engine::Timestamp;
+use windlass_openshift::estimate;
 
 use super::SkippedPools;
 use super::stage::is_updated;
 use super::warnings::deadline_of;
-use crate::estimate;
 
 /// The details of a watch's progress. They can also be read as a plain [`WaitReport`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -1,9 +1,9 @@
 //! A plan for one screen: what disrupts or can't be undone, when, and where a person is asked.
 
 use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::openshift::round::OpenRound;
 use windlass_activities::operators::ForecastRow;
 use windlass_activities::update::control_plane::RequestUpdate;
-use windlass_activities::update::round::OpenRound;
 use windlass_runner::report::forecast::ends_about;
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::report::key_steps::{

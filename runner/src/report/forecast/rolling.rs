@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::openshift::return_pool::ReturnPool;
-use windlass_activities::update::round::{AwaitRound, OpenRound, PoolProgress, RoundGoal};
+use windlass_activities::openshift::round::{AwaitRound, OpenRound, PoolProgress, RoundGoal};
 use windlass_activities::windows::Calendar;
 use windlass_engine::Timestamp;
 use windlass_engine::view::StepView;

@@ -1,8 +1,8 @@
 //! A pool that the render controller skips in silence is neither called done nor left unpaused.
 
 use windlass_activities::openshift::pool::{AwaitPool, ListPools};
+use windlass_activities::openshift::verify::FinalVerification;
 use windlass_activities::release::present;
-use windlass_activities::update::verify::FinalVerification;
 use windlass_sim::check::paused_pools;
 use windlass_sim::store::resources::{CONTAINERRUNTIMECONFIGS, KUBELETCONFIGS};
 use windlass_tests::on_paused_time;

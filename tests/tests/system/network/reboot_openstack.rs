@@ -12,7 +12,7 @@ use windlass_activities::card::ClusterActivity;
 use windlass_activities::network::reboot::{
     CheckServers, HostServer, HostServers, ReadBoots, ReadServers, RebootServer,
 };
-use windlass_activities::update::estimate::Estimates;
+use windlass_activities::openshift::estimate::Estimates;
 use windlass_cluster::openstack::{CloudAccess, Secret};
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::dry_run::DryRunStep;

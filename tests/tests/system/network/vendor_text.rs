@@ -9,7 +9,7 @@ use windlass_activities::network::policies::{DeleteHostPolicy, HostPolicy};
 use windlass_activities::network::reboot::Boots;
 use windlass_activities::network::settings::{ClusterRange, OvnSettings};
 use windlass_activities::network::switch::SwitchPlugin;
-use windlass_activities::update::verify::Healthy;
+use windlass_activities::openshift::verify::Healthy;
 use windlass_engine::Event;
 use windlass_sim::{ClusterShape, Scenario, shape};
 use windlass_tests::{TestCluster, on_paused_time};

@@ -11,8 +11,8 @@ use windlass_activities::network::policies::{
 };
 use windlass_activities::network::reboot::{CheckLogins, CheckServers, RebootMethod};
 use windlass_activities::network::tunnels::CheckTunnels;
+use windlass_activities::openshift::verify::CheckHealth;
 use windlass_activities::preflight::AcceptChecks as _;
-use windlass_activities::update::verify::CheckHealth;
 use windlass_engine::{RetryPolicy, WorkflowError, WorkflowResult};
 
 use super::{Migration, count_nodes};

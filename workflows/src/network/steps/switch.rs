@@ -5,7 +5,7 @@ use std::time::Duration;
 use windlass_activities::network::check::PROXY_CHECK;
 use windlass_activities::network::egress::UNCONVERTIBLE;
 use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
-use windlass_activities::update::accounts::Opened;
+use windlass_activities::openshift::accounts::Opened;
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
 use super::{Migration, Unfinished};

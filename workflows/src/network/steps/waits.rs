@@ -5,7 +5,7 @@ use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::infer::Inferred;
 use windlass_activities::network::operator::AwaitNetworkOperator;
 use windlass_activities::openshift::pool::{ListPools, PoolState};
-use windlass_activities::update::verify::CheckHealth;
+use windlass_activities::openshift::verify::CheckHealth;
 use windlass_engine::{Either, WorkflowResult};
 
 use super::Migration;

@@ -129,7 +129,7 @@ pub fn at_once(nodes: u32, max_unavailable: &str) -> u32 {
 }
 
 /// The control-plane estimate and its source.
-pub(crate) fn hop(history: &[HistoryEntry]) -> (Spread, String) {
+pub fn hop(history: &[HistoryEntry]) -> (Spread, String) {
     // The oldest entry is the installation.
     let updates = history.split_last().map_or(&[][..], |(_, updates)| updates);
     let mut seconds: Vec<u64> = updates.iter().filter_map(seconds_of).collect();

@@ -10,8 +10,8 @@ use windlass_common::condition::moves;
 use windlass_common::undone;
 use windlass_engine::ActivityError;
 
-use crate::canary::is_cordoned_by_us;
-use crate::rhel::is_rhel;
+use crate::cordon::is_cordoned_by_us;
+use crate::rhel::nodes::is_rhel;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct NodeSurvey(pub(super) BTreeMap<PoolName, PoolSurvey>);

@@ -19,10 +19,10 @@ use windlass_common::wait::{STALL, WaitOptions, blocked_now, wait_for};
 use windlass_engine::{
     ActivityContext, ActivityError, FailureKind, OutcomeCheck, RetryPolicy, Timestamp,
 };
-use windlass_openshift::guard;
-use windlass_openshift::pool::{RENDER_LIMIT, paused_line, rollout_limit, set_paused};
 
-use crate::rhel::{RhelNode, stalled};
+use crate::guard;
+use crate::pool::{RENDER_LIMIT, paused_line, rollout_limit, set_paused};
+use crate::rhel::nodes::{RhelNode, stalled};
 use crate::verify::version_troubles;
 
 /// How far a pool's rollout is.

@@ -18,10 +18,11 @@ use windlass_common::release::{Minor, Release};
 use windlass_common::text::requests::ASSUMED;
 use windlass_common::wait::{SETTLED, wait_for};
 use windlass_engine::{ActivityContext, ActivityError};
-use windlass_openshift::guard::HELD;
-use windlass_openshift::machine_health::{described, health_checks, is_ours};
-use windlass_openshift::rendering::{READ_RENDERED, verify_nodes};
-use windlass_openshift::tenants::{LIST_HOSTED, await_hosted_etcds};
+
+use crate::guard::HELD;
+use crate::machine_health::{described, health_checks, is_ours};
+use crate::rendering::{READ_RENDERED, verify_nodes};
+use crate::tenants::{LIST_HOSTED, await_hosted_etcds};
 
 /// An objection outlasts the acknowledgement, or other answer, that the previous step has written.
 const OBJECTIONS_LAG: Duration = Duration::from_secs(150);
@@ -102,7 +103,7 @@ impl ClusterActivity for CheckHealth {
 }
 
 /// Checks operators, nodes, unpaused pools and the ClusterVersion.
-pub(crate) fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
+pub fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
     let mut reasons = Vec::new();
     for verdict in [operators_healthy(snapshot), nodes_healthy(snapshot)] {
         reasons.extend_from_slice(verdict.reasons());
@@ -131,7 +132,7 @@ pub(crate) fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
     })
 }
 
-pub(crate) fn version_troubles(version: &ClusterVersion) -> Vec<Reason> {
+pub fn version_troubles(version: &ClusterVersion) -> Vec<Reason> {
     let mut reasons = Vec::new();
     for kind in ["Failing", "Progressing"] {
         if let Some(condition) = version.holds(kind) {

@@ -319,7 +319,7 @@ pub struct ReleasePool {
     pub pool: PoolName,
     /// The configuration that its nodes had when it was paused.
     pub was: RenderedConfig,
-    /// Whether the run has the [guard], which then releases the pool.
+    /// Whether the run has the [guard](crate::guard), which then releases the pool.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_guarded: bool,
 }

@@ -21,7 +21,7 @@ use crate::rendering::{READ_RENDERED, outdated_target};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReturnPool {
     pub pool: PoolName,
-    /// Whether the run has the [guard], which then releases the pool.
+    /// Whether the run has the [guard](crate::guard), which then releases the pool.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_guarded: bool,
 }

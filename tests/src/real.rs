@@ -483,10 +483,17 @@ impl RealOvnHarness {
             .flat_map(|node| Database::BOTH.map(|database| (node, database)))
         {
             let status = self.status(node, database).await?;
-            let old = &self.ids[&database][..4];
+            // The list has only four digits of an id, which two servers may share.
+            let address = format!("[{}]", self.address_of(&self.node)?);
             ensure!(
-                status.servers.iter().all(|server| server.id != old),
-                "{node} lists the old server: {status:?}"
+                status.server.to_string() != self.ids[&database]
+                    && status.servers.len() == nodes.len()
+                    && status
+                        .servers
+                        .iter()
+                        .all(|it| !it.address.contains(&address)),
+                "{node} lists the old server {} at {address}: {status:?}",
+                self.ids[&database]
             );
             let name = format!("after-{node}");
             ensure!(

@@ -243,7 +243,10 @@ fn full(source: &MachineConfigPool, nodes: &[Node], pools: &[MachineConfigPool])
     };
     let members: Vec<&Node> = nodes.iter().filter(is_in).collect();
     // A degraded node keeps its slot although it is ready, so the wait for the wave might never end.
-    if let Some(node) = members.iter().find(|it| it.config_state() == "Degraded") {
+    if let Some(node) = members
+        .iter()
+        .find(|it| matches!(it.config_state(), "Degraded" | "Unreconcilable"))
+    {
         return Some(format!(
             "pool {} can't take nodes back while node {} is degraded",
             source.name(),

@@ -123,16 +123,18 @@ fn nodes_move_back_only_if_none_reboots_or_breaks() {
 
 #[test]
 fn nodes_stay_where_no_pool_would_take_them() {
-    check_state(
-        |snapshot| {
-            change(snapshot, "worker-1", |node| {
-                let state = "machineconfiguration.openshift.io/state".to_owned();
-                let annotations = node.metadata.annotations.get_or_insert_default();
-                annotations.insert(state, "Degraded".to_owned());
-            });
-        },
-        "owed: pool worker can't take nodes back while node worker-1 is degraded",
-    );
+    for failure in ["Degraded", "Unreconcilable"] {
+        check_state(
+            |snapshot| {
+                change(snapshot, "worker-1", |node| {
+                    let state = "machineconfiguration.openshift.io/state".to_owned();
+                    let annotations = node.metadata.annotations.get_or_insert_default();
+                    annotations.insert(state, failure.to_owned());
+                });
+            },
+            "owed: pool worker can't take nodes back while node worker-1 is degraded",
+        );
+    }
     check_state(
         |snapshot| change(snapshot, "worker-0", |node| node.spec.unschedulable = true),
         "owed: node worker-0 is cordoned, and a cordoned node can't change pools",

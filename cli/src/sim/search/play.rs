@@ -60,6 +60,8 @@ pub(super) struct Play {
     pub(super) is_timer_off: bool,
     /// The openings of gates that the ledgers have.
     heard_gates: BTreeSet<(RunId, u64, Timestamp)>,
+    /// The runs that have had a step.
+    begun: BTreeSet<RunId>,
     /// The number of events when the person last started a worker, and how often that was in vain.
     pub(super) last_resume: (u64, usize),
     /// Since when the desk has had a worker that is awake and knows the time.
@@ -213,6 +215,7 @@ impl Play {
             must_repeat_words: false,
             is_timer_off: false,
             heard_gates: BTreeSet::new(),
+            begun: BTreeSet::new(),
             last_resume: (0, 0),
             at_work_since: None,
             next_inspection: epoch() + TimeDelta::minutes(20),
@@ -443,6 +446,7 @@ impl Play {
             let text: String = format!("{:?}", record.event).chars().take(260).collect();
             self.write(&format!("    # {:#} {text}", record.run));
         }
+        self.note_first_step(machine, record);
         self.note_gate(machine, record);
         self.note_held_pool(machine, record);
         let is_driven = matches!(
@@ -468,6 +472,21 @@ impl Play {
                     | Event::RunParked { .. }
                     | Event::RunPaused { .. }
             )
+    }
+
+    /// If two laptops each start a run, one waits for the other's lease. A ledger has one run at a
+    /// time, so there it starts with its first step.
+    fn note_first_step(&mut self, machine: usize, record: &Record) {
+        let is_step = matches!(record.event, Event::ActivityScheduled { .. });
+        if !is_step || !self.begun.insert(record.run) || self.clusters.len() > 1 {
+            return;
+        }
+        let other = self.clusters[0].run.filter(|run| *run != record.run);
+        if other.is_some_and(|run| self.seen[&run].has_ended)
+            && self.seen.remove(&record.run).is_some()
+        {
+            self.look_at(machine);
+        }
     }
 
     /// A worker that is killed may not have told of its last records, and an adopter's first ones

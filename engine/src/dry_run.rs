@@ -9,7 +9,7 @@ use crate::activity::{ActivityError, Effect};
 use crate::event::{Event, Record};
 use crate::ids::{CommandId, RunId};
 use crate::json::Json;
-use crate::replay::{Mismatch, replay};
+use crate::replay::{DeterminismCheck, Mismatch, ReplayMachine};
 use crate::state::{OpenCommand, OpenRun};
 use crate::time::Timestamp;
 use crate::workflow::Registry;
@@ -123,7 +123,7 @@ pub enum DryRunError<E> {
 }
 
 /// A workflow with more steps is assumed to be looping.
-const MAX_STEPS: usize = 2_000;
+const MAX_STEPS: usize = 20_000;
 
 /// Dry-runs a workflow to its end. Gates are approved, and sleeps take their full virtual time.
 ///
@@ -164,18 +164,20 @@ pub async fn dry_run_from<O: Oracle>(
     now: Timestamp,
     oracle: &mut O,
 ) -> Result<DryRun, DryRunError<O::Error>> {
+    let last_seq = history.last().map_or(0, |record| record.seq);
+    let mut machine = ReplayMachine::load(history, registry, DeterminismCheck::default())
+        .map_err(DryRunError::Broken)?;
     let mut runner = DryRunner {
         now,
-        history,
+        run: machine.state.run,
+        last_seq,
         steps: Vec::new(),
     };
     loop {
-        let step = replay(runner.history.clone(), registry).map_err(DryRunError::Broken)?;
-        let asked_nothing = step.asked.is_empty();
-        for event in step.asked {
-            runner.record(event);
+        for command in machine.take_commands() {
+            machine.recorded(&runner.record(command.to_event()));
         }
-        if let Some(end) = step.ended {
+        if let Some(end) = machine.take_end() {
             return Ok(DryRun {
                 deeds: runner.steps,
                 end,
@@ -184,15 +186,17 @@ pub async fn dry_run_from<O: Oracle>(
         if runner.steps.len() > MAX_STEPS {
             return Err(DryRunError::Endless(MAX_STEPS));
         }
-        if asked_nothing {
-            runner.answer_next(&step.state, oracle).await?;
-        }
+        let answer = runner.answer_next(&machine.state, oracle).await?;
+        machine
+            .apply(runner.record(answer))
+            .map_err(DryRunError::Broken)?;
     }
 }
 
 struct DryRunner {
     now: Timestamp,
-    history: Vec<Record>,
+    run: RunId,
+    last_seq: u64,
     steps: Vec<TimedStep>,
 }
 
@@ -201,10 +205,7 @@ impl DryRunner {
         clippy::wildcard_enum_match_arm,
         reason = "only temporary changes are worth a note of their own"
     )]
-    fn record(&mut self, event: Event) {
-        let last = self.history.last();
-        let run = last.map_or(RunId::from_bytes([0; 16]), |it| it.run);
-        let seq = last.map_or(1, |it| it.seq + 1);
+    fn record(&mut self, event: Event) -> Record {
         match &event {
             Event::ChangeHeld { key, text, .. } => self.note(
                 DryRunStep::Hold {
@@ -218,13 +219,14 @@ impl DryRunner {
             }
             _ => {}
         }
-        self.history.push(Record {
-            global: seq,
-            run,
-            seq,
+        self.last_seq += 1;
+        Record {
+            global: self.last_seq,
+            run: self.run,
+            seq: self.last_seq,
             at: self.now,
             event,
-        });
+        }
     }
 
     fn note(&mut self, what: DryRunStep, begins: Timestamp) {
@@ -240,7 +242,7 @@ impl DryRunner {
         &mut self,
         state: &OpenRun,
         oracle: &mut O,
-    ) -> Result<(), DryRunError<O::Error>> {
+    ) -> Result<Event, DryRunError<O::Error>> {
         let rank = |open: &OpenCommand| match open {
             OpenCommand::Activity(_) => (0, Timestamp::default()),
             OpenCommand::Gate { .. } => (1, Timestamp::default()),
@@ -265,7 +267,7 @@ impl DryRunner {
                     .await
                     .map_err(DryRunError::Oracle)?;
                 self.now = begins.plus(answer.takes);
-                self.record(ended(*command, &answer.result));
+                let event = ended(*command, &answer.result);
                 self.note(
                     DryRunStep::Activity {
                         asked,
@@ -273,6 +275,7 @@ impl DryRunner {
                     },
                     begins,
                 );
+                Ok(event)
             }
             OpenCommand::Gate { gate, text, .. } => {
                 self.note(
@@ -282,20 +285,15 @@ impl DryRunner {
                     },
                     begins,
                 );
-                let gate = gate.clone();
-                let by = String::new();
-                self.record(approved(gate, by));
+                Ok(approved(gate.clone(), String::new()))
             }
             OpenCommand::Timer { due_at } => {
                 self.now = begins.max(*due_at);
-                self.record(Event::TimerFired { command: *command });
                 self.note(DryRunStep::Sleep, begins);
+                Ok(Event::TimerFired { command: *command })
             }
-            OpenCommand::Signal { signal } => {
-                return Err(DryRunError::Signal(format!("signal {signal}")));
-            }
+            OpenCommand::Signal { signal } => Err(DryRunError::Signal(format!("signal {signal}"))),
         }
-        Ok(())
     }
 }
 
@@ -329,6 +327,7 @@ fn approved(gate: String, by: String) -> Event {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
 
     use serde::{Deserialize, Serialize};
 
@@ -456,6 +455,32 @@ mod tests {
         ];
         assert_eq!(received, expect);
         assert_eq!(prediction.end.unwrap().to::<u32>().unwrap(), 1);
+    }
+
+    /// Catches: the workflow starts over for each step, so a plan's cost grows with the square.
+    #[test]
+    fn a_dry_run_passes_through_the_workflow_once() {
+        let starts = Arc::new(AtomicUsize::new(0));
+        let counted = starts.clone();
+        let registry = Registry::new().workflow("tighten", 1, move |ctx, screws| {
+            counted.fetch_add(1, Ordering::Relaxed);
+            tighten(ctx, screws)
+        });
+        let input = Json::of(&6).unwrap();
+        let mut oracle = TenSecondsEach;
+        let planned = dry_run(
+            &registry,
+            "tighten",
+            &input,
+            Timestamp::default(),
+            &mut oracle,
+        );
+        assert_eq!(
+            futures::executor::block_on(planned).unwrap().deeds.len(),
+            10
+        );
+        // The second is the check for nondeterminism.
+        assert!(starts.load(Ordering::Relaxed) <= 2);
     }
 
     #[test]

@@ -11,8 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
-
+use super::commits::Commits;
 use super::heads::{Head, Heads};
 use super::identity::JournalId;
 use super::lock::{self, WorkerLock};
@@ -52,7 +51,7 @@ pub struct DiskJournal {
     store: DerivedStore,
     limits: StoreLimits,
     /// Notifies log followers; `None` until there is one.
-    tail: Option<watch::Sender<Durable>>,
+    tail: Option<Arc<Commits>>,
     cut: Option<RecoveryNote>,
     recovery: std::sync::OnceLock<Vec<RecoveryNote>>,
     incarnation: u32,
@@ -178,8 +177,10 @@ impl DiskJournal {
     /// Follows the log from its first record on, as it grows, until the journal is closed.
     pub fn tail(&mut self) -> LogTail {
         let durable = self.log.durable();
-        let tail = self.tail.get_or_insert_with(|| watch::Sender::new(durable));
-        LogTail::new(self.log_dir.clone(), tail.subscribe())
+        let tail = self
+            .tail
+            .get_or_insert_with(|| Arc::new(Commits::new(durable)));
+        LogTail::new(self.log_dir.clone(), tail.subscribe(), Arc::downgrade(tail))
     }
 
     fn refuse_conflicts(&mut self, events: &[NewEvent]) -> Result<(), JournalError> {
@@ -281,7 +282,7 @@ impl Journal for DiskJournal {
         }
         self.notify_store();
         if let Some(tail) = &self.tail {
-            tail.send_replace(self.log.durable());
+            tail.publish(events, self.log.durable());
         }
         Ok(())
     }

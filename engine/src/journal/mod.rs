@@ -3,6 +3,7 @@
 
 #[cfg(feature = "embed")]
 mod coded;
+pub(crate) mod commits;
 mod disk;
 mod expiry;
 mod frame;

@@ -78,6 +78,16 @@ impl Follower {
         self
     }
 
+    /// With [`Selection::OfCluster`], the records of other clusters then cost this follower nothing.
+    /// [`ReplicaState::held_to`] passes them only with the next record that the replica keeps.
+    #[must_use]
+    pub fn sleeping_through_others(mut self) -> Self {
+        if let Some(tail) = &mut self.tail {
+            tail.sleeps_through_others = true;
+        }
+        self
+    }
+
     /// Makes the follower return once it has caught up after the sender of `finish` was dropped,
     /// even if the journal stays open. Until then, a replica that refuses is asked again each minute.
     #[must_use]
@@ -166,12 +176,16 @@ impl Follower {
 
     /// Waits until the journal grows; `false` if there is no need to wait any longer.
     async fn await_more(&mut self) -> bool {
+        let Some(tail) = &mut self.tail else {
+            return false;
+        };
+        let more = tail.await_more(&mut self.durable);
         let Some(finish) = &mut self.finish else {
-            return self.durable.changed().await.is_ok();
+            return more.await;
         };
         tokio::select! {
             biased;
-            changed = self.durable.changed() => changed.is_ok(),
+            is_open = more => is_open,
             changed = finish.changed() => changed.is_ok(),
         }
     }

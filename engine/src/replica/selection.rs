@@ -2,10 +2,13 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use tokio::sync::watch;
+
 use super::ReplicaContents;
 use crate::event::{Event, Record};
 use crate::ids::RunId;
-use crate::journal::{JournalError, LogTail};
+use crate::journal::commits::Interest;
+use crate::journal::{Durable, JournalError, LogTail};
 
 /// Records per replica commit: about one busy second's worth.
 const BATCH_RECORDS: usize = 1_024;
@@ -28,6 +31,7 @@ pub(super) struct SelectedTail {
     pub(super) log: LogTail,
     selection: Selection,
     pub(super) left_out: Vec<&'static str>,
+    pub(super) sleeps_through_others: bool,
     /// The runs that the replica had, or had let go, when it was opened.
     held: BTreeSet<RunId>,
     wanted: HashSet<RunId>,
@@ -39,6 +43,7 @@ impl SelectedTail {
             log,
             selection,
             left_out: Vec::new(),
+            sleeps_through_others: false,
             held: BTreeSet::new(),
             wanted: HashSet::new(),
         }
@@ -54,6 +59,18 @@ impl SelectedTail {
         self.wanted.contains(&run)
     }
 
+    /// Waits until there may be more to read; `false` if the journal is closed.
+    pub(super) async fn await_more(&mut self, durable: &mut watch::Receiver<Durable>) -> bool {
+        match &self.selection {
+            Selection::OfCluster(cluster) if self.sleeps_through_others => {
+                let mut interests = vec![Interest::StartOn(cluster.clone())];
+                interests.extend(self.wanted.iter().copied().map(Interest::EventOf));
+                self.log.skip_until(interests).await
+            }
+            Selection::All | Selection::OfCluster(_) => durable.changed().await.is_ok(),
+        }
+    }
+
     /// Empty only at the end of the log.
     pub(super) fn next_batch(&mut self) -> Result<Vec<Record>, JournalError> {
         let Self {
@@ -62,6 +79,7 @@ impl SelectedTail {
             left_out,
             held,
             wanted,
+            ..
         } = self;
         log.pick_batch(BATCH_RECORDS, BATCH_BYTES, |run, seq, decode| {
             let is_held = held.contains(&run);

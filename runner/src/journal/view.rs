@@ -14,7 +14,7 @@ use windlass_engine::journal::{
 };
 use windlass_engine::remote::Remote;
 use windlass_engine::view::RunView;
-use windlass_engine::{Clock, Event, OpenRun, Record, RunId, SystemClock, Timestamp};
+use windlass_engine::{Clock, Event, OpenRun, Record, RunId, SystemClock};
 use windlass_etcd::{EtcdError, EtcdRun, EtcdStore};
 use windlass_workflows::Plan;
 
@@ -252,40 +252,9 @@ impl JournalView {
         }
     }
 
-    /// The count and first timestamp of readable records after `global`. With a cluster, counts
-    /// only its runs and unbound ones, without fleets.
-    pub(crate) fn records_after(&self, global: u64, of: Option<&str>) -> (u64, Option<Timestamp>) {
-        let last: u64 = self.heads().runs.iter().map(|head| head.last_seq).sum();
-        if last <= global {
-            return (0, None);
-        }
-        let is_other = |run: &OpenRun| {
-            let bound = run.cluster.as_deref();
-            run.workflow == windlass_workflows::FLEET
-                || is_watch(run)
-                || bound.is_some_and(|it| Some(it) != of)
-        };
-        let others: BTreeSet<RunId> = match of {
-            Some(_) => self
-                .runs()
-                .runs
-                .iter()
-                .filter(|run| is_other(run))
-                .map(|run| run.run)
-                .collect(),
-            None => BTreeSet::new(),
-        };
-        let records_after = self
-            .records()
-            .map_while(Result::ok)
-            .filter(|record| record.global > global);
-        let mut count = 0;
-        let mut since = None;
-        for record in records_after.filter(|record| !others.contains(&record.run)) {
-            count += 1;
-            since.get_or_insert(record.at);
-        }
-        (count, since)
+    /// How many records are readable. It decodes none.
+    pub(crate) fn record_count(&self) -> u64 {
+        self.heads().runs.iter().map(|head| head.last_seq).sum()
     }
 
     /// All records. From etcd, this loads every history into memory.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Mutex, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use windlass_cluster::replica::PERMISSION_MISSING;
 use windlass_cluster::shell::quote;
@@ -19,13 +19,11 @@ use windlass_workflows::{FLEET, WATCH};
 use super::configure::{RESPONSE_TIMEOUT, ReplicaSetup, sleep_real_time};
 use super::lost::GIVE_UP_REPLICA;
 use super::options::ReplicaOptions;
-use super::saved::{IN_CLUSTER, LastKnownReplica, SavedReplica};
+use super::saved::{IN_CLUSTER, SavedReplica};
+use super::state_file::StateFile;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::runner::Runner;
-
-/// Minimum interval between state saves.
-const SAVED_EVERY: Duration = Duration::from_secs(1);
 
 /// An API server that restarts is back sooner.
 const LASTING_ERROR: Duration = Duration::from_secs(5 * 60);
@@ -46,7 +44,7 @@ struct StateRecorder {
     dir: PathBuf,
     saved: SavedReplica,
     watch: ReplicaWatch,
-    file: Arc<Mutex<()>>,
+    file: Arc<StateFile>,
 }
 
 /// The distance between a journal and its replica.
@@ -83,7 +81,7 @@ impl StateRecorder {
         let mut is_reported = false;
         let mut held_to = self.watch.state().held_to;
         while self.watch.changed().await {
-            self.save().await;
+            self.file.note_change(&self.saved, &self.watch);
             let state = self.watch.state();
             if state.held_to > held_to {
                 held_to = state.held_to;
@@ -101,31 +99,16 @@ impl StateRecorder {
                     });
                 }
             }
-            sleep_real_time(&clock, SAVED_EVERY).await;
+            self.file
+                .save_when_due(&self.dir, &self.saved, &clock)
+                .await;
         }
         self.save().await;
     }
 
     async fn save(&self) {
-        let Self {
-            dir,
-            saved,
-            watch,
-            file,
-        } = self.clone();
-        let file = file.lock_owned().await;
-        let last_known = LastKnownReplica {
-            vouches: saved.required || (saved.vouches && !watch.is_attached()),
-            state: watch.state(),
-        };
-        let written = tokio::task::spawn_blocking(move || {
-            let _file = file;
-            saved.update(&dir, last_known)
-        });
-        // This state is for display only; decisions query the replica itself.
-        if let Ok(Err(error)) = written.await {
-            tracing::warn!(%error, "could not save the state of the replica");
-        }
+        self.file.note_change(&self.saved, &self.watch);
+        self.file.save(&self.dir).await;
     }
 }
 
@@ -135,7 +118,7 @@ impl AttachedReplica {
         setup: &ReplicaSetup<'_>,
         saved: SavedReplica,
         tail: LogTail,
-        file: &Arc<Mutex<()>>,
+        file: &Arc<StateFile>,
     ) -> Self {
         let selection = match &saved.cluster {
             Some(cluster) => Selection::OfCluster(cluster.clone()),
@@ -146,6 +129,7 @@ impl AttachedReplica {
         let (keep_following, finish) = watch::channel(());
         let mut follower = Follower::new(tail, target, selection, &saved.state, clock.clone())
             .required(saved.required)
+            .sleeping_through_others()
             .finishing(finish);
         if saved.cluster.is_some() {
             // A fleet's run describes all its clusters, and none of them drives it.
@@ -268,5 +252,6 @@ impl Drop for AttachedReplica {
     fn drop(&mut self) {
         self.following.abort();
         self.saving.abort();
+        self.recorder.file.forget(&self.recorder.saved);
     }
 }

@@ -9,6 +9,7 @@ mod options;
 mod replicas;
 mod saved;
 mod source;
+mod state_file;
 mod status;
 
 pub(crate) use attached::needs_lease;

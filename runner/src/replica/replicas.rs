@@ -13,6 +13,7 @@ use windlass_engine::replica::Barrier;
 use super::attached::{AttachedReplica, ReplicaLag, needs_lease};
 use super::configure::ReplicaSetup;
 use super::options::ReplicaOptions;
+use super::state_file::StateFile;
 use super::status::is_replica_chosen;
 use crate::failure::Failure;
 use crate::runner::Runner;
@@ -26,8 +27,7 @@ pub(crate) struct Replicas {
     directory: Mutex<Option<AttachedReplica>>,
     /// The clusters whose own replica has had the options applied.
     configured: Mutex<BTreeSet<String>>,
-    /// Held while the saved settings are read and rewritten.
-    file: Arc<Mutex<()>>,
+    file: Arc<StateFile>,
 }
 
 /// How the runs of one cluster are replicated.

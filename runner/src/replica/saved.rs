@@ -109,20 +109,26 @@ impl SavedReplica {
         self.cluster.is_some()
     }
 
-    /// Saves this replica's state, and keeps what was saved for other clusters in the meantime.
-    pub(super) fn update(self, dir: &Path, last_known: LastKnownReplica) -> Result<(), Failure> {
-        let cluster = self.cluster.clone();
-        let saved = if self.is_default {
+    /// Saves the states of replicas that share a file, and keeps what it has of other clusters.
+    pub(super) fn update(dir: &Path, states: Vec<(Self, LastKnownReplica)>) -> Result<(), Failure> {
+        let Some((first, _)) = states.first() else {
+            return Ok(());
+        };
+        let saved = if first.is_default {
             Self::read_default(dir)?
         } else {
             Self::read(dir)?
         };
-        let mut saved = saved.unwrap_or(self);
-        if let Some(cluster) = cluster.filter(|cluster| saved.cluster.as_ref() != Some(cluster)) {
-            saved.elsewhere.insert(cluster, last_known);
-        } else {
-            saved.vouches = last_known.vouches;
-            saved.state = last_known.state;
+        let mut saved = saved.unwrap_or_else(|| first.clone());
+        for (replica, last_known) in states {
+            if let Some(cluster) = replica.cluster
+                && saved.cluster.as_ref() != Some(&cluster)
+            {
+                saved.elsewhere.insert(cluster, last_known);
+            } else {
+                saved.vouches = last_known.vouches;
+                saved.state = last_known.state;
+            }
         }
         saved.persist(dir)
     }

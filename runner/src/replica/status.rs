@@ -1,9 +1,11 @@
 //! How far the replica lags behind the journal.
 
+use std::collections::HashMap;
 use std::path::Path;
 
-use windlass_engine::Timestamp;
 use windlass_engine::replica::ReplicaState;
+use windlass_engine::{Event, RunId, Timestamp};
+use windlass_workflows::{FLEET, WATCH};
 
 use super::saved::{IN_CLUSTER, NONE, SavedReplica};
 use crate::failure::Failure;
@@ -23,35 +25,75 @@ pub struct ReplicaStatus {
 impl ReplicaStatus {
     /// Compares the replica's last known position with the journal records that it should hold.
     pub fn read(journal: &JournalView, run_of: Option<&str>) -> Result<Option<Self>, Failure> {
-        let Some(saved) = SavedReplica::current(&journal.dir)? else {
-            return Ok(None);
-        };
+        Ok(Self::read_each(journal, &[run_of])?.pop().flatten())
+    }
+
+    /// The same for each of these clusters, in one pass over the journal.
+    pub fn read_each(
+        journal: &JournalView,
+        clusters: &[Option<&str>],
+    ) -> Result<Vec<Option<Self>>, Failure> {
+        let saved = SavedReplica::current(&journal.dir)?;
+        let mut each: Vec<Option<Self>> = clusters
+            .iter()
+            .map(|cluster| Self::last_known(saved.as_ref()?, *cluster))
+            .collect();
+        let least = each.iter().flatten().map(|it| it.state.held_to).min();
+        if least.is_none_or(|least| least >= journal.record_count()) {
+            return Ok(each);
+        }
+        let is_directory = saved.is_some_and(|saved| saved.target != IN_CLUSTER);
+        let mut holders: HashMap<RunId, Vec<usize>> = HashMap::new();
+        for record in journal.records().map_while(Result::ok) {
+            let holders = holders.entry(record.run).or_insert_with(|| {
+                (0..clusters.len())
+                    .filter(|index| is_directory || is_copied_to(clusters[*index], &record.event))
+                    .collect()
+            });
+            for index in holders {
+                if let Some(status) = &mut each[*index]
+                    && record.global > status.state.held_to
+                {
+                    status.behind += 1;
+                    status.since.get_or_insert(record.at);
+                }
+            }
+        }
+        Ok(each)
+    }
+
+    fn last_known(saved: &SavedReplica, cluster: Option<&str>) -> Option<Self> {
         // A fleet's run is in no cluster, and so is one that works on this machine alone.
         if saved.target == IN_CLUSTER
-            && run_of.is_none_or(|id| id == windlass_cluster::Cluster::NONE)
+            && cluster.is_none_or(|id| id == windlass_cluster::Cluster::NONE)
         {
-            return Ok(None);
+            return None;
         }
-        let state = saved.last_known(run_of).state;
+        let state = saved.last_known(cluster).state;
         // No worker has had this cluster yet.
         if saved.is_default && state == ReplicaState::default() {
-            return Ok(None);
+            return None;
         }
-        let is_default = saved.is_default;
-        let (behind, since) =
-            journal.records_after(state.held_to, run_of.filter(|_| saved.target == IN_CLUSTER));
-        let SavedReplica {
-            target, required, ..
-        } = saved;
-        Ok(Some(Self {
-            target,
-            required,
-            is_default,
+        Some(Self {
+            target: saved.target.clone(),
+            required: saved.required,
+            is_default: saved.is_default,
             state,
-            behind,
-            since,
-        }))
+            behind: 0,
+            since: None,
+        })
     }
+}
+
+/// Whether a cluster's own replica holds the run that begins with this event.
+fn is_copied_to(replica: Option<&str>, first: &Event) -> bool {
+    let Event::RunStarted {
+        workflow, cluster, ..
+    } = first
+    else {
+        return true;
+    };
+    workflow != FLEET && workflow != WATCH && (cluster.is_none() || cluster.as_deref() == replica)
 }
 
 /// Whether a replica was named for the journal. The default one does not count.

@@ -293,10 +293,14 @@ fn replicas(
         .filter(|run| !is_watch(run.tracked.state()))
         .map(|run| (&run.tracked.cluster, run.tracked.state().cluster.as_deref()))
         .collect();
-    for (cluster, id) in clusters {
+    let ids: Vec<_> = clusters.values().copied().collect();
+    for (cluster, status) in clusters
+        .keys()
+        .zip(ReplicaStatus::read_each(&journal, &ids)?)
+    {
         // A role that does not allow the default replica is no reason for an alert.
         let is_in_use = |status: &ReplicaStatus| !status.is_default || status.state.held_to > 0;
-        if let Some(status) = ReplicaStatus::read(&journal, id)?.filter(is_in_use) {
+        if let Some(status) = status.filter(is_in_use) {
             out.sample(&[("cluster", cluster)], status.behind);
         }
     }

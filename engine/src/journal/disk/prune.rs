@@ -64,7 +64,7 @@ impl DiskJournal {
     }
 
     fn refuse_followers(&self, dir: &Path) -> Result<(), JournalError> {
-        if self.tail.as_ref().is_some_and(|tail| !tail.is_closed())
+        if self.tail.as_ref().is_some_and(|tail| tail.has_followers())
             || dir.join("mirror.json").exists()
         {
             let why = "a replica or a log tail follows this journal and would no longer match it; \

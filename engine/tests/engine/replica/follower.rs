@@ -256,6 +256,49 @@ async fn cluster_replica_gets_its_own_and_unbound_runs() {
     until("it vouches", || replica.required() == Some(true)).await;
 }
 
+/// Catches: an append wakes the followers of all clusters, or a follower sleeps through its own.
+#[tokio::test(start_paused = true)]
+async fn a_follower_sleeps_through_the_records_of_other_clusters() {
+    let mut harness = ReplicaHarness::new();
+    let replica = MemoryReplica::default();
+    harness.append(&[event(2, 1)]);
+    let follower = Follower::new(
+        harness.journal().tail(),
+        Box::new(replica.clone()),
+        Selection::OfCluster("cluster-1".to_owned()),
+        &ReplicaState::default(),
+        harness.clock.clone(),
+    );
+    let watch = follower.watch();
+    let following = tokio::spawn(follower.sleeping_through_others().run());
+    let unbound = NewEvent {
+        event: unbound(),
+        ..event(3, 1)
+    };
+    // On a paused clock, a sleep ends when all other tasks are idle.
+    let settle = || tokio::time::sleep(std::time::Duration::from_secs(1));
+    let mut foreign = (2..).map(|seq| event(2, seq));
+    let mut held_to = 1;
+    for own in [event(1, 1), event(1, 2), unbound, event(3, 2), event(1, 3)] {
+        settle().await;
+        // More than a segment.
+        for event in foreign.by_ref().take(20) {
+            harness.append(&[event]);
+        }
+        settle().await;
+        assert_eq!(watch.state().held_to, held_to);
+        harness.append(&[foreign.next().unwrap(), own]);
+        held_to += 22;
+        until_held(&watch, held_to).await;
+    }
+    let runs = replica.runs().into_iter();
+    let lengths: Vec<_> = runs.map(|(run, records)| (run, records.len())).collect();
+    assert_eq!(lengths, [(run(1), 3), (run(3), 2)]);
+    // Reopening closes the journal, which ends the follower.
+    harness.open();
+    following.await.unwrap();
+}
+
 /// Catches: a run is copied although its workflow is left out, or its copy is left half-way.
 #[tokio::test(start_paused = true)]
 async fn a_workflow_that_is_left_out_stays_only_where_it_is_already() {

@@ -1,5 +1,7 @@
 //! Workflows and how they end, and the registry in which a binary lists what it can run.
 
+mod erased;
+
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
@@ -249,59 +251,8 @@ impl Registry {
     /// Adds an activity, which works on `world`.
     #[must_use]
     pub fn activity<A: Activity>(self, world: &Arc<A::World>) -> Self {
-        let running = world.clone();
-        let checking_outcome = world.clone();
-        let run: RunFn = Arc::new(move |input, setting| {
-            let activity: A = input.to()?;
-            let cx = context(&running, setting);
-            Ok(async move { record_result(&activity.run(cx).await?) }.boxed())
-        });
-        let outcome_check: OutcomeCheckFn = Arc::new(move |input, setting| {
-            let activity: A = input.to()?;
-            let cx = context(&checking_outcome, setting);
-            Ok(async move { record_outcome_check(activity.check_outcome(cx).await?) }.boxed())
-        });
-        let checking = world.clone();
-        let check_undone: ActivityFn<Option<String>> = Arc::new(move |input, setting| {
-            let activity: A = input.to()?;
-            let cx = context(&checking, setting);
-            Ok(Box::pin(async move { activity.check_undone(cx).await }))
-        });
-        let covering = world.clone();
-        let is_covered: ActivityFn<bool> = Arc::new(move |input, setting| {
-            let activity: A = input.to()?;
-            let cx = context(&covering, setting);
-            Ok(Box::pin(async move { activity.is_covered(cx).await }))
-        });
-        let watching = world.clone();
-        let await_undone: ActivityFn<()> = Arc::new(move |input, setting| {
-            let activity: A = input.to()?;
-            let cx = context(&watching, setting);
-            Ok(Box::pin(async move {
-                activity.await_undone(cx).await;
-                Ok(())
-            }))
-        });
-        let requests: RequestsFn = Arc::new(|input| {
-            input
-                .to::<A>()
-                .map(|activity| activity.requests())
-                .unwrap_or_default()
-        });
-        self.insert(
-            A::NAME.as_str(),
-            ActivityEntry {
-                run,
-                outcome_check,
-                check_undone,
-                is_covered,
-                await_undone,
-                renew: A::RENEWED_EVERY.map(|every| (every, renew::<A>(world.clone()))),
-                requests,
-                assumed: assumed::<A>,
-                check_output: check_output::<A::Output>,
-            },
-        )
+        let entry = erased::entry(&erased::Description::of::<A>(), world);
+        self.insert(A::NAME.as_str(), entry)
     }
 
     /// Adds a condition to the check before each write. Each of them must grant it.
@@ -455,27 +406,8 @@ async fn catching<T>(
     })
 }
 
-fn assumed<A: Activity>(input: &Json) -> Result<Option<Json>, serde_json::Error> {
-    input
-        .to::<A>()?
-        .assumed()
-        .map(|output| Json::of(&output))
-        .transpose()
-}
-
 fn check_output<O: Serialize + DeserializeOwned>(output: &Json) -> Result<Json, serde_json::Error> {
     Json::of(&output.to::<O>()?)
-}
-
-fn renew<A: Activity>(world: Arc<A::World>) -> RenewFn {
-    Arc::new(move |input, setting, in_flight| {
-        let activity: A = input.to()?;
-        let cx = context(&world, setting);
-        Ok(Box::pin(async move {
-            activity.renew(cx, in_flight).await;
-            Ok(())
-        }))
-    })
 }
 
 fn context<W>(world: &Arc<W>, setting: AttemptSetting) -> ActivityContext<W> {

@@ -1,7 +1,7 @@
 //! All workflows, and the registry that follows from their declarations.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use windlass_activities::card::Card;
 use windlass_activities::card::ClusterActivity as _;
@@ -88,7 +88,7 @@ pub fn local_use_of(workflow: &str, input: &Json) -> LocalUse {
 pub fn register(mut registry: Registry, cluster: &Arc<Cluster>) -> Registry {
     for card in cards().values() {
         registry = if is_preflight(card) {
-            Preflight::register(registry, cluster, preflight_activities())
+            Preflight::register(registry, cluster, PREFLIGHT_ACTIVITIES.clone())
         } else {
             card.register(registry, cluster)
         };
@@ -101,12 +101,19 @@ pub fn register(mut registry: Registry, cluster: &Arc<Cluster>) -> Registry {
 }
 
 /// Every declared activity, by name.
-pub fn cards() -> BTreeMap<&'static str, Card> {
+pub fn cards() -> &'static BTreeMap<&'static str, Card> {
+    &CARDS
+}
+
+static CARDS: LazyLock<BTreeMap<&'static str, Card>> = LazyLock::new(|| {
     declarations()
         .flat_map(Declaration::cards)
         .map(|card| (card.name(), card))
         .collect()
-}
+});
+
+static PREFLIGHT_ACTIVITIES: LazyLock<Arc<RunActivities>> =
+    LazyLock::new(|| Arc::new(preflight_activities()));
 
 pub(crate) fn declarations() -> impl Iterator<Item = &'static Declaration> {
     CATALOGUE.iter().chain(UNLISTED).copied()
@@ -125,7 +132,7 @@ fn preflight_activities() -> RunActivities {
         .filter(|group| matches!(group, Activities::Always(_)));
     RunActivities {
         required: required.flat_map(Activities::cards).collect(),
-        known: cards().into_values().collect(),
+        known: cards().values().copied().collect(),
     }
 }
 

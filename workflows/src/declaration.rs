@@ -52,7 +52,8 @@ impl Declaration {
             self.revision,
             move |ctx: WorkflowContext, input: I| {
                 let ctx = if cfg!(debug_assertions) {
-                    ctx.with_activity_check(move |name| self.check_declared(name))
+                    let declared: Vec<_> = self.cards().map(|card| card.name()).collect();
+                    ctx.with_activity_check(move |name| self.check_declared(&declared, name))
                 } else {
                     ctx
                 };
@@ -87,8 +88,8 @@ impl Declaration {
         self.groups().flat_map(Activities::cards)
     }
 
-    fn check_declared(&self, activity: &str) -> Result<(), String> {
-        if self.cards().any(|card| card.name() == activity) {
+    fn check_declared(&self, declared: &[&str], activity: &str) -> Result<(), String> {
+        if declared.contains(&activity) {
             return Ok(());
         }
         Err(format!(

@@ -19,7 +19,7 @@ use uuid::Uuid;
 pub use calls::{Approval, Gate, GateCall, SignalCall, TimerCall};
 pub use combine::{All, Either, Race};
 pub(crate) use steps::Policy;
-pub use steps::{ActivityCall, ActivityOptions, ChildCall, StepCall};
+pub use steps::{ActivityCall, ActivityOptions, ChildCall, ErasedCall, StepCall};
 
 use crate::activity::{Activity, Effect, UNDONE_SIGNAL, Undone, UndoneRecord};
 use crate::def::{StepDef, WorkflowDef};

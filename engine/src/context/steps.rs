@@ -1,5 +1,6 @@
 //! The futures behind `ctx.run`, `ctx.call` and `ctx.child`. Each issues its command on first poll.
 
+use std::any::Any;
 use std::future::Future;
 use std::marker::PhantomData;
 use std::pin::Pin;
@@ -155,7 +156,12 @@ impl Invocation {
         input: &mut dyn FnMut() -> serde_json::Result<Json>,
         summary: &dyn Fn() -> String,
     ) -> Poll<WorkflowResult<O>> {
-        match ready!(self.poll_recorded(input, summary))?.to() {
+        let recorded = ready!(self.poll_recorded(input, summary))?;
+        self.deliver(recorded.to())
+    }
+
+    fn deliver<O>(&mut self, output: serde_json::Result<O>) -> Poll<WorkflowResult<O>> {
+        match output {
             Ok(output) => Poll::Ready(Ok(output)),
             Err(e) => self.call.violate(format!(
                 "the recorded result of {} can't be read by this build: {e}",
@@ -325,6 +331,16 @@ pub struct ActivityCall<A: Activity> {
 
 impl<A: Activity> ActivityCall<A> {
     options!();
+
+    /// The same call without its type. Code that handles many kinds of activity is then compiled
+    /// only once.
+    pub fn erased(self) -> ErasedCall {
+        ErasedCall {
+            invocation: self.invocation,
+            activity: Box::new(self.activity),
+            read_output: read_output::<A::Output>,
+        }
+    }
 }
 
 impl<A: Activity> Unpin for ActivityCall<A> {}
@@ -338,6 +354,54 @@ impl<A: Activity> Future for ActivityCall<A> {
             activity,
         } = self.get_mut();
         invocation.poll(&mut || Json::of(activity), &|| activity.summary())
+    }
+}
+
+/// See [`ActivityCall::erased`]. Awaiting it gives the activity's output, to be downcast.
+#[must_use = "an activity runs only when it is awaited"]
+pub struct ErasedCall {
+    invocation: Invocation,
+    activity: Box<dyn Recordable>,
+    read_output: fn(&Json) -> serde_json::Result<Box<dyn Any + Send>>,
+}
+
+trait Recordable: Send + Sync {
+    fn input(&self) -> serde_json::Result<Json>;
+    fn description(&self) -> String;
+}
+
+impl<A: Activity> Recordable for A {
+    fn input(&self) -> serde_json::Result<Json> {
+        Json::of(self)
+    }
+
+    fn description(&self) -> String {
+        self.summary()
+    }
+}
+
+fn read_output<O: DeserializeOwned + Send + 'static>(
+    recorded: &Json,
+) -> serde_json::Result<Box<dyn Any + Send>> {
+    Ok(Box::new(recorded.to::<O>()?))
+}
+
+impl ErasedCall {
+    options!();
+}
+
+impl Future for ErasedCall {
+    type Output = WorkflowResult<Box<dyn Any + Send>>;
+
+    fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
+        let Self {
+            invocation,
+            activity,
+            read_output,
+        } = self.get_mut();
+        let recorded =
+            invocation.poll_recorded(&mut || activity.input(), &|| activity.description());
+        invocation.deliver(read_output(&ready!(recorded)?))
     }
 }
 

@@ -257,7 +257,7 @@ struct PlanOracle<'a> {
     continues: Option<RunId>,
     clock: &'a Arc<dyn Clock>,
     estimates: Estimates,
-    cards: BTreeMap<&'static str, Card>,
+    cards: &'static BTreeMap<&'static str, Card>,
     /// The activities that the run has asked for so far.
     asked: BTreeMap<&'static str, Card>,
     state: PlanState,

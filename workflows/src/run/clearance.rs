@@ -5,8 +5,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use windlass_activities::openshift::pool::is_own_unpause;
-use windlass_engine::context::ActivityCall;
-use windlass_engine::{Activity, ActivityError, Timestamp, WorkflowError, WorkflowResult};
+use windlass_engine::context::ErasedCall;
+use windlass_engine::{ActivityError, Timestamp, WorkflowError, WorkflowResult};
 
 use super::disruption::{CHECKS_HOLD, Disruption, Reliance};
 use super::window::{Opening, find_window, in_window, record_if_missed};
@@ -432,7 +432,7 @@ impl Decision {
     }
 
     /// The workflow's time is that of its last event. Only the worker knows when the step starts.
-    pub(super) fn limit<A: Activity>(self, run: &Run, call: ActivityCall<A>) -> ActivityCall<A> {
+    pub(super) fn limit(self, run: &Run, call: ErasedCall) -> ErasedCall {
         let call = call.checked(self.checked_at, CHECKS_HOLD);
         run.in_time(call, self.opening.latest_start())
     }

@@ -1,10 +1,12 @@
 //! One step of a procedure: an activity, with the limits of its card.
 
+use std::any::Any;
+use std::marker::PhantomData;
 use std::pin::Pin;
 use std::time::Duration;
 
 use windlass_activities::card::{ActivityOptions, ClusterActivity, OnCluster};
-use windlass_engine::context::ActivityCall;
+use windlass_engine::context::ErasedCall;
 use windlass_engine::{
     ActivityError, Approval, Effect, RetryPolicy, Timestamp, WorkflowError, WorkflowResult,
 };
@@ -20,10 +22,17 @@ pub(crate) type Traced<'a, T> =
 
 #[must_use = "a step runs only when it is awaited"]
 pub(crate) struct Step<'a, A: ClusterActivity> {
+    untyped: UntypedStep<'a>,
+    activity: PhantomData<A>,
+}
+
+/// A step without its activity's type, so that the rules of a step are compiled only once.
+struct UntypedStep<'a> {
     run: &'a Run,
-    activity: A,
+    activity: Box<dyn Callable>,
+    effect: Effect,
     /// Made at once, so that the history has the caller's place in the source.
-    first: Option<ActivityCall<OnCluster<A>>>,
+    first: Option<ErasedCall>,
     limits: ActivityOptions,
     fails_when_exhausted: bool,
     approval: Option<&'a Approval>,
@@ -33,6 +42,24 @@ pub(crate) struct Step<'a, A: ClusterActivity> {
     retry_gate: Option<String>,
     clearance: Option<&'a dyn Clears>,
     may_have_begun: bool,
+}
+
+type AnyOutput = Box<dyn Any + Send>;
+
+trait Callable: Send + Sync {
+    #[track_caller]
+    fn call(&self, run: &Run) -> ErasedCall;
+    fn is_end_of_work(&self) -> bool;
+}
+
+impl<A: ClusterActivity> Callable for A {
+    fn call(&self, run: &Run) -> ErasedCall {
+        run.ctx.run(OnCluster(self.clone())).erased()
+    }
+
+    fn is_end_of_work(&self) -> bool {
+        self.ends_work()
+    }
 }
 
 impl Run {
@@ -49,19 +76,10 @@ impl Run {
     /// Runs an activity. A permanent failure is returned, unless [`Step::or_ask`] is set.
     #[track_caller]
     pub(crate) fn step<A: ClusterActivity>(&self, activity: A) -> Step<'_, A> {
+        let limits = activity.limits();
         Step {
-            run: self,
-            first: Some(self.ctx.run(OnCluster(activity.clone()))),
-            limits: activity.limits(),
-            activity,
-            fails_when_exhausted: false,
-            approval: None,
-            latest_start: None,
-            ends: None,
-            lifts: None,
-            retry_gate: None,
-            clearance: None,
-            may_have_begun: false,
+            untyped: UntypedStep::new(self, Box::new(activity), A::EFFECT, limits),
+            activity: PhantomData,
         }
     }
 }
@@ -69,7 +87,7 @@ impl Run {
 impl<'a, A: ClusterActivity> Step<'a, A> {
     /// After a permanent failure, opens the gate `retry-NAME`.
     pub(crate) fn or_ask(mut self, name: impl Into<String>) -> Self {
-        self.retry_gate = Some(name.into());
+        self.untyped.retry_gate = Some(name.into());
         self
     }
 
@@ -80,66 +98,107 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
 
     pub(crate) fn starts_if(mut self, clearance: Option<&'a Clearance<'_>>) -> Self {
         if let Some(clearance) = clearance {
-            self.clearance = Some(clearance);
+            self.untyped.clearance = Some(clearance);
         }
         self
     }
 
     pub(crate) fn approved(mut self, approval: &'a Approval) -> Self {
-        self.approval = Some(approval);
+        self.untyped.approval = Some(approval);
         self
     }
 
     /// After that time it fails with [`ActivityError::EXPIRED`].
     pub(super) fn start_by(mut self, latest: Option<Timestamp>) -> Self {
-        self.latest_start = latest;
+        self.untyped.latest_start = latest;
         self
     }
 
     /// Ends a temporary change, which is then off the record.
     pub(crate) fn ends(mut self, key: String) -> Self {
-        self.ends = Some(key);
+        self.untyped.ends = Some(key);
         self
     }
 
     /// Lifts a change that the run keeps, and makes it again before it returns.
     pub(crate) fn lifts(mut self, key: String) -> Self {
-        self.lifts = Some(key);
+        self.untyped.lifts = Some(key);
         self
     }
 
     /// For a timeout that depends on more than the activity's input.
     pub(crate) fn timeout(mut self, limit: Duration) -> Self {
-        self.limits.timeout = limit;
+        self.untyped.limits.timeout = limit;
         self
     }
 
     pub(crate) fn retry(mut self, policy: RetryPolicy) -> Self {
-        self.limits.retry = policy;
+        self.untyped.limits.retry = policy;
         self
     }
 
     /// Treats the last retry's failure as permanent, instead of parking the run.
     pub(crate) fn fail_when_exhausted(mut self) -> Self {
-        self.fails_when_exhausted = true;
+        self.untyped.fails_when_exhausted = true;
         self
     }
 
+    /// Runs it, for a caller that must know whether a cancel came before it.
+    pub(crate) fn traced(self) -> Traced<'a, A::Output> {
+        self.untyped.traced()
+    }
+}
+
+impl<'a, A: ClusterActivity> IntoFuture for Step<'a, A> {
+    type Output = WorkflowResult<A::Output>;
+    type IntoFuture = Boxed<'a, A::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        self.untyped.finished()
+    }
+}
+
+impl<'a> UntypedStep<'a> {
+    #[track_caller]
+    fn new(
+        run: &'a Run,
+        activity: Box<dyn Callable>,
+        effect: Effect,
+        limits: ActivityOptions,
+    ) -> Self {
+        Self {
+            run,
+            first: Some(activity.call(run)),
+            activity,
+            effect,
+            limits,
+            fails_when_exhausted: false,
+            approval: None,
+            latest_start: None,
+            ends: None,
+            lifts: None,
+            retry_gate: None,
+            clearance: None,
+            may_have_begun: false,
+        }
+    }
+
     fn is_revert(&self) -> bool {
-        self.activity.ends_work() || self.run.state().reverts_running > 0
+        self.activity.is_end_of_work() || self.run.state().reverts_running > 0
     }
 
     /// A write may be held up, as by a required replica. The undo steps of its window then go first.
     fn close_to_yield_to(&self) -> Option<Timestamp> {
-        let is_new_write = A::EFFECT != Effect::Observe && !self.is_revert() && self.ends.is_none();
+        let is_new_write =
+            self.effect != Effect::Observe && !self.is_revert() && self.ends.is_none();
         if !is_new_write || self.latest_start.is_some() {
             return None;
         }
         self.run.close_while_at_rest()
     }
 
-    fn call(&mut self) -> ActivityCall<OnCluster<A>> {
-        let again = || self.run.ctx.run(OnCluster(self.activity.clone()));
+    fn call(&mut self) -> ErasedCall {
+        let again = || self.activity.call(self.run);
         let call = self.first.take().unwrap_or_else(again);
         let mut call = call.timeout(self.limits.timeout).retry(self.limits.retry);
         if self.fails_when_exhausted {
@@ -164,10 +223,7 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
     }
 
     /// Returns the result, and whether this call may have begun.
-    async fn send(
-        &mut self,
-        mut call: ActivityCall<OnCluster<A>>,
-    ) -> (WorkflowResult<A::Output>, bool) {
+    async fn send(&mut self, mut call: ErasedCall) -> (WorkflowResult<AnyOutput>, bool) {
         let outcome = (&mut call).await;
         let may_have_begun = !call.has_not_begun();
         self.may_have_begun |= may_have_begun;
@@ -175,7 +231,7 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
         (outcome, may_have_begun)
     }
 
-    async fn try_once(&mut self) -> WorkflowResult<A::Output> {
+    async fn try_once(&mut self) -> WorkflowResult<AnyOutput> {
         let run = self.run;
         run.take_cancel()?;
         let Some(clearance) = self.clearance else {
@@ -214,7 +270,7 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
         }
     }
 
-    async fn try_until_done(&mut self) -> WorkflowResult<A::Output> {
+    async fn try_until_done(&mut self) -> WorkflowResult<AnyOutput> {
         let mut asked = 0;
         let output = loop {
             match (self.try_once().await, &self.retry_gate) {
@@ -231,20 +287,20 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
         Ok(output)
     }
 
-    /// Runs it, for a caller that must know whether a cancel came before it.
-    pub(crate) fn traced(mut self) -> Traced<'a, A::Output> {
+    fn finished<O: 'static>(mut self) -> Boxed<'a, O> {
+        Box::pin(async move { self.try_until_done().await.map(typed) })
+    }
+
+    fn traced<O: 'static>(mut self) -> Traced<'a, O> {
         Box::pin(async move {
-            let outcome = self.try_until_done().await;
+            let outcome = self.try_until_done().await.map(typed);
             (outcome, self.may_have_begun)
         })
     }
 }
 
-impl<'a, A: ClusterActivity> IntoFuture for Step<'a, A> {
-    type Output = WorkflowResult<A::Output>;
-    type IntoFuture = Boxed<'a, A::Output>;
-
-    fn into_future(mut self) -> Self::IntoFuture {
-        Box::pin(async move { self.try_until_done().await })
-    }
+fn typed<O: 'static>(output: AnyOutput) -> O {
+    *output
+        .downcast()
+        .expect("a step is made from one type of activity")
 }

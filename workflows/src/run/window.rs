@@ -5,10 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_activities::card::{ClusterActivity as _, OnCluster};
 use windlass_activities::windows::{Calendar, FindWindow, Placement};
-use windlass_engine::context::ActivityCall;
-use windlass_engine::{
-    Activity, Either, Gate, Timestamp, WorkflowContext, WorkflowError, WorkflowResult,
-};
+use windlass_engine::context::ErasedCall;
+use windlass_engine::{Either, Gate, Timestamp, WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::reschedule::listed;
 use super::stage::Stage;
@@ -94,11 +92,7 @@ impl Opening {
 
 impl Run {
     /// Has the worker refuse a step after its latest start, or after a change of the calendar.
-    pub(super) fn in_time<A: Activity>(
-        &self,
-        call: ActivityCall<A>,
-        latest_start: Option<Timestamp>,
-    ) -> ActivityCall<A> {
+    pub(super) fn in_time(&self, call: ErasedCall, latest_start: Option<Timestamp>) -> ErasedCall {
         let call = call.unless_signalled(CALENDAR_SIGNAL, self.calendar_changes());
         match latest_start {
             Some(latest) => call.start_by(latest),

@@ -82,9 +82,8 @@ impl Preflight {
     pub fn register(
         registry: Registry,
         cluster: &Arc<Cluster>,
-        activities: RunActivities,
+        activities: Arc<RunActivities>,
     ) -> Registry {
-        let activities = Arc::new(activities);
         let step = StepDef::new(Self::NAME.as_str(), Self::EFFECT);
         registry.step(&step, cluster, move |cx, preflight: Self| {
             preflight.check(cx, activities.clone())

@@ -39,7 +39,7 @@ const EXEMPTING: [&str; 3] = [
 
 #[test]
 fn no_activity_that_observes_has_the_right_to_write() {
-    for (name, card) in windlass_workflows::cards() {
+    for (&name, card) in windlass_workflows::cards() {
         if card.effect() != Effect::Observe {
             continue;
         }

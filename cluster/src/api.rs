@@ -148,9 +148,14 @@ impl Cluster {
     /// Lists the pods of all namespaces, with only what decides how their nodes drain: labels,
     /// owners, placement, requests, claims, phase and readiness.
     pub async fn list_pods_for_drains(&self) -> Result<Vec<Pod>, CallError> {
+        self.select_pods_for_drains(&Query::default()).await
+    }
+
+    /// The same for some pods.
+    pub async fn select_pods_for_drains(&self, query: &Query) -> Result<Vec<Pod>, CallError> {
         let mut pods = Vec::new();
         let mut keep = |pod: PodOutline| pods.push(pod.into());
-        self.each(&Query::default(), &mut keep).await?;
+        self.each(query, &mut keep).await?;
         Ok(pods)
     }
 

@@ -117,8 +117,39 @@ impl ClusterActivity for FindBlockedDrains {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<DrainsChecked, ActivityError> {
+        // This runs before each round, and a list of all pods can take minutes.
+        if !may_any_be_blocked(cx.world()).await? {
+            return Ok(DrainsChecked {
+                blocked: Vec::new(),
+            });
+        }
         self.0.run(cx).await
     }
+}
+
+/// With more, one list of all pods is cheaper than a list for each.
+const MAX_NAMESPACES: usize = 50;
+
+/// Reads only the pods beside doubtful PDBs. Other pods can lift a block, but never cause one.
+async fn may_any_be_blocked(cluster: &Cluster) -> Result<bool, ActivityError> {
+    let budgets: Vec<Budget> = cluster.list(&Query::default()).await?;
+    let namespaces = BudgetIndex::new(&budgets, &[]).doubtful_namespaces();
+    if namespaces.len() > MAX_NAMESPACES {
+        return Ok(true);
+    }
+    let mut pods = Vec::new();
+    for namespace in namespaces {
+        let query = Query {
+            namespace: Some(namespace.to_owned()),
+            ..Query::default()
+        };
+        pods.extend(cluster.select_pods_for_drains(&query).await?);
+    }
+    let index = BudgetIndex::new(&budgets, &pods);
+    Ok(pods
+        .iter()
+        .filter_map(|pod| index.hold(pod))
+        .any(|hold| hold.is_lasting()))
 }
 
 /// The PDBs that never allow an eviction from these nodes, each with one of its pods.
@@ -162,6 +193,37 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    /// Catches: the short check before a round overlooks a kind of PDB that blocks for good.
+    #[test]
+    fn only_separate_pdbs_with_room_need_no_look_at_their_pods() {
+        let budget = |namespace: &str, expected: i32, healthy: i32| -> Budget {
+            serde_json::from_value(json!({
+                "metadata": {"name": "pdb", "namespace": namespace},
+                "spec": {"minAvailable": 1, "selector": {"matchLabels": {"size": expected.to_string()}}},
+                "status": {
+                    "disruptionsAllowed": (healthy - 1).max(0),
+                    "currentHealthy": healthy,
+                    "desiredHealthy": 1,
+                    "expectedPods": expected,
+                },
+            }))
+            .unwrap()
+        };
+        let budgets = [
+            budget("allowed", 2, 2),
+            budget("allowed", 3, 3),
+            budget("never", 2, 2),
+            budget("several", 3, 3),
+            budget("not-now", 2, 1),
+            budget("never", 1, 1),
+            budget("several", 2, 2),
+            budget("several", 2, 2),
+            budget("uncounted", 0, 0),
+        ];
+        let doubtful = BudgetIndex::new(&budgets, &[]).doubtful_namespaces();
+        assert_eq!(doubtful, ["never", "several", "uncounted"]);
+    }
 
     /// Catches: reboots are approved although the first drain would never finish.
     #[test]

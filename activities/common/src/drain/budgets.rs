@@ -1,6 +1,6 @@
 //! Evaluates PDBs as the eviction API does. Checks, forecasts and waits all ask here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use windlass_cluster::shell::quote;
 use windlass_cluster::views::{Budget, Pod, View};
@@ -61,6 +61,25 @@ impl<'a> BudgetIndex<'a> {
             all.pods.entry(pod.namespace_name()).or_default().push(pod);
         }
         all
+    }
+
+    /// The only namespaces in which a hold can be [lasting](EvictionHold::is_lasting). It needs no
+    /// pods to tell.
+    pub(super) fn doubtful_namespaces(&self) -> Vec<&'a str> {
+        let mut doubtful = Vec::new();
+        for (namespace, budgets) in &self.budgets {
+            let has_room = |budget: &&'a Budget| {
+                budget.status.expected_pods > 0
+                    && matches!(
+                        self.by_status(budget),
+                        Allowance::Allowed | Allowance::NotNow
+                    )
+            };
+            if !budgets.iter().all(has_room) || may_overlap(budgets) {
+                doubtful.push(*namespace);
+            }
+        }
+        doubtful
     }
 
     /// The PDBs that apply to a pod's eviction. A VM is migrated instead, regardless of its PDBs.
@@ -289,6 +308,17 @@ impl EvictionHold<'_> {
 
 pub fn full_name<K: View>(object: &K) -> String {
     format!("{}/{}", object.namespace_name(), object.name())
+}
+
+/// They can't if each demands another value for one label, as with `app: cart` and `app: till`.
+fn may_overlap(budgets: &[&Budget]) -> bool {
+    let mut values: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for selector in budgets.iter().filter_map(|it| it.spec.selector.as_ref()) {
+        for (label, value) in &selector.match_labels {
+            values.entry(label).or_default().insert(value);
+        }
+    }
+    budgets.len() > 1 && values.values().all(|values| values.len() < budgets.len())
 }
 
 fn holds_data(pod: &Pod) -> bool {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chrono::{DateTime, TimeDelta, Utc};
-use serde_json::json;
+use serde_json::{Value, json};
 use windlass_sim_common::clock::rfc3339;
 use windlass_sim_common::controllers::hosts::Host;
 use windlass_sim_common::controllers::informer::{CachedPod, ChangeSet, PodKey};
@@ -50,6 +50,8 @@ struct CentralContainer {
     failing: Option<DateTime<Utc>>,
     /// Whether its node is off.
     is_off: bool,
+    /// The last report, and the pod that it gave.
+    shown: Option<(ContainerReport, Arc<Value>)>,
 }
 
 impl CentralContainer {
@@ -62,7 +64,21 @@ impl CentralContainer {
             ready,
             failing: None,
             is_off: false,
+            shown: None,
         }
+    }
+
+    /// Nearly every probe finds what the pod says already.
+    fn show(&mut self, cx: &ReconcileContext<'_>, key: &PodKey, report: ContainerReport) {
+        if let Some((last, pod)) = &self.shown
+            && let Some(stored) = cx.store.get(&PODS, Some(&key.0), &key.1)
+            && report.ended.is_none()
+            && *last == report
+            && Arc::ptr_eq(pod, &stored)
+        {
+            return;
+        }
+        self.shown = write_report(cx, key, &report).map(|pod| (report, pod));
     }
 }
 
@@ -170,10 +186,10 @@ impl CentralController {
         match self.backend.health(&key.1) {
             Health::Ready => {
                 (container.ready, container.failing) = (true, None);
-                show(
+                container.show(
                     cx,
                     key,
-                    &ContainerReport {
+                    ContainerReport {
                         ready: true,
                         restarts: container.restarts,
                         ended: None,
@@ -184,10 +200,10 @@ impl CentralController {
             Health::Starting | Health::Unready(_) => {
                 let since = *container.failing.get_or_insert(cx.now);
                 container.ready &= cx.now - since < FAILS_FOR;
-                show(
+                container.show(
                     cx,
                     key,
-                    &ContainerReport {
+                    ContainerReport {
                         ready: container.ready,
                         restarts: container.restarts,
                         ended: None,
@@ -200,10 +216,10 @@ impl CentralController {
                 let wait = (FIRST_BACK_OFF * doubled).min(MAX_BACK_OFF);
                 container.back_at = Some(cx.now + wait);
                 (container.ready, container.failing) = (false, None);
-                show(
+                container.show(
                     cx,
                     key,
-                    &ContainerReport {
+                    ContainerReport {
                         ready: false,
                         restarts: container.restarts,
                         ended: Some((message, wait)),
@@ -238,6 +254,7 @@ impl Controller for CentralController {
 }
 
 /// The container state reported in a pod's status.
+#[derive(Debug, PartialEq)]
 struct ContainerReport {
     ready: bool,
     restarts: u64,
@@ -245,7 +262,11 @@ struct ContainerReport {
     ended: Option<(String, TimeDelta)>,
 }
 
-fn show(cx: &ReconcileContext<'_>, (ns, name): &PodKey, shown: &ContainerReport) {
+fn write_report(
+    cx: &ReconcileContext<'_>,
+    (ns, name): &PodKey,
+    shown: &ContainerReport,
+) -> Option<Arc<Value>> {
     let uid = cx
         .informer
         .pod(&(ns.clone(), name.clone()))
@@ -287,5 +308,5 @@ fn show(cx: &ReconcileContext<'_>, (ns, name): &PodKey, shown: &ContainerReport)
                 }
             }
         }
-    });
+    })
 }

@@ -50,21 +50,24 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
         (None, Some(which)) => store.among(r, which),
         (at, _) => store.snapshot(r, target.ns(), at)?,
     };
-    let past_start = |o: &&Arc<Value>| {
-        page.after
-            .as_ref()
-            .is_none_or(|after| position(o) > (&after.0, &after.1))
+    let rest = match &page.after {
+        Some((ns, name)) => &objects[objects.partition_point(|o| position(o) <= (ns, name))..],
+        None => objects.as_slice(),
     };
-    let mut selected: Vec<Arc<Value>> = objects
+    // One more than the limit shows whether there is another page.
+    let wanted = page
+        .limit
+        .map_or(usize::MAX, |limit| limit.saturating_add(1));
+    let mut selected: Vec<Arc<Value>> = rest
         .iter()
-        .filter(past_start)
         .filter(|o| selector.matches(o))
+        .take(wanted)
         .cloned()
         .collect();
     let mut meta = json!({ "resourceVersion": revision.to_string() });
     if let Some(limit) = page.limit.filter(|limit| selected.len() > *limit) {
         if selector.is_empty() {
-            meta["remainingItemCount"] = json!(selected.len() - limit);
+            meta["remainingItemCount"] = json!(rest.len() - limit);
         }
         selected.truncate(limit);
         if let Some(last) = selected.last() {

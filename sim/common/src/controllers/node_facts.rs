@@ -5,6 +5,7 @@ use serde_json::Value;
 use crate::world::json::{annotation, cordoned, label, name, node_ready, text};
 use crate::world::nodes::kubelet_minor;
 use crate::world::pools::{WAITING_TAINT, mco};
+use crate::world::rhel::OS_ID;
 
 /// The fields used to count, compare and sort nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +21,7 @@ pub struct NodeFacts {
     pub kubelet: Option<u64>,
     pub is_master: bool,
     pub is_arbiter: bool,
+    pub is_rhel: bool,
     pub ready: bool,
     pub cordoned: bool,
     pub has_waiting_taint: bool,
@@ -49,6 +51,7 @@ impl NodeFacts {
             kubelet: kubelet_minor(node),
             is_master: is("master"),
             is_arbiter: is("arbiter"),
+            is_rhel: label(node, OS_ID) == Some("rhel"),
             ready: node_ready(node),
             cordoned: cordoned(node),
             has_waiting_taint: taints.any(|taint| taint["key"] == WAITING_TAINT),

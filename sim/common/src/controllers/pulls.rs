@@ -80,9 +80,10 @@ impl ReconcileContext<'_> {
 
     /// Pulls an image on one node, if it belongs to a release.
     pub fn pull_on(&self, node: &str, image: &str) -> Result<(), String> {
-        let mirror = self.shared.backends.mirror.as_ref();
-        let mirror = mirror.filter(|_| is_of_release(image));
-        mirror.map_or(Ok(()), |it| it.pull(node, image))
+        match &self.shared.backends.mirror {
+            Some(mirror) if is_of_release(image) => mirror.pull(node, image),
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// Pulls the images of a pod that runs once. If that fails, its containers keep waiting.

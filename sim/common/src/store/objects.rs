@@ -371,6 +371,16 @@ impl Store {
         name: &str,
         f: impl FnOnce(&mut Value),
     ) -> Result<Arc<Value>, ApiError> {
+        self.modify_boxed(r, ns, name, Box::new(f))
+    }
+
+    fn modify_boxed(
+        &self,
+        r: &ResourceType,
+        ns: Option<&str>,
+        name: &str,
+        f: Box<dyn FnOnce(&mut Value) + '_>,
+    ) -> Result<Arc<Value>, ApiError> {
         let how = Edit {
             scope: Scope::Whole,
             dry_run: false,
@@ -426,11 +436,11 @@ impl Store {
         if how.scope == Scope::Main && *r == resources::CLUSTERVERSIONS {
             super::policies::admit_version(&inner, manager, &old, &new)?;
         }
-        if spec_differs(&old, &new) {
-            bump_generation(r, &mut new);
-        }
         if new == *old {
             return Ok((old, WriteOutcome::Unchanged));
+        }
+        if r.generation && spec_differs(&old, &new) {
+            bump_generation(r, &mut new);
         }
         Ok(self.put(&mut inner, r, key, new, how))
     }

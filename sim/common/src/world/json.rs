@@ -31,11 +31,11 @@ pub fn put(object: &mut Value, key: &str, value: Value) {
 }
 
 pub fn name(object: &Value) -> &str {
-    text(object, "/metadata/name")
+    object["metadata"]["name"].as_str().unwrap_or_default()
 }
 
 pub fn namespace(object: &Value) -> &str {
-    text(object, "/metadata/namespace")
+    object["metadata"]["namespace"].as_str().unwrap_or_default()
 }
 
 /// The value of an annotation; empty when there is none.

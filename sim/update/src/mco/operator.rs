@@ -7,12 +7,12 @@ use windlass_sim_common::controllers::ReconcileContext;
 use windlass_sim_common::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, MACHINECONFIGS};
 use windlass_sim_common::world::graph::{Release, kubernetes, ordinal, parse};
 use windlass_sim_common::world::json::{
-    ConditionValue, annotation, condition, condition_is, label, name, set_condition, text,
+    ConditionValue, annotation, condition, condition_is, name, set_condition, text,
 };
 use windlass_sim_common::world::operators::{MACHINE_CONFIG, PayloadOperator};
 use windlass_sim_common::world::pools::REQUIRED;
 use windlass_sim_common::world::render::{GENERATED_BY, RELEASE, controller_version};
-use windlass_sim_common::world::rhel::{LAST_WITH_RHEL, OS_ID};
+use windlass_sim_common::world::rhel::LAST_WITH_RHEL;
 
 /// The last minor release that blocks a minor update while pools are updating.
 const OBJECTS_WHILE_UPDATING: u64 = 15;
@@ -307,8 +307,8 @@ fn upgradeable(cx: &ReconcileContext<'_>, pools: &[&Value], running: u64) -> Con
 
 /// The operator goes by the label, not by the image.
 fn rhel_refusal(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
-    let mut nodes = (cx.informer.nodes.values()).filter(|node| label(node, OS_ID) == Some("rhel"));
-    let first = nodes.next()?;
+    let mut nodes = cx.informer.facts.values().filter(|node| node.is_rhel);
+    let first = cx.informer.nodes.get(&nodes.next()?.name)?;
     let message = format!(
         "{} RHEL nodes, including {} ({}), but OpenShift 4.19 requires RHCOS",
         1 + nodes.count(),

@@ -12,9 +12,8 @@ const LONGEST_BUILD: Duration = Duration::from_secs(30 * 60);
 
 /// The binary, built by cargo with the test profile, next to the test binaries.
 ///
-/// `WINDLASS_BUILT` skips the build: a workspace test run has already built it, and building it
-/// alone would rebuild its dependencies with other features. Call this before starting any timer or
-/// timeout.
+/// `WINDLASS_BUILT` skips the build: a workspace test run has already built it. Call this before
+/// starting any timer or timeout.
 pub fn windlass() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(|| {

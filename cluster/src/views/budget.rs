@@ -14,7 +14,7 @@ pub struct Budget {
     #[serde(deserialize_with = "super::nullable")]
     pub status: BudgetStatus,
 }
-view! { Budget: "policy/v1", "poddisruptionbudgets", Namespaced, kind = "PodDisruptionBudget" }
+view! { Budget: "policy/v1", "poddisruptionbudgets", Namespaced, kind = "PodDisruptionBudget"; numerous }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

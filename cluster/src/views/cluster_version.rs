@@ -13,7 +13,7 @@ pub struct ClusterVersion {
     #[serde(deserialize_with = "super::nullable")]
     pub status: ClusterVersionStatus,
 }
-view! { ClusterVersion: "config.openshift.io/v1", "clusterversions", Cluster }
+view! { ClusterVersion: "config.openshift.io/v1", "clusterversions", Cluster; numerous }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

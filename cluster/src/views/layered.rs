@@ -108,7 +108,7 @@ pub struct Lease {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: LeaseSpec,
 }
-view! { Lease: "coordination.k8s.io/v1", "leases", Namespaced }
+view! { Lease: "coordination.k8s.io/v1", "leases", Namespaced; numerous }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

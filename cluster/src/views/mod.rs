@@ -149,11 +149,14 @@ pub trait View:
 {
     const RESOURCE: ApiResource<'static>;
 
-    /// Not generic, so each view's parser is compiled once, in this crate. It takes `&str` to share
-    /// that parser with kube's watches.
-    fn from_json(text: &str) -> serde_json::Result<Self>;
+    /// It takes `&str` to share its parser with kube's watches.
+    fn from_json(text: &str) -> serde_json::Result<Self> {
+        serde_json::from_str(text)
+    }
 
-    fn page_from_json(text: &str) -> serde_json::Result<ListPage<Self>>;
+    fn page_from_json(text: &str) -> serde_json::Result<ListPage<Self>> {
+        serde_json::from_str(text)
+    }
 
     /// The object's name; empty if the server sent none.
     fn name(&self) -> &str {
@@ -204,15 +207,18 @@ pub trait View:
 /// Declares a view's API version, plural and scope. Its kind is the name of its type, unless `kind`
 /// gives another.
 ///
+/// `numerous` compiles its parser in this crate, which every build optimises. Other parsers are
+/// compiled where they are used, which keeps a first build short.
+///
 /// ```text
-/// view! { Pod: "v1", "pods", Namespaced }
+/// view! { Pod: "v1", "pods", Namespaced; numerous }
 /// view! { EtcdOperator: "operator.openshift.io/v1", "etcds", Cluster, kind = "Etcd" }
 /// ```
 macro_rules! view {
-    ($view:ident: $api_version:literal, $plural:literal, $scope:ident) => {
-        crate::views::view! { $view: $api_version, $plural, $scope, kind = stringify!($view) }
+    ($view:ident: $api_version:literal, $plural:literal, $scope:ident $(; $numerous:ident)?) => {
+        crate::views::view! { $view: $api_version, $plural, $scope, kind = stringify!($view) $(; $numerous)? }
     };
-    ($view:ident: $api_version:literal, $plural:literal, $scope:ident, kind = $kind:expr) => {
+    ($view:ident: $api_version:literal, $plural:literal, $scope:ident, kind = $kind:expr $(; $numerous:ident)?) => {
         impl kube::Resource for $view {
             type DynamicType = ();
             type Scope = crate::views::scope::$scope;
@@ -250,13 +256,18 @@ macro_rules! view {
                 plural: $plural,
             };
 
-            fn from_json(text: &str) -> serde_json::Result<Self> {
-                serde_json::from_str(text)
-            }
+            $(crate::views::view! { $numerous })?
+        }
+    };
+    (numerous) => {
+        #[inline(never)]
+        fn from_json(text: &str) -> serde_json::Result<Self> {
+            serde_json::from_str(text)
+        }
 
-            fn page_from_json(text: &str) -> serde_json::Result<crate::views::ListPage<Self>> {
-                serde_json::from_str(text)
-            }
+        #[inline(never)]
+        fn page_from_json(text: &str) -> serde_json::Result<crate::views::ListPage<Self>> {
+            serde_json::from_str(text)
         }
     };
 }

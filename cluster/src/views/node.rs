@@ -23,7 +23,7 @@ pub struct Node {
     #[serde(skip)]
     at_rest: Option<String>,
 }
-view! { Node: "v1", "nodes", Cluster }
+view! { Node: "v1", "nodes", Cluster; numerous }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -19,7 +19,7 @@ pub struct InstalledOperator {
 }
 view! {
     InstalledOperator: "operators.coreos.com/v1alpha1", "clusterserviceversions", Namespaced,
-    kind = "ClusterServiceVersion"
+    kind = "ClusterServiceVersion"; numerous
 }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]

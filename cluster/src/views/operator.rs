@@ -11,7 +11,7 @@ pub struct ClusterOperator {
     #[serde(deserialize_with = "super::nullable")]
     pub status: ClusterOperatorStatus,
 }
-view! { ClusterOperator: "config.openshift.io/v1", "clusteroperators", Cluster }
+view! { ClusterOperator: "config.openshift.io/v1", "clusteroperators", Cluster; numerous }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -21,7 +21,7 @@ pub struct Pod {
     #[serde(deserialize_with = "super::nullable")]
     pub status: PodStatus,
 }
-view! { Pod: "v1", "pods", Namespaced }
+view! { Pod: "v1", "pods", Namespaced; numerous }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -21,7 +21,7 @@ pub(crate) struct PodOutline {
     #[serde(deserialize_with = "nullable")]
     status: PodHealth,
 }
-view! { PodOutline: "v1", "pods", Namespaced, kind = "Pod" }
+view! { PodOutline: "v1", "pods", Namespaced, kind = "Pod"; numerous }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

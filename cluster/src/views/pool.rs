@@ -15,7 +15,7 @@ pub struct MachineConfigPool {
     #[serde(deserialize_with = "super::nullable")]
     pub status: PoolStatus,
 }
-view! { MachineConfigPool: "machineconfiguration.openshift.io/v1", "machineconfigpools", Cluster }
+view! { MachineConfigPool: "machineconfiguration.openshift.io/v1", "machineconfigpools", Cluster; numerous }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

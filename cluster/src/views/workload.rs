@@ -14,7 +14,7 @@ pub struct Deployment {
     #[serde(deserialize_with = "super::nullable")]
     pub status: DeploymentStatus,
 }
-view! { Deployment: "apps/v1", "deployments", Namespaced }
+view! { Deployment: "apps/v1", "deployments", Namespaced; numerous }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -133,7 +133,7 @@ pub struct Service {
     #[serde(deserialize_with = "super::nullable")]
     pub status: k8s_openapi::api::core::v1::ServiceStatus,
 }
-view! { Service: "v1", "services", Namespaced }
+view! { Service: "v1", "services", Namespaced; numerous }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

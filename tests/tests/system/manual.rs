@@ -136,10 +136,7 @@ fn the_readme_begins_with_two_commands_for_a_fresh_checkout() -> Result<()> {
     let commands: Vec<&str> = lines
         .map(|line| line.split('#').next().unwrap().trim())
         .collect();
-    assert_eq!(
-        commands,
-        ["cargo run --release -- rehearse eus-update", "tests/run"]
-    );
+    assert_eq!(commands, ["cargo run -- rehearse eus-update", "tests/run"]);
     Ok(())
 }
 

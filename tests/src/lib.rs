@@ -23,6 +23,7 @@ mod seeds;
 pub mod served;
 pub mod shim;
 pub mod sshd;
+pub mod usage;
 
 pub use binary::windlass;
 pub use bytes::{FuzzBudget, fuzz_reader};
@@ -38,5 +39,5 @@ pub use proof::{
     fail_every_activity, lose_every_reply, on_paused_time, repeat_every_activity,
     undo_every_change,
 };
-pub use sample::{prove_cases, proving_all};
+pub use sample::{prove_cases, proving_all, sample_of_cases};
 pub use seeds::{Seeds, seeds, soaking};

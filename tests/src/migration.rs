@@ -274,7 +274,8 @@ pub async fn pause_by_hand(cluster: &TestCluster, pool: &str, paused: bool) {
 /// If the final state differs from an undisturbed run's.
 pub fn adopt_after_every_cancel(proof: &Proof, minutes: u64) {
     let mut adopted = 0;
-    for append in 1.. {
+    let stride = if crate::sample::proving_all() { 1 } else { 3 };
+    for append in (1..).step_by(stride) {
         let is_last = on_paused_time(async {
             let cluster = cluster_for(proof);
             cluster
@@ -326,7 +327,7 @@ pub fn adopt_after_every_cancel(proof: &Proof, minutes: u64) {
         }
     }
     assert!(
-        adopted > 5,
+        adopted * stride > 5,
         "only {adopted} runs were cancelled in the middle"
     );
 }

@@ -59,6 +59,15 @@ pub fn prove_cases<T>(cases: impl IntoIterator<Item = (String, T)>, prove: impl 
     );
 }
 
+/// For a test with many costly cases: twice a proof's sample, and all of them in `tests/soak`.
+pub fn sample_of_cases<T>(cases: impl IntoIterator<Item = T>) -> Vec<T> {
+    sample(
+        cases.into_iter().collect(),
+        sample_size().saturating_mul(2),
+        seeds(1).next(),
+    )
+}
+
 /// The gates to draw cases from. Each costs a run, so a default sample has only one.
 pub(crate) fn sample_of_gates<T>(gates: Vec<T>) -> Vec<T> {
     if std::env::var("WINDLASS_CASE").is_ok() {

@@ -17,6 +17,7 @@ use flate2::write::GzEncoder;
 use futures::{Stream, StreamExt as _};
 use http::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use http::{Request, Response, StatusCode};
+use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::{Bytes, Frame, Incoming};
 use hyper::server::conn::http1;
@@ -140,8 +141,13 @@ impl Front {
     async fn answer(
         self: Arc<Self>,
         request: Request<Incoming>,
-    ) -> Result<Response<StreamBody<impl Stream<Item = Result<Frame<Bytes>>>>>> {
+    ) -> Result<Response<UnsyncBoxBody<Bytes, anyhow::Error>>> {
         let uri = request.uri().to_string();
+        if uri.contains("watch=true") {
+            let request = Request::get(uri).body(Vec::new().into())?;
+            let response = self.simulator.send(request).await?;
+            return Ok(response.map(|body| body.map_err(Into::into).boxed_unsync()));
+        }
         let is_pods = request.uri().path() == PODS;
         let mut payload = self.payload(request).await?;
         let mut link = lock(&self.link);
@@ -160,7 +166,7 @@ impl Front {
         let body = StreamBody::new(paced(payload.body, link.bytes_per_second));
         Ok(response
             .header(CONTENT_TYPE, "application/json")
-            .body(body)?)
+            .body(body.boxed_unsync())?)
     }
 
     async fn payload(&self, request: Request<Incoming>) -> Result<Payload> {
@@ -246,10 +252,12 @@ impl Front {
 }
 
 fn list(items: &[String], next: usize, remaining: usize) -> String {
-    let metadata = match remaining {
-        0 => json!({}),
-        _ => json!({"continue": next.to_string(), "remainingItemCount": remaining}),
-    };
+    // A watch from version 0 begins with the present state.
+    let mut metadata = json!({"resourceVersion": "0"});
+    if remaining > 0 {
+        metadata["continue"] = json!(next.to_string());
+        metadata["remainingItemCount"] = json!(remaining);
+    }
     format!(r#"{{"metadata":{metadata},"items":[{}]}}"#, items.join(","))
 }
 

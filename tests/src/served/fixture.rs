@@ -178,7 +178,17 @@ impl Served {
 
     /// The binary with a clean environment.
     pub fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(&self.binary);
+        self.isolated(Command::new(&self.binary), args)
+    }
+
+    /// A command that notices a closed terminal, even if the tests run under `nohup`.
+    pub fn command_with_hangup(&self, args: &[&str]) -> Command {
+        let mut env = Command::new("/usr/bin/env");
+        env.arg("--default-signal=HUP").arg(&self.binary);
+        self.isolated(env, args)
+    }
+
+    fn isolated(&self, mut command: Command, args: &[&str]) -> Command {
         command
             .args(args)
             .env_clear()

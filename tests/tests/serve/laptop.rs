@@ -58,7 +58,7 @@ impl Site {
     }
 
     fn spawn(&self, args: &[&str]) -> Daemon {
-        let mut command = self.laptop.command(args);
+        let mut command = self.laptop.command_with_hangup(args);
         command.args(["--notify", NOTIFY]);
         Daemon::spawn(command, &self.laptop.path("worker"))
     }

@@ -77,7 +77,7 @@ fn it_survives_the_loss_of_every_reply_of_the_cloud() {
     };
     let calls = run(None);
     assert!(calls > 20, "{calls} calls");
-    for nth in 1..=calls {
+    for nth in windlass_tests::sample_of_cases(1..=calls) {
         run(Some(nth));
     }
 }

@@ -17,8 +17,8 @@ use self::estate::{Estate, MINUTE, send, stop};
 use crate::leases::seize;
 
 /// What each cluster received, and how long its run took from the server's start.
-async fn serve_twenty(with_outages: bool) -> Vec<(Vec<(String, String)>, Duration)> {
-    let estate = Estate::of(20);
+async fn serve_many(with_outages: bool) -> Vec<(Vec<(String, String)>, Duration)> {
+    let estate = Estate::of(if windlass_tests::proving_all() { 20 } else { 5 });
     let runs = estate.start_all().await;
     let cut_off = |cluster: usize, cut: bool| {
         estate.sims[cluster].service().cut_off(cut && with_outages);
@@ -55,7 +55,7 @@ async fn serve_twenty(with_outages: bool) -> Vec<(Vec<(String, String)>, Duratio
     };
     let outcomes = runs.iter().enumerate().map(outcome).collect();
     stop(worker).await;
-    assert!((0..20).all(|cluster| !estate.is_leased(cluster)));
+    assert!((0..runs.len()).all(|cluster| !estate.is_leased(cluster)));
     outcomes
 }
 
@@ -65,7 +65,7 @@ fn an_unreachable_cluster_changes_nothing_for_the_others() {
     let serve = |with_outages| {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_all().start_paused(true).build().unwrap();
-        runtime.block_on(serve_twenty(with_outages))
+        runtime.block_on(serve_many(with_outages))
     };
     let calm = serve(false);
     let disturbed = serve(true);

@@ -277,10 +277,10 @@ fn survives_any_api_outage_between_arm_and_verify() {
         appends.len() > 5,
         "five hosts are told and waited for: {appends:?}"
     );
-    for (append, minutes) in appends
+    let cases = appends
         .iter()
-        .flat_map(|append| STRETCHES.map(|minutes| (*append, minutes)))
-    {
+        .flat_map(|append| STRETCHES.map(|minutes| (*append, minutes)));
+    for (append, minutes) in windlass_tests::sample_of_cases(cases) {
         for worker in [Worker::Lives, Worker::DiesInTheMiddle, Worker::DiesFirst] {
             away(append, minutes, worker);
         }

@@ -320,7 +320,12 @@ fn extra_reboot_happens_once_despite_a_crash_at_any_append() {
 
 #[test]
 fn nodes_reboot_as_often_as_the_plan_says_on_small_and_large_clusters() {
-    for nodes in ["3+6", "3+60"] {
+    let large = if windlass_tests::proving_all() {
+        "3+60"
+    } else {
+        "3+15"
+    };
+    for nodes in ["3+6", large] {
         for mut proof in [to_ovn(), to_sdn(), live(to_ovn()), live(to_sdn())] {
             proof.shape = proof.shape.with_nodes(nodes).unwrap();
             on_paused_time(async {

@@ -1,0 +1,197 @@
+//! How processor time grows with the job: `cargo bench -p windlass-tests --bench growth [NAME]`.
+//!
+//! `WINDLASS_BIN` names the binary to measure, instead of the one that cargo builds.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use windlass_engine::journal::{DiskJournal, Journal as _, JournalOptions};
+use windlass_engine::replica::{Directory, Follower, ReplicaState, ReplicaWatch, Selection};
+use windlass_engine::{Clock, CommandId, Event, Json, NewEvent, RunId, SystemClock, Timestamp};
+use windlass_sim::shape::OlmOperator;
+use windlass_sim::{ClusterShape, Scenario};
+use windlass_tests::usage::{machine, measure, processor_seconds, report};
+use windlass_tests::{TestCluster, on_paused_time};
+
+const PLAN: [&str; 6] = [
+    "plan",
+    "eus-update",
+    "--to",
+    "4.18",
+    "--operators",
+    "update",
+];
+
+fn main() -> Result<()> {
+    // `cargo test --benches` only checks that this builds.
+    if !std::env::args().any(|arg| arg == "--bench") {
+        return Ok(());
+    }
+    let only = std::env::args().skip(1).find(|arg| !arg.starts_with('-'));
+    let is_wanted = |name| only.as_deref().is_none_or(|only| only == name);
+    if is_wanted("operators") {
+        let (few, many) = (plan_with_operators(8)?, plan_with_operators(80)?);
+        report("plan", "80 operators", many, "s", 3.0);
+        report("plan", "80 operators against 8", many / few, "x", 12.0);
+    }
+    if is_wanted("catalog") {
+        report(
+            "plan",
+            "46 MB of YAML catalog",
+            plan_with_catalog()?,
+            "s",
+            2.0,
+        );
+    }
+    if is_wanted("rehearsal") {
+        let (few, many) = (rehearsal("3+50")?, rehearsal("3+500")?);
+        report("rehearsal", "500 workers", many, "s", 30.0);
+        report("rehearsal", "500 workers against 50", many / few, "x", 12.0);
+    }
+    if is_wanted("append") {
+        let (few, many) = (appends(20)?, appends(200)?);
+        report("append", "200 clusters against 20", many / few, "x", 1.2);
+    }
+    Ok(())
+}
+
+/// Each operator is a copy of the simulator's first one, with a namespace and a package of its own.
+fn plan_with_operators(operators: usize) -> Result<f64> {
+    let mut shape = ClusterShape::default();
+    shape.add_ons.olm.operators.insert(OlmOperator::Anchor);
+    let objects: Vec<Arc<Value>> = on_paused_time(async {
+        let cluster = TestCluster::new("eus-update", shape, Scenario::default());
+        let store = cluster.sim.store();
+        store
+            .resources()
+            .flat_map(|kind| store.list(kind))
+            .collect()
+    });
+    let mut items = Vec::new();
+    for object in objects {
+        let text = object.to_string();
+        if object["metadata"].to_string().contains("anchor") {
+            items.extend((0..operators).map(|n| text.replace("anchor", &format!("anchor{n}"))));
+        } else {
+            items.push(text);
+        }
+    }
+    let mut machine = machine()?;
+    let list = format!(r#"{{"kind":"List","items":[{}]}}"#, items.join(","));
+    std::fs::write(machine.path("cluster.json"), list)?;
+    machine.simulate(1, &["--frozen", "--from", "cluster.json", "--speed", "1"]);
+    let plan = machine.succeed(&[&PLAN[..], &["-v"]].concat());
+    let step = format!("InstallPlan in anchor{}-system", operators - 1);
+    ensure!(plan.contains(&step), "{plan}");
+    Ok(measure(&machine, &PLAN)?.processor_seconds)
+}
+
+/// Like a real catalog, it consists mostly of descriptions and examples that windlass does not need.
+fn plan_with_catalog() -> Result<f64> {
+    let field = json!({"description": "How many tugs assist a ship.", "displayName": "Tugs", "path": "tugs"});
+    let metadata = json!({
+        "description": "The operator moors ships at a quay, and casts them off.\n".repeat(100),
+        "specDescriptors": vec![field; 60],
+    });
+    let mut text = String::new();
+    for number in 0.. {
+        let package = format!("quay{number}");
+        let name = format!("{package}.v1.0.0");
+        let properties = json!([
+            {"type": "olm.package", "value": {"packageName": package, "version": "1.0.0"}},
+            {"type": "olm.csv.metadata", "value": metadata},
+        ]);
+        for object in [
+            json!({"schema": "olm.channel", "package": package, "name": "stable", "entries": [{"name": name}]}),
+            json!({"schema": "olm.bundle", "package": package, "name": name, "properties": properties}),
+        ] {
+            write!(text, "---\n{}", serde_saphyr::to_string(&object)?)?;
+        }
+        if text.len() >= 46_000_000 {
+            break;
+        }
+    }
+    let mut machine = machine()?;
+    std::fs::write(machine.path("index-v4.17.yaml"), text)?;
+    machine.simulate(1, &["--speed", "1"]);
+    let plan = [&PLAN[..], &["--catalog", "index-v4.17.yaml"]].concat();
+    Ok(measure(&machine, &plan)?.processor_seconds)
+}
+
+fn rehearsal(nodes: &str) -> Result<f64> {
+    let nights = "daily 22:00-06:00 UTC";
+    let args = [
+        "rehearse",
+        "eus-update",
+        "--nodes",
+        nodes,
+        "--window",
+        nights,
+    ];
+    Ok(measure(&machine()?, &args)?.processor_seconds)
+}
+
+/// 3,000 appends to one cluster's run, while every cluster has a run and a replica of its own.
+#[tokio::main]
+async fn appends(clusters: u8) -> Result<f64> {
+    let dir = tempfile::tempdir()?;
+    let clock: Arc<dyn Clock> = Arc::new(SystemClock);
+    let mut journal = DiskJournal::open(
+        &dir.path().join("journal"),
+        &clock,
+        JournalOptions::default(),
+    )?;
+    let mut watches = Vec::new();
+    for cluster in 0..clusters {
+        let name = format!("cluster-{cluster}");
+        let started = Event::RunStarted {
+            workflow: "example".to_owned(),
+            revision: 1,
+            build: String::new(),
+            input: Json::null(),
+            cluster: Some(name.clone()),
+            by: String::new(),
+        };
+        journal.append(&[event_on(cluster, 1, started)])?;
+        let root = dir.path().join(&name);
+        std::fs::create_dir(&root)?;
+        let target = Box::new(Directory::new(&root, "journal", clock.clone()));
+        let known = ReplicaState::default();
+        let follower = Follower::new(
+            journal.tail(),
+            target,
+            Selection::OfCluster(name),
+            &known,
+            clock.clone(),
+        );
+        let mut watch = follower.watch();
+        tokio::spawn(follower.sleeping_through_others().run());
+        await_copy(&mut watch, cluster, 1).await?;
+        watches.push(watch);
+    }
+    let before = processor_seconds(std::process::id())?;
+    for seq in 2..3_002 {
+        let command = CommandId(0);
+        journal.append(&[event_on(0, seq, Event::TimerFired { command })])?;
+        await_copy(&mut watches[0], 0, seq).await?;
+    }
+    Ok(processor_seconds(std::process::id())? - before)
+}
+
+fn event_on(cluster: u8, seq: u64, event: Event) -> NewEvent {
+    NewEvent {
+        run: RunId::from_bytes([cluster; 16]),
+        seq,
+        at: Timestamp::default(),
+        event,
+    }
+}
+
+async fn await_copy(watch: &mut ReplicaWatch, cluster: u8, seq: u64) -> Result<()> {
+    while !watch.holds(RunId::from_bytes([cluster; 16]), seq) {
+        ensure!(watch.changed().await, "{:?}", watch.state());
+    }
+    Ok(())
+}

@@ -32,7 +32,8 @@ fn main() -> Result<()> {
     let only = std::env::args().skip(1).find(|arg| !arg.starts_with('-'));
     let is_wanted = |name| only.as_deref().is_none_or(|only| only == name);
     if is_wanted("operators") {
-        let (few, many) = (plan_with_operators(8)?, plan_with_operators(80)?);
+        let few = plan_with_operators(8)?;
+        let many = plan_with_operators(80)?;
         report("plan", "80 operators", many, "s", 3.0);
         report("plan", "80 operators against 8", many / few, "x", 12.0);
     }
@@ -46,12 +47,14 @@ fn main() -> Result<()> {
         );
     }
     if is_wanted("rehearsal") {
-        let (few, many) = (rehearsal("3+50")?, rehearsal("3+500")?);
+        let few = rehearsal("3+50")?;
+        let many = rehearsal("3+500")?;
         report("rehearsal", "500 workers", many, "s", 30.0);
         report("rehearsal", "500 workers against 50", many / few, "x", 12.0);
     }
     if is_wanted("append") {
-        let (few, many) = (appends(20)?, appends(200)?);
+        let few = appends(20)?;
+        let many = appends(200)?;
         report("append", "200 clusters against 20", many / few, "x", 1.2);
     }
     Ok(())

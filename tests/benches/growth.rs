@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use windlass_engine::journal::{DiskJournal, Journal as _, JournalOptions};
 use windlass_engine::replica::{Directory, Follower, ReplicaState, ReplicaWatch, Selection};
 use windlass_engine::{Clock, CommandId, Event, Json, NewEvent, RunId, SystemClock, Timestamp};
+use windlass_sim::ClusterShape;
 use windlass_sim::shape::OlmOperator;
-use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::usage::{machine, measure, processor_seconds, report};
-use windlass_tests::{TestCluster, on_paused_time};
+use windlass_tests::{Fixture, on_paused_time};
 
 const PLAN: [&str; 6] = [
     "plan",
@@ -64,9 +64,10 @@ fn main() -> Result<()> {
 fn plan_with_operators(operators: usize) -> Result<f64> {
     let mut shape = ClusterShape::default();
     shape.add_ons.olm.operators.insert(OlmOperator::Anchor);
+    let graph = shape.update_graph().document("eus-4.18");
     let objects: Vec<Arc<Value>> = on_paused_time(async {
-        let cluster = TestCluster::new("eus-update", shape, Scenario::default());
-        let store = cluster.sim.store();
+        let sim = Fixture::of(shape).beginning_now().sim();
+        let store = sim.store();
         store
             .resources()
             .flat_map(|kind| store.list(kind))
@@ -85,10 +86,12 @@ fn plan_with_operators(operators: usize) -> Result<f64> {
     let list = format!(r#"{{"kind":"List","items":[{}]}}"#, items.join(","));
     std::fs::write(machine.path("cluster.json"), list)?;
     machine.simulate(1, &["--frozen", "--from", "cluster.json", "--speed", "1"]);
-    let plan = machine.succeed(&[&PLAN[..], &["-v"]].concat());
+    std::fs::write(machine.path("graph.json"), graph.to_string())?;
+    let args = [&PLAN[..], &["--graph", "graph.json", "-v"]].concat();
+    let plan = machine.succeed(&args);
     let step = format!("InstallPlan in anchor{}-system", operators - 1);
     ensure!(plan.contains(&step), "{plan}");
-    Ok(measure(&machine, &PLAN)?.processor_seconds)
+    Ok(measure(&machine, &args)?.processor_seconds)
 }
 
 /// Like a real catalog, it consists mostly of descriptions and examples that windlass does not need.

@@ -5,6 +5,7 @@ mod choose;
 mod concerns;
 mod forecast;
 mod ids;
+mod manifests;
 mod objects;
 mod offer;
 mod owners;

@@ -14,6 +14,7 @@ use windlass_input::limits::{CATALOG, CATALOG_KEPT_BYTES, CATALOG_OBJECT, size_t
 use windlass_input::{Document, Documents, InputError};
 use windlass_openshift::operator_limit::{Limit, PROPERTY};
 
+use crate::manifests::without_manifests;
 use crate::offer::{Bundle, Entry, PackageOffer};
 
 /// What a kept object or entry takes besides its texts.
@@ -119,6 +120,7 @@ impl Parts {
             if documents.is_json {
                 self.add::<&RawValue>(CATALOG_OBJECT.json(&text).map_err(located)?)?;
             } else {
+                let text = without_manifests(&text);
                 self.add::<Value>(CATALOG_OBJECT.yaml(&text).map_err(located)?)?;
             }
         }

@@ -44,6 +44,9 @@ properties:
 - type: olm.package
   value:
     version: 2.0.0
+- type: olm.csv.metadata
+  value:
+    displayName: A
 - type: olm.maxOpenShiftVersion
   value: "4.20"
 schema: olm.bundle

@@ -179,6 +179,8 @@ patches! {
         RolloutsAfterSwitchAreReported = "rollouts-after-switch-are-reported",
         /// An update asks if the machine-config controller leaves a pool out.
         SkippedPoolsAreFound = "skipped-pools-are-found",
+        /// A fleet plans and starts only a few clusters at a time.
+        StartsInTurns = "starts-in-turns",
         /// A hook whose undo fails does not hold up the undos of other hooks.
         UndosGoOn = "undos-go-on",
         /// An update also holds the pools for which its plan showed no rollout.

@@ -25,7 +25,7 @@ use crate::patch::Patch;
 
 pub const FLEET: &str = "fleet";
 
-/// Grows with each change to the workflow's commands.
+/// Grows with each change to the workflow's commands that no patch covers.
 pub const REVISION: u32 = 1;
 
 /// Registers the workflow, and its activities on `port`.
@@ -109,12 +109,12 @@ impl FleetRun {
             let decision = self.decide();
             self.gate.take_if(|(asked, _)| *asked != decision);
             match decision {
-                FleetDecision::Start(index) => {
+                FleetDecision::Start(index) if self.has_room_to_start() => {
                     self.start(index);
                     continue;
                 }
                 FleetDecision::Finish => return Ok(()),
-                FleetDecision::Wait => {}
+                FleetDecision::Start(_) | FleetDecision::Wait => {}
                 FleetDecision::AskForWave(_) | FleetDecision::AskAboutFailures => {
                     self.ask(decision);
                 }
@@ -159,6 +159,13 @@ impl FleetRun {
         } else {
             decision
         }
+    }
+
+    /// A cluster that has to wait stays pending, so a stop of the fleet still keeps it from starting.
+    fn has_room_to_start(&self) -> bool {
+        let members = self.progress.members.iter();
+        let starting = members.filter(|one| one.state == MemberState::Starting);
+        starting.count() < STARTS_AT_ONCE || !self.ctx.patched_onward(Patch::StartsInTurns.id())
     }
 
     /// After a rejection: cancels the open runs, and waits until all have ended.
@@ -449,6 +456,9 @@ async fn next_override(ctx: WorkflowContext) -> WorkflowResult<ClusterOverride> 
         }
     }
 }
+
+/// A start plans its cluster, and holds that cluster's nodes and pods in memory while it does.
+const STARTS_AT_ONCE: usize = 16;
 
 /// One attempt to plan or check a cluster. The check itself gives up after ten minutes.
 const CLUSTER_LIMIT: Duration = Duration::from_secs(30 * 60);

@@ -21,8 +21,9 @@ pub struct Snapshot {
     pub operators: Objects<ClusterOperator>,
     pub pools: Objects<MachineConfigPool>,
     pub nodes: Objects<Node>,
-    /// Each node's pool, in the order of `nodes`; `None` if no watch maintains the snapshot.
-    pub homes: Option<Arc<[Option<String>]>>,
+    /// The position of each node's pool in `pools`, in the order of `nodes`; `None` if no watch
+    /// maintains the snapshot.
+    pub homes: Option<Arc<[Option<usize>]>>,
     /// The start time of each node's drain.
     pub draining_since: Arc<BTreeMap<String, Timestamp>>,
     pub watches: Watches,
@@ -183,8 +184,9 @@ impl Snapshot {
             .homes
             .as_deref()
             .filter(|homes| homes.len() == self.nodes.len());
+        let position = self.position_of(pool);
         let is_inside = move |(number, node): &(usize, &Node)| match homes {
-            Some(homes) => homes[*number].as_deref() == Some(pool.name()),
+            Some(homes) => position.is_some() && homes[*number] == position,
             None => self
                 .home(node)
                 .is_some_and(|home| home.name() == pool.name()),
@@ -203,8 +205,12 @@ impl Snapshot {
         let homes = self
             .nodes
             .values()
-            .map(|node| self.home(node).map(|pool| pool.name().to_owned()));
+            .map(|node| self.position_of(self.home(node)?));
         self.homes = Some(homes.collect());
+    }
+
+    fn position_of(&self, pool: &MachineConfigPool) -> Option<usize> {
+        self.pools.keys().position(|name| name == pool.name())
     }
 
     fn home(&self, node: &Node) -> Option<&MachineConfigPool> {

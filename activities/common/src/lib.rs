@@ -16,6 +16,7 @@ pub mod poll;
 pub mod rbac;
 pub mod recorder;
 pub mod release;
+mod seen;
 pub mod spread;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -10,13 +10,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{
-    ClusterOperator, Condition, Conditions as _, HistoryEntry, HistoryState, Node, Status, View,
+    ClusterOperator, Condition, Conditions as _, HistoryEntry, HistoryState, MachineConfigPool,
+    Node, Status, View,
 };
 use windlass_cluster::{Objects, Snapshot, membership};
 use windlass_engine::{Observer, Timestamp};
 
 use crate::condition::recorded::SubjectKind;
 use crate::condition::{Concern, Reason};
+use crate::seen::SeenObjects;
 
 /// A node takes five or six changes of stage for an update. One that has more is flapping.
 const MOST_CHANGES: u32 = 12;
@@ -161,7 +163,9 @@ fn record(at: Timestamp, find: impl FnOnce(&mut Recorder) -> ClusterChanges) {
 /// What a run has on record. It outlasts a wait, because a node's update may span several.
 #[derive(Default)]
 struct Recorder {
-    previous: Snapshot,
+    seen_operators: SeenObjects<ClusterOperator>,
+    seen_nodes: SeenObjects<Node>,
+    seen_pools: SeenObjects<MachineConfigPool>,
     hop: Option<HopState>,
     /// Whether each is done with the hop.
     operators: BTreeMap<String, bool>,
@@ -182,10 +186,9 @@ struct RecordedNode {
 
 impl Recorder {
     fn changes(&mut self, snapshot: &Snapshot) -> ClusterChanges {
-        let mut previous = std::mem::replace(&mut self.previous, snapshot.clone());
         let hop = self.new_hop(snapshot);
         if hop.is_some() {
-            previous.operators = Objects::default();
+            self.seen_operators = SeenObjects::default();
         }
         let is_of_release = |operator: &&ClusterOperator| {
             let mut all = snapshot.release_operators();
@@ -193,14 +196,14 @@ impl Recorder {
         };
         ClusterChanges {
             hop,
-            operators: changed(&previous.operators, &snapshot.operators)
+            operators: changed(&mut self.seen_operators, &snapshot.operators)
                 .filter(is_of_release)
                 .filter_map(|operator| self.operator(operator))
                 .collect(),
-            nodes: changed(&previous.nodes, &snapshot.nodes)
+            nodes: changed(&mut self.seen_nodes, &snapshot.nodes)
                 .filter_map(|node| self.node(node, snapshot))
                 .collect(),
-            pools: changed(&previous.pools, &snapshot.pools)
+            pools: changed(&mut self.seen_pools, &snapshot.pools)
                 .filter_map(|pool| {
                     let at = pool.holds("Updated")?.since()?;
                     let config = &pool.status.configuration.name;
@@ -314,12 +317,14 @@ impl Recorder {
     }
 }
 
-/// The objects that may differ. A watch replaces the one that changed and shares the rest.
-fn changed<'a, K>(before: &'a Objects<K>, now: &'a Objects<K>) -> impl Iterator<Item = &'a K> {
-    let mut before = before.values();
-    now.values()
-        .filter(move |object| before.next().is_none_or(|old| !Arc::ptr_eq(old, object)))
-        .map(Arc::as_ref)
+fn changed<'a, K: View>(
+    seen: &mut SeenObjects<K>,
+    now: &'a Objects<K>,
+) -> impl Iterator<Item = &'a K> + use<'a, K> {
+    seen.advance_to(now)
+        .changed
+        .into_iter()
+        .map(|(object, _)| object)
 }
 
 fn state_of(node: &Node, snapshot: &Snapshot) -> NodeState {

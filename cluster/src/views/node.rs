@@ -225,6 +225,6 @@ impl Node {
     }
 
     fn mco(&self, key: &str) -> &str {
-        self.annotation(&format!("{MCO}{key}")).unwrap_or_default()
+        self.annotation(&[MCO, key].concat()).unwrap_or_default()
     }
 }

@@ -161,11 +161,12 @@ pub fn evictions(
     }
 }
 
-/// Namespaces whose PDBs may cover pods on the node.
+/// Namespaces whose PDBs may hold pods on the node.
 pub fn namespaces_left<'a>(node: &NodeName, pods: &'a [Pod]) -> Vec<&'a str> {
     let here =
         |pod: &&Pod| pod.spec.node_name.as_deref() == Some(node.as_str()) && pod.must_be_evicted();
-    let mut namespaces: Vec<&str> = pods.iter().filter(here).map(View::namespace_name).collect();
+    let held = pods.iter().filter(here).filter(|pod| !pod.skips_budgets());
+    let mut namespaces: Vec<&str> = held.map(View::namespace_name).collect();
     namespaces.sort_unstable();
     namespaces.dedup();
     namespaces
@@ -463,8 +464,12 @@ mod tests {
         other.metadata.namespace = Some("bank".to_owned());
         let mut elsewhere = pod("b", "b", "ReplicaSet");
         elsewhere.spec.node_name = Some("worker-1".to_owned());
+        let mut pending = pod("c", "c", "ReplicaSet");
+        pending.metadata.namespace = Some("mail".to_owned());
+        pending.status.phase = Some("Pending".to_owned());
         let pods = [
             pod("cart-1", "cart", "ReplicaSet"),
+            pending,
             other,
             elsewhere,
             pod("cart-2", "cart", "ReplicaSet"),

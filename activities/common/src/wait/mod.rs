@@ -166,6 +166,8 @@ async fn wait_loop(
                 }
             },
         }
+        // While a snapshot is held, the watches must copy what they change.
+        drop(snapshot);
         tokio::select! {
             changed = snapshots.changed() => if changed.is_err() {
                 return Err(ActivityError::transient("watch-ended", "the watches have ended"));

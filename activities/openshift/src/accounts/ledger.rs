@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::{NodeName, PoolName, RenderedConfig};
+use windlass_cluster::views::View as _;
+use windlass_cluster::{NodeName, PoolName, RenderedConfig, Snapshot};
 
 use super::survey::{NodeMark, NodeSurvey, PoolSurvey, content_of};
 
@@ -87,6 +88,34 @@ impl NodeLedger {
         }
     }
 
+    /// Whether the pools have exactly the marked nodes, each as marked or where it was sent. Then
+    /// nothing is [unasked](Self::unasked), and this usual case needs no survey.
+    pub(super) fn is_as_expected(&self, snapshot: &Snapshot) -> bool {
+        let Some(homes) = &snapshot.homes else {
+            return false;
+        };
+        let mut marks = self.marks.iter();
+        let mut sent = self.sent.iter().peekable();
+        // All of these are in the order of the nodes' names.
+        for (node, home) in snapshot.nodes.values().zip(homes.iter()) {
+            if home.is_none() {
+                continue;
+            }
+            let Some((name, mark)) = marks
+                .next()
+                .filter(|(name, _)| name.as_str() == node.name())
+            else {
+                return false;
+            };
+            let target = sent.next_if(|(sent, _)| *sent == name);
+            let is_where_sent = target.is_some_and(|(_, it)| it.as_str() == node.desired_config());
+            if !is_where_sent && *mark != NodeMark::of(node) {
+                return false;
+            }
+        }
+        !self.marks.is_empty() && marks.next().is_none()
+    }
+
     pub fn unasked(&self, survey: &NodeSurvey) -> Option<Unasked> {
         // The first survey has nothing to be compared with.
         if self.marks.is_empty() {
@@ -94,10 +123,19 @@ impl NodeLedger {
         }
         let mut sentences = Vec::new();
         let mut marks = BTreeMap::new();
+        let deeds: Vec<_> = survey
+            .0
+            .iter()
+            .map(|(name, pool)| self.deeds(name, pool))
+            .collect();
+        let has_any_updated = deeds
+            .iter()
+            .flat_map(BTreeMap::keys)
+            .any(|deed| matches!(deed, Deed::Updated | Deed::JoinedRound));
         // Autoscalers add and remove nodes all day, so that alone is not news.
-        let was_open = self.was_pause_undone(survey) || self.has_any_updated(survey);
-        for (name, pool) in &survey.0 {
-            for (deed, nodes) in self.deeds(name, pool) {
+        let was_open = has_any_updated || self.was_pause_undone(survey);
+        for ((name, pool), deeds) in survey.0.iter().zip(deeds) {
+            for (deed, nodes) in deeds {
                 if deed == Deed::Appeared && !was_open {
                     continue;
                 }
@@ -125,13 +163,6 @@ impl NodeLedger {
         })
     }
 
-    fn has_any_updated(&self, survey: &NodeSurvey) -> bool {
-        survey.0.iter().any(|(name, pool)| {
-            let deeds = self.deeds(name, pool);
-            deeds.contains_key(&Deed::Updated) || deeds.contains_key(&Deed::JoinedRound)
-        })
-    }
-
     fn was_pause_undone(&self, survey: &NodeSurvey) -> bool {
         let mut pools = survey.0.values();
         let is_open = pools.any(|it| it.unpaused_by.is_some() && !it.is_unpaused_by_us());
@@ -140,9 +171,8 @@ impl NodeLedger {
 
     /// What a deleted node has done can't be read any more.
     fn gone(&self, survey: &NodeSurvey) -> Vec<NodeName> {
-        let mut gone: Vec<NodeName> = self.marks.keys().cloned().collect();
-        gone.retain(|node| survey.0.values().all(|it| !it.nodes.contains_key(node)));
-        gone
+        let is_gone = |node: &&NodeName| survey.0.values().all(|it| !it.nodes.contains_key(node));
+        self.marks.keys().filter(is_gone).cloned().collect()
     }
 
     fn deeds<'a>(
@@ -175,10 +205,15 @@ impl NodeLedger {
             | Opened::Round { .. } => {}
         }
         for (node, now) in &pool.nodes {
-            let is_known = self.marks.contains_key(node) || self.sent.contains_key(node);
-            if !is_known && now.config == pool.target {
-                deeds.entry(Deed::Appeared).or_default().push(node);
-            } else if let Some(deed) = self.deed(node, now, round) {
+            let deed = match self.marks.get(node) {
+                Some(before) if before == now => None,
+                Some(before) => self.deed(node, before, now, round),
+                None if now.config == pool.target && !self.sent.contains_key(node) => {
+                    Some(Deed::Appeared)
+                }
+                None => None,
+            };
+            if let Some(deed) = deed {
                 deeds.entry(deed).or_default().push(node);
             }
         }
@@ -189,10 +224,10 @@ impl NodeLedger {
     fn deed(
         &self,
         node: &NodeName,
+        before: &NodeMark,
         now: &NodeMark,
         round: Option<&RenderedConfig>,
     ) -> Option<Deed> {
-        let before = self.marks.get(node)?;
         let is_at = |target: &RenderedConfig| content_of(target.as_str()) == now.config;
         let has_booted = before.boot.is_some() && now.boot.is_some() && now.boot != before.boot;
         if self.sent.get(node).is_some_and(is_at) {
@@ -264,6 +299,11 @@ impl NodeLedger {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use windlass_cluster::testing::fixtures::{healthy, node};
+    use windlass_cluster::views::Node;
+
     use super::*;
 
     /// A paused pool with one slot. Each node is given as its configuration and its boot.
@@ -302,6 +342,41 @@ mod tests {
         let unasked = ledger.unasked(&survey(nodes)).unwrap();
         assert!(unasked.what.starts_with(start), "{}", unasked.what);
         ledger.note_reported(unasked);
+    }
+
+    /// Catches: the short check of a snapshot hides something that a survey would report.
+    #[test]
+    fn only_marked_and_sent_nodes_are_as_expected() {
+        fn send(node: &mut Node) {
+            let key = "machineconfiguration.openshift.io/desiredConfig".to_owned();
+            let annotations = node.metadata.annotations.get_or_insert_default();
+            annotations.insert(key, "rendered-worker-new".to_owned());
+        }
+        let after = |name: &str, change: fn(&mut Node)| {
+            let mut snapshot = healthy();
+            node(&mut snapshot, name, change);
+            snapshot.sort_nodes();
+            snapshot
+        };
+        let mut ledger = NodeLedger::default();
+        ledger.start_from(NodeSurvey::of(&healthy()).unwrap());
+        ledger.note_sent(&"worker-0".into(), &"rendered-worker-new".into());
+        assert!(ledger.is_as_expected(&after("worker-0", |_| {})));
+        assert!(ledger.is_as_expected(&after("worker-0", send)));
+        assert!(!ledger.is_as_expected(&after("worker-1", send)));
+        for name in ["master-0", "worker-0", "worker-1"] {
+            assert!(!ledger.is_as_expected(&after(name, |it| it.spec.unschedulable = true)));
+            assert!(
+                !ledger.is_as_expected(&after(name, |it| it.status.node_info.boot_id.push('x')))
+            );
+            let mut without = healthy();
+            Arc::make_mut(&mut without.nodes).remove(name);
+            without.sort_nodes();
+            assert!(!ledger.is_as_expected(&without));
+            let mut earlier = NodeLedger::default();
+            earlier.start_from(NodeSurvey::of(&without).unwrap());
+            assert!(!earlier.is_as_expected(&after(name, |_| {})));
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::time::Duration;
 pub use ledger::{NodeLedger, Opened, Unasked};
 use serde::{Deserialize, Serialize};
 pub use survey::NodeSurvey;
-use windlass_cluster::Cluster;
+use windlass_cluster::{Cluster, Snapshot};
 use windlass_common::card::{ClusterActivity, PlanState, Planning, Spread, card, minutes};
 use windlass_common::rbac::{LIST_POOLS, Permission, WAIT, on};
 use windlass_engine::{ActivityContext, ActivityError, Upkeep};
@@ -68,8 +68,7 @@ impl ClusterActivity for WatchNodes {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
-        let watched = NodeSurvey::of(&cx.world().snapshots_in_background().borrow());
-        if watched.is_some_and(|survey| self.0.unasked(&survey).is_none()) {
+        if self.is_accounted_for(&cx.world().snapshots_in_background().borrow()) {
             return Ok(None);
         }
         // The watches may be older than the ledger, and have no field managers.
@@ -79,12 +78,25 @@ impl ClusterActivity for WatchNodes {
     async fn await_undone(&self, cx: ActivityContext<Cluster>) {
         let mut snapshots = cx.world().snapshots_in_background();
         snapshots.mark_unchanged();
-        tokio::select! {
-            biased;
-            // If the watches have ended, the timer remains.
-            Ok(()) = snapshots.changed() => cx.sleep(GATHERING).await,
-            () = cx.sleep(minutes(60)) => {}
+        loop {
+            tokio::select! {
+                biased;
+                // If the watches have ended, the timer remains.
+                Ok(()) = snapshots.changed() => cx.sleep(GATHERING).await,
+                () = cx.sleep(minutes(60)) => return,
+            }
+            // After each return, the engine parses the whole ledger again.
+            if !self.is_accounted_for(&snapshots.borrow_and_update()) {
+                return;
+            }
         }
+    }
+}
+
+impl WatchNodes {
+    fn is_accounted_for(&self, snapshot: &Snapshot) -> bool {
+        self.0.is_as_expected(snapshot)
+            || NodeSurvey::of(snapshot).is_some_and(|survey| self.0.unasked(&survey).is_none())
     }
 }
 

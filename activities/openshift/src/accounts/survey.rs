@@ -49,7 +49,8 @@ fn shortened(id: &str) -> &str {
 
 /// A configuration's name ends in a hash of its content, which a move between pools keeps.
 pub(super) fn content_of(config: &str) -> &str {
-    shortened(config.rsplit('-').next().unwrap_or(config))
+    let end = shortened(config);
+    end.rsplit('-').next().unwrap_or(end)
 }
 
 impl NodeSurvey {
@@ -109,7 +110,7 @@ impl PoolSurvey {
 }
 
 impl NodeMark {
-    fn of(node: &Node) -> Self {
+    pub(super) fn of(node: &Node) -> Self {
         let should_rest = !moves(node) && !is_rhel(node);
         let boot = &node.status.node_info.boot_id;
         Self {

@@ -102,6 +102,7 @@ pub struct Informer {
     pub masters: BTreeSet<String>,
     pods: BTreeMap<PodKey, CachedPod>,
     by_node: BTreeMap<String, BTreeSet<PodKey>>,
+    /// Has an entry for each node, and for each other name that a pod is bound to.
     loads: BTreeMap<String, NodeLoad>,
     by_owner: BTreeMap<PodKey, BTreeSet<PodKey>>,
 }
@@ -141,9 +142,17 @@ impl Informer {
         self.pick(self.by_node.get(node))
     }
 
-    /// The total load on a node.
-    pub(super) fn load(&self, node: &str) -> NodeLoad {
-        self.loads.get(node).copied().unwrap_or_default()
+    /// Every node with its load, in one pass over both.
+    pub(super) fn loaded_nodes(&self) -> impl Iterator<Item = (&String, &Value, NodeLoad)> {
+        let mut loads = self.loads.iter();
+        self.nodes.iter().map(move |(name, node)| {
+            let load = loads.find(|(loaded, _)| *loaded == name);
+            (
+                name,
+                &**node,
+                load.map(|(_, load)| *load).unwrap_or_default(),
+            )
+        })
     }
 
     /// The pods of a replica set.
@@ -220,6 +229,7 @@ impl Informer {
         } else {
             self.masters.remove(&name);
         }
+        self.loads.entry(name.clone()).or_default();
         self.facts.insert(name.clone(), Arc::new(facts));
         self.nodes.insert(name, object);
     }

@@ -78,8 +78,14 @@ impl Scheduler {
         let mut refused = FitErrors::default();
         let mut best: Option<((bool, usize, u64), &String)> = None;
         let central = is_central(&pod.object);
-        for (name, node) in &cx.informer.nodes {
-            let load = self.load(cx, name);
+        for (name, node, mut load) in cx.informer.loaded_nodes() {
+            // The rest of its rank can only be worse.
+            if best.is_some_and(|(least, _)| (!central, 0, load.pods) >= least) {
+                continue;
+            }
+            for (_, placed) in self.placed.iter().filter(|(at, _)| at == name) {
+                load.add(placed.requests);
+            }
             let runs = !(central && crashes_on(&pod.object, node));
             let rank = (
                 runs,
@@ -150,14 +156,6 @@ impl Scheduler {
             .map(|(_, p)| p.node.clone())
             .chain(placed.map(|(node, _)| node.clone()))
             .collect()
-    }
-
-    fn load(&self, cx: &ReconcileContext<'_>, node: &str) -> NodeLoad {
-        let mut load = cx.informer.load(node);
-        for (_, pod) in self.placed.iter().filter(|(n, _)| n == node) {
-            load.add(pod.requests);
-        }
-        load
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 use windlass_sim_common::clock::rfc3339;
 use windlass_sim_common::controllers::ReconcileContext;
+use windlass_sim_common::controllers::node_facts::NodeFacts;
 use windlass_sim_common::store::resources::EVENTS;
 use windlass_sim_common::world::json::name;
 
@@ -16,6 +17,8 @@ use super::pool::{pool_of, pools_selecting};
 pub(super) struct PoolAssignments {
     /// Each node's pool at the last sync; `None` before the first.
     homes: Option<BTreeMap<String, String>>,
+    /// The nodes of each pool, by name.
+    members: BTreeMap<String, BTreeMap<String, Arc<NodeFacts>>>,
     /// Nodes that two pools claim.
     disputed: BTreeSet<String>,
 }
@@ -43,6 +46,13 @@ impl PoolAssignments {
                 Some(pool) => homes.insert(node.clone(), pool.clone()),
                 None => homes.remove(node),
             };
+            if let Some(members) = before.as_ref().and_then(|pool| self.members.get_mut(pool)) {
+                members.remove(node);
+            }
+            if let (Some(pool), Some(facts)) = (&home, cx.informer.facts.get(node)) {
+                let members = self.members.entry(pool.clone()).or_default();
+                members.insert(node.clone(), facts.clone());
+            }
             match object.map(|o| (o, custom_pools(pools, o))) {
                 Some((object, claims @ 2..)) if home.is_none() => {
                     if self.disputed.insert(node.clone()) {
@@ -67,11 +77,11 @@ impl PoolAssignments {
     }
 
     /// The nodes of a pool by name.
-    pub(super) fn nodes_of<'a>(&'a self, pool: &'a str) -> impl Iterator<Item = &'a str> {
-        let homes = self.homes.iter().flatten();
-        homes
-            .filter(move |(_, home)| *home == pool)
-            .map(|(node, _)| node.as_str())
+    pub(super) fn nodes_of(&self, pool: &str) -> impl Iterator<Item = &Arc<NodeFacts>> {
+        self.members
+            .get(pool)
+            .into_iter()
+            .flat_map(BTreeMap::values)
     }
 }
 

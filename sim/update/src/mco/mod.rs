@@ -347,7 +347,11 @@ impl Mco {
             && let Some(pool) = cx.store.get(&MACHINECONFIGPOOLS, None, pool_name)
             && !text(&pool, "/spec/configuration/name").is_empty()
         {
-            let nodes: Vec<_> = self.nodes_of(cx, pool_name).map(Arc::as_ref).collect();
+            let nodes: Vec<_> = self
+                .membership
+                .nodes_of(pool_name)
+                .map(Arc::as_ref)
+                .collect();
             let is_busy = |node: &str| self.updates.contains_key(node);
             steps = Steps::plan(&pool, &nodes, &Image::of_pool(cx, &pool), is_busy, cx.now);
         }
@@ -360,7 +364,7 @@ impl Mco {
                 }
                 Step::Choose(choice) => self.begin(cx, pool_name, choice),
                 Step::Count => {
-                    let nodes = self.nodes_of(cx, pool_name).cloned().collect();
+                    let nodes = self.membership.nodes_of(pool_name).cloned().collect();
                     steps = Steps::report(nodes, release.ordinal(), cx.now);
                 }
                 Step::Report(nodes) => report(cx, pool_name, &nodes, release),
@@ -370,15 +374,6 @@ impl Mco {
             state.steps = steps;
             state.refusal = refusal;
         }
-    }
-
-    fn nodes_of<'a>(
-        &'a self,
-        cx: &'a ReconcileContext<'_>,
-        pool: &'a str,
-    ) -> impl Iterator<Item = &'a Arc<NodeFacts>> {
-        let names = self.membership.nodes_of(pool);
-        names.filter_map(|node| cx.informer.facts.get(node))
     }
 
     fn begin(&mut self, cx: &ReconcileContext<'_>, pool: &str, choice: Choice) {

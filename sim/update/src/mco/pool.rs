@@ -88,12 +88,12 @@ pub(super) fn candidates(
     }
     let mut waiting = free;
     waiting.retain(|n| is_waiting(n, target, image));
+    if room < waiting.len() {
+        waiting.select_nth_unstable_by_key(room, |n| (&n.turn, &n.name));
+        waiting.truncate(room);
+    }
     waiting.sort_by_key(|n| (&n.turn, &n.name));
-    waiting
-        .into_iter()
-        .take(room)
-        .map(|n| n.name.clone())
-        .collect()
+    waiting.into_iter().map(|n| n.name.clone()).collect()
 }
 
 /// Writes a pool's status from its nodes.

@@ -1,16 +1,16 @@
 //! Nodes that do not come back, boot too often, leave, or are cordoned and uncordoned by others.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
+use windlass_cluster::Snapshot;
 use windlass_cluster::views::{Conditions as _, Node, Status, View as _};
-use windlass_cluster::{Objects, Snapshot};
 use windlass_engine::Timestamp;
 
 use crate::condition::nodes::{CORDONED, configuring, has_foreign_cordon, not_ready, subject};
 use crate::condition::recorded::{SubjectKind, Symptom};
 use crate::condition::{Concern, Reason};
+use crate::seen::{Differences, SeenObjects};
 
 /// The boot timeout, as a multiple of the slowest observed boot.
 const WAIT_LIMIT: u32 = 3;
@@ -27,9 +27,9 @@ const REMEMBERED: Duration = Duration::from_secs(30 * 60);
 /// Node state carried between snapshots.
 #[derive(Debug, Default)]
 pub(super) struct NodeDiagnostics {
+    /// A node that was at rest at the first look is left out until it changes.
     known: BTreeMap<String, NodeHistory>,
-    /// The nodes of the previous snapshot.
-    seen: Objects<Node>,
+    seen: SeenObjects<Node>,
     /// Nodes that rebooted more than once.
     often: BTreeSet<String>,
     /// The longest boot observed from start to finish.
@@ -82,42 +82,33 @@ impl NodeDiagnostics {
 
     /// Records nodes that changed or disappeared since the previous snapshot.
     fn compare(&mut self, snapshot: &Snapshot) {
-        if Arc::ptr_eq(&self.seen, &snapshot.nodes) {
-            return;
-        }
-        let seen = std::mem::replace(&mut self.seen, snapshot.nodes.clone());
-        let mut before = seen.iter().peekable();
-        let mut left = Vec::new();
-        for (name, node) in snapshot.nodes.iter() {
-            if before
-                .next_if(|(_, same)| Arc::ptr_eq(same, node))
-                .is_some()
-            {
+        let now = snapshot.now;
+        let Differences { changed, gone } = self.seen.advance_to(&snapshot.nodes);
+        for (node, before) in changed {
+            if before.is_none() && node.is_at_rest() && !self.known.contains_key(node.name()) {
                 continue;
             }
-            while let Some((gone, _)) = before.next_if(|(earlier, _)| *earlier < name) {
-                left.push(gone);
-            }
-            if before
-                .next_if(|(earlier, _)| *earlier == name)
-                .is_some_and(|(_, same)| Arc::ptr_eq(same, node))
-            {
-                continue;
-            }
-            let memory = self.known.entry(name.clone()).or_default();
+            let memory = self.remember(before.as_deref().unwrap_or(node));
             memory.gone_since = None;
-            self.slowest_boot = self.slowest_boot.max(memory.note(node, snapshot.now));
+            let boot = memory.note(node, now);
             if memory.boots > 1 {
-                self.often.insert(name.clone());
+                self.often.insert(node.name().to_owned());
             }
+            self.slowest_boot = self.slowest_boot.max(boot);
         }
-        for gone in left.into_iter().chain(before.map(|(gone, _)| gone)) {
-            self.known
-                .entry(gone.clone())
-                .or_default()
-                .gone_since
-                .get_or_insert(snapshot.now);
+        for node in gone {
+            self.remember(&node).gone_since.get_or_insert(now);
         }
+    }
+
+    /// The node's history, which begins with this state if it has none.
+    fn remember(&mut self, node: &Node) -> &mut NodeHistory {
+        self.known
+            .entry(node.name().to_owned())
+            .or_insert_with(|| NodeHistory {
+                boot_id: node.status.node_info.boot_id.clone(),
+                ..NodeHistory::default()
+            })
     }
 
     fn limit(&self) -> Duration {

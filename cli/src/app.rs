@@ -13,6 +13,7 @@ use windlass_runner::{
 
 use crate::args::global::Global;
 use crate::live::notify::Channels;
+use crate::output::ui::NEXT;
 use crate::output::ui::Ui;
 use crate::procedure::Procedure;
 use crate::{clock, render};
@@ -71,7 +72,7 @@ impl App {
         let blocking = planner.blocking_run(&input).cloned();
         if let Some(run) = &blocking {
             self.ui.info(&run.summary);
-            self.ui.info(&format!("next: {}", run.next));
+            self.ui.info(&format!("{NEXT}{}", run.next));
             self.ui.info("");
         }
         Ok((planner, blocking))

@@ -9,6 +9,7 @@ use windlass_runner::{
 };
 
 use crate::app::App;
+use crate::output::ui::NEXT;
 
 const ASK_DRIVER: &str = "use `windlass status` on the machine that drives the cluster";
 
@@ -34,7 +35,7 @@ pub(crate) fn or_none(app: &App, found: Result<Vec<RunElsewhere>, Failure>) -> V
 /// Names the runs and what to do about them, if there are any.
 pub(crate) fn print(app: &App, found: &[RunElsewhere]) {
     if let Some(next) = introduce(app, found) {
-        app.ui.notice(&format!("next: {next}"));
+        app.ui.notice(&format!("{NEXT}{next}"));
     }
 }
 

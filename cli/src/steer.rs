@@ -13,6 +13,7 @@ use windlass_workflows::fleet::{ClusterAction, ClusterOverride};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
+use crate::output::ui::NEXT;
 
 /// Sends a request and prints a confirmation.
 pub(crate) async fn send(
@@ -181,7 +182,7 @@ pub(crate) fn print_done(app: &App, run: RunId, done: &str) {
 /// Prints what to type next, if the run does not continue by itself.
 pub(crate) fn print_next(app: &App, run: RunId, delivery: Delivery) {
     if delivery == Delivery::Offline {
-        let next = format!("next: windlass resume {run:#}");
+        let next = format!("{NEXT}windlass resume {run:#}");
         app.ui.info(&app.hints(run).complete(&next));
     }
 }

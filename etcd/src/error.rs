@@ -60,7 +60,7 @@ pub enum EtcdError {
     /// A newer windlass wrote an event.
     #[error(
         "run {run:#} has an event {name:?} that this windlass does not know; upgrade it, or give \
-         the run up with `windlass journal set-aside {run:#}`"
+         the run up with `windlass{SET_ASIDE}{run:#}`"
     )]
     UnknownEvent {
         /// The event's run.
@@ -85,9 +85,18 @@ pub enum EtcdError {
     Rejected(String),
 }
 
+/// Only the errors of a damaged run advise this command.
+const SET_ASIDE: &str = " journal set-aside ";
+
+/// Whether this is the text of an error with a [damaged run](EtcdError::damaged_run). Runners tell
+/// each other only the text, and may be of different releases.
+pub fn is_damage(text: &str) -> bool {
+    text.contains(SET_ASIDE)
+}
+
 fn advice_on_damage(run: Option<RunId>) -> String {
     match run {
-        Some(run) => format!("`windlass journal set-aside {run:#}` exports the run and ends it"),
+        Some(run) => format!("`windlass{SET_ASIDE}{run:#}` exports the run and ends it"),
         None => "`windlass verify` checks all runs".to_owned(),
     }
 }
@@ -144,5 +153,40 @@ impl From<EtcdError> for JournalError {
                 source: io::Error::other(error),
             },
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_text_tells_whether_one_run_is_damaged() {
+        let run = RunId::from_bytes([1; 16]);
+        let damaged = |run| EtcdError::Damaged {
+            run,
+            key: String::new(),
+            detail: String::new(),
+        };
+        let unknown = EtcdError::UnknownEvent {
+            run,
+            seq: 1,
+            name: String::new(),
+        };
+        for error in [
+            damaged(Some(run)),
+            damaged(None),
+            unknown,
+            EtcdError::NoSpace,
+        ] {
+            assert_eq!(
+                is_damage(&error.to_string()),
+                error.damaged_run().is_some(),
+                "{error}"
+            );
+        }
+        assert!(is_damage(
+            "`windlass journal set-aside 8a91c0de` exports the run"
+        ));
     }
 }

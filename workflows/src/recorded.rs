@@ -32,17 +32,36 @@ pub(crate) fn awaited_window(summary: &str) -> Option<&str> {
     summary.strip_prefix(WAIT_FOR)?.strip_prefix(WINDOW_TO)
 }
 
-const TO_CONTINUE: &str = "To continue ";
+const TO_CONTINUE: &str = "To continue";
 
 /// A line in the error of an update that leaves pools paused.
 pub(crate) fn how_to_continue(command: &str) -> String {
-    format!("{TO_CONTINUE}with the pools that are still paused: {command}")
+    format!("{TO_CONTINUE} with the pools that are still paused: {command}")
 }
 
 /// The command in such a line.
 pub fn command_to_continue(line: &str) -> Option<&str> {
-    let (_, command) = line.strip_prefix(TO_CONTINUE)?.split_once(": ")?;
+    let (_, command) = line
+        .strip_prefix(TO_CONTINUE)?
+        .strip_prefix(' ')?
+        .split_once(": ")?;
     Some(command)
+}
+
+/// Between a person and a gate, as in the engine's error. The person's reason follows.
+pub const REJECTED_GATE: &str = " rejected gate ";
+
+/// Between a fleet's cluster and a person. The person's reason follows.
+pub(crate) const SKIPPED_BY: &str = " skipped by ";
+
+/// Between the clusters in a fleet's result.
+pub(crate) const NEXT_CLUSTER: &str = " | ";
+
+/// Whether the start of a line ends inside a person's reason. In a fleet's texts, our own words
+/// follow a reason on the same line.
+pub fn ends_in_reason(start: &str) -> bool {
+    let reason = start.rfind(REJECTED_GATE).max(start.rfind(SKIPPED_BY));
+    reason > start.rfind(TO_CONTINUE).max(start.rfind(NEXT_CLUSTER))
 }
 
 #[cfg(test)]
@@ -55,6 +74,24 @@ mod tests {
         assert!(is_deadline_timer("wait for the next deadline check"));
         assert!(is_deadline_timer("the next look at the deadlines"));
         assert!(!is_deadline_timer(&window_step("unpause pool deadline")));
+    }
+
+    #[test]
+    fn a_reason_lasts_until_our_own_words() {
+        let rejected = windlass_engine::WorkflowError::Rejected {
+            gate: "go".to_owned(),
+            by: "ana".to_owned(),
+            reason: Some("no".to_owned()),
+        };
+        for text in [
+            &rejected.to_string(),
+            "ana rejected gate go: no",
+            "east: skipped by ana: no",
+        ] {
+            assert!(ends_in_reason(text), "{text}");
+            assert!(!ends_in_reason(&format!("{text} {}", how_to_continue(""))));
+            assert!(!ends_in_reason(&format!("{text} | west: ")));
+        }
     }
 
     #[test]

@@ -59,9 +59,20 @@ impl Check {
     }
 }
 
+/// The check of another runner's lease.
+pub const LOCK: &str = "lock";
+
+const AFTER_ID: &str = ": ";
+
+/// Whether a plan's line shows the check with this ID. Plans hold their warnings only as lines.
+pub fn is_line_of(id: &str, line: &str) -> bool {
+    line.strip_prefix(id)
+        .is_some_and(|rest| rest.starts_with(AFTER_ID))
+}
+
 impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: ", self.id)?;
+        write!(f, "{}{AFTER_ID}", self.id)?;
         if let Some(accepted) = &self.accepted {
             return write!(f, "{accepted}: {}", self.evidence.join("; "));
         }

@@ -8,6 +8,7 @@ use windlass_cluster::views::hosted::HostedCluster;
 use windlass_cluster::views::{ClusterOperator, Conditions as _, Node, View as _};
 use windlass_cluster::{Cluster, HostedName, Query};
 use windlass_common::card::{ActivityOptions, Card, ClusterActivity, PlanState, Planning, Spread};
+use windlass_common::condition::recorded::IN_GUEST;
 use windlass_common::condition::{Reason, not_ready, operator_progress, operator_troubles};
 use windlass_common::rbac::Permission;
 use windlass_engine::{ActivityContext, ActivityError, ActivityName, Clock, Effect, Timestamp};
@@ -233,7 +234,7 @@ impl<A: HostedActivity> ClusterActivity for InHosted<A> {
         let api = connect(&self.cluster, cx.world()).await?;
         let outcome = self.step.run(with_world(&cx, api)).await;
         outcome.map_err(|error| ActivityError {
-            message: format!("in hosted cluster {}: {}", self.cluster, error.message),
+            message: format!("{IN_GUEST}{}: {}", self.cluster, error.message),
             ..error
         })
     }

@@ -70,6 +70,14 @@ impl OperatorForecast {
         self.moves.iter().any(|it| it.is_due)
     }
 
+    /// Its line in [`Forecast::approved`], if it moves in this slot.
+    pub fn approved(&self, slot: usize) -> Option<String> {
+        let step = self.moves.get(slot).filter(|step| step.is_due)?;
+        let range = step.range.as_deref().unwrap_or("any newer version");
+        let channel = shown(&step.channel);
+        Some(format!("{}: channel {channel}, {range}", self.id))
+    }
+
     /// What must hold before the pools are paused. Its slot would find a sick product too late.
     pub fn rules_at_start(&self) -> Vec<ObjectRule> {
         let Rule { before, ready, .. } = &self.rule;
@@ -83,12 +91,9 @@ impl OperatorForecast {
 impl Forecast {
     /// What an approval of this slot covers. A new patch release in a catalog does not change it.
     pub fn approved(&self, slot: usize) -> Vec<String> {
-        let line = |operator: &OperatorForecast| {
-            let step = operator.moves.get(slot).filter(|step| step.is_due)?;
-            let range = step.range.as_deref().unwrap_or("any newer version");
-            let channel = shown(&step.channel);
-            Some(format!("{}: channel {channel}, {range}", operator.id))
-        };
-        self.operators.iter().filter_map(line).collect()
+        self.operators
+            .iter()
+            .filter_map(|it| it.approved(slot))
+            .collect()
     }
 }

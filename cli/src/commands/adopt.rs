@@ -11,6 +11,7 @@ use crate::args::local_consent::{ConsentPrompt, LocalConsent};
 use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
 use crate::live::drive::drive;
+use crate::output::ui::NEXT;
 
 /// Take over the open runs of a lost machine from the replica of its journal, and continue them.
 ///
@@ -94,7 +95,7 @@ fn print_next(app: &App, runs: &[RunId], paused: usize) -> Exit {
             String::new()
         };
         app.ui
-            .info(&format!("next: {unpause}`windlass resume {run:#}`"));
+            .info(&format!("{NEXT}{unpause}`windlass resume {run:#}`"));
     }
     if paused > 0 {
         Exit::NeedsPerson

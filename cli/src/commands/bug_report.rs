@@ -17,6 +17,7 @@ use crate::app::App;
 use crate::bug_report::{BugReport, ReplayCheck, ReportSource, compose};
 use crate::exit::{Exit, Outcome};
 use crate::output::ui::Format;
+use crate::output::ui::NEXT;
 
 /// Write a run's history and its cluster's layout to one file, with private names replaced.
 ///
@@ -153,7 +154,8 @@ fn print(app: &App, args: &Args, report: &BugReport) -> Result<(), Failure> {
         ));
     }
     app.ui.data(&text)?;
-    app.ui
-        .info("next: read the file before you pass it on; --redact TEXT replaces more");
+    app.ui.info(&format!(
+        "{NEXT}read the file before you pass it on; --redact TEXT replaces more"
+    ));
     Ok(())
 }

@@ -15,6 +15,7 @@ use crate::exit::{Exit, Outcome};
 use crate::files::damaged_keys;
 use crate::files::retention::Retention;
 use crate::output::ui::Format;
+use crate::output::ui::NEXT;
 
 /// Copy runs between a directory and etcd, remove old runs, or set a damaged one aside.
 #[derive(clap::Args)]
@@ -167,7 +168,7 @@ fn copy(app: &App, from: &Path, to: &Path, named: &[String]) -> Outcome {
     if has_moved {
         let windlass = format!("windlass --journal {}", quote(to.journal_location()?));
         app.ui.info(&format!(
-            "next: `{windlass} unpause RUN`, then `{windlass} resume`"
+            "{NEXT}`{windlass} unpause RUN`, then `{windlass} resume`"
         ));
     }
     Ok(Exit::Done)

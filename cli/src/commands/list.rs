@@ -12,6 +12,7 @@ use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::live::Screen;
 use crate::output::ui::Format;
+use crate::output::ui::NEXT;
 
 /// List the runs, the newest last.
 #[derive(clap::Args)]
@@ -167,7 +168,9 @@ impl RunList {
             !is_tried && self.workers.of(run).is_none() && is_interrupted(run, None)
         };
         if self.read.runs.iter().any(has_no_worker) {
-            notes.push("next: `windlass resume` continues the interrupted runs".to_owned());
+            notes.push(format!(
+                "{NEXT}`windlass resume` continues the interrupted runs"
+            ));
         }
         notes
     }

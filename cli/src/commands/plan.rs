@@ -16,6 +16,7 @@ use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
 use crate::fleet::{self, CommandTarget, FleetFile, FleetPlan};
 use crate::output::ui::Format;
+use crate::output::ui::NEXT;
 use crate::procedure::Procedure;
 use crate::render;
 use crate::render::markdown::PlanReview;
@@ -242,7 +243,7 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
         app.ui.info(
             "A colleague starts it with --signer KEY. Send that key separately from the file.",
         );
-        app.ui.info(&format!("next: windlass start --plan {path}"));
+        app.ui.info(&format!("{NEXT}windlass start --plan {path}"));
     }
     Ok(Exit::Done)
 }

@@ -7,6 +7,7 @@ use windlass_runner::{Delivery, Failure, FailureClass, RunFate, RunReview, user_
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::output::ui::Format;
+use crate::output::ui::NEXT;
 use crate::steer;
 
 /// Continue or end the runs that are held because the journal was restored from a backup. Shows
@@ -67,7 +68,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     }
     if reviews.iter().any(|review| review.verdict == RunFate::End) {
         app.ui.info(
-            "next: `windlass apply` or `windlass start` again; a new plan takes each cluster as it is",
+            &format!("{NEXT}`windlass apply` or `windlass start` again; a new plan takes each cluster as it is"),
         );
     }
     Ok(Exit::Done)

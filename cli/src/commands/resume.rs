@@ -7,6 +7,7 @@ use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
 use crate::live::WatchEnd;
 use crate::live::drive::{conclude, drive, follow_handed_over};
+use crate::output::ui::NEXT;
 use crate::{elsewhere, steer};
 
 /// Continue open runs from where they stopped: one, or those of all known clusters.
@@ -67,7 +68,7 @@ pub(super) async fn resume(app: &App, options: &ResumeOptions, detach: bool) -> 
             if let Some(run) = unreverted {
                 app.ui
                     .info(&format!("run {run:#} ended with changes still in place"));
-                let next = format!("next: windlass explain {run:#}    # says how to finish");
+                let next = format!("{NEXT}windlass explain {run:#}    # says how to finish");
                 app.ui.info(&app.hints(run).complete(&next));
             }
             elsewhere::print(app, &elsewhere::find(app).await);

@@ -15,6 +15,7 @@ use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::output::progress::ReadProgress;
 use crate::output::ui::Format;
+use crate::output::ui::NEXT;
 use crate::sim;
 
 /// Export the cluster's layout for rehearsals: windlass snapshot > cluster.yaml, then windlass
@@ -44,11 +45,12 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         snapshot.objects.len(),
         cluster.id()
     ));
-    app.ui.info(if sim::IS_BUILT {
-        "next: windlass rehearse --from FILE eus-update"
+    let next = if sim::IS_BUILT {
+        "windlass rehearse --from FILE eus-update"
     } else {
-        "next: take the file to a windlass that has the simulator"
-    });
+        "take the file to a windlass that has the simulator"
+    };
+    app.ui.info(&format!("{NEXT}{next}"));
     Ok(Exit::Done)
 }
 

@@ -21,6 +21,7 @@ use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::live::notify::Notifier;
 use crate::live::{Feed, LiveView, RequestSink, WatchEnd, unattended, watch_remote};
+use crate::output::ui::NEXT;
 use crate::output::ui::Ui;
 
 /// The runs after their worker has stopped.
@@ -242,7 +243,7 @@ pub(crate) async fn follow_started(
         Started::HandedOver => follow_handed_over(app, run, detach).await?,
         Started::Recorded => {
             app.ui.notice("the runner stopped before it took the run");
-            app.ui.notice(&format!("next: windlass resume {run:#}"));
+            app.ui.notice(&format!("{NEXT}windlass resume {run:#}"));
             Exit::NeedsPerson
         }
     })
@@ -267,7 +268,7 @@ pub(crate) async fn follow_handed_over(app: &App, run: RunId, detach: bool) -> O
         format!("run {run:#} is driven by the runner with pid {pid}")
     });
     if detach {
-        let next = format!("next: windlass status --watch {run:#}");
+        let next = format!("{NEXT}windlass status --watch {run:#}");
         app.ui.info(&app.runner.hints(&state).complete(&next));
         return Ok(Exit::Done);
     }
@@ -293,7 +294,7 @@ async fn conclude_watched(app: &App, run: Option<OpenRun>, ending: WatchEnd) -> 
     if is_open && app.runner.driver_of(&run).await.is_some() {
         app.ui
             .info(&format!("run {:#} continues in its runner", run.run));
-        let next = format!("next: windlass status --watch {:#}", run.run);
+        let next = format!("{NEXT}windlass status --watch {:#}", run.run);
         app.ui.info(&app.runner.hints(&run).complete(&next));
         return Exit::NeedsPerson;
     }
@@ -346,7 +347,7 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
         }
         for command in next {
             app.ui
-                .notice(&format!("next: {}", hints.complete(&command)));
+                .notice(&format!("{NEXT}{}", hints.complete(&command)));
         }
         exit = worst(exit, one);
     }

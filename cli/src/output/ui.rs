@@ -14,6 +14,9 @@ use windlass_runner::{Failure, FailureClass};
 use crate::output::question::OpenQuestion;
 use crate::output::terminal;
 
+/// Starts the line with the next command.
+pub(crate) const NEXT: &str = "next: ";
+
 /// How data is printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
 pub(crate) enum Format {
@@ -169,7 +172,7 @@ impl Ui {
     /// Writes a line to stderr even with `--quiet`: a result, a prompt and its context, or an
     /// error. The commands of a `next:` line are completed.
     pub(crate) fn notice(&self, line: &str) {
-        if line.starts_with("next: ") {
+        if line.starts_with(NEXT) {
             self.page(&visible(&self.hints.complete(line)));
         } else {
             self.page(&visible(line));
@@ -267,7 +270,7 @@ impl Ui {
                 .styled("error:", &red)
                 .plain(message.trim_start_matches("error:")),
         );
-        self.notice(&format!("next: {}", scrub(&failure.next)));
+        self.notice(&format!("{NEXT}{}", scrub(&failure.next)));
     }
 
     /// Applies the style only if stderr supports colour.

@@ -5,15 +5,18 @@ mod short;
 use std::fmt::Write as _;
 
 use serde_json::{Value, json};
+use windlass_activities::check::{LOCK, is_line_of};
 use windlass_activities::operators::ForecastRow;
 use windlass_activities::parse::in_natural_order;
 use windlass_engine::{Effect, RunId};
 use windlass_runner::approval::PlannedGate;
 use windlass_runner::local_time;
 use windlass_runner::report::calendar;
+use windlass_runner::report::change::without_command;
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::report::hints::Hints;
 use windlass_runner::report::key_steps::without_digest;
+use windlass_runner::report::plan::{IRREVERSIBLE, WARNING};
 use windlass_runner::report::printable::visible;
 use windlass_workflows::plan::Outline;
 use windlass_workflows::{PlacedStep, Plan, PlannedStep};
@@ -202,7 +205,7 @@ fn draw_early_end(text: &mut String, plan: &Plan) {
 fn draw_warnings(text: &mut String, plan: &Plan, layout: Layout, width: usize) {
     // Another worker's lock comes first, since it explains most of the rest. The open run's own
     // changes need no advice.
-    let is_lock = |warning: &&String| warning.starts_with("lock: ");
+    let is_lock = |warning: &&String| is_line_of(LOCK, warning);
     let is_of_run = |warning: &&String| {
         layout
             .open_run
@@ -214,7 +217,7 @@ fn draw_warnings(text: &mut String, plan: &Plan, layout: Layout, width: usize) {
         .filter(|warning| !is_of_run(warning))
         .partition(is_lock);
     for warning in locks.into_iter().chain(others) {
-        add_wrapped(text, "warning: ", &local_time::local_times(warning), width);
+        add_wrapped(text, WARNING, &local_time::local_times(warning), width);
     }
 }
 
@@ -367,7 +370,7 @@ fn draw_steps(text: &mut String, plan: &Plan, outline: &Outline, width: Option<u
 fn remark(step: &PlannedStep) -> String {
     let class = match step.class {
         _ if step.is_gate() => Some("approval".to_owned()),
-        Effect::Irreversible | Effect::Once => Some("IRREVERSIBLE".to_owned()),
+        Effect::Irreversible | Effect::Once => Some(IRREVERSIBLE.to_owned()),
         Effect::Observe | Effect::Declare | Effect::Guarded => None,
     };
     let time = (step.p50_seconds > MOMENT_SECONDS)
@@ -394,7 +397,7 @@ fn draw_every_step(text: &mut String, plan: &Plan, requests: bool) {
             Effect::Observe => "read-only",
             Effect::Declare => "idempotent",
             Effect::Guarded => "conditional",
-            Effect::Once | Effect::Irreversible => "IRREVERSIBLE",
+            Effect::Once | Effect::Irreversible => IRREVERSIBLE,
         };
         let mut line = format!(
             "  {number:>number_width$}  {:<summary_width$}  {class:<12}",
@@ -410,15 +413,6 @@ fn draw_every_step(text: &mut String, plan: &Plan, requests: bool) {
             text.line(format!("  {:>number_width$}    {request}", ""));
         }
     }
-}
-
-/// Strips the manual revert command, which `windlass leftovers` shows when needed.
-fn without_command(change: &str) -> &str {
-    let ends = ["; by hand", ". To "]
-        .iter()
-        .filter_map(|mark| change.find(mark))
-        .min();
-    ends.map_or(change, |end| &change[..end])
 }
 
 /// Wraps a paragraph after `mark`, with a hanging indent.

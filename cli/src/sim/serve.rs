@@ -13,6 +13,7 @@ use windlass_sim::{FrozenCluster, SimClock, SimServer};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
+use crate::output::ui::NEXT;
 use crate::sim::cluster::{self, ShapeArgs};
 use crate::sim::kubeconfig::MergedKubeconfig;
 
@@ -247,7 +248,8 @@ fn introduce(app: &App, kubeconfig: &Path, what: &str) -> Result<(), Failure> {
             quoted(&journal)
         ));
     }
-    app.ui.info("next: paste this into another terminal");
+    app.ui
+        .info(&format!("{NEXT}paste this into another terminal"));
     app.ui.info(&format!(
         "      export KUBECONFIG={} WINDLASS_JOURNAL={}",
         quoted(&kubeconfig),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use windlass_engine::RunId;
 use windlass_engine::journal::JournalError;
 use windlass_etcd::EtcdStore;
+pub use windlass_etcd::is_damage;
 
 use crate::failure::{Failure, etcd_cause};
 use crate::runner::Runner;
@@ -19,11 +20,6 @@ pub fn is_of_one_run(error: &JournalError) -> bool {
 pub(crate) fn damage_obstacles(store: &EtcdStore) -> BTreeMap<RunId, String> {
     let damaged = store.damaged_runs().into_iter();
     damaged.map(|(run, why)| (run, why.to_string())).collect()
-}
-
-/// Whether an obstacle is one of `damage_obstacles`, which may come from another worker.
-pub fn is_damage(obstacle: &str) -> bool {
-    obstacle.contains(" journal set-aside ")
 }
 
 impl Runner {

@@ -1,5 +1,6 @@
 //! A plan that is ready to be approved.
 
+use windlass_activities::check::{LOCK, is_line_of};
 use windlass_engine::Json;
 use windlass_workflows::Plan;
 use windlass_workflows::plan::Outline;
@@ -46,7 +47,7 @@ impl PreparedRun {
             .plan
             .warnings
             .iter()
-            .any(|warning| warning.starts_with("lock: "));
+            .any(|warning| is_line_of(LOCK, warning));
         let next = if is_left { LEFT_BEHIND } else { RESOLVE };
         Err(Failure::new(FailureClass::Failed, message, next))
     }

@@ -38,13 +38,25 @@ pub fn age_of_pauses(run: &OpenRun) -> Option<String> {
         })
 }
 
-/// Workflows write `X is so. To revert it by hand, …: COMMAND`; earlier builds wrote
-/// `X is so; by hand: COMMAND`.
+/// Workflows write `X is so. To revert it by hand, …: COMMAND`.
+const ADVICE: &str = ". To ";
+
+/// Older journals have `X is so; by hand: COMMAND`.
+const FORMER_ADVICE: &str = "; by hand";
+
+/// A change's text without its advice, which `windlass leftovers` shows when needed.
+pub fn without_command(text: &str) -> &str {
+    let starts = [ADVICE, FORMER_ADVICE]
+        .into_iter()
+        .filter_map(|mark| text.find(mark));
+    starts.min().map_or(text, |end| &text[..end])
+}
+
 fn split(text: &str) -> (&str, Option<(&str, &str)>) {
     let parted = text
-        .split_once(". To ")
-        .map(|(describe, _)| describe)
-        .or_else(|| text.split_once("; by hand: ").map(|(describe, _)| describe));
+        .split_once(ADVICE)
+        .or_else(|| text.split_once(&format!("{FORMER_ADVICE}: ")))
+        .map(|(describe, _)| describe);
     let way = parted.map(|describe| {
         (
             describe,

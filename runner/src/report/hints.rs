@@ -6,7 +6,9 @@
 use std::fmt;
 use std::sync::Arc;
 
+use windlass_activities::condition::recorded::{FOR_GUEST, IN_GUEST};
 use windlass_cluster::shell::quote;
+use windlass_workflows::recorded::ends_in_reason;
 
 /// The options that a pasted command needs to find the journal and run the same way.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -91,8 +93,8 @@ impl Hints {
         let (Some((journal, lookup)), Some(kind)) = (&self.0, kind(program, verb)) else {
             return Vec::new();
         };
-        let is_for_guest = rest.contains("# in the hosted cluster")
-            || (kind == CommandKind::Client && before.contains("in hosted cluster "));
+        let is_for_guest =
+            rest.contains(FOR_GUEST) || (kind == CommandKind::Client && before.contains(IN_GUEST));
         if is_for_guest || command.contains("--help") {
             return Vec::new();
         }
@@ -136,14 +138,11 @@ pub fn is_command(line: &str) -> bool {
     })
 }
 
-/// Our commands start a line or follow punctuation. What a person gave as a reason is not ours; in
-/// a fleet's texts, our advice follows it on the same line.
+/// Our commands start a line or follow punctuation. What a person gave as a reason is not ours.
 fn starts_command(before: &str) -> bool {
-    let last = |mark| before.rfind(mark);
-    let reason = last(" rejected gate ").max(last(" skipped by "));
-    let is_reason = reason > last("To continue").max(last(" | "));
     let marks = ["`", "(", ": ", "; ", "| ", "&& ", "{} "];
-    !is_reason && (before.trim().is_empty() || marks.iter().any(|mark| before.ends_with(mark)))
+    !ends_in_reason(before)
+        && (before.trim().is_empty() || marks.iter().any(|mark| before.ends_with(mark)))
 }
 
 /// `None` for prose, for commands that need neither journal nor cluster, and for plugins of

@@ -23,6 +23,7 @@ use windlass_engine::{
     ActivityError, CommandId, Effect, Event, Json, Observation, OutcomeVerdict, PendingRevert,
     Record, Timestamp,
 };
+use windlass_workflows::recorded::REJECTED_GATE;
 use windlass_workflows::recorded::is_deadline_timer;
 use windlass_workflows::{HOOK_SIGNAL, Override, WINDOW_SIGNAL, is_request};
 
@@ -609,7 +610,7 @@ impl Logbook {
             }
             Event::GateRejected { gate, by, reason } => (
                 Tone::Person,
-                format!("{by} rejected gate {gate}{}", because(reason.as_ref())),
+                format!("{by}{REJECTED_GATE}{gate}{}", because(reason.as_ref())),
             ),
             Event::CancelRequested { by, reason } => (
                 Tone::Person,

@@ -36,3 +36,9 @@ fn add_times(value: &mut Value) {
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
+
+/// Ends the line of such a step in a printed plan. The web page colours a plan by these marks.
+pub const IRREVERSIBLE: &str = "IRREVERSIBLE";
+
+/// Starts a warning in a printed plan.
+pub const WARNING: &str = "warning: ";

@@ -7,6 +7,7 @@ use maud::{Markup, html};
 use windlass_engine::{Clock as _, OpenRun, RunStatus, SystemClock};
 use windlass_runner::Failure;
 use windlass_runner::report::format;
+use windlass_runner::report::plan::{IRREVERSIBLE, WARNING};
 
 use super::controls::stale_notice;
 use super::glance::StateLabel;
@@ -209,8 +210,8 @@ fn printed(plan: &str) -> Markup {
         let words = line.trim_start();
         let depth = (line.len() - words.len()).div_ceil(2).min(2);
         let is_added = line.starts_with("  + ");
-        let is_grave = line.starts_with("  - ") || line.ends_with("IRREVERSIBLE");
-        let is_warning = words.starts_with("warning: ");
+        let is_grave = line.starts_with("  - ") || line.ends_with(IRREVERSIBLE);
+        let is_warning = words.starts_with(WARNING);
         html! {
             p.green[is_added].red[is_grave].amber[is_warning] data-depth=(depth) { (line) }
         }

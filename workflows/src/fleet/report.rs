@@ -1,5 +1,6 @@
 //! What a fleet tells people: its gates and its result.
 
+use crate::recorded::{NEXT_CLUSTER, SKIPPED_BY};
 use serde::{Deserialize, Serialize};
 use windlass_activities::fleet::{PlanChange, Withdrawal};
 use windlass_engine::{Gate, RunId};
@@ -167,7 +168,7 @@ pub(super) fn outcome(progress: &FleetProgress) -> String {
     }
     let failures = failed(progress).count();
     if failures > 0 {
-        let lines = listed(failed(progress).map(failure_line), " | ");
+        let lines = listed(failed(progress).map(failure_line), NEXT_CLUSTER);
         parts.push(format!("{failures} failed: {lines}"));
     }
     parts.join(", ")
@@ -192,7 +193,7 @@ fn skip_line(member: &MemberProgress) -> Option<String> {
     let before = failure.map_or_else(String::new, |why| format!(" (before: {why})"));
     let name = &member.name;
     Some(format!(
-        "{name}: skipped by {by}: {reason}{before}{}",
+        "{name}:{SKIPPED_BY}{by}: {reason}{before}{}",
         withdrawal(member)
     ))
 }

@@ -138,12 +138,15 @@ impl Operators<'_> {
     }
 
     fn question(&self, slot: Slot, targets: &[Target], warning: &str) -> String {
-        let mut lines = self.forecast.approved(slot.number);
-        for line in &mut lines {
-            let mut all = self
-                .ours()
-                .filter(|it| line.starts_with(&format!("{}:", it.id)));
-            let Some(operator) = all.next() else { continue };
+        let mut lines = Vec::new();
+        for forecast in &self.forecast.operators {
+            let Some(mut line) = forecast.approved(slot.number) else {
+                continue;
+            };
+            let Some(operator) = self.ours().find(|it| it.id == forecast.id) else {
+                lines.push(line);
+                continue;
+            };
             let target = targets.iter().find(|it| it.id == operator.id);
             let now = target.map(|it| format!("; now {} to {}", it.from.version, it.to.version));
             let restarts = operator
@@ -152,6 +155,7 @@ impl Operators<'_> {
                 .as_ref()
                 .map(|it| format!("; restarts {it}"));
             line.extend(now.into_iter().chain(restarts));
+            lines.push(line);
         }
         let moves = self.catalog_moves(slot).into_iter();
         lines.extend(moves.map(|it| format!("catalog {} gets the image {}", it.id, it.image)));

@@ -9,7 +9,7 @@ use windlass_cluster::Snapshot;
 use windlass_cluster::views::ClusterVersion;
 use windlass_engine::Timestamp;
 
-use super::recorded::UPDATE;
+use super::recorded::{UPDATE, refusal_reason};
 use super::refusal::{RejectionOutlook, ReleaseRejection, refusal};
 use super::{Concern, Reason, Verdict};
 use crate::release::Release;
@@ -86,9 +86,9 @@ impl UpdateAcceptance {
                 (RejectionOutlook::Final, Some(at)) => at.plus(REFUSAL_LIMIT),
                 (RejectionOutlook::Final, None) => began.plus(NEXT_ATTEMPT),
             };
-            let reason = &refused.reason;
+            let reason = refusal_reason(&refused.reason);
             let message = format!(
-                "the cluster refuses the update to {title} ({reason}): {cause}; fix the cause, \
+                "the cluster refuses the update to {title} {reason}: {cause}; fix the cause, \
                  then retry"
             );
             (due, message)

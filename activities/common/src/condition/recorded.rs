@@ -102,6 +102,17 @@ impl fmt::Display for Symptom {
     }
 }
 
+/// The reason that the cluster gave for refusing a release, as it stands in the error.
+pub fn refusal_reason(reason: &str) -> String {
+    format!("({reason})")
+}
+
+/// Follows a command that is meant for a hosted cluster, and not for its management cluster.
+pub const FOR_GUEST: &str = "# in the hosted cluster";
+
+/// Starts an error that a hosted cluster gave. Its `oc` commands are meant for that cluster.
+pub const IN_GUEST: &str = "in hosted cluster ";
+
 const HELD_UP: &str = "held up for ";
 
 /// A line of a finished wait's evidence that explains a delay.
@@ -117,6 +128,13 @@ pub fn delays_in(evidence: &str) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn marks_are_as_released() {
+        assert_eq!(refusal_reason("LoadPayload"), "(LoadPayload)");
+        assert_eq!(FOR_GUEST, "# in the hosted cluster");
+        assert_eq!(IN_GUEST, "in hosted cluster ");
+    }
 
     #[test]
     fn subjects_are_read_as_released() {

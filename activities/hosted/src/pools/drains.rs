@@ -8,6 +8,7 @@ use windlass_cluster::views::hosted::CapiMachine;
 use windlass_cluster::views::{Budget, Node, Pod, View as _};
 use windlass_cluster::{CallError, Cluster, NodeName, Query};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card};
+use windlass_common::condition::recorded::Symptom;
 use windlass_common::condition::{Concern, Reason, pod_trouble, unschedulable};
 use windlass_common::drain::{BlockCause, Blocker, PredictedDrain, blocked};
 use windlass_common::rbac::Permission;
@@ -65,14 +66,14 @@ pub(crate) async fn explain_drain(
     };
     if is_late && let Some(cause) = unplaced(guest, budgets.iter().filter(holds).collect()).await {
         return guest
-            .about_node(node, format!("does not drain: {drain}; {cause}"))
+            .about_node(node, Symptom::NoDrain.because(format!("{drain}; {cause}")))
             .since(since)
             .graded(Concern::BlockedDrain(name))
             .remedy("make room for that pod: add a node, or uncordon one");
     }
     if let Some(held) = drain.held.iter().find(|held| held.for_ever || is_late) {
         return guest
-            .about_node(node, format!("does not drain: {drain}"))
+            .about_node(node, Symptom::NoDrain.because(&drain))
             .since(since)
             .graded(Concern::BlockedDrain(name))
             .remedy(format!(
@@ -205,6 +206,14 @@ impl DrainForecast {
     }
 }
 
+/// Journals hold a drain that would hang only as a line, so these words must stay readable.
+const BEFORE_BUDGET: &str = "(PDB ";
+
+/// The part of such a line that all pods of its PDB share. Without a PDB, it is the whole line.
+pub fn cause_of_hang(line: &str) -> &str {
+    line.rfind(BEFORE_BUDGET).map_or(line, |at| &line[at..])
+}
+
 fn describe(node: &NodeName, blocker: &Blocker, fate: NodeFate) -> Option<String> {
     let lacks_place = matches!(
         blocker.cause,
@@ -220,7 +229,9 @@ fn describe(node: &NodeName, blocker: &Blocker, fate: NodeFate) -> Option<String
     };
     let Blocker { namespace, pod, .. } = blocker;
     let budget = blocker.budget.as_ref();
-    let budget = budget.map_or_else(String::new, |name| format!(" (PDB {namespace}/{name})"));
+    let budget = budget.map_or_else(String::new, |name| {
+        format!(" {BEFORE_BUDGET}{namespace}/{name})")
+    });
     let advice = blocker.advice.as_ref();
     let advice = advice.map_or_else(String::new, |advice| format!("; {advice}"));
     Some(format!(
@@ -268,5 +279,17 @@ impl ClusterActivity for CheckPoolDrains {
         let forecast = DrainForecast::read(&api, management.time()).await?;
         let found = forecast.obstacles(&machines, name, NodeFate::in_update(&self.pool));
         Ok(list::entries(&found.hanging, MAX_LISTED))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cause_is_read_from_a_released_line() {
+        let line = "node a, pod shop/till-1: no eviction is allowed (PDB shop/till)";
+        assert_eq!(cause_of_hang(line), "(PDB shop/till)");
+        assert_eq!(cause_of_hang("node a: no room"), "node a: no room");
     }
 }

@@ -14,7 +14,7 @@ mod wait;
 pub use choice::PoolChoice;
 pub use down::DownMachines;
 pub(crate) use down::is_down;
-pub use drains::CheckPoolDrains;
+pub use drains::{CheckPoolDrains, cause_of_hang};
 pub use hold::{AwaitPoolsPaused, HeldPool, HoldNodePool, UnpauseUnchangedPool};
 pub use machines::{DeletePoolMachine, ListPoolMachines, PoolMachine, ReadPoolTarget};
 pub use observation::HELD_UNTIL;

@@ -6,6 +6,7 @@ use windlass_cluster::{Cluster, Query};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use windlass_common::condition::recorded::FOR_GUEST;
 use windlass_common::condition::{Reason, Verdict};
 use windlass_common::poll;
 use windlass_common::rbac::Permission;
@@ -144,9 +145,7 @@ impl RestartNetworkPod {
                         format!("hosted node {node}"),
                         "has no new, ready OVN pod yet",
                     )
-                    .look(format!(
-                        "oc -n {OVN} get pods -o wide  # in the hosted cluster"
-                    )),
+                    .look(format!("oc -n {OVN} get pods -o wide  {FOR_GUEST}")),
                 ),
             },
         )

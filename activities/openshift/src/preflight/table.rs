@@ -12,6 +12,7 @@ use super::{
     capacity, nodes, others, platform, pools, quorum, reconcilers, releases, services, systems,
     tenants, time, upgradeable, webhooks, workloads,
 };
+use windlass_common::check::LOCK;
 
 /// In the order of the numbers. The rows that other modules name follow below.
 #[rustfmt::skip]
@@ -124,7 +125,7 @@ pub const CHECKS: &[CheckRow] = &[
         .reads(&[Fact::Nodes])
         .also_before(Releases)
         .only_warns(),
-    CheckRow::new("P27", "lock", "no other runner is changing this cluster")
+    CheckRow::new("P27", LOCK, "no other runner is changing this cluster")
         .calls(others::lock)
         .needs(&[Fact::Lock])
         .firm("two runs would change the cluster at the same time"),

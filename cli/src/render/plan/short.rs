@@ -9,6 +9,7 @@ use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::report::key_steps::{
     group_summary, grouped, is_irreversible, is_key_change, likeness,
 };
+use windlass_runner::report::plan::IRREVERSIBLE;
 use windlass_workflows::plan::Outline;
 use windlass_workflows::{PlacedStep, Plan};
 
@@ -18,8 +19,6 @@ use crate::render::step_table::{self, StepRow, day_and_time};
 
 /// These say how the plan was made. What they found is a warning or a blocker.
 const FOLDED_FACTS: [&str; 2] = ["update graph", "dry run"];
-
-const IRREVERSIBLE: &str = "IRREVERSIBLE";
 
 /// Everything between the summary and the warnings.
 pub(super) fn draw(text: &mut String, plan: &Plan, outline: &Outline, width: usize) {

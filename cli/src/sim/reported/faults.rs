@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::mem::discriminant;
 
 use windlass_activities::condition::DrainObstacle;
-use windlass_activities::condition::recorded::{SubjectKind, Symptom};
+use windlass_activities::condition::recorded::{SubjectKind, Symptom, refusal_reason};
 use windlass_runner::report::format::one_line;
 use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
 use windlass_sim::{ClusterShape, Scenario};
@@ -171,16 +171,13 @@ fn operator_fault(found: &Unexpected, operator: String) -> Option<WorldFault> {
 
 fn refusal(found: &Unexpected) -> Option<WorldFault> {
     let reasons = [
-        ("(RetrievePayload)", PayloadFailure::RetrievePayload),
-        (
-            "(VerifyPayloadVersion)",
-            PayloadFailure::VerifyPayloadVersion,
-        ),
-        ("(LoadPayload)", PayloadFailure::LoadPayload),
+        ("RetrievePayload", PayloadFailure::RetrievePayload),
+        ("VerifyPayloadVersion", PayloadFailure::VerifyPayloadVersion),
+        ("LoadPayload", PayloadFailure::LoadPayload),
     ];
     let (_, reason) = reasons
         .into_iter()
-        .find(|(name, _)| found.what.contains(name))?;
+        .find(|(name, _)| found.what.contains(&refusal_reason(name)))?;
     Some(WorldFault::UpdateRefused {
         when: with_update(found),
         reason,

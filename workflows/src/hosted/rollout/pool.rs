@@ -8,7 +8,7 @@ use windlass_activities::hosted::config::{PoolConfig, TUNING_TIME};
 use windlass_activities::hosted::health::AwaitHostedHealthy;
 use windlass_activities::hosted::pools::{
     AwaitNodePool, CheckPoolDrains, DeletePoolMachine, ListPoolMachines, NodePoolGoal,
-    NodePoolSummary, PoolMachine, ReadPoolTarget, RolloutStyle,
+    NodePoolSummary, PoolMachine, ReadPoolTarget, RolloutStyle, cause_of_hang,
 };
 use windlass_activities::hosted::update::ReleaseChange;
 use windlass_activities::release::Release;
@@ -323,10 +323,7 @@ impl PoolRollout<'_> {
             "Approve to {when}. Rejecting ends the run; the pool stays as it is."
         ));
         // Another pod of a known PDB is no news.
-        hanging.retain(|line| {
-            let cause = line.rfind("(PDB ").map_or(line.as_str(), |at| &line[at..]);
-            !was_shown(self.findings, cause)
-        });
+        hanging.retain(|line| !was_shown(self.findings, cause_of_hang(line)));
         let gate = format!("pool-{}", pool.name);
         let question = lines.join("\n");
         self.run.ask_with_news(&gate, question, &hanging).await

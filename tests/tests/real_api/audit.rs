@@ -81,8 +81,11 @@ impl AuditEvent {
 
     /// The verb, the path and the body.
     pub fn request(&self) -> String {
-        let path = self.uri.split('?').next().unwrap_or_default();
-        format!("{} {path} {}", self.verb, self.request_object)
+        format!("{} {} {}", self.verb, self.path(), self.request_object)
+    }
+
+    pub fn path(&self) -> &str {
+        self.uri.split('?').next().unwrap_or_default()
     }
 }
 

@@ -1,7 +1,7 @@
 //! A real control plane under simulated operators, and the command on it.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tokio::sync::Mutex;
 use windlass_engine::journal::JournalReader;
-use windlass_engine::{Event, Record};
+use windlass_engine::{ActivityError, Event, Record};
 use windlass_sim::shape::Timing;
 use windlass_sim::{ClusterShape, Sim, SimServer};
 use windlass_tests::served::Daemon;
@@ -269,14 +269,35 @@ impl RealCluster {
         Ok(events.any(|event| matches!(event, Event::RunCompleted { .. })))
     }
 
+    /// On a busy machine, the restarts can outlast a step's checks. The run then lifts its pauses,
+    /// checks again, and rightly makes the same pauses once more.
+    fn has_started_over(&self) -> Result<bool> {
+        Ok(self.records()?.iter().any(|record| {
+            matches!(&record.event, Event::ActivityFailed { error, .. }
+                if error.code == ActivityError::EXPIRED)
+        }))
+    }
+
     /// Checks what holds for every test, and removes the logs.
     pub async fn finish(self) -> Result<()> {
         let writes = self.audited(AuditEvent::is_maintenance);
-        let mut seen = BTreeSet::new();
+        let has_started_over = self.has_started_over()?;
+        let mut by_object: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        let mut repeated = Vec::new();
         // A request for a reboot may be repeated, because it names the boot that it ends.
-        let changes = writes.iter().filter(|w| w.object_ref.subresource != "exec");
-        let requests = changes.map(AuditEvent::request);
-        let repeated: Vec<_> = requests.filter(|one| !seen.insert(one.clone())).collect();
+        for write in writes.iter().filter(|w| w.object_ref.subresource != "exec") {
+            let earlier = by_object.entry(write.path()).or_default();
+            let request = write.request();
+            let is_repeat = if has_started_over {
+                earlier.last() == Some(&request)
+            } else {
+                earlier.contains(&request)
+            };
+            if is_repeat {
+                repeated.push(request.clone());
+            }
+            earlier.push(request);
+        }
         ensure!(repeated.is_empty(), "repeated: {repeated:#?}");
         self.finish_with_repeats().await
     }

@@ -6,6 +6,7 @@
 use std::collections::{HashMap, HashSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -15,6 +16,14 @@ use windlass_input::decode;
 use windlass_input::limits::{CERTIFICATES, KUBECONFIG};
 
 use crate::connect::error::ConnectError;
+
+/// The kubeconfigs that were parsed last, the newest first. Each cluster of a fleet reads its file
+/// many times, and one file may hold them all.
+static PARSED: Mutex<Vec<(Fingerprint, Arc<Kubeconfig>)>> = Mutex::new(Vec::new());
+const MOST_PARSED: usize = 8;
+
+/// The path and the content's hash of each file. A new login may keep a file's size and time.
+type Fingerprint = Vec<(PathBuf, blake3::Hash)>;
 
 /// A kubeconfig, merged from its files.
 #[derive(Default)]
@@ -149,13 +158,13 @@ pub(super) struct Variable {
 impl Kubeconfig {
     /// Reads the file that was named, or those of `$KUBECONFIG`, or the one in the home directory.
     /// In a pod, its service account may stand in for them.
-    pub(super) fn read(connection: &Connection) -> Result<Self, ConnectError> {
+    pub(super) fn read(connection: &Connection) -> Result<Arc<Self>, ConnectError> {
         let Some(of_pod) = connection.pod_kubeconfig()? else {
             return Self::merged(&connection.files());
         };
         let mut whole = Self::default();
         whole.add(Path::new("kubeconfig"), of_pod.to_string().into_bytes())?;
-        Ok(whole)
+        Ok(Arc::new(whole))
     }
 
     pub(super) fn current_context(&self) -> Option<&str> {
@@ -164,16 +173,12 @@ impl Kubeconfig {
 
     /// Merges files; the first to define a name or the current context wins. Missing files are
     /// skipped unless all are missing.
-    pub(super) fn merged(paths: &[PathBuf]) -> Result<Self, ConnectError> {
-        let mut whole = Self::default();
+    pub(super) fn merged(paths: &[PathBuf]) -> Result<Arc<Self>, ConnectError> {
+        let mut files = Vec::new();
         let mut missing = None;
-        let mut found = false;
         for path in paths {
             match KUBECONFIG.read(path) {
-                Ok(bytes) => {
-                    found = true;
-                    whole.add(path, bytes)?;
-                }
+                Ok(bytes) => files.push((path.clone(), bytes)),
                 Err(error) if error.kind() == ErrorKind::NotFound => {
                     missing.get_or_insert((path, error));
                 }
@@ -186,12 +191,31 @@ impl Kubeconfig {
             }
         }
         match missing {
-            Some((path, error)) if !found => Err(ConnectError::NoKubeconfig {
+            Some((path, error)) if files.is_empty() => Err(ConnectError::NoKubeconfig {
                 path: path.clone(),
                 cause: error.to_string(),
             }),
-            Some(_) | None => Ok(whole),
+            Some(_) | None => Self::parsed(files),
         }
+    }
+
+    fn parsed(files: Vec<(PathBuf, Vec<u8>)>) -> Result<Arc<Self>, ConnectError> {
+        let fingerprint: Fingerprint = files
+            .iter()
+            .map(|(path, bytes)| (path.clone(), blake3::hash(bytes)))
+            .collect();
+        let mut parsed = PARSED.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, whole)) = parsed.iter().find(|(known, _)| *known == fingerprint) {
+            return Ok(whole.clone());
+        }
+        let mut whole = Self::default();
+        for (path, bytes) in files {
+            whole.add(&path, bytes)?;
+        }
+        let whole = Arc::new(whole);
+        parsed.insert(0, (fingerprint, whole.clone()));
+        parsed.truncate(MOST_PARSED);
+        Ok(whole)
     }
 
     /// Resolves a kubeconfig that came from a cluster. It can't name this machine's files, programs

@@ -234,6 +234,24 @@ fn files_are_merged_as_kubectl_merges_them() {
 }
 
 #[test]
+fn a_kubeconfig_is_read_anew_when_its_content_or_its_folder_differs() {
+    let token_file = |folder: &Path, name: &str| {
+        let text = format!(
+            "contexts: [{{name: lab, context: {{cluster: lab, user: me}}}}]\n\
+             clusters: [{{name: lab}}]\nusers: [{{name: me, user: {{tokenFile: {name}}}}}]"
+        );
+        let merged = Kubeconfig::merged(&[written(folder, "config", text.as_bytes())]);
+        merged.unwrap().target(Some("lab")).unwrap().user.token_file
+    };
+    let one = tempfile::tempdir().unwrap();
+    let two = tempfile::tempdir().unwrap();
+    for (folder, name) in [(&one, "old"), (&one, "new"), (&two, "new"), (&one, "old")] {
+        let expected = folder.path().join(name).display().to_string();
+        assert_eq!(token_file(folder.path(), name), Some(expected));
+    }
+}
+
+#[test]
 fn a_kubeconfig_from_windows_is_read() {
     let folder = tempfile::tempdir().unwrap();
     let text = "current-context: lab\r\ncontexts: [{name: lab, context: {cluster: lab}}]\r\n\

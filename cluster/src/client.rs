@@ -61,7 +61,7 @@ impl Cluster {
     /// A placeholder for commands that only need activity metadata. Every call fails.
     pub fn absent() -> Self {
         let mut absent = Self::none(Settings::simulated(Arc::new(SystemClock)));
-        let client = absent.transport.client().borrow().clone();
+        let client = absent.transport.client();
         absent.external = absent.external.serving_http_from(client);
         absent
     }

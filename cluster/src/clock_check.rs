@@ -73,7 +73,7 @@ impl Cluster {
     async fn ask_for_date(&self) {
         let mut request = Request::new(Vec::new());
         *request.uri_mut() = http::Uri::from_static("/version");
-        let client = self.transport.client().borrow().clone();
+        let client = self.transport.client();
         let answer = self.transport.send_once(client, request);
         if !matches!(tokio::time::timeout(ANSWER_LIMIT, answer).await, Ok(Ok(_))) {
             tracing::debug!("the request for the cluster's time has failed");

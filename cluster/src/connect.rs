@@ -2,6 +2,7 @@
 
 mod access;
 mod certificate;
+pub(crate) mod client_source;
 pub(crate) mod compression;
 pub(crate) mod error;
 mod hive;

@@ -139,7 +139,7 @@ impl Cluster {
             return DryRunVerdict::NotJudged;
         };
         self.transport.admit_turn().await;
-        let client = self.transport.client().borrow().clone();
+        let client = self.transport.client();
         match self.transport.send_once(client, request).await {
             Ok(_) => DryRunVerdict::Accepted,
             Err(CallFailure::Answered { status, .. }) => verdict(&status),

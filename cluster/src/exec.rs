@@ -88,7 +88,7 @@ impl Cluster {
         stdout: &'a mut (dyn AsyncWrite + Send + Unpin),
     ) -> BoxFuture<'a, Result<CommandOutput, CallError>> {
         Box::pin(async move {
-            let client = self.transport.client().borrow().clone();
+            let client = self.transport.client();
             let running = Box::pin(async {
                 let target = format!("{}/{}/{}", exec.namespace, exec.pod, exec.container);
                 let is_write = exec.effect == CommandEffect::Write;
@@ -115,7 +115,7 @@ impl Cluster {
         command: Option<&[&str]>,
         operation: impl Future<Output = Result<T, CallFailure>>,
     ) -> Result<T, CallError> {
-        let client = self.transport.client().borrow().clone();
+        let client = self.transport.client();
         self.transport.admit_turn().await;
         let may_write = call.is_write() || !command.is_none_or(is_read_only);
         let passage = if may_write {

@@ -32,8 +32,12 @@ impl ObjectGeneration {
 }
 
 impl ReadYourWrites {
-    /// Records an object returned by a direct call.
+    /// Records an object returned by a direct call, if it is of a kind that is compared.
     pub(crate) fn note(&self, plural: &str, metadata: &ObjectMeta) {
+        if plural != ClusterVersion::RESOURCE.plural && plural != MachineConfigPool::RESOURCE.plural
+        {
+            return;
+        }
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (plural.to_owned(), metadata.name.clone().unwrap_or_default());
         let now = ObjectGeneration::of(metadata);

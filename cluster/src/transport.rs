@@ -11,6 +11,7 @@ use kube::core::params::{GetParams, Patch, PatchParams};
 use tokio::sync::watch;
 use windlass_engine::{Clock, Timestamp};
 
+use crate::connect::client_source::ClientSource;
 use crate::connect::hub_login::HubLogin;
 use crate::connect::kubeconfig::Connection;
 use crate::connect::refusal::{Refusals, is_ready, not_ready};
@@ -39,7 +40,7 @@ pub(crate) struct ApiTransport {
     pub(crate) read_your_writes: ReadYourWrites,
     pub(crate) address: String,
     pub(crate) proxy: Option<http::Uri>,
-    client: watch::Sender<Client>,
+    client: watch::Sender<ClientSource>,
     limiter: Arc<Limiter>,
     login_ended: Mutex<Option<LoginEnded>>,
     pub(crate) refusals: Refusals,
@@ -67,7 +68,7 @@ pub(crate) struct LoginEnded {
 impl ApiTransport {
     pub(crate) fn new(
         kubeconfig: Option<Connection>,
-        client: Client,
+        client: impl Into<ClientSource>,
         limiter: Limiter,
         clock: Arc<dyn Clock>,
     ) -> Self {
@@ -79,7 +80,7 @@ impl ApiTransport {
             read_your_writes: ReadYourWrites::default(),
             address: IN_MEMORY.to_owned(),
             proxy: None,
-            client: watch::Sender::new(client),
+            client: watch::Sender::new(client.into()),
             limiter: Arc::new(limiter),
             login_ended: Mutex::new(None),
             refusals: Refusals::default(),
@@ -98,7 +99,7 @@ impl ApiTransport {
     pub(crate) fn below(
         parent: &Arc<Self>,
         kubeconfig: Option<Connection>,
-        client: Client,
+        client: impl Into<ClientSource>,
         address: String,
     ) -> Self {
         Self {
@@ -133,13 +134,17 @@ impl ApiTransport {
         self.parent.as_deref().map_or(Ok(()), Self::check_writable)
     }
 
-    /// The current client, for watches. The receiver signals replacements.
-    pub(crate) fn client(&self) -> watch::Receiver<Client> {
+    pub(crate) fn client(&self) -> Client {
+        self.client.borrow().client()
+    }
+
+    /// For watches. The receiver signals replacements.
+    pub(crate) fn clients(&self) -> watch::Receiver<ClientSource> {
         self.client.subscribe()
     }
 
     /// Installs a new client, or the same one again to restart all watches.
-    pub(crate) fn replace_client(&self, client: Option<Client>) {
+    pub(crate) fn replace_client(&self, client: Option<ClientSource>) {
         self.client.send_modify(|current| {
             if let Some(client) = client {
                 *current = client;
@@ -197,7 +202,7 @@ impl ApiTransport {
         call: ApiCall,
         request: Request<Vec<u8>>,
     ) -> Result<Vec<u8>, CallError> {
-        let client = self.client.borrow().clone();
+        let client = self.client();
         // Rate-limit first: nothing may wait between the lease check and the send.
         self.limiter.admit().await;
         let passage = self.admit(&client, &call).await?;
@@ -223,7 +228,7 @@ impl ApiTransport {
         call: ApiCall,
         request: Request<Vec<u8>>,
     ) -> Result<Vec<u8>, CallError> {
-        let client = client.unwrap_or_else(|| self.client.borrow().clone());
+        let client = client.unwrap_or_else(|| self.client());
         self.limiter.admit().await;
         let outcome = self.answer(client, &call, request).await;
         self.conclude(call, outcome)
@@ -274,7 +279,7 @@ impl ApiTransport {
             })?;
             let mut inherited = None;
             if let Some(parent) = &self.parent {
-                let client = parent.client.borrow().clone();
+                let client = parent.client();
                 inherited = parent.admit_write(&client, call).await?;
             }
             let own = self.check_own_fence(client, call).await;

@@ -271,14 +271,14 @@ impl Watched for Node {
 
 /// Watches one kind indefinitely; restarts whenever the client is replaced.
 async fn follow<K: Watched>(transport: Arc<ApiTransport>, board: Arc<watch::Sender<Snapshot>>) {
-    let mut clients = transport.client();
+    let mut clients = transport.clients();
     let config = watcher::Config {
         // The client's own limit finds dead connections. Without it, the server chooses one.
         timeout: transport.is_in_memory().then_some(0),
         ..watcher::Config::default()
     };
     loop {
-        let client: Client = clients.borrow_and_update().clone();
+        let client: Client = clients.borrow_and_update().client();
         let mut events = watcher(Api::<K>::all(client), config.clone())
             .default_backoff()
             .boxed();
@@ -375,7 +375,7 @@ async fn note_watch_error<K: Watched>(
     if code.is_none() {
         transport.refusals.note_away(transport.clock.now());
     }
-    let client = transport.client().borrow().clone();
+    let client = transport.client();
     if code == Some(403)
         && !transport
             .refuses(&client, &call_on::<K>("list", None, None))

@@ -20,6 +20,7 @@ use rustls::sign::CertifiedKey;
 use secrecy::{ExposeSecret as _, SecretString};
 use tower::{BoxError, Service as _};
 
+use crate::connect::client_source::ClientSource;
 use crate::connect::compression::{self, LARGEST_RESPONSE, ResponseBody};
 use crate::connect::error::{ConnectError, LoginError, root_cause};
 use crate::connect::http_client::{self, HttpClient, ServerRoute};
@@ -145,7 +146,10 @@ impl ApiAccess {
     }
 
     /// Builds an authenticated client. A login plugin runs immediately, so it can prompt the user.
-    pub(super) async fn client(self, attendance: Interactivity) -> Result<Client, ConnectError> {
+    pub(super) async fn client(
+        self,
+        attendance: Interactivity,
+    ) -> Result<ClientSource, ConnectError> {
         let Self {
             config,
             route: proxy,
@@ -199,7 +203,9 @@ impl ApiAccess {
                 })
             }
         });
-        Ok(Client::new(service, namespace))
+        Ok(ClientSource::new(move || {
+            Client::new(service.clone(), &namespace)
+        }))
     }
 }
 

@@ -1,8 +1,7 @@
 //! Identifies a cluster, and checks that a renewed login still leads to the same one.
 
-use kube::Client;
-
 use crate::connect::access::ApiAccess;
+use crate::connect::client_source::ClientSource;
 use crate::connect::error::ConnectError;
 use crate::connect::kubeconfig::Connection;
 use crate::connect::plugin::Interactivity;
@@ -53,7 +52,7 @@ pub(crate) async fn renew(transport: &ApiTransport, id: &ClusterId) {
             Err(error) => return transport.note_renewal(error.to_string()),
         },
     };
-    match identify(transport, candidate.clone()).await {
+    match identify(transport, candidate.as_ref().map(ClientSource::client)).await {
         Ok(Some(found)) if found.id == *id => {
             transport.note_login(false);
             transport.replace_client(candidate);
@@ -75,7 +74,7 @@ pub(crate) async fn renew(transport: &ApiTransport, id: &ClusterId) {
 async fn fresh_client(
     transport: &ApiTransport,
     connection: &Connection,
-) -> Result<Client, ConnectError> {
+) -> Result<ClientSource, ConnectError> {
     let access = fresh_access(transport, connection).await?;
     access.client(Interactivity::Unattended).await
 }

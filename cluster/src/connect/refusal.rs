@@ -5,6 +5,7 @@
 //! not hide this.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -43,9 +44,9 @@ struct RefusalHistory {
     /// When the server was last unavailable.
     away: Option<Timestamp>,
     /// Permissions that have worked before.
-    granted: BTreeSet<String>,
+    granted: BTreeSet<u64>,
     /// When each permission was first denied.
-    refused: BTreeMap<String, Timestamp>,
+    refused: BTreeMap<u64, Timestamp>,
 }
 
 impl Refusals {
@@ -79,12 +80,11 @@ impl Refusals {
 }
 
 /// Roles can name objects, so access to one implies nothing about another.
-fn key(call: &ApiCall) -> String {
-    format!(
-        "{} {}",
-        call.permission(),
-        call.name.as_deref().unwrap_or_default()
-    )
+/// It is a hash, because a server keeps dozens for each cluster.
+fn key(call: &ApiCall) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (call.permission(), &call.name).hash(&mut hasher);
+    hasher.finish()
 }
 
 /// The usual response of an unready server: the request was not processed.

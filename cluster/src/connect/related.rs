@@ -69,7 +69,7 @@ impl Cluster {
             .map_err(unusable)?;
         let address = access.server();
         let client = match self.external.http.mounted_api(access.path()) {
-            Some(client) => client,
+            Some(client) => client.into(),
             None => access
                 .client(Interactivity::Unattended)
                 .await

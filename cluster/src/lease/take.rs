@@ -379,7 +379,7 @@ impl Cluster {
             namespace: None,
             name: None,
         };
-        let client = self.transport.client().borrow().clone();
+        let client = self.transport.client();
         if let Some(passage) = self.transport.admit(&client, &call).await? {
             passage.end(&Ok(()));
         }

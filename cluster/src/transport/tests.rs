@@ -146,7 +146,7 @@ async fn a_list_goes_on_after_its_token_has_expired() {
             http::Response::builder().status(code).body(body)
         });
         let client = Client::new(service, "default");
-        cluster.transport.replace_client(Some(client));
+        cluster.transport.replace_client(Some(client.into()));
         let nodes = cluster.list::<Node>(&Query::default()).await.ok()?;
         Some(nodes.iter().map(View::name).collect::<String>())
     };

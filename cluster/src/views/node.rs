@@ -225,6 +225,8 @@ impl Node {
     }
 
     fn mco(&self, key: &str) -> &str {
-        self.annotation(&[MCO, key].concat()).unwrap_or_default()
+        let mut annotations = self.metadata.annotations.iter().flatten();
+        let found = annotations.find(|(name, _)| name.strip_prefix(MCO) == Some(key));
+        found.map_or("", |(_, value)| value)
     }
 }

@@ -27,7 +27,7 @@ const SLOW_AFTER: Duration = Duration::from_secs(10);
 
 /// Copies records to a replica.
 pub struct Follower {
-    tail: Option<SelectedTail>,
+    tail: Option<Box<SelectedTail>>,
     durable: watch::Receiver<Durable>,
     target: Box<dyn ReplicaTarget>,
     required: bool,
@@ -48,7 +48,7 @@ impl Follower {
     ) -> Self {
         Self {
             durable: tail.durable(),
-            tail: Some(SelectedTail::new(tail, selection)),
+            tail: Some(Box::new(SelectedTail::new(tail, selection))),
             target,
             required: false,
             clock,
@@ -285,8 +285,10 @@ impl Follower {
                 "reading the journal crashed; this is a bug in windlass, please report it",
             ));
         };
+        let turn = tail.log.turn().await;
         let read = tokio::task::spawn_blocking(move || {
             let records = tail.next_batch();
+            drop(turn);
             (tail, records)
         });
         let (tail, records) = read.await.map_err(ReplicaError::refused)?;

@@ -80,6 +80,7 @@ impl WatchedRun {
         FirstApproval::collect(&mut self.first_approvals, &record.event, &self.view.state);
         if let Some(plan) = plan_in(&record.event) {
             self.planned = plan.steps;
+            self.planned.shrink_to_fit();
             self.placements = plan.placements;
         }
         let Self { view, progress, .. } = self;

@@ -41,7 +41,8 @@ pub(crate) struct WitnessedJournal {
     runner: Runner,
     /// `None` for a fleet.
     positions: Option<RunPositions>,
-    runs: BTreeMap<RunId, RunCourse>,
+    /// Boxed, because the map has room for eleven, and mostly one entry.
+    runs: BTreeMap<RunId, Box<RunCourse>>,
 }
 
 impl WitnessedJournal {
@@ -131,7 +132,7 @@ impl Journal for WitnessedJournal {
             return Err(JournalError::Locked { owner });
         }
         self.note_position(run, &course.position);
-        self.runs.insert(run, course);
+        self.runs.insert(run, Box::new(course));
         Ok(())
     }
 

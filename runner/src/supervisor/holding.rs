@@ -129,9 +129,12 @@ impl Supervisor {
         };
         let grace = claim.cluster.scaled(YIELD_AFTER);
         let replaced = member.map(|member| member.replaceable(cluster.to_owned(), trouble, grace));
+        // Boxed, because the task would hold each future twice, also one that is absent.
+        let replaced = replaced.map(Box::pin);
         let ownership = claim.ownership.as_ref();
         let lease = ownership.map(|own| own.watch(worker.clone(), Box::new(on_trouble)));
-        let unit = claim.unit.as_ref().map(UnitClaim::lost);
+        let lease = lease.map(Box::pin);
+        let unit = claim.unit.as_ref().map(UnitClaim::lost).map(Box::pin);
         self.tasks.spawn(async move {
             let unit = async {
                 unit?.await;

@@ -13,7 +13,7 @@ use windlass_sim_common::world::config::PROPERTIES;
 use windlass_sim_common::world::csvs::is_copy;
 use windlass_sim_common::world::graph::{kubernetes, ordinal, parse, release};
 use windlass_sim_common::world::json::{
-    ConditionValue, annotation, name, namespace, set_condition, text,
+    ConditionValue, annotation, has_condition, name, namespace, set_condition, text,
 };
 
 /// The first minor release in which OLM reports an operator's maximum supported release.
@@ -78,6 +78,9 @@ fn sync_upgradeable(
     let version = parse(version.map_or("", |v| text(v, "/version")));
     let value = verdict(&version)
         .unwrap_or_else(|| ConditionValue::new("True", "AsExpected", "All is well"));
+    if has_condition(&object, "Upgradeable", &value) {
+        return;
+    }
     cx.modify(&CLUSTEROPERATORS, None, operator, |o| {
         set_condition(o, "Upgradeable", &value, cx.now);
     });

@@ -183,7 +183,9 @@ impl Accounts {
         }
         let result = change(&mut state.ledger);
         if state.has_begun {
-            run.watch(UNASKED_SIGNAL, &WatchNodes(state.ledger.clone()));
+            let watch = WatchNodes(std::mem::take(&mut state.ledger));
+            run.watch(UNASKED_SIGNAL, &watch);
+            state.ledger = watch.0;
         }
         result
     }

@@ -126,9 +126,12 @@ fn trouble(
     slow: Duration,
     broken: Duration,
 ) -> Option<Reason> {
-    let subject = SubjectKind::Operator.named(operator.name());
+    let subject = || SubjectKind::Operator.named(operator.name());
     let Some(condition) = operator.condition(kind) else {
-        return Some(Reason::waiting(subject, format!("does not report {kind}")));
+        return Some(Reason::waiting(
+            subject(),
+            format!("does not report {kind}"),
+        ));
     };
     if condition.status == good {
         return None;
@@ -143,7 +146,7 @@ fn trouble(
         _ => Concern::Waiting,
     };
     Some(
-        Reason::waiting(subject, format!("{what}: {}", condition.explanation()))
+        Reason::waiting(subject(), format!("{what}: {}", condition.explanation()))
             .since(condition.since())
             .graded(concern),
     )

@@ -109,7 +109,7 @@ impl NodeLedger {
             };
             let target = sent.next_if(|(sent, _)| *sent == name);
             let is_where_sent = target.is_some_and(|(_, it)| it.as_str() == node.desired_config());
-            if !is_where_sent && *mark != NodeMark::of(node) {
+            if !is_where_sent && !mark.still_fits(node) {
                 return false;
             }
         }

@@ -110,6 +110,14 @@ impl PoolSurvey {
 }
 
 impl NodeMark {
+    /// Whether the node has done nothing since this mark.
+    pub(super) fn still_fits(&self, node: &Node) -> bool {
+        let rests_as_marked = node.is_at_rest()
+            && self.config == content_of(node.desired_config())
+            && self.boot.as_deref() == Some(shortened(&node.status.node_info.boot_id));
+        rests_as_marked || *self == Self::of(node)
+    }
+
     pub(super) fn of(node: &Node) -> Self {
         let should_rest = !moves(node) && !is_rhel(node);
         let boot = &node.status.node_info.boot_id;

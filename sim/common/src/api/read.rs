@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::accept::Accept;
@@ -87,13 +88,12 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
                 &json!({ "kind": kind, "apiVersion": version, "metadata": meta, "items": items }),
             )
         }
-        // Shared objects are written out as they are, never copied.
         Accept::Object => {
             let list = ListBody {
                 kind: format!("{}List", r.kind),
                 api_version: r.api_version(),
                 metadata: meta,
-                items: &selected,
+                items: selected.iter().map(|it| store.texts.of(it)).collect(),
             };
             reply::json(200, &list)
         }
@@ -102,11 +102,11 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
 
 #[derive(serde::Serialize)]
 #[serde(rename_all = "camelCase")]
-struct ListBody<'a> {
+struct ListBody {
     kind: String,
     api_version: String,
     metadata: Value,
-    items: &'a [Arc<Value>],
+    items: Vec<Arc<RawValue>>,
 }
 
 /// The selectors of a request for a collection; a name in the path selects too.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
-use super::informer::{CachedPod, ChangeSet};
+use super::informer::{CachedPod, ChangeSet, PodKey};
 use super::{Controller, ReconcileContext};
 use crate::store::resources::{PDBS, POSTGRESQLCLUSTERS, REPLICASETS, STATEFULSETS};
 use crate::world::json::{ConditionValue, name, namespace, selects, set_condition};
@@ -19,6 +19,25 @@ pub(crate) const SYNC_FAILED: &str = "SyncFailed";
 pub struct BudgetController {
     /// Whether the initial sync is done.
     has_looked: bool,
+    /// For each budget, the names of the pods and their owners that it was last computed from.
+    sources: BTreeMap<PodKey, BTreeSet<String>>,
+}
+
+impl BudgetController {
+    fn is_affected(&self, cx: &ReconcileContext<'_>, key: &PodKey, selector: &Value) -> bool {
+        let Some(sources) = self.sources.get(key) else {
+            return true;
+        };
+        let changes = cx.change_set;
+        let is_source = |(ns, name): &PodKey| *ns == key.0 && sources.contains(name);
+        let neighbours = changes.pods.iter().filter(|(ns, _)| *ns == key.0);
+        changes.keys(&PDBS).any(|changed| changed == key)
+            || changes.pods.iter().any(is_source)
+            || changes.keys(&REPLICASETS).any(is_source)
+            || neighbours
+                .filter_map(|pod| cx.informer.pod(pod))
+                .any(|pod| selects(selector, &pod.object["metadata"]["labels"]))
+    }
 }
 
 impl Controller for BudgetController {
@@ -53,12 +72,22 @@ impl Controller for BudgetController {
         for budget in &budgets {
             let ns = namespace(budget);
             let selector = &budget["spec"]["selector"];
+            let key = (ns.to_owned(), name(budget).to_owned());
+            if !self.is_affected(cx, &key, selector) {
+                continue;
+            }
             let pods: Vec<&CachedPod> = cx
                 .informer
                 .pods_in(ns)
                 .map(|(_, pod)| pod)
                 .filter(|p| selects(selector, &p.object["metadata"]["labels"]))
                 .collect();
+            let mut sources = BTreeSet::new();
+            for pod in &pods {
+                sources.insert(name(&pod.object).to_owned());
+                sources.extend(pod.owner.iter().map(|(_, owner)| owner.clone()));
+            }
+            self.sources.insert(key, sources);
             let healthy = pods.iter().filter(|p| p.ready && !p.terminating).count();
             let expected = expected(cx, ns, &budget["spec"], &pods);
             let now = cx.now;

@@ -65,9 +65,13 @@ impl Deployments {
                 self.progress.remove(&key);
                 continue;
             };
-            let rollout = DeploymentSync::read(cx, &deployment);
+            let revision = cx.store.revision();
+            let mut rollout = DeploymentSync::read(cx, &deployment);
             let seen = rollout.advance(cx);
-            self.report(cx, &key, &DeploymentSync::read(cx, &deployment), seen);
+            if cx.store.revision() != revision {
+                rollout = DeploymentSync::read(cx, &deployment);
+            }
+            self.report(cx, &key, &rollout, seen);
         }
         let waiting = self
             .progress
@@ -120,7 +124,7 @@ impl Deployments {
         let progressing = progressing(rollout, done, late);
         let available = availability(ready + rollout.unavailable >= rollout.wanted);
         let asked: usize = rollout.sets().map(|set| spec_replicas(set)).sum();
-        cx.modify(&DEPLOYMENTS, Some(&key.0), &key.1, |d| {
+        cx.report(&DEPLOYMENTS, &key.0, &key.1, |d| {
             let counted = [
                 ("replicas", total),
                 ("updatedReplicas", updated),

@@ -91,8 +91,13 @@ impl MachineController {
             .iter()
             .filter(|check| !has_annotation(check, HEALTH_CHECK_PAUSED));
         // Machines with healthy nodes need no check.
-        let any_unwell = cx.informer.facts.values().any(|node| !node.ready);
-        for check in active.filter(|_| any_unwell) {
+        let any_unwell = |check: &Value| {
+            let unready = cx.informer.facts.values().filter(|node| !node.ready);
+            unready
+                .filter_map(|node| cx.informer.nodes.get(&node.name))
+                .any(|node| deadline(check, node).is_some())
+        };
+        for check in active.filter(|check| any_unwell(check)) {
             let machines = cx.store.list(&MACHINES);
             let watched: Vec<&Arc<Value>> = machines
                 .iter()
@@ -328,6 +333,11 @@ fn unhealthy_from(
     if node_ready(node) {
         return None;
     }
+    deadline(check, node)
+}
+
+/// When the first of the check's rules that match the node times out.
+fn deadline(check: &Value, node: &Value) -> Option<DateTime<Utc>> {
     let conditions = check["spec"]["unhealthyConditions"].as_array()?;
     let matching = conditions.iter().filter_map(|rule| {
         let seen = condition(node, text(rule, "/type"))?;

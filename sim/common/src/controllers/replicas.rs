@@ -272,7 +272,7 @@ fn fill_stateful(cx: &ReconcileContext<'_>, set: &PodKey) {
         }]);
         cx.create(&PODS, pod);
     }
-    cx.modify(&STATEFULSETS, Some(&set.0), &set.1, |s| {
+    cx.report(&STATEFULSETS, &set.0, &set.1, |s| {
         s["status"]["replicas"] = json!(wanted);
         for key in ["readyReplicas", "availableReplicas"] {
             s["status"][key] = json!(ready);
@@ -283,7 +283,6 @@ fn fill_stateful(cx: &ReconcileContext<'_>, set: &PodKey) {
 
 /// Writes the counts of a set.
 fn report(cx: &ReconcileContext<'_>, set: &Value, total: usize, ready: usize) {
-    let ns = Some(namespace(set));
     let counts = |o: &mut Value| {
         o["status"]["replicas"] = json!(total);
         for key in ["readyReplicas", "availableReplicas"] {
@@ -291,12 +290,15 @@ fn report(cx: &ReconcileContext<'_>, set: &Value, total: usize, ready: usize) {
         }
         o["status"]["observedGeneration"] = o["metadata"]["generation"].clone();
     };
-    cx.modify(&REPLICASETS, ns, name(set), counts);
+    cx.report(&REPLICASETS, namespace(set), name(set), counts);
 }
 
 /// The pods to delete first: not running, not ready, lowest deletion cost, sharing a node, or
 /// newest.
 fn surplus(alive: &[(&PodKey, &CachedPod)], wanted: usize) -> Vec<PodKey> {
+    if alive.len() <= wanted {
+        return Vec::new();
+    }
     let together = |pod: &CachedPod| {
         alive
             .iter()
@@ -337,7 +339,7 @@ fn surplus(alive: &[(&PodKey, &CachedPod)], wanted: usize) -> Vec<PodKey> {
     ranked.sort_unstable_by(|one, other| one.0.cmp(&other.0));
     ranked
         .into_iter()
-        .take(alive.len().saturating_sub(wanted))
+        .take(alive.len() - wanted)
         .map(|(_, key)| key)
         .collect()
 }

@@ -14,6 +14,7 @@ pub mod policies;
 mod resource;
 pub mod resources;
 mod termination;
+mod texts;
 
 pub use error::{ApiError, StatusCause};
 pub use log::{ChangeKind, StoreChange};

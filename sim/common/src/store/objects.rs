@@ -11,6 +11,7 @@ use super::meta::{
     begin_status, bump_generation, clear_server_owned, keep_server_owned, may_vanish, metadata,
     spec_differs,
 };
+use super::texts::ObjectTexts;
 use super::{ApiError, ChangeKind, ResourceType, StoreChange, resources};
 use crate::clock::{SimClock, rfc3339};
 use crate::disruption::{Cause, Disruption, DisruptionLog, Kind};
@@ -26,6 +27,7 @@ pub struct Store {
     clock: SimClock,
     newest: Arc<watch::Sender<u64>>,
     pub disruptions: DisruptionLog,
+    pub(crate) texts: Arc<ObjectTexts>,
 }
 
 #[derive(Debug)]
@@ -183,6 +185,7 @@ impl Store {
             clock,
             newest,
             disruptions: DisruptionLog::default(),
+            texts: Arc::default(),
         }
     }
 

@@ -137,6 +137,15 @@ pub fn set_condition(object: &mut Value, kind: &str, value: &ConditionValue, now
     }
 }
 
+/// Whether the object has this condition already, so that a controller need not copy it.
+pub fn has_condition(object: &Value, kind: &str, value: &ConditionValue) -> bool {
+    condition(object, kind).is_some_and(|it| {
+        it["status"] == value.status
+            && it["reason"].as_str().unwrap_or_default() == value.reason
+            && it["message"].as_str().unwrap_or_default() == value.message
+    })
+}
+
 /// Removes a condition from `status.conditions`.
 pub fn drop_condition(object: &mut Value, kind: &str) {
     if let Some(list) = object["status"]["conditions"].as_array_mut() {

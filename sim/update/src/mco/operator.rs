@@ -7,7 +7,7 @@ use windlass_sim_common::controllers::ReconcileContext;
 use windlass_sim_common::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, MACHINECONFIGS};
 use windlass_sim_common::world::graph::{Release, kubernetes, ordinal, parse};
 use windlass_sim_common::world::json::{
-    ConditionValue, annotation, condition, condition_is, name, set_condition, text,
+    ConditionValue, annotation, condition, condition_is, has_condition, name, set_condition, text,
 };
 use windlass_sim_common::world::operators::{MACHINE_CONFIG, PayloadOperator};
 use windlass_sim_common::world::pools::REQUIRED;
@@ -81,20 +81,22 @@ pub(super) fn report(
         .not_upgradeable
         .iter()
         .any(|o| o.operator == MACHINE_CONFIG);
+    let found = pools.iter().map(|p| (name(p), json!(summary(p))));
+    let last_error = obstacle.iter().map(|o| ("lastSyncError", json!(o.message)));
+    let extension: Value = found.chain(last_error).collect();
+    let due = overdue.filter(|at| *at > cx.now);
+    if !complete
+        && object["status"]["extension"] == extension
+        && has_condition(&object, "Degraded", &degraded)
+        && has_condition(&object, "Upgradeable", &upgradeable)
+    {
+        return due;
+    }
     cx.modify(&CLUSTEROPERATORS, None, MACHINE_CONFIG, |o| {
         if complete {
             show_complete(o, operator, release, cx.now);
         }
-        let found = pools
-            .iter()
-            .map(|p| (name(p).to_owned(), json!(summary(p))));
-        let last_error = obstacle
-            .iter()
-            .map(|o| ("lastSyncError".to_owned(), json!(o.message)));
-        o["status"]["extension"] = found
-            .chain(last_error)
-            .collect::<serde_json::Map<_, _>>()
-            .into();
+        o["status"]["extension"] = extension;
         if !scripted {
             set_condition(o, "Degraded", &degraded, cx.now);
         }
@@ -102,7 +104,7 @@ pub(super) fn report(
             set_condition(o, "Upgradeable", &upgradeable, cx.now);
         }
     });
-    overdue.filter(|at| *at > cx.now)
+    due
 }
 
 /// Reports that the operator has reached `release`.

@@ -43,9 +43,9 @@ impl PoolDiagnostics {
             .filter(|pool| !pool.spec.configuration.name.is_empty())
         {
             let targets = self.targets.entry(pool.name().to_owned()).or_default();
-            let target = PoolTarget::of(pool);
-            if targets.last().is_none_or(|last| last.name != target.name) {
-                targets.push(target);
+            let name = &pool.spec.configuration.name;
+            if targets.last().is_none_or(|last| last.name != *name) {
+                targets.push(PoolTarget::of(pool));
             }
         }
         let troubles = snapshot.pools.values().flat_map(|pool| pool_troubles(pool));

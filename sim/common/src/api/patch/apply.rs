@@ -137,14 +137,14 @@ pub(in super::super) fn note_update(
         return;
     }
     // The server drops the part that this endpoint does not write.
-    let written = |object: &Value| {
-        let mut all = fields::stated(r, object);
+    let written = |object: &Value, other: &Value| {
+        let mut all = fields::stated_unlike(r, object, other);
         let of_status = manager.subresource.as_deref() == Some("status");
         all.retain(|path| !r.status || (path[0] == "f:status") == of_status);
         all
     };
-    let before = written(old);
-    let after = written(new);
+    let before = written(old, new);
+    let after = written(new, old);
     let changed: Fields = after
         .iter()
         .filter(|p| !before.contains(*p) || fields::get(old, p) != fields::get(new, p))
@@ -155,6 +155,15 @@ pub(in super::super) fn note_update(
         |p: &&fields::Path| !p.last().is_some_and(|s| s.starts_with("k:")) || !before.contains(*p);
     let changed: Fields = changed.iter().filter(is_leaf).cloned().collect();
     if changed.is_empty() && gone.is_empty() {
+        return;
+    }
+    // As with each renewal of a lease: only the time changes.
+    if let Some([only]) = entries.map(Vec::as_slice)
+        && gone.is_empty()
+        && owns_already(only, manager, &changed)
+        && new["metadata"]["managedFields"] == old["metadata"]["managedFields"]
+    {
+        new["metadata"]["managedFields"][0]["time"] = json!(manager.time);
         return;
     }
     let mut entries = if is_new {
@@ -178,6 +187,20 @@ pub(in super::super) fn note_update(
         }),
     }
     write_entries(r, new, entries);
+}
+
+/// Whether an entry is that of this manager's updates, and has all these fields.
+fn owns_already(entry: &Value, manager: &Manager, fields: &Fields) -> bool {
+    let is_owned = |path: &fields::Path| {
+        let node = path
+            .iter()
+            .fold(&entry["fieldsV1"], |node, step| &node[step]);
+        node.as_object().is_some_and(Map::is_empty)
+    };
+    entry["manager"] == manager.name
+        && entry["operation"] == "Update"
+        && entry["subresource"].as_str() == manager.subresource.as_deref()
+        && fields.iter().all(is_owned)
 }
 
 /// An apply to the main resource ignores the status; an apply to the status ignores the rest.

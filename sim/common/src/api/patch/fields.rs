@@ -30,8 +30,20 @@ const UNMANAGED: &[&str] = &[
 
 /// The fields that an object sets.
 pub(super) fn stated(r: &ResourceType, object: &Value) -> Fields {
+    stated_unlike(r, object, &Value::Null)
+}
+
+/// The same, without the subtrees of maps that are equal in `other`. A write changes little.
+pub(super) fn stated_unlike(r: &ResourceType, object: &Value, other: &Value) -> Fields {
     let mut fields = Fields::new();
-    collect(r, object, &mut Vec::new(), &mut Vec::new(), &mut fields);
+    collect(
+        r,
+        object,
+        other,
+        &mut Vec::new(),
+        &mut Vec::new(),
+        &mut fields,
+    );
     fields.retain(is_managed);
     fields
 }
@@ -49,16 +61,17 @@ fn is_managed(path: &Path) -> bool {
 fn collect<'a>(
     r: &ResourceType,
     value: &'a Value,
+    other: &Value,
     names: &mut Vec<&'a str>,
     path: &mut Path,
     fields: &mut Fields,
 ) {
     match value {
         Value::Object(map) if !map.is_empty() => {
-            for (key, value) in map {
+            for (key, value) in map.iter().filter(|(key, value)| other[key] != **value) {
                 names.push(key);
                 path.push(format!("f:{key}"));
-                collect(r, value, names, path, fields);
+                collect(r, value, &other[key], names, path, fields);
                 path.pop();
                 names.pop();
             }
@@ -73,7 +86,7 @@ fn collect<'a>(
                 path.push(step(kind, item));
                 fields.insert(path.clone());
                 if let Value::Object(_) = item {
-                    collect(r, item, names, path, fields);
+                    collect(r, item, &Value::Null, names, path, fields);
                 }
                 path.pop();
             }

@@ -21,9 +21,7 @@ mod steer;
 
 use std::process::ExitCode;
 
-/// Improves locality for the millions of small JSON values in a simulated cluster.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use windlass_allocator as _;
 
 fn main() -> ExitCode {
     entry::main()

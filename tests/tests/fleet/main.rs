@@ -3,3 +3,5 @@
 
 mod rollout;
 mod workflow;
+
+use windlass_allocator as _;

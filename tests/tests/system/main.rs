@@ -51,6 +51,4 @@ mod update;
 mod upstream;
 mod vsphere;
 
-/// The same as in the binary: the simulator allocates many small JSON values.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use windlass_allocator as _;

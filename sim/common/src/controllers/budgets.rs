@@ -8,11 +8,19 @@ use serde_json::{Value, json};
 
 use super::informer::{CachedPod, ChangeSet, PodKey};
 use super::{Controller, ReconcileContext};
+use crate::store::ResourceType;
 use crate::store::resources::{PDBS, POSTGRESQLCLUSTERS, REPLICASETS, STATEFULSETS};
 use crate::world::json::{ConditionValue, name, namespace, selects, set_condition};
 
 /// Condition reason for a budget whose pods can't be counted.
 pub(crate) const SYNC_FAILED: &str = "SyncFailed";
+
+/// The kinds whose [`scale`] counts.
+const OWNERS: [&ResourceType; 3] = [&REPLICASETS, &STATEFULSETS, &POSTGRESQLCLUSTERS];
+
+fn changed_owners(changes: &ChangeSet) -> impl Iterator<Item = &PodKey> {
+    OWNERS.into_iter().flat_map(|kind| changes.keys(kind))
+}
 
 /// Maintains the status of every budget.
 #[derive(Default)]
@@ -31,9 +39,8 @@ impl BudgetController {
         let changes = cx.change_set;
         let is_source = |(ns, name): &PodKey| *ns == key.0 && sources.contains(name);
         let neighbours = changes.pods.iter().filter(|(ns, _)| *ns == key.0);
-        changes.keys(&PDBS).any(|changed| changed == key)
-            || changes.pods.iter().any(is_source)
-            || changes.keys(&REPLICASETS).any(is_source)
+        changes.pods.iter().any(is_source)
+            || changed_owners(changes).any(is_source)
             || neighbours
                 .filter_map(|pod| cx.informer.pod(pod))
                 .any(|pod| selects(selector, &pod.object["metadata"]["labels"]))
@@ -46,14 +53,19 @@ impl Controller for BudgetController {
     }
 
     fn concerns(&self, change_set: &ChangeSet) -> bool {
-        !change_set.pods.is_empty() || change_set.of(&PDBS) || change_set.of(&REPLICASETS)
+        !change_set.pods.is_empty()
+            || change_set.of(&PDBS)
+            || changed_owners(change_set).next().is_some()
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        for changed in cx.change_set.keys(&PDBS) {
+            self.sources.remove(changed);
+        }
         let sets = cx
             .change_set
             .keys(&PDBS)
-            .chain(cx.change_set.keys(&REPLICASETS));
+            .chain(changed_owners(cx.change_set));
         let touched: BTreeSet<&str> = cx
             .change_set
             .pods
@@ -215,6 +227,41 @@ fn scaled(value: &Value, of: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::ApiService;
+    use crate::clock::SimClock;
+    use crate::controllers::Controllers;
+    use crate::store::Store;
+    use crate::store::resources::PODS;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_budget_follows_its_owners_scale_and_its_pods_labels() {
+        let store = Store::new(SimClock::new(DateTime::UNIX_EPOCH, 1.0), 0);
+        let mut controllers = Controllers::for_workloads(ApiService::new(store.clone()), 0);
+        let create = |kind, spec| {
+            let object = json!({"metadata": {"name": "db", "namespace": "shop"}, "spec": spec});
+            store.create(kind, object).unwrap();
+        };
+        let labels = json!({"app": "db"});
+        let template = json!({"metadata": {"labels": labels}, "spec": {"containers": []}});
+        create(&STATEFULSETS, json!({"replicas": 1, "template": template}));
+        create(
+            &PDBS,
+            json!({"maxUnavailable": 0, "selector": {"matchLabels": labels}}),
+        );
+        controllers.settle();
+        for (kind, name, field, value, expected) in [
+            (&PODS, "db-0", "/metadata/labels/app", json!("other"), 0),
+            (&PODS, "db-0", "/metadata/labels/app", json!("db"), 1),
+            (&STATEFULSETS, "db", "/spec/replicas", json!(3), 3),
+            (&STATEFULSETS, "db", "/spec/replicas", json!(2), 2),
+        ] {
+            let change = |object: &mut Value| *object.pointer_mut(field).unwrap() = value;
+            store.modify(kind, Some("shop"), name, change).unwrap();
+            controllers.settle();
+            let budget = store.get(&PDBS, Some("shop"), "db").unwrap();
+            assert_eq!(budget["status"]["expectedPods"], expected, "{name}{field}");
+        }
+    }
 
     fn check(spec: &Value, expected: usize, healthy: usize, desired: u64, allowed: u64) {
         let mut budget = json!({ "metadata": { "generation": 2 }, "spec": spec });

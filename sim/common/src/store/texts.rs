@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 
-/// With more, all are forgotten. Most then belong to objects that have been replaced.
+/// With more, all are forgotten, so that a large cluster is not held twice.
 const MOST: usize = 5_000;
 
 /// A stored object never changes, so its address identifies its text.

@@ -400,6 +400,45 @@ mod tests {
     }
 
     #[test]
+    fn an_update_takes_the_fields_that_it_changes_and_no_others() {
+        let owners_after = |name: &str, data: Value| -> Value {
+            let mut old = config(&json!({"x": "1", "y": "1"}));
+            note_creation(&CONFIGMAPS, &mut old, &manager("a"));
+            let mut new = old.clone();
+            new["data"] = data;
+            let mut writer = manager(name);
+            writer.time = "later".to_owned();
+            note_update(&CONFIGMAPS, &old, &mut new, &writer);
+            let entries = new["metadata"]["managedFields"].as_array().unwrap();
+            assert_eq!(entries.last().unwrap()["time"], "later");
+            entries
+                .iter()
+                .map(|it| it["fieldsV1"]["f:data"].clone())
+                .collect()
+        };
+        for (name, data, owned) in [
+            (
+                "a",
+                json!({"x": "2", "y": "1"}),
+                json!([{"f:x": {}, "f:y": {}}]),
+            ),
+            (
+                "b",
+                json!({"x": "2", "y": "1"}),
+                json!([{"f:y": {}}, {"f:x": {}}]),
+            ),
+            ("a", json!({"x": "1"}), json!([{"f:x": {}}])),
+            (
+                "a",
+                json!({"x": "1", "y": "1", "z": "1"}),
+                json!([{"f:x": {}, "f:y": {}, "f:z": {}}]),
+            ),
+        ] {
+            assert_eq!(owners_after(name, data), owned);
+        }
+    }
+
+    #[test]
     fn managers_share_fields_and_conflict() {
         check(
             &[("a", json!({ "x": "1" }), false)],

@@ -204,8 +204,8 @@ impl Kubeconfig {
             .iter()
             .map(|(path, bytes)| (path.clone(), blake3::hash(bytes)))
             .collect();
-        let mut parsed = PARSED.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, whole)) = parsed.iter().find(|(known, _)| *known == fingerprint) {
+        let lock = || PARSED.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, whole)) = lock().iter().find(|(known, _)| *known == fingerprint) {
             return Ok(whole.clone());
         }
         let mut whole = Self::default();
@@ -213,6 +213,10 @@ impl Kubeconfig {
             whole.add(&path, bytes)?;
         }
         let whole = Arc::new(whole);
+        let paths = |of: &Fingerprint| Vec::from_iter(of.iter().map(|(path, _)| path.clone()));
+        let mut parsed = lock();
+        // An earlier version has credentials that are no longer needed.
+        parsed.retain(|(known, _)| paths(known) != paths(&fingerprint));
         parsed.insert(0, (fingerprint, whole.clone()));
         parsed.truncate(MOST_PARSED);
         Ok(whole)

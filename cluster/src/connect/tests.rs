@@ -249,6 +249,10 @@ fn a_kubeconfig_is_read_anew_when_its_content_or_its_folder_differs() {
         let expected = folder.path().join(name).display().to_string();
         assert_eq!(token_file(folder.path(), name), Some(expected));
     }
+    let read = |text: &[u8]| Kubeconfig::merged(&[written(one.path(), "config", text)]).unwrap();
+    let earlier = std::sync::Arc::downgrade(&read(b"current-context: a"));
+    read(b"current-context: b");
+    assert_eq!(earlier.strong_count(), 0, "the old version is forgotten");
 }
 
 #[test]

@@ -379,6 +379,23 @@ mod tests {
         }
     }
 
+    /// Catches: a node that a watch has found at rest is not compared in full.
+    #[test]
+    fn a_node_at_rest_fits_only_with_the_same_boot_and_configuration() {
+        let mut node = (*healthy().nodes["worker-0"]).clone();
+        node.status.node_info.boot_id = "first".to_owned();
+        node.settle();
+        assert!(node.is_at_rest());
+        let fits = |change: fn(&mut NodeMark)| {
+            let mut mark = NodeMark::of(&node);
+            change(&mut mark);
+            mark.still_fits(&node)
+        };
+        assert!(fits(|_| {}));
+        assert!(!fits(|it| it.boot = Some("earlier".to_owned())));
+        assert!(!fits(|it| it.config.push('x')));
+    }
+
     #[test]
     fn a_node_is_reported_once_for_its_drain_and_its_reboot() {
         let mut ledger = ledger(Opened::ControlPlane);

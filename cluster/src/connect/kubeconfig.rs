@@ -213,7 +213,7 @@ impl Kubeconfig {
             whole.add(&path, bytes)?;
         }
         let whole = Arc::new(whole);
-        let paths = |of: &Fingerprint| Vec::from_iter(of.iter().map(|(path, _)| path.clone()));
+        let paths = |of: &Fingerprint| of.iter().map(|(path, _)| path.clone()).collect::<Vec<_>>();
         let mut parsed = lock();
         // An earlier version has credentials that are no longer needed.
         parsed.retain(|(known, _)| paths(known) != paths(&fingerprint));

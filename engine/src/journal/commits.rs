@@ -2,9 +2,9 @@
 //! hundreds of clusters, so a follower can ask to be woken only by the commits that concern it.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 
 use super::log::Durable;
 use crate::event::{Event, NewEvent};
@@ -20,7 +20,6 @@ pub(crate) enum Interest {
 pub(crate) struct Commits {
     durable: watch::Sender<Durable>,
     sleepers: Mutex<Sleepers>,
-    turns: OnceLock<Arc<Semaphore>>,
 }
 
 /// Followers are known by their numbers.
@@ -35,22 +34,11 @@ impl Commits {
         Self {
             durable: watch::Sender::new(durable),
             sleepers: Mutex::default(),
-            turns: OnceLock::new(),
         }
     }
 
     pub(super) fn subscribe(&self) -> watch::Receiver<Durable> {
         self.durable.subscribe()
-    }
-
-    /// One for each core. More readers of the whole log would be no faster, and each needs a thread
-    /// and room for the largest record.
-    pub(super) fn turns(&self) -> Arc<Semaphore> {
-        let turns = self.turns.get_or_init(|| {
-            let cores = std::thread::available_parallelism().map_or(1, usize::from);
-            Arc::new(Semaphore::new(cores))
-        });
-        turns.clone()
     }
 
     pub(super) fn has_followers(&self) -> bool {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Weak;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 
 use super::JournalError;
 use super::commits::{Commits, Interest};
@@ -91,15 +91,6 @@ impl LogTail {
             self.read_to = header.global;
         }
         Ok(records)
-    }
-
-    /// Waits for a turn to read, if that is from the start of the log.
-    pub(crate) async fn turn(&self) -> Option<OwnedSemaphorePermit> {
-        if self.read_to > 0 {
-            return None;
-        }
-        let turns = self.commits.upgrade()?.turns();
-        turns.acquire_owned().await.ok()
     }
 
     /// Waits for a commit of interest, and moves past the commits before it. Returns at once if

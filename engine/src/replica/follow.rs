@@ -285,10 +285,8 @@ impl Follower {
                 "reading the journal crashed; this is a bug in windlass, please report it",
             ));
         };
-        let turn = tail.log.turn().await;
         let read = tokio::task::spawn_blocking(move || {
             let records = tail.next_batch();
-            drop(turn);
             (tail, records)
         });
         let (tail, records) = read.await.map_err(ReplicaError::refused)?;

@@ -37,6 +37,9 @@ const NOTES_PER_RUN: usize = 1_000;
 /// A healthy store opens in milliseconds; this allows for a busy disk.
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Runs that are under way record something more often; those that wait may do so for weeks.
+const STORE_RESTS_AFTER: Duration = Duration::from_secs(15);
+
 /// One store read costs as much as scanning this many log records (benches/journal.rs).
 const STORE_COST: u64 = 8;
 
@@ -147,6 +150,7 @@ impl DiskJournal {
         let limits = StoreLimits {
             notes_per_run,
             timeout: store_patience,
+            rest_after: STORE_RESTS_AFTER,
         };
         let store = DerivedStore::start(dir, log_dir.clone(), log.durable(), limits)?;
         let heads = all_heads(&log_dir, &log, tail, &store)?;

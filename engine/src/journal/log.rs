@@ -19,6 +19,9 @@ use crate::event::NewEvent;
 /// The most disk space that is set aside beyond the end of the log.
 const RESERVE_BYTES: u64 = 1 << 20;
 
+/// Room for an ordinary commit stays allocated; that for a fleet's plan does not.
+const KEPT_BUFFER_BYTES: usize = 128 << 10;
+
 /// The log, open for writing.
 pub(crate) struct Log {
     dir: PathBuf,
@@ -246,6 +249,8 @@ impl Log {
         let begin = self.end;
         self.end.offset += self.buffer.len() as u64;
         self.next = after;
+        self.buffer.clear();
+        self.buffer.shrink_to(KEPT_BUFFER_BYTES);
         let places = self.offsets.iter().map(move |offset| Position {
             offset: begin.offset + *offset as u64,
             ..begin

@@ -134,6 +134,7 @@ impl Records {
                 return self.scan.record();
             }
         }
+        self.scan.shrink();
         Ok(None)
     }
 }

@@ -106,6 +106,13 @@ impl Scanner {
         (self.buffer, self.unread, self.current) = (Vec::new(), 0..0, None);
     }
 
+    /// The same, but only if a large record has grown the buffer.
+    pub(crate) fn shrink(&mut self) {
+        if self.buffer.capacity() > 2 * CHUNK_BYTES {
+            self.rest();
+        }
+    }
+
     /// Checks the hash chain too.
     pub(crate) fn checking_chain(mut self) -> Self {
         self.chain = true;

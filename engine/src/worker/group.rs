@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
+use futures::FutureExt as _;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinError, JoinSet};
 
@@ -135,8 +136,9 @@ impl WorkerGroup {
             deferred: Vec::new(),
         };
         self.members.insert(name.clone(), member);
+        // An async block would hold room for a second worker.
         self.workers
-            .spawn(async move { (name, worker.run().await) });
+            .spawn(worker.run().map(|report| (name, report)));
         handle
     }
 

@@ -40,10 +40,13 @@ pub(super) struct StoreFollower {
     log_dir: PathBuf,
     shared: Arc<StoreSignals>,
     limits: StoreLimits,
-    /// `None` after a failed rebuild.
+    /// `None` while it rests, and after a failed rebuild.
     db: Option<Db>,
+    /// Whether it was closed for lack of work, and opens again for the next request.
+    is_resting: bool,
     heads: Heads,
-    applied: u64,
+    /// `None` while the store is empty.
+    checkpoint: Option<Checkpoint>,
     scan: Scanner,
     next_note: HashMap<RunId, u64>,
 }
@@ -62,8 +65,9 @@ impl StoreFollower {
             shared,
             limits,
             db: None,
+            is_resting: false,
             heads: Heads::default(),
-            applied: 0,
+            checkpoint: None,
             next_note: HashMap::new(),
         }
     }
@@ -149,19 +153,50 @@ impl StoreFollower {
     }
 
     /// Waits for a request; the worker sends one when the log has grown.
-    fn sleep(&self, requests: &Receiver<StoreRequest>) -> Result<StoreRequest, bool> {
+    fn sleep(&mut self, requests: &Receiver<StoreRequest>) -> Result<StoreRequest, bool> {
         self.shared.asleep.store(true, Ordering::SeqCst);
         if self.behind() {
             return Err(false);
         }
+        match requests.recv_timeout(self.limits.rest_after) {
+            Err(RecvTimeoutError::Timeout) => self.rest(),
+            request => return request.map_err(|_| true),
+        }
         requests.recv().map_err(|_| true)
     }
 
+    /// Frees sled's memory. Its cache ignores the limit until it has seen some 16,000 accesses.
+    fn rest(&mut self) {
+        self.scan.rest();
+        self.attempt(Db::flush);
+        self.is_resting = self.db.is_some();
+        self.close();
+    }
+
+    /// Opens a store that rests. It may have been deleted or replaced since.
+    fn wake(&mut self) {
+        if !std::mem::take(&mut self.is_resting) {
+            return;
+        }
+        let checkpoint = Db::open(&self.path(), self.limits.timeout)
+            .and_then(|db| self.db.insert(db).checkpoint());
+        match checkpoint {
+            Ok(checkpoint) if checkpoint == self.checkpoint => {}
+            Ok(_) => self.rebuild(&Damaged("it changed while it was closed".to_owned())),
+            Err(damaged) => self.rebuild(&damaged),
+        }
+    }
+
+    fn applied(&self) -> u64 {
+        self.checkpoint.map_or(0, |at| at.global)
+    }
+
     fn behind(&self) -> bool {
-        self.db.is_some() && self.applied < self.shared.durable().global
+        self.db.is_some() && self.applied() < self.shared.durable().global
     }
 
     fn serve(&mut self, request: StoreRequest) {
+        self.wake();
         match request {
             StoreRequest::Wake | StoreRequest::Open => {}
             StoreRequest::Note(note) => self.add_note(&note),
@@ -229,11 +264,15 @@ impl StoreFollower {
     }
 
     fn finish(mut self) {
-        let target = self.applied + CLOSE_RECORDS;
-        while self.behind() && self.applied < target {
+        let target = self.applied() + CLOSE_RECORDS;
+        while self.behind() && self.applied() < target {
             self.apply_chunk();
         }
         self.attempt(Db::flush);
+        self.close();
+    }
+
+    fn close(&mut self) {
         if let Some(Err(Damaged(why))) = self.db.take().map(Db::close) {
             tracing::warn!(
                 why,
@@ -255,9 +294,9 @@ impl StoreFollower {
 
     fn apply_chunk(&mut self) {
         match self.next_chunk() {
-            Ok(Some((chunk, applied))) => {
+            Ok(Some((chunk, checkpoint))) => {
                 if self.attempt(|db| db.apply(chunk)).is_some() {
-                    self.applied = applied;
+                    self.checkpoint = Some(checkpoint);
                 }
             }
             Ok(None) => self.lose("the log ends before its last durable record"),
@@ -266,7 +305,7 @@ impl StoreFollower {
         }
     }
 
-    fn next_chunk(&mut self) -> Result<Option<(StoreBatch, u64)>, Stopped> {
+    fn next_chunk(&mut self) -> Result<Option<(StoreBatch, Checkpoint)>, Stopped> {
         self.scan.extend(self.shared.durable().end);
         let mut chunk = StoreBatch::default();
         let mut runs = HashSet::new();
@@ -303,7 +342,7 @@ impl StoreFollower {
             chunk.head(head).map_err(Stopped::Chunk)?;
         }
         chunk.checkpoint(&last).map_err(Stopped::Chunk)?;
-        Ok(Some((chunk, last.global)))
+        Ok(Some((chunk, last)))
     }
 
     /// Opens the store and compares it with the log.
@@ -312,10 +351,10 @@ impl StoreFollower {
         let existed = self.path().exists();
         let mut report = StoreReport::default();
         let why = match self.open_sound(&mut report) {
-            Ok(()) if durable == self.applied => return report,
+            Ok(()) if durable == self.applied() => return report,
             Ok(()) if existed => {
                 report.notes.push(RecoveryNote::StoreCaughtUp {
-                    records: durable - self.applied,
+                    records: durable - self.applied(),
                 });
                 return report;
             }
@@ -368,7 +407,7 @@ impl StoreFollower {
                 if header.global == checkpoint.global && hash == checkpoint.hash => {}
             Ok(_) | Err(_) => return Err(Damaged::foreign()),
         }
-        self.applied = checkpoint.global;
+        self.checkpoint = Some(checkpoint);
         self.scan = Scanner::new(self.log_dir.clone(), checkpoint.ends);
         report.applied = Some(checkpoint.ends);
         report.heads = heads;
@@ -402,7 +441,7 @@ impl StoreFollower {
     /// Moves the store aside and opens an empty one. Returns the old one's path.
     fn start_over(&mut self) -> Option<PathBuf> {
         self.heads = Heads::default();
-        self.applied = 0;
+        self.checkpoint = None;
         self.next_note.clear();
         self.scan = Scanner::new(self.log_dir.clone(), Position::START);
         let moved = move_aside(&self.dir, &self.path());

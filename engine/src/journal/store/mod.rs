@@ -3,6 +3,8 @@
 mod db;
 mod follow;
 mod mark;
+#[cfg(test)]
+mod tests;
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -30,6 +32,8 @@ pub(crate) struct StoreLimits {
     /// The store is abandoned after this timeout: sled can hang on a damaged file, and the log has
     /// everything.
     pub(crate) timeout: Duration,
+    /// The store is closed after this long without work.
+    pub(crate) rest_after: Duration,
 }
 
 /// The worker's side of the store.

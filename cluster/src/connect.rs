@@ -18,6 +18,7 @@ pub(crate) mod program;
 pub(crate) mod refusal;
 pub(crate) mod related;
 mod secret;
+mod tls_sessions;
 
 use crate::client::Cluster;
 use crate::connect::access::ApiAccess;

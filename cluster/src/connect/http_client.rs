@@ -24,14 +24,13 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, Sign
 use tower::util::BoxCloneSyncService;
 use tower::{BoxError, Service, ServiceBuilder, ServiceExt as _};
 
+use super::tls_sessions::LastTlsSessions;
+
 /// Connect timeout; a running server accepts immediately.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
 /// Keepalive interval: firewalls silently drop idle connections.
 const KEEPALIVE: Duration = Duration::from_secs(30);
-
-/// Enough for the server and its proxy. The default takes 15 KiB for each cluster.
-const TLS_SESSIONS: usize = 24;
 
 pub(super) type HttpClient = BoxCloneSyncService<Request<Body>, Response<Incoming>, BoxError>;
 
@@ -116,7 +115,7 @@ where
 
 fn tls(config: &Config, identity: Option<CertifiedKey>) -> Result<Arc<ClientConfig>, BoxError> {
     let mut tls = config.rustls_client_config()?;
-    tls.resumption = Resumption::in_memory_sessions(TLS_SESSIONS);
+    tls.resumption = Resumption::store(Arc::new(LastTlsSessions::default()));
     if let (Some(roots), false) = (&config.root_cert, config.accept_invalid_certs) {
         tls.dangerous()
             .set_certificate_verifier(Arc::new(CertificateVerifier::new(roots)?));

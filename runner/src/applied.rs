@@ -72,10 +72,10 @@ impl Runner {
             let clusters = members.map(|(_, one)| (one.id.clone(), one.name.clone()));
             let clusters = clusters.collect();
             let unrecorded = AppliedFile {
-                name: input.name,
+                name: input.name.clone(),
                 lines: Vec::new(),
             };
-            (input.file.unwrap_or(unrecorded), clusters)
+            (input.file.clone().unwrap_or(unrecorded), clusters)
         } else {
             labels::file(&state)?;
             let cluster = (state.cluster.clone()?, self.run_label(&state));

@@ -9,7 +9,7 @@ use windlass_workflows::has_goal;
 use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::plan::{Outline, digest_of_options};
 
-use super::read::fleet_input;
+use super::input::fleet_input;
 use crate::access::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
 use crate::labels;

@@ -6,9 +6,10 @@ use tokio::sync::broadcast;
 use windlass_activities::fleet::AwaitChild;
 use windlass_engine::Activity as _;
 use windlass_engine::{Clock, OpenCommand, OpenRun, Phase, Registry, RunId, Update, WorkerHandle};
-use windlass_workflows::fleet::{self, FLEET, FleetInput};
+use windlass_workflows::fleet::{self, FLEET};
 
 use super::board::{BoardRuns, RunBoard};
+use super::input::parse_shared;
 use super::open_fleets::OpenFleets;
 use super::port::WorkerPort;
 use crate::failure::Failure;
@@ -42,7 +43,7 @@ impl FleetDrive {
         fleets: OpenFleets,
         run: &OpenRun,
     ) -> Result<Self, Failure> {
-        let input: FleetInput = run.input.to().map_err(|error| {
+        let input = parse_shared(&run.input).map_err(|error| {
             Failure::usage(
                 format!("the input of fleet {:#} can't be read: {error}", run.run),
                 "resume it with the build that started it",

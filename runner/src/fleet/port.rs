@@ -38,7 +38,7 @@ pub(super) struct WorkerPort {
     pub(super) board: RunBoard,
     pub(super) fleets: OpenFleets,
     pub(super) fleet: RunId,
-    pub(super) input: FleetInput,
+    pub(super) input: Arc<FleetInput>,
     /// Held while a request is on its way, so that a cancellation can't overtake a start.
     pub(super) sending: Arc<Mutex<()>>,
     /// Known once the fleet has been cancelled.
@@ -258,7 +258,7 @@ impl WorkerPort {
     }
 
     async fn adopt(&self, open: &BlockingRun, ours: &MemberPlan) -> Result<ChildStart, Failure> {
-        let FleetInput { name, workflow, .. } = &self.input;
+        let FleetInput { name, workflow, .. } = &*self.input;
         let run = open.id();
         let found = self.runner.adoptable(name, workflow, &ours.input, run);
         let found = found.map_err(unavailable)?.ok_or_else(|| open.refusal())?;

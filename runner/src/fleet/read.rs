@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use windlass_engine::{Clock, OpenRun, RunId};
-use windlass_workflows::fleet::{FLEET, FleetHistory, FleetInput};
+use windlass_workflows::fleet::FleetHistory;
 
+use super::input::fleet_input;
 use crate::failure::Failure;
 use crate::labels;
 use crate::report::fleet::FleetTable;
@@ -45,8 +46,4 @@ impl Runner {
             None => self.cluster_label(run.cluster.as_deref()),
         }
     }
-}
-
-pub(crate) fn fleet_input(run: &OpenRun) -> Option<FleetInput> {
-    (run.workflow == FLEET).then(|| run.input.to().ok())?
 }

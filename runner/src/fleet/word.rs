@@ -1,10 +1,11 @@
 //! What people have last decided about a fleet and its clusters.
 
-use windlass_engine::{Event, Record, RunId};
+use windlass_engine::{Event, OpenRun, Record, RunId};
 use windlass_workflows::fleet::{
     FleetHistory, MemberProgress, MemberState, child_id, is_change_gate,
 };
 
+use super::input::new_fleet_history;
 use crate::recorded::is_hand_over;
 
 pub(crate) struct FleetWord {
@@ -22,7 +23,7 @@ impl FleetWord {
     pub(super) fn begin(record: &Record) -> Option<Self> {
         Some(Self {
             fleet: record.run,
-            history: FleetHistory::begin(record)?,
+            history: new_fleet_history(&OpenRun::begin(record)?)?,
             is_cancelled: false,
             has_ended: false,
             stop: None,

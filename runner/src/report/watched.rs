@@ -1,13 +1,16 @@
 //! The state of one watched run.
 
 use windlass_activities::alerts::AlertNote;
+use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::preflight::Preflight;
 use windlass_activities::update::watch::WatchLog;
-use windlass_engine::view::{RunView, StepState, StepView};
-use windlass_engine::{Progress, Record, Timestamp};
+use windlass_engine::view::{RunView, StepKind, StepState, StepView};
+use windlass_engine::{CommandId, Event, Progress, Record, Timestamp};
 use windlass_workflows::fleet::{FleetHistory, MemberProgress};
 use windlass_workflows::{PlacedStep, PlannedStep};
 
 use crate::approval::FirstApproval;
+use crate::fleet::new_fleet_history;
 use crate::labels;
 use crate::plan_in;
 use crate::report::cause::Situation;
@@ -19,6 +22,7 @@ use crate::report::watch::WatchStatus;
 /// One run, with its latest progress and its planned steps.
 #[derive(Clone)]
 pub struct WatchedRun {
+    /// Without the reports of its preflights.
     pub view: RunView,
     /// The workflow's status line.
     pub status: Option<String>,
@@ -48,7 +52,7 @@ impl WatchedRun {
 
     pub fn with_hints(view: RunView, hints: Hints) -> Self {
         Self {
-            fleet: FleetHistory::of_new(&view.state),
+            fleet: new_fleet_history(&view.state),
             consent: PlanConsent::of_new(&view),
             view,
             status: None,
@@ -70,6 +74,9 @@ impl WatchedRun {
             return false;
         }
         self.view.apply(record);
+        if let Event::ActivityCompleted { command, .. } = record.event {
+            self.forget_report(command);
+        }
         if let Some(fleet) = &mut self.fleet {
             fleet.apply(record);
         }
@@ -88,6 +95,16 @@ impl WatchedRun {
         let runs = |step: &StepView| matches!(step.state, StepState::Running | StepState::InDoubt);
         progress.retain(|progress| view.step(progress.command).is_some_and(runs));
         true
+    }
+
+    /// A preflight's report is most of a waiting run's history, and only the journal's readers show it.
+    fn forget_report(&mut self, command: CommandId) {
+        let mut steps = self.view.steps.iter_mut();
+        if let Some(step) = steps.rfind(|step| step.command == command)
+            && matches!(&step.kind, StepKind::Activity { name, .. } if name == Preflight::NAME.as_str())
+        {
+            step.output = None;
+        }
     }
 
     pub fn on_progress(&mut self, progress: &Progress) {

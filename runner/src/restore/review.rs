@@ -12,7 +12,7 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::control::{Action, RECOVERY_SIGNAL, Recovery};
 use windlass_engine::secrets::scrub;
 use windlass_engine::{Event, Json, OpenRun, Pause, Record, RunId};
-use windlass_workflows::fleet::{FleetHistory, FleetInput, MemberProgress, child_id};
+use windlass_workflows::fleet::{FleetHistory, MemberProgress, child_id};
 
 use super::RESTORED;
 use super::course::{LostEvents, RunCourse, RunPosition, last_event};
@@ -320,7 +320,7 @@ impl Runner {
     ) -> Result<Vec<(String, RunPosition)>, Failure> {
         let mut behind = Vec::new();
         let input = fleet_input(fleet);
-        for (_, member) in input.iter().flat_map(FleetInput::members) {
+        for (_, member) in input.iter().flat_map(|input| input.members()) {
             let report = reports.get(&member.id);
             let Some(positions) = report.and_then(|it| it.positions.as_ref().ok()) else {
                 continue;

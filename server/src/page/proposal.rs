@@ -17,7 +17,7 @@ const LINE_WIDTH: usize = 400;
 
 pub(super) fn summary(run: &TrackedRun) -> Markup {
     let state = run.state();
-    let fleet = run.watched.fleet.as_ref().map(|it| &it.progress.input);
+    let fleet = run.watched.fleet.as_ref().map(|it| &*it.progress.input);
     let work = fleet.map_or_else(
         || {
             let from = labels::version(state).map(|from| format!(" from {from}"));

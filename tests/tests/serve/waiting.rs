@@ -9,18 +9,22 @@ use std::time::Duration;
 
 use chrono::Utc;
 use peak_alloc::PeakAlloc;
+use serde_json::json;
 use tokio::runtime::Runtime;
 use windlass_cluster::replica::read_cluster;
 use windlass_cluster::{Cluster, Connection, PlainHttp, Settings};
+use windlass_engine::view::{RunView, StepKind};
 use windlass_engine::{Event, RunId, SystemClock};
+use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::{
     ActiveWorker, ClusterAccess, ClusterEndpoint, ReplicaOptions, Runner, ServeOptions,
 };
 use windlass_server::{
     BoundServer, HttpOptions, NotifyTargets, RunningServer, ServedWorker, WorkerMetrics,
 };
-use windlass_tests::Fixture;
+use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::served::{Served, try_until};
+use windlass_tests::{Fixture, TestCluster};
 
 #[global_allocator]
 static HEAP: PeakAlloc = PeakAlloc;
@@ -191,4 +195,27 @@ async fn a_resting_cluster_has_only_the_watches_that_are_in_use() {
     assert_eq!(watches().await, 0);
     let _snapshots = cluster.snapshots();
     assert_eq!(watches().await, 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watched_run_keeps_every_output_but_the_report_of_a_preflight() {
+    let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+    let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
+    cluster.run(&input, &[]).await;
+    let history = cluster.history();
+    let mut watched = WatchedRun::new(RunView::begin(&history[0]).unwrap());
+    for record in &history {
+        watched.apply(record);
+    }
+    let whole = RunView::fold(&history).unwrap();
+    let mut forgotten = Vec::new();
+    for (step, kept) in whole.steps.iter().zip(&watched.view.steps) {
+        if let StepKind::Activity { name, .. } = &step.kind
+            && step.output != kept.output
+        {
+            forgotten.push(name.as_str());
+        }
+    }
+    forgotten.dedup();
+    assert_eq!(forgotten, ["preflight"]);
 }

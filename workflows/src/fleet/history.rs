@@ -1,6 +1,7 @@
 //! The state of a fleet's clusters, from its recorded events.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use windlass_activities::fleet::{
     AwaitChild, CancelChild, CheckMember, ChildEnd, ChildStart, MemberHealth, StartChild,
@@ -10,6 +11,7 @@ use windlass_activities::windows::Calendar;
 use windlass_engine::{Activity as _, CommandId, Event, Json, OpenRun, Record, RunId, Timestamp};
 
 use super::calendars::{CALENDARS_SIGNAL, FleetCalendars};
+use super::input::FleetInput;
 use super::progress::{CLUSTER_SIGNAL, FleetProgress, MemberEvent, MemberState};
 use super::report::{change_gate, is_failure_gate};
 use super::workflow::FLEET;
@@ -37,20 +39,20 @@ enum MemberStep {
 impl FleetHistory {
     /// `None` unless the record starts a fleet.
     pub fn begin(record: &Record) -> Option<Self> {
-        Self::of_new(&OpenRun::begin(record)?)
+        let run = OpenRun::begin(record).filter(|run| run.workflow == FLEET)?;
+        Some(Self::new(run.input.to().ok()?, run.started_at))
     }
 
-    /// The same, for a run that has only its first record so far.
-    pub fn of_new(run: &OpenRun) -> Option<Self> {
-        let input = (run.workflow == FLEET).then(|| run.input.to().ok())??;
+    /// A fleet that has only its first record so far.
+    pub fn new(input: Arc<FleetInput>, started_at: Timestamp) -> Self {
         let mut progress = FleetProgress::new(input);
-        progress.adopt_runs(run.started_at);
-        Some(Self {
+        progress.adopt_runs(started_at);
+        Self {
             progress,
             calendars: BTreeMap::new(),
             steps: BTreeMap::new(),
             gates: BTreeSet::new(),
-        })
+        }
     }
 
     #[expect(

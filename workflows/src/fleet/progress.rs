@@ -1,5 +1,6 @@
 //! The state of each cluster in a fleet, and what changes it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,7 @@ const REASON_LIMIT: usize = 400;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FleetProgress {
-    pub input: FleetInput,
+    pub input: Arc<FleetInput>,
     /// In the order of [`FleetInput::members`].
     pub members: Vec<MemberProgress>,
     /// The waves whose gates were approved, by position.
@@ -140,7 +141,8 @@ pub enum ClusterAction {
 }
 
 impl FleetProgress {
-    pub fn new(input: FleetInput) -> Self {
+    pub fn new(input: impl Into<Arc<FleetInput>>) -> Self {
+        let input = input.into();
         let mut members = Vec::new();
         for (position, wave) in input.waves.iter().enumerate() {
             members.extend(wave.clusters.iter().map(|member| MemberProgress {

@@ -458,7 +458,7 @@ async fn next_override(ctx: WorkflowContext) -> WorkflowResult<ClusterOverride> 
 }
 
 /// A start plans its cluster, and holds that cluster's nodes and pods in memory while it does.
-const STARTS_AT_ONCE: usize = 16;
+const STARTS_AT_ONCE: usize = 8;
 
 /// One attempt to plan or check a cluster. The check itself gives up after ten minutes.
 const CLUSTER_LIMIT: Duration = Duration::from_secs(30 * 60);

@@ -312,15 +312,15 @@ async fn a_changed_plan_holds_only_its_place_and_a_rejection_fails_only_its_clus
     assert!(ending.ends_with(why), "{ending}");
 }
 
-/// After the canary, 16 unreachable clusters have just got their turns. 44 others wait.
+/// After the canary, 8 unreachable clusters have just got their turns. 44 others wait.
 async fn fleet_with_a_queue(max_failures: u32) -> ScriptedFleet {
     let strategy = RolloutStrategy {
         soft_failure_limit: true,
         ..tolerating(max_failures)
     };
-    let names: Vec<String> = (1..=16).map(|number| format!("c{number}")).collect();
+    let names: Vec<String> = (1..=8).map(|number| format!("c{number}")).collect();
     let faults: Vec<_> = names.iter().map(|it| (it.as_str(), Unreachable)).collect();
-    let fleet = ScriptedFleet::driven(&fleet_of(&[1, 60], strategy), &faults);
+    let fleet = ScriptedFleet::driven(&fleet_of(&[1, 52], strategy), &faults);
     sleep(HOUR + MINUTE / 20).await;
     assert_eq!(fleet.states().matches("pending").count(), 44);
     fleet
@@ -338,13 +338,13 @@ async fn a_large_wave_starts_in_turns_and_only_until_the_fleet_stops() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_that_waits_for_its_turn_obeys_a_skip_a_pause_and_a_cancel() {
-    let fleet = fleet_with_a_queue(16).await;
+    let fleet = fleet_with_a_queue(8).await;
     fleet.decide(Skip, "c17").await;
     sleep(10 * MINUTE).await;
     assert_eq!(fleet.states().matches("running").count(), 43);
     assert!(!fleet.started().contains("c17"));
     for stop in [Action::Pause, Action::Cancel] {
-        let fleet = fleet_with_a_queue(16).await;
+        let fleet = fleet_with_a_queue(8).await;
         fleet.send(stop).await;
         sleep(HOUR).await;
         assert_eq!(fleet.started(), "c0");

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 use tracing::Instrument as _;
 
 use crate::activity::{ActivityError, Attempt, Effect};
@@ -177,7 +177,7 @@ impl Worker {
     }
 
     fn setting(&self, attempt: Attempt) -> AttemptSetting {
-        let sender: mpsc::UnboundedSender<Message> = self.sender.clone();
+        let sender = self.sender.clone();
         let run = attempt.run;
         let command = attempt.command;
         let progress = Arc::new(move |text: String, details: Option<Json>| {
@@ -202,7 +202,9 @@ impl Worker {
             step,
             memory: memory.cloned().unwrap_or_default(),
             // A worker that is gone records nothing more.
-            send: Arc::new(move |payload| drop(sender.send(Message::Observed { run, payload }))),
+            send: Arc::new(move |payload| {
+                let _ = sender.send(Message::Observed { run, payload });
+            }),
         }
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 use crate::activity::{ActivityError, Attempt, Effect};
 use crate::context::Policy;
@@ -15,6 +15,7 @@ use crate::replay::ReplayMachine;
 use crate::worker::deadlines::Due;
 use crate::worker::hook::AttemptInfo;
 use crate::worker::keep::{Keeper, require_kept};
+use crate::worker::mailbox::MailboxSender;
 use crate::worker::{Message, Worker, WorkerError};
 
 /// The wait after a postponed attempt doubles with each attempt, between these.
@@ -162,7 +163,7 @@ pub(super) struct Inquiry {
     /// The changes that must be in force.
     keepers: Vec<Arc<Keeper>>,
     permits: Option<(Vec<Arc<dyn Permit>>, PendingWrite)>,
-    worker: mpsc::UnboundedSender<Message>,
+    worker: MailboxSender,
 }
 
 /// An [`Inquiry`] that waits for the worker's decision.

@@ -35,7 +35,12 @@ impl Worker {
     ///
     /// # Errors
     /// Any journal error, at once: an event that can't be made durable ends the worker.
-    pub async fn run(mut self) -> Result<WorkerReport, WorkerError> {
+    pub async fn run(self) -> Result<WorkerReport, WorkerError> {
+        Box::new(self).run_boxed().await
+    }
+
+    /// A future has room for each of its arguments twice.
+    pub(super) async fn run_boxed(mut self: Box<Self>) -> Result<WorkerReport, WorkerError> {
         let outcome = self.drive_runs().await;
         self.shut_down(outcome).await?;
         let Self {
@@ -43,7 +48,7 @@ impl Worker {
             runs,
             foreign,
             ..
-        } = self;
+        } = *self;
         let mut runs: Vec<_> = runs
             .into_values()
             .filter_map(|driven| driven.state().cloned())
@@ -108,7 +113,7 @@ impl Worker {
     /// Processes up to `limit` waiting messages, and returns their number.
     fn take_messages(&mut self, limit: usize) -> Result<usize, WorkerError> {
         for taken in 0..limit {
-            let Ok(message) = self.mailbox.try_recv() else {
+            let Some(message) = self.mailbox.try_recv() else {
                 return Ok(taken);
             };
             self.on_message(message)?;

@@ -5,7 +5,7 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 use tokio::task::{JoinError, JoinSet};
 
 use crate::control::{Action, DecisionContext, Refusal, Request, decide};
@@ -15,6 +15,7 @@ use crate::journal::{Journal, JournalError, MAX_PAYLOAD_BYTES};
 use crate::state::OpenRun;
 use crate::stored_run::StoredRun;
 use crate::time::Clock;
+use crate::worker::mailbox::{Mailbox, mailbox};
 use crate::worker::shared_journal::{JournalShare, RunDriver};
 use crate::worker::updates::Updates;
 use crate::worker::{Message, Progress, Update, Worker, WorkerError, WorkerHandle, WorkerReport};
@@ -29,7 +30,7 @@ pub struct WorkerGroup {
     journal: JournalShare,
     registry: Registry,
     clock_of: ClockOfCluster,
-    mailbox: mpsc::UnboundedReceiver<Message>,
+    mailbox: Mailbox,
     handle: WorkerHandle,
     members: BTreeMap<Arc<str>, GroupMember>,
     workers: JoinSet<(Arc<str>, Result<WorkerReport, WorkerError>)>,
@@ -80,7 +81,7 @@ impl WorkerGroup {
         registry: Registry,
         clock_of: impl Fn(Option<&str>) -> Arc<dyn Clock> + Send + 'static,
     ) -> Result<Self, JournalError> {
-        let (sender, mailbox) = mpsc::unbounded_channel();
+        let (sender, mailbox) = mailbox();
         Ok(Self {
             journal: JournalShare::new(journal)?,
             registry,
@@ -136,9 +137,8 @@ impl WorkerGroup {
             deferred: Vec::new(),
         };
         self.members.insert(name.clone(), member);
-        // An async block would hold room for a second worker.
-        self.workers
-            .spawn(worker.run().map(|report| (name, report)));
+        let running = Box::new(worker).run_boxed();
+        self.workers.spawn(running.map(|report| (name, report)));
         handle
     }
 

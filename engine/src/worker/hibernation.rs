@@ -115,7 +115,7 @@ impl Worker {
         let loaded = self.replay_run(run, |_| true)?.and_then(Result::ok);
         match (loaded, self.runs.get_mut(&run)) {
             (Some(machine), Some(driven)) if machine.state.next_seq == next_seq => {
-                (driven.machine, driven.bare) = (Some(machine), None);
+                (driven.machine, driven.bare) = (Some(Box::new(machine)), None);
             }
             (Some(_) | None, Some(_) | None) => {
                 tracing::warn!(%run, "its history is not as this runner left it; letting it go");

@@ -19,6 +19,7 @@ mod intake;
 mod keep;
 mod linger;
 mod load;
+mod mailbox;
 mod metrics;
 mod options;
 mod outage;
@@ -32,7 +33,7 @@ mod updates;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use tokio::sync::{broadcast, mpsc, oneshot};
+use tokio::sync::{broadcast, oneshot};
 
 pub use group::{GroupEvent, WorkerGroup};
 pub use hibernation::Hibernation;
@@ -57,6 +58,7 @@ use crate::state::OpenRun;
 use crate::time::{Clock, Timestamp};
 use crate::workflow::Registry;
 use deadlines::Deadlines;
+use mailbox::{Mailbox, MailboxSender, mailbox};
 use progress::LastProgress;
 use updates::Updates;
 
@@ -87,7 +89,7 @@ pub enum Update {
 /// Talks to a running worker; cheap to clone.
 #[derive(Clone)]
 pub struct WorkerHandle {
-    mailbox: mpsc::UnboundedSender<Message>,
+    mailbox: MailboxSender,
     updates: Updates,
 }
 
@@ -101,30 +103,24 @@ impl WorkerHandle {
     pub async fn send(&self, request: Request) -> Result<Result<(), Refusal>, WorkerGone> {
         let (reply, answer) = oneshot::channel();
         let request = Box::new(request);
-        self.mailbox
-            .send(Message::Request { request, reply })
-            .map_err(|_| WorkerGone)?;
+        self.mailbox.send(Message::Request { request, reply })?;
         answer.await.map_err(|_| WorkerGone)
     }
 
     #[cfg(feature = "embed")]
     pub(crate) async fn call(&self, call: ClientCall) -> Result<CallResult, WorkerGone> {
         let (reply, answer) = oneshot::channel();
-        self.mailbox
-            .send(Message::Call {
-                call: Box::new(call),
-                reply,
-            })
-            .map_err(|_| WorkerGone)?;
+        self.mailbox.send(Message::Call {
+            call: Box::new(call),
+            reply,
+        })?;
         answer.await.map_err(|_| WorkerGone)
     }
 
     /// The latest progress of in-flight attempts.
     pub async fn progress(&self) -> Result<Vec<Progress>, WorkerGone> {
         let (reply, answer) = oneshot::channel();
-        self.mailbox
-            .send(Message::AskProgress { reply })
-            .map_err(|_| WorkerGone)?;
+        self.mailbox.send(Message::AskProgress { reply })?;
         answer.await.map_err(|_| WorkerGone)
     }
 
@@ -138,9 +134,7 @@ impl WorkerHandle {
     /// listed only with an obstacle; the others have none. Empty for a single worker.
     pub async fn undriven(&self) -> Result<BTreeMap<RunId, Option<String>>, WorkerGone> {
         let (reply, answer) = oneshot::channel();
-        self.mailbox
-            .send(Message::AskUndriven { reply })
-            .map_err(|_| WorkerGone)?;
+        self.mailbox.send(Message::AskUndriven { reply })?;
         answer.await.map_err(|_| WorkerGone)
     }
 
@@ -163,8 +157,8 @@ pub struct Worker {
     registry: Arc<Registry>,
     clock: Arc<dyn Clock>,
     options: WorkerOptions,
-    mailbox: mpsc::UnboundedReceiver<Message>,
-    sender: mpsc::UnboundedSender<Message>,
+    mailbox: Mailbox,
+    sender: MailboxSender,
     updates: Updates,
     /// Boxed, because a map sets room for several aside, and most workers have one run.
     runs: RunMap<Box<ActiveRun>>,
@@ -206,7 +200,7 @@ impl Worker {
             tracing::error!("{error}");
         }
         registry.program = options.program();
-        let (sender, mailbox) = mpsc::unbounded_channel();
+        let (sender, mailbox) = mailbox();
         let now = clock.now();
         Self {
             journal,
@@ -263,8 +257,8 @@ pub struct WorkerReport {
 
 /// A run that the worker drives.
 struct ActiveRun {
-    /// `None` while this binary cannot replay it.
-    machine: Option<ReplayMachine>,
+    /// `None` while this binary cannot replay it, or the worker hibernates.
+    machine: Option<Box<ReplayMachine>>,
     /// The state, when there is no machine to hold it.
     bare: Option<OpenRun>,
     origin: Origin,
@@ -281,7 +275,7 @@ struct ActiveRun {
 impl ActiveRun {
     fn new(machine: Option<ReplayMachine>, bare: Option<OpenRun>, origin: Origin) -> Box<Self> {
         Box::new(Self {
-            machine,
+            machine: machine.map(Box::new),
             bare,
             origin,
             attempts: BTreeMap::new(),
@@ -367,7 +361,6 @@ enum Message {
         payload: Json,
     },
     Request {
-        /// Boxed, because a mailbox sets room for 32 messages aside.
         request: Box<Request>,
         reply: oneshot::Sender<Result<(), Refusal>>,
     },

@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 use crate::control::{Refusal, Request};
 use crate::ids::RunId;
+use crate::worker::mailbox::{Mailbox, mailbox};
 use crate::worker::updates::Updates;
 use crate::worker::{Message, Progress, Update, WorkerHandle};
 
 /// The far end of a [`WorkerHandle`] that has no worker in this process. Its owner passes the calls
 /// on, and announces what the real workers do.
 pub struct HandleRelay {
-    mailbox: mpsc::UnboundedReceiver<Message>,
+    mailbox: Mailbox,
     updates: Updates,
 }
 
@@ -35,7 +36,7 @@ pub enum RelayedCall {
 impl HandleRelay {
     /// A relay, and the handle whose calls it receives.
     pub fn new() -> (Self, WorkerHandle) {
-        let (sender, mailbox) = mpsc::unbounded_channel();
+        let (sender, mailbox) = mailbox();
         let updates = Updates::default();
         let handle = WorkerHandle {
             mailbox: sender,

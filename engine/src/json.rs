@@ -45,6 +45,11 @@ impl Json {
         self.0.get()
     }
 
+    /// Whether another value has the same memory.
+    pub(crate) fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
+    }
+
     /// The first place where two values differ: a path such as `pools[1].name`, and both values
     /// there.
     pub fn first_difference(&self, other: &Self) -> Option<Difference> {

@@ -30,7 +30,7 @@ impl OpenRun {
             run: record.run,
             workflow: workflow.clone(),
             revision: *revision,
-            input: input.clone(),
+            input: super::inputs::shared(input),
             cluster: cluster.clone(),
             labels: BTreeMap::new(),
             started_at: record.at,

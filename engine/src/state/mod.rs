@@ -1,6 +1,7 @@
 //! A run's open state: a light fold over its history.
 
 mod fold;
+mod inputs;
 mod open;
 
 pub use open::{

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
-use windlass_engine::{Event, Json, OpenRun, Record, RunId, Update};
+use windlass_engine::{OpenRun, Record, RunId, Update};
 
+use super::board_run::BoardRun;
 use crate::failure::Failure;
-use crate::report::parent::fleet_of;
 use crate::runner::Runner;
 
 pub(super) struct RunBoard {
@@ -19,11 +19,6 @@ pub(super) struct RunBoard {
 }
 
 pub(super) type BoardRuns = BTreeMap<RunId, BoardRun>;
-
-pub(super) struct BoardRun {
-    pub(super) state: OpenRun,
-    pub(super) fleet: Option<RunId>,
-}
 
 impl RunBoard {
     /// Subscribe to the updates first, so that none is missed.
@@ -41,7 +36,7 @@ impl RunBoard {
 
     pub(super) fn state(&self, run: RunId) -> Result<Option<OpenRun>, Failure> {
         self.load(run)?;
-        self.with(|runs| runs.get(&run).map(|one| one.state.clone()))
+        self.with(|runs| runs.get(&run).map(BoardRun::state))
     }
 
     fn load(&self, run: RunId) -> Result<(), Failure> {
@@ -117,19 +112,7 @@ impl RunBoard {
 
 /// What a run needs from a person, with the command.
 pub(super) fn need(runs: &BoardRuns, run: RunId) -> Option<String> {
-    let state = &runs.get(&run)?.state;
-    if state.is_suspended() {
-        let how = if state.parked.is_some() {
-            "parked"
-        } else {
-            "paused"
-        };
-        return Some(format!("it is {how}: windlass explain {run:#}"));
-    }
-    let gate = state.open_gates().next()?;
-    Some(format!(
-        "it waits for approval at gate {gate}: windlass approve {run:#}"
-    ))
+    runs.get(&run)?.need.clone()
 }
 
 /// Reads the runs that are open, were open until now, or lack records.
@@ -138,8 +121,8 @@ fn catch_up(
     mut runs: BoardRuns,
     missed: Option<RunId>,
 ) -> Result<BoardRuns, Failure> {
-    let open = runs.values().filter(|one| one.state.ended.is_none());
-    let known: Vec<RunId> = open.map(|one| one.state.run).chain(missed).collect();
+    let open = runs.iter().filter(|(_, one)| one.ended.is_none());
+    let known: Vec<RunId> = open.map(|(run, _)| *run).chain(missed).collect();
     for record in runner.view()?.records_of_open(&known) {
         apply(&mut runs, &record?);
     }
@@ -148,19 +131,12 @@ fn catch_up(
 
 /// Returns false if earlier records are missing.
 fn apply(runs: &mut BoardRuns, record: &Record) -> bool {
-    let Some(BoardRun { state, .. }) = runs.get_mut(&record.run) else {
-        let Event::RunStarted { by, .. } = &record.event else {
-            return false;
-        };
-        let fleet = fleet_of(by);
-        runs.extend(OpenRun::begin(record).map(|state| (record.run, BoardRun { state, fleet })));
-        return true;
+    let run = match runs.remove(&record.run) {
+        None => BoardRun::begin(record),
+        Some(known) if record.seq == known.next_seq => Some(known.after(record)),
+        known => known,
     };
-    if record.seq == state.next_seq {
-        state.apply(record);
-        if state.ended.is_some() {
-            state.input = Json::null();
-        }
-    }
-    record.seq < state.next_seq
+    let is_applied = run.as_ref().is_some_and(|run| record.seq < run.next_seq);
+    runs.extend(run.map(|run| (record.run, run)));
+    is_applied
 }

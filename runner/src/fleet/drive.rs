@@ -9,6 +9,7 @@ use windlass_engine::{Clock, OpenCommand, OpenRun, Phase, Registry, RunId, Updat
 use windlass_workflows::fleet::{self, FLEET};
 
 use super::board::{BoardRuns, RunBoard};
+use super::board_run::BoardRun;
 use super::input::parse_shared;
 use super::open_fleets::OpenFleets;
 use super::port::WorkerPort;
@@ -74,16 +75,16 @@ impl FleetDrive {
     /// The runs that it has started or adopted.
     pub(crate) fn open_children(&self) -> Vec<OpenRun> {
         let of = |runs: &BoardRuns| {
-            let steps = runs.get(&self.run).into_iter();
-            let steps = steps.flat_map(|fleet| fleet.state.open.values());
+            let fleet = runs.get(&self.run).map(BoardRun::state);
+            let steps = fleet.iter().flat_map(|fleet| fleet.open.values());
             let members = self.port.input.members();
             let adopted = members.filter_map(|(_, one)| Some(one.adopts?.run));
             let adopted: Vec<RunId> = adopted.chain(steps.filter_map(awaited_run)).collect();
             let children = runs
-                .values()
-                .filter(|one| one.fleet == Some(self.run) || adopted.contains(&one.state.run));
-            let open = children.filter(|one| one.state.ended.is_none());
-            open.map(|one| one.state.clone()).collect()
+                .iter()
+                .filter(|(run, one)| one.fleet == Some(self.run) || adopted.contains(run));
+            let open = children.filter(|(_, one)| one.ended.is_none());
+            open.map(|(_, one)| one.state()).collect()
         };
         // The fleet's own steps report an unreadable journal.
         self.port.board.with(of).unwrap_or_default()

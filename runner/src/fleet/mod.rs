@@ -3,6 +3,7 @@
 
 mod adoption;
 mod board;
+mod board_run;
 mod check;
 mod child;
 mod consent;

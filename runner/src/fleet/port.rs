@@ -13,6 +13,7 @@ use windlass_workflows::fleet::{FleetInput, FleetMember};
 use windlass_workflows::local_use_of;
 
 use super::board::{BoardRuns, RunBoard, need};
+use super::board_run::BoardRun;
 use super::check::check;
 use super::child::awaits_plan;
 use super::consent::MemberConsent;
@@ -142,16 +143,14 @@ impl FleetPort for WorkerPort {
 
 impl WorkerPort {
     async fn end_of(&self, run: RunId) -> Result<ChildEnd, Failure> {
-        let end_in = |state: &OpenRun| {
-            Some(match state.ended.as_ref()? {
+        let end_in = |runs: &BoardRuns| {
+            Some(match runs.get(&run)?.ended.as_ref()? {
                 RunEnd::Completed(_) => ChildEnd::Completed,
                 RunEnd::Failed(error) => ChildEnd::Failed(error.clone()),
                 RunEnd::Cancelled(_) => ChildEnd::Cancelled,
             })
         };
-        self.board
-            .until(run, |runs| end_in(&runs.get(&run)?.state))
-            .await
+        self.board.until(run, end_in).await
     }
 
     /// A person may change the cluster's calendar while its run is planned, or before it is adopted.
@@ -312,17 +311,21 @@ impl WorkerPort {
         member: &FleetMember,
         child: &StartChild,
     ) -> Result<Planner, Failure> {
-        let matters = |run: &OpenRun| {
-            run.run != child.run
-                && run.cluster.as_ref() == Some(&member.id)
-                && (run.ended.is_none() || !run.held.is_empty())
-        };
+        let is_other =
+            |run: RunId, cluster: Option<&String>| run != child.run && cluster == Some(&member.id);
         let any_matters = if self.runner.is_shared() {
             // Its board lacks the ended runs.
             let read = self.runner.view().map_err(unavailable)?.runs_on(&member.id);
+            let matters = |run: &OpenRun| {
+                is_other(run.run, run.cluster.as_ref())
+                    && (run.ended.is_none() || !run.held.is_empty())
+            };
             read.damage.is_some() || read.runs.iter().any(matters)
         } else {
-            let any = |runs: &BoardRuns| runs.values().any(|one| matters(&one.state));
+            let matters = |(run, one): (&RunId, &BoardRun)| {
+                is_other(*run, one.cluster.as_ref()) && (one.ended.is_none() || one.holds_changes)
+            };
+            let any = |runs: &BoardRuns| runs.iter().any(matters);
             self.board.with(any).map_err(unavailable)?
         };
         if child.follows.is_none() && !any_matters {

@@ -1,7 +1,7 @@
 //! Read-your-writes: a watch may lag behind our own writes, and its stale snapshot must not be
 //! evaluated.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
 use kube::core::ObjectMeta;
@@ -12,7 +12,7 @@ use crate::views::{ClusterVersion, MachineConfigPool, View};
 /// The newest generation of each object returned by a direct call.
 #[derive(Debug, Default)]
 pub(crate) struct ReadYourWrites {
-    seen: Mutex<BTreeMap<(String, String), ObjectGeneration>>,
+    seen: Mutex<HashMap<(String, String), ObjectGeneration>>,
 }
 
 /// Generations are only comparable within one object's lifetime.

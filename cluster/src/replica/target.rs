@@ -40,7 +40,8 @@ pub struct ClusterReplica {
 /// The Secrets as last observed.
 struct CachedSecrets {
     about: StoredInSecret<ReplicaDescriptor>,
-    last: BTreeMap<RunId, StoredInSecret<Chunk>>,
+    /// Boxed, because the map sets room for eleven aside, and most clusters have one run.
+    last: BTreeMap<RunId, Box<StoredInSecret<Chunk>>>,
     places: BTreeMap<RunId, Vec<SecretLocation>>,
     leftovers: Vec<SecretLocation>,
     /// Whether the chunks in `last` lack their text.
@@ -88,7 +89,7 @@ impl ClusterReplica {
         let last = found
             .runs
             .into_iter()
-            .filter_map(|(run, mut chunks)| chunks.pop().map(|last| (run, last)))
+            .filter_map(|(run, mut chunks)| chunks.pop().map(|last| (run, Box::new(last))))
             .collect();
         self.open = Some(CachedSecrets {
             about,
@@ -106,7 +107,7 @@ impl ClusterReplica {
         let mut found = ReplicaSecrets::of(&self.journal, &found)?.runs;
         for (run, last) in &mut open.last {
             let stored = found.get_mut(run).and_then(Vec::pop);
-            *last = stored
+            **last = stored
                 .filter(|stored| stored.place == last.place)
                 .ok_or_else(|| ReplicaError::trouble("it was changed by someone else"))?;
         }
@@ -170,13 +171,13 @@ impl ClusterReplica {
         }
         if let (Some(grown), Some(last)) = (growth.grown, open.last.get(&run)) {
             let kept = self.write(grown, &last.place).await?;
-            open.last.insert(run, kept);
+            open.last.insert(run, Box::new(kept));
         }
         for chunk in growth.new {
             let kept = self.create(chunk).await?;
             about.chunks.insert(run, kept.what.number);
             open.places.entry(run).or_default().push(kept.place.clone());
-            open.last.insert(run, kept);
+            open.last.insert(run, Box::new(kept));
         }
         Ok(())
     }

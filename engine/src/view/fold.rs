@@ -352,6 +352,8 @@ impl RunView {
             .iter()
             .position(|gate| gate.name == name)
             .unwrap_or_else(|| {
+                // Most runs have one or two.
+                self.gates.reserve_exact(1);
                 self.gates.push(GateView {
                     name: name.to_owned(),
                     text: String::new(),

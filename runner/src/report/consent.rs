@@ -48,6 +48,8 @@ impl PlanConsent {
         let Some((by, reason)) = self.approver(record) else {
             return false;
         };
+        // Most plans have one.
+        self.approvals.reserve_exact(1);
         self.approvals.push(approval(by, reason, record.at));
         true
     }

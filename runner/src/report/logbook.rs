@@ -7,7 +7,7 @@ mod suspension;
 
 pub use suspension::{park_reason, suspension_reason};
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::time::Duration;
 
 use console::Style;
@@ -52,7 +52,7 @@ pub struct Logbook {
     room: usize,
     began: Option<Timestamp>,
     day: Option<String>,
-    open: BTreeMap<u32, OpenLogStep>,
+    open: HashMap<u32, OpenLogStep>,
     /// Whether to include developer details.
     detailed: bool,
     /// Whether the run is new and no worker has picked it up yet.
@@ -136,7 +136,7 @@ impl Logbook {
                 .map_or(usize::MAX, |width| width.saturating_sub(INDENT).max(30)),
             began: None,
             day: None,
-            open: BTreeMap::new(),
+            open: HashMap::new(),
             detailed: false,
             fresh: true,
             hints: Hints::default(),

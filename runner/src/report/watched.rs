@@ -27,6 +27,7 @@ pub struct WatchedRun {
     /// The workflow's status line.
     pub status: Option<String>,
     pub progress: Vec<Progress>,
+    /// Without their requests.
     pub planned: Vec<PlannedStep>,
     /// The planned steps that wait for a window.
     pub placements: Vec<PlacedStep>,
@@ -85,9 +86,12 @@ impl WatchedRun {
         Interference::collect(&mut self.interference, record);
         AlertNote::collect(&mut self.alerts, &record.event);
         FirstApproval::collect(&mut self.first_approvals, &record.event, &self.view.state);
-        if let Some(plan) = plan_in(&record.event) {
-            self.planned = plan.steps;
-            self.planned.shrink_to_fit();
+        if let Some(mut plan) = plan_in(&record.event) {
+            for step in &mut plan.steps {
+                step.requests = Vec::new();
+            }
+            // A copy has no spare room. The allocator would not shrink the list by less than half.
+            self.planned = plan.steps.as_slice().into();
             self.placements = plan.placements;
         }
         let Self { view, progress, .. } = self;

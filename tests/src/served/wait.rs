@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-/// Generous, because the machine may be loaded.
-pub const WAIT_LIMIT: Duration = Duration::from_secs(60);
+/// Only a test that fails waits this long. On a busy machine, half an update takes over a minute.
+pub const WAIT_LIMIT: Duration = Duration::from_secs(300);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 

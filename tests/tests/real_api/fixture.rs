@@ -270,11 +270,14 @@ impl RealCluster {
     }
 
     /// On a busy machine, the restarts can outlast a step's checks. The run then lifts its pauses,
-    /// checks again, and rightly makes the same pauses once more.
+    /// checks again, and rightly makes the same pauses once more. Either the worker refuses the
+    /// step, or the workflow notices first and marks its patch.
     fn has_started_over(&self) -> Result<bool> {
         Ok(self.records()?.iter().any(|record| {
             matches!(&record.event, Event::ActivityFailed { error, .. }
                 if error.code == ActivityError::EXPIRED)
+                || matches!(&record.event, Event::PatchMarked { patch, .. }
+                    if patch == "decisions-expire")
         }))
     }
 

@@ -16,7 +16,8 @@ use crate::time::Timestamp;
 pub const LABELS_FIELD: &str = "engine/labels";
 
 /// The open state of one run. Finished steps leave nothing behind, so a run of 100,000 steps stays
-/// small. Its serialized form is for caches only: it may change with any version.
+/// small. Its serialized form is for caches only: it may change with any version. Within one
+/// version it loses nothing.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OpenRun {
     /// The run's id.

@@ -101,6 +101,8 @@ const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 /// A series of observations that ends on agreement or timeout.
 pub(super) struct KickTracker {
     begun: Timestamp,
+    /// Whether the last observation came after the time limit.
+    is_overtime: bool,
     still: u32,
     term: u64,
     timer: Duration,
@@ -111,6 +113,7 @@ impl KickTracker {
     pub(super) fn begun(now: Timestamp) -> Self {
         Self {
             begun: now,
+            is_overtime: false,
             still: 0,
             term: 0,
             timer: Duration::ZERO,
@@ -156,7 +159,11 @@ impl KickTracker {
             }
         };
         let limit = WAIT_LIMIT + self.timer * TIMERS;
-        if now.since(self.begun) >= limit {
+        let is_over = now.since(self.begun) >= limit;
+        // Slow answers are no reason for doubt, so one series may end after the limit.
+        let is_series = self.still > 1 || self.still == 1 && !self.is_overtime;
+        self.is_overtime = is_over;
+        if is_over && !is_series {
             return Some(KickOutcome::NotYet(format!(
                 "not settled after {} s: {text}",
                 limit.as_secs()

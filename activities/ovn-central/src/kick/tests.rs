@@ -374,4 +374,12 @@ fn still_a_member_needs_several_samples_in_one_term() {
     let mut settling = KickTracker::begun(at(0));
     assert_eq!(settling.miss("unreachable".to_owned(), at(59)), None);
     assert!(settling.miss("unreachable".to_owned(), at(60)).is_some());
+    // Slow answers that agree settle it. An election after the limit ends the wait.
+    for (last, is_settled) in [(&still, true), (&elected, false)] {
+        let mut settling = KickTracker::begun(at(0));
+        assert_eq!(settling.take(&kick, &still, at(90)), None);
+        assert_eq!(settling.take(&kick, &still, at(180)), None);
+        let outcome = settling.take(&kick, last, at(270)).unwrap();
+        assert_eq!(matches!(outcome, KickOutcome::Still(_)), is_settled);
+    }
 }

@@ -7,7 +7,7 @@ use std::error::Error;
 
 use futures::future::BoxFuture;
 use http::{Request, header};
-use kube::core::params::{GetParams, ListParams};
+use kube::core::params::ListParams;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 use windlass_engine::ActivityError;
@@ -15,7 +15,7 @@ use windlass_engine::ActivityError;
 use crate::client::Cluster;
 use crate::error::{ApiCall, CallError, CallFailure};
 use crate::progress::CallEvent;
-use crate::transport::{ApiResponse, unreadable};
+use crate::transport::{ApiResponse, Projection, unreadable};
 use crate::views::{ApiResource, PageSummary, Pod, PodOutline, View};
 
 /// Our name in `managedFields`.
@@ -55,13 +55,6 @@ impl Query {
 }
 
 const JSON: &str = "application/json";
-
-/// How much of each object the server returns.
-#[derive(Clone, Copy)]
-pub(crate) enum Projection {
-    Full,
-    Metadata,
-}
 
 /// Only the lease's own writes are exempt: they are what the fence checks.
 #[derive(Clone, Copy)]
@@ -275,11 +268,7 @@ impl Cluster {
         name: &str,
         projection: Projection,
     ) -> CallFuture<'_, Option<ApiResponse>> {
-        let base = kube::core::Request::new(resource.path(namespace));
-        let request = match projection {
-            Projection::Full => base.get(name, &GetParams::default()),
-            Projection::Metadata => base.get_metadata(name, &GetParams::default()),
-        };
+        let request = projection.get(resource, namespace, name);
         let response = self.send(resource.call("get", namespace, Some(name)), request);
         Box::pin(async move {
             match response.await {

@@ -6,10 +6,10 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use crate::api::{Fencing, Patch, Projection, Query};
+use crate::api::{Fencing, Patch, Query};
 use crate::client::Cluster;
 use crate::error::CallError;
-use crate::transport::ApiResponse;
+use crate::transport::{ApiResponse, Projection};
 use crate::views::{ApiResource, Condition, ListPage};
 
 /// An object of any kind.

@@ -56,6 +56,7 @@ pub mod own_secrets;
 mod plain_http;
 mod progress;
 mod read_your_writes;
+mod relist;
 pub mod replica;
 mod sent;
 mod server_time;
@@ -90,6 +91,7 @@ pub use limiter::CallBudget;
 pub use name::cluster_name;
 pub use plain_http::PlainHttp;
 pub use progress::CallEvent;
+pub use relist::LastList;
 pub use sent::SentRequest;
 pub use settings::Settings;
 pub use snapshot::{

@@ -23,7 +23,7 @@ use crate::progress::{CallEvent, CallListener};
 use crate::read_your_writes::ReadYourWrites;
 use crate::sent::Sending;
 use crate::server_time::ServerTime;
-use crate::views::{Lease, View};
+use crate::views::{ApiResource, Lease, View};
 use crate::wire::{refusal, round_trip};
 
 /// How the address of a simulator in this process begins.
@@ -433,9 +433,19 @@ pub(crate) async fn get_unfenced<K: View>(
     namespace: Option<&str>,
     name: &str,
 ) -> Result<Option<K>, CallError> {
+    get_part_unfenced(transport, candidate, namespace, name, Projection::Full).await
+}
+
+/// The same for a part of the object.
+pub(crate) async fn get_part_unfenced<K: View>(
+    transport: &ApiTransport,
+    candidate: Option<kube::Client>,
+    namespace: Option<&str>,
+    name: &str,
+    projection: Projection,
+) -> Result<Option<K>, CallError> {
     let call = call_on::<K>("get", namespace, Some(name));
-    let request =
-        kube::core::Request::new(K::url_path(&(), namespace)).get(name, &GetParams::default());
+    let request = projection.get(K::RESOURCE, namespace, name);
     let request = request.map_err(|error| unreadable(&call, &error))?;
     match transport
         .exchange_unfenced(candidate, call.clone(), request)
@@ -451,6 +461,28 @@ pub(crate) fn unreadable(call: &ApiCall, error: &dyn std::error::Error) -> CallE
     CallError {
         call: call.clone().into(),
         failure: CallFailure::Unreadable(error.to_string()),
+    }
+}
+
+/// How much of each object the server returns.
+#[derive(Clone, Copy)]
+pub(crate) enum Projection {
+    Full,
+    Metadata,
+}
+
+impl Projection {
+    pub(crate) fn get(
+        self,
+        resource: ApiResource<'_>,
+        namespace: Option<&str>,
+        name: &str,
+    ) -> Result<Request<Vec<u8>>, kube::core::request::Error> {
+        let base = kube::core::Request::new(resource.path(namespace));
+        match self {
+            Self::Full => base.get(name, &GetParams::default()),
+            Self::Metadata => base.get_metadata(name, &GetParams::default()),
+        }
     }
 }
 

@@ -18,7 +18,7 @@ use crate::connect::refusal::NOT_READY;
 use crate::error::LOGIN_ENDED;
 use crate::ids::ClusterId;
 use crate::snapshot::{Objects, Snapshot, WatchProblem, WatchProblemKind, WatchState};
-use crate::transport::{ApiTransport, call_on, get_unfenced};
+use crate::transport::{ApiTransport, Projection, call_on, get_part_unfenced, get_unfenced};
 use crate::views::{
     ClusterOperator, ClusterVersion, Condition, Conditions as _, MachineConfigPool, Node, View,
 };
@@ -496,7 +496,8 @@ async fn check_lag(transport: &ApiTransport, board: &watch::Sender<Snapshot>) {
             .and_then(|version| version.metadata.resource_version.clone())
     };
     let before = seen();
-    match get_unfenced::<ClusterVersion>(transport, None, None, "version").await {
+    let part = Projection::Metadata;
+    match get_part_unfenced::<ClusterVersion>(transport, None, None, "version", part).await {
         Ok(Some(version)) if version.metadata.resource_version != before => {
             tokio::time::sleep(LAG_LIMIT).await;
             if seen() == before {

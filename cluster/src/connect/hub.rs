@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use crate::api::{Projection, Query};
+use crate::api::Query;
 use crate::client::Cluster;
 use crate::connect::access::ApiAccess;
 use crate::connect::error::ConnectError;
@@ -21,7 +21,7 @@ use crate::connect::kubeconfig::{Connection, Kubeconfig};
 use crate::connect::plugin::Interactivity;
 use crate::limiter::Limiter;
 use crate::settings::Settings;
-use crate::transport::{ApiResponse, ApiTransport};
+use crate::transport::{ApiResponse, ApiTransport, Projection};
 use crate::views::{ApiResource, ListPage};
 
 const MANAGED_CLUSTERS: ApiResource<'static> = ApiResource {

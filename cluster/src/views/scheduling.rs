@@ -169,17 +169,18 @@ impl Quantity {
             .unwrap_or(text.len());
         let (number, suffix) = text.split_at(end);
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        let digits: String = fraction
-            .chars()
-            .chain("000000000".chars())
-            .take(9)
-            .collect();
+        let digits = &fraction[..fraction.len().min(9)];
+        let part: i128 = if digits.is_empty() {
+            0
+        } else {
+            format!("{digits:0<9}").parse().ok()?
+        };
         let whole: i128 = if whole.is_empty() {
             0
         } else {
             whole.parse().ok()?
         };
-        let nanos = whole.checked_mul(NANO)?.checked_add(digits.parse().ok()?)?;
+        let nanos = whole.checked_mul(NANO)?.checked_add(part)?;
         Some(match suffix {
             "n" => nanos / NANO / 1_000_000,
             "u" => nanos / NANO / 1_000,

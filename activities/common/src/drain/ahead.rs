@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{Budget, MachineConfigPool, Node, Pod, View as _};
-use windlass_cluster::{Cluster, PoolName, Query, membership};
-use windlass_engine::{ActivityContext, ActivityError};
+use windlass_cluster::{Cluster, LastList, PoolName, Query, membership};
+use windlass_engine::{ActivityContext, ActivityError, Observer};
 
 use super::{Allowance, BudgetIndex, full_name};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
@@ -117,8 +117,13 @@ impl ClusterActivity for FindBlockedDrains {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<DrainsChecked, ActivityError> {
+        let mut last = LastList::default();
+        swap_budgets(&mut last);
+        let budgets = cx.world().list_again(&mut last).await?;
         // This runs before each round, and a list of all pods can take minutes.
-        if !may_any_be_blocked(cx.world()).await? {
+        let is_doubtful = may_any_be_blocked(cx.world(), budgets).await?;
+        swap_budgets(&mut last);
+        if !is_doubtful {
             return Ok(DrainsChecked {
                 blocked: Vec::new(),
             });
@@ -130,10 +135,16 @@ impl ClusterActivity for FindBlockedDrains {
 /// With more, one list of all pods is cheaper than a list for each.
 const MAX_NAMESPACES: usize = 50;
 
+/// Exchanges the PDBs that the run has listed last. Few change from one round to the next.
+fn swap_budgets(with: &mut LastList<Budget>) {
+    if let Some(observer) = Observer::current() {
+        observer.with_memory(|last| std::mem::swap(last, with));
+    }
+}
+
 /// Reads only the pods beside doubtful PDBs. Other pods can lift a block, but never cause one.
-async fn may_any_be_blocked(cluster: &Cluster) -> Result<bool, ActivityError> {
-    let budgets: Vec<Budget> = cluster.list(&Query::default()).await?;
-    let namespaces = BudgetIndex::new(&budgets, &[]).doubtful_namespaces();
+async fn may_any_be_blocked(cluster: &Cluster, budgets: &[Budget]) -> Result<bool, ActivityError> {
+    let namespaces = BudgetIndex::new(budgets, &[]).doubtful_namespaces();
     if namespaces.len() > MAX_NAMESPACES {
         return Ok(true);
     }
@@ -145,7 +156,7 @@ async fn may_any_be_blocked(cluster: &Cluster) -> Result<bool, ActivityError> {
         };
         pods.extend(cluster.select_pods_for_drains(&query).await?);
     }
-    let index = BudgetIndex::new(&budgets, &pods);
+    let index = BudgetIndex::new(budgets, &pods);
     Ok(pods
         .iter()
         .filter_map(|pod| index.hold(pod))

@@ -1,11 +1,13 @@
 //! Compares what the nodes have done with what a run has opened for.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::View as _;
+use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{NodeName, PoolName, RenderedConfig, Snapshot};
 
+use super::marks::NodeMarks;
 use super::survey::{NodeMark, NodeSurvey, PoolSurvey, content_of};
 
 /// What the run lets the nodes do at the moment.
@@ -33,12 +35,16 @@ pub enum Opened {
 pub struct NodeLedger {
     pub opened: Opened,
     /// Each node as it was when it was last accounted for.
-    marks: BTreeMap<NodeName, NodeMark>,
+    marks: NodeMarks,
     /// Where the rounds have sent nodes since.
     sent: BTreeMap<NodeName, RenderedConfig>,
     /// What last happened to the pause of each pool.
     pub suspects: BTreeMap<PoolName, String>,
 }
+
+/// For each mark of one ledger, the node that last fitted it. A watch replaces a node that changes.
+#[derive(Default)]
+pub(super) struct FittingNodes(Vec<Option<Arc<Node>>>);
 
 /// What nodes have done although the run had not opened for it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -64,7 +70,7 @@ enum Deed {
 impl NodeLedger {
     /// Takes the nodes as they are now.
     pub fn start_from(&mut self, survey: NodeSurvey) {
-        self.marks = survey.0.into_values().flat_map(|it| it.nodes).collect();
+        *self.marks = survey.0.into_values().flat_map(|it| it.nodes).collect();
         self.sent.clear();
     }
 
@@ -90,28 +96,29 @@ impl NodeLedger {
 
     /// Whether the pools have exactly the marked nodes, each as marked or where it was sent. Then
     /// nothing is [unasked](Self::unasked), and this usual case needs no survey.
-    pub(super) fn is_as_expected(&self, snapshot: &Snapshot) -> bool {
+    pub(super) fn is_as_expected(&self, snapshot: &Snapshot, fitting: &mut FittingNodes) -> bool {
         let Some(homes) = &snapshot.homes else {
             return false;
         };
-        let mut marks = self.marks.iter();
-        let mut sent = self.sent.iter().peekable();
-        // All of these are in the order of the nodes' names.
+        fitting.0.resize(self.marks.len(), None);
+        let mut marks = self.marks.iter().zip(&mut fitting.0);
+        // Both are in the order of the nodes' names.
         for (node, home) in snapshot.nodes.values().zip(homes.iter()) {
             if home.is_none() {
                 continue;
             }
-            let Some((name, mark)) = marks
-                .next()
-                .filter(|(name, _)| name.as_str() == node.name())
-            else {
+            let Some(((name, mark), known)) = marks.next() else {
                 return false;
             };
-            let target = sent.next_if(|(sent, _)| *sent == name);
-            let is_where_sent = target.is_some_and(|(_, it)| it.as_str() == node.desired_config());
-            if !is_where_sent && !mark.still_fits(node) {
+            if known.as_ref().is_some_and(|known| Arc::ptr_eq(known, node)) {
+                continue;
+            }
+            let is_where_sent =
+                || (self.sent.get(name)).is_some_and(|it| it.as_str() == node.desired_config());
+            if name.as_str() != node.name() || !(mark.still_fits(node) || is_where_sent()) {
                 return false;
             }
+            *known = Some(node.clone());
         }
         !self.marks.is_empty() && marks.next().is_none()
     }
@@ -299,10 +306,7 @@ impl NodeLedger {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use windlass_cluster::testing::fixtures::{healthy, node};
-    use windlass_cluster::views::Node;
 
     use super::*;
 
@@ -352,8 +356,9 @@ mod tests {
             let annotations = node.metadata.annotations.get_or_insert_default();
             annotations.insert(key, "rendered-worker-new".to_owned());
         }
+        let before = healthy();
         let after = |name: &str, change: fn(&mut Node)| {
-            let mut snapshot = healthy();
+            let mut snapshot = before.clone();
             node(&mut snapshot, name, change);
             snapshot.sort_nodes();
             snapshot
@@ -361,21 +366,30 @@ mod tests {
         let mut ledger = NodeLedger::default();
         ledger.start_from(NodeSurvey::of(&healthy()).unwrap());
         ledger.note_sent(&"worker-0".into(), &"rendered-worker-new".into());
-        assert!(ledger.is_as_expected(&after("worker-0", |_| {})));
-        assert!(ledger.is_as_expected(&after("worker-0", send)));
-        assert!(!ledger.is_as_expected(&after("worker-1", send)));
+        // What it remembers of one snapshot must hide nothing in the next.
+        let mut fitting = FittingNodes::default();
+        let mut is_expected = |snapshot: &Snapshot| {
+            assert!(ledger.is_as_expected(&after("worker-0", |_| {}), &mut fitting));
+            let first = ledger.is_as_expected(snapshot, &mut fitting);
+            assert_eq!(ledger.is_as_expected(snapshot, &mut fitting), first);
+            first
+        };
+        assert!(is_expected(&after("worker-0", send)));
+        assert!(!is_expected(&after("worker-1", send)));
         for name in ["master-0", "worker-0", "worker-1"] {
-            assert!(!ledger.is_as_expected(&after(name, |it| it.spec.unschedulable = true)));
-            assert!(
-                !ledger.is_as_expected(&after(name, |it| it.status.node_info.boot_id.push('x')))
-            );
-            let mut without = healthy();
+            assert!(!is_expected(&after(name, |it| it.spec.unschedulable = true)));
+            assert!(!is_expected(&after(name, |it| it
+                .status
+                .node_info
+                .boot_id
+                .push('x'))));
+            let mut without = before.clone();
             Arc::make_mut(&mut without.nodes).remove(name);
             without.sort_nodes();
-            assert!(!ledger.is_as_expected(&without));
+            assert!(!is_expected(&without));
             let mut earlier = NodeLedger::default();
             earlier.start_from(NodeSurvey::of(&without).unwrap());
-            assert!(!earlier.is_as_expected(&after(name, |_| {})));
+            assert!(!earlier.is_as_expected(&after(name, |_| {}), &mut FittingNodes::default()));
         }
     }
 

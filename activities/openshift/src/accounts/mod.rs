@@ -1,10 +1,12 @@
 //! Accounts for every drain and reboot during an update, also while no worker ran.
 
 mod ledger;
+mod marks;
 mod survey;
 
 use std::time::Duration;
 
+use ledger::FittingNodes;
 pub use ledger::{NodeLedger, Opened, Unasked};
 use serde::{Deserialize, Serialize};
 pub use survey::NodeSurvey;
@@ -68,7 +70,8 @@ impl ClusterActivity for WatchNodes {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
-        if self.is_accounted_for(&cx.world().snapshots_in_background().borrow()) {
+        let fitting = &mut FittingNodes::default();
+        if self.is_accounted_for(&cx.world().snapshots_in_background().borrow(), fitting) {
             return Ok(None);
         }
         // The watches may be older than the ledger, and have no field managers.
@@ -78,6 +81,7 @@ impl ClusterActivity for WatchNodes {
     async fn await_undone(&self, cx: ActivityContext<Cluster>) {
         let mut snapshots = cx.world().snapshots_in_background();
         snapshots.mark_unchanged();
+        let mut fitting = FittingNodes::default();
         loop {
             tokio::select! {
                 biased;
@@ -85,8 +89,7 @@ impl ClusterActivity for WatchNodes {
                 Ok(()) = snapshots.changed() => cx.sleep(GATHERING).await,
                 () = cx.sleep(minutes(60)) => return,
             }
-            // After each return, the engine parses the whole ledger again.
-            if !self.is_accounted_for(&snapshots.borrow_and_update()) {
+            if !self.is_accounted_for(&snapshots.borrow_and_update(), &mut fitting) {
                 return;
             }
         }
@@ -94,8 +97,8 @@ impl ClusterActivity for WatchNodes {
 }
 
 impl WatchNodes {
-    fn is_accounted_for(&self, snapshot: &Snapshot) -> bool {
-        self.0.is_as_expected(snapshot)
+    fn is_accounted_for(&self, snapshot: &Snapshot, fitting: &mut FittingNodes) -> bool {
+        self.0.is_as_expected(snapshot, fitting)
             || NodeSurvey::of(snapshot).is_some_and(|survey| self.0.unasked(&survey).is_none())
     }
 }

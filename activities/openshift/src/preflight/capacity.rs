@@ -6,18 +6,21 @@ use windlass_cluster::views::{MachineConfigPool, View as _};
 use windlass_common::drain::{BlockCause, BudgetIndex, SchedulingFailure};
 
 use super::{CheckFindings, CheckOutcome, Facts, Preflight, named};
-use crate::preflight::drains::{homeless, predict};
+use crate::preflight::drains::{DrainPredictor, predict};
 
 /// With a pool's `maxUnavailable` largest nodes down, their pods fit on the others.
 pub(super) fn capacity(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
+    let look = DrainPredictor::at(facts);
     for pool in &facts.pools {
-        let members = facts.members(pool).len();
+        let nodes = facts.members(pool);
+        let members = nodes.len();
         if members == 0 || facts.nodes.len() < 2 {
             continue;
         }
         let away = pool.at_once(members);
-        let crowded: Vec<String> = homeless(facts, pool, away)
+        let crowded: Vec<String> = look
+            .homeless(&nodes, away)
             .into_iter()
             .filter(|(_, lack)| *lack == SchedulingFailure::Room)
             .map(|(pod, _)| format!("{}/{}", pod.namespace_name(), pod.name()))
@@ -50,8 +53,10 @@ pub(super) fn allowed_at_once(facts: &Facts, plan: &Preflight) -> BTreeMap<Strin
     let pools = facts.pools.iter().filter(is_paused);
     let allowed = pools.filter(|_| plan.window_seconds.is_some()).map(|pool| {
         let values: Vec<usize> = (1..=allowed_by_budgets(facts, pool)).collect();
+        let look = DrainPredictor::at(facts);
+        let nodes = facts.members(pool);
         let fitting = values.partition_point(|away| {
-            let lacking = homeless(facts, pool, *away);
+            let lacking = look.homeless(&nodes, *away);
             !(lacking.iter()).any(|(_, lack)| *lack == SchedulingFailure::Room)
         });
         let allowed = u32::try_from(fitting.max(1)).unwrap_or(u32::MAX);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use windlass_cluster::NodeName;
-use windlass_cluster::views::{MachineConfigPool, Node, Pod, View as _};
+use windlass_cluster::views::{Node, Pod, View as _};
 use windlass_common::drain::budgets::{Allowance, BudgetIndex, is_of_machine};
 use windlass_common::drain::capacity::{ClusterCapacity, SchedulingFailure};
 use windlass_common::drain::{BlockCause, Blocker, PredictedDrain};
@@ -40,37 +40,12 @@ pub fn predict_every_node(facts: &Facts) -> Vec<PredictedDrain> {
     nodes.into_iter().map(|node| look.drain(node)).collect()
 }
 
-/// Pods that are unschedulable when this many of the pool's largest nodes are down.
-pub fn homeless<'a>(
-    facts: &'a Facts,
-    pool: &MachineConfigPool,
-    away: usize,
-) -> Vec<(&'a Pod, SchedulingFailure)> {
-    let look = DrainPredictor::at(facts);
-    let members = facts.members(pool);
-    let mut by_load: Vec<(i128, &str)> = members
-        .iter()
-        .map(|node| (load(look.on(node)), node.name()))
-        .collect();
-    by_load.sort_by(|a, b| b.cmp(a));
-    let gone: BTreeSet<&str> = by_load
-        .into_iter()
-        .take(away)
-        .map(|(_, name)| name)
-        .collect();
-    let pods: Vec<&Pod> = gone
-        .iter()
-        .flat_map(|name| look.by_node.get(name).into_iter().flatten().copied())
-        .collect();
-    look.places.lacking(&gone, &pods)
-}
-
 fn load(pods: &[&Pod]) -> i128 {
     pods.iter().map(|pod| pod.requested_memory()).sum()
 }
 
 /// Cluster state indexed for per-node queries.
-struct DrainPredictor<'a> {
+pub(super) struct DrainPredictor<'a> {
     now: Timestamp,
     /// The pods that a drain must evict.
     by_node: BTreeMap<&'a str, Vec<&'a Pod>>,
@@ -81,7 +56,7 @@ struct DrainPredictor<'a> {
 }
 
 impl<'a> DrainPredictor<'a> {
-    fn at(facts: &'a Facts) -> Self {
+    pub(super) fn at(facts: &'a Facts) -> Self {
         let mut by_node: BTreeMap<&str, Vec<&Pod>> = BTreeMap::new();
         for pod in facts.pods.iter().filter(|pod| pod.must_be_evicted()) {
             if let Some(node) = &pod.spec.node_name {
@@ -104,6 +79,29 @@ impl<'a> DrainPredictor<'a> {
             fixed,
             places,
         }
+    }
+
+    /// Pods that are unschedulable when this many of a pool's largest nodes are down.
+    pub(super) fn homeless(
+        &self,
+        members: &[&Node],
+        away: usize,
+    ) -> Vec<(&'a Pod, SchedulingFailure)> {
+        let mut by_load: Vec<(i128, &str)> = members
+            .iter()
+            .map(|node| (load(self.on(node)), node.name()))
+            .collect();
+        by_load.sort_by(|a, b| b.cmp(a));
+        let gone: BTreeSet<&str> = by_load
+            .into_iter()
+            .take(away)
+            .map(|(_, name)| name)
+            .collect();
+        let pods: Vec<&Pod> = gone
+            .iter()
+            .flat_map(|name| self.by_node.get(name).into_iter().flatten().copied())
+            .collect();
+        self.places.lacking(&gone, &pods)
     }
 
     fn on(&self, node: &Node) -> &[&'a Pod] {

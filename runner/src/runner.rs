@@ -33,6 +33,7 @@ pub(crate) type ClusterLocator =
 #[derive(Clone)]
 pub struct Runner {
     location: Option<JournalLocation>,
+    pub(crate) has_scratch_journal: bool,
     pub(crate) etcd: Arc<LazyEtcd>,
     /// Why this process's worker must end, once it has learned of a restore.
     pub(crate) restore: Arc<tokio::sync::watch::Sender<Option<Failure>>>,
@@ -66,6 +67,7 @@ impl Runner {
     ) -> Self {
         Self {
             location,
+            has_scratch_journal: false,
             etcd: Arc::default(),
             restore: Arc::default(),
             on_event: Arc::new(on_event),
@@ -78,6 +80,15 @@ impl Runner {
             leases: HeldLeases::default(),
             token: None,
             clocks: Arc::default(),
+        }
+    }
+
+    /// Its worker does not wait for the disk. Only for a directory that was made for one rehearsal.
+    #[must_use]
+    pub fn with_scratch_journal(self) -> Self {
+        Self {
+            has_scratch_journal: true,
+            ..self
         }
     }
 

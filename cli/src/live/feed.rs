@@ -35,7 +35,7 @@ pub(crate) enum RequestSink {
     /// The worker of this process.
     Local(WorkerHandle),
     /// The process that holds the journal.
-    Remote(Runner, Arc<dyn Clock>),
+    Remote(Box<Runner>, Arc<dyn Clock>),
     /// The workers of a shared journal, none of which is in this process.
     Shared(WorkerHandle),
 }

@@ -23,7 +23,7 @@ pub(crate) async fn watch_remote(
         (Feed::Local(handle.watch()), RequestSink::Shared(handle))
     } else {
         let watch = app.runner.watch_worker().await?;
-        let sink = RequestSink::Remote(app.runner.clone(), clock.clone());
+        let sink = RequestSink::Remote(Box::new(app.runner.clone()), clock.clone());
         (Feed::Remote(watch), sink)
     };
     // Fetched after the stream opens; otherwise a wait with no new progress would stay blank.

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use windlass_cluster::Settings;
 use windlass_engine::{Clock, Record, RunId};
 use windlass_judge::watch_and_judge;
-use windlass_runner::{Failure, GatePolicy, JournalLocation, JournalView, Session, StartOptions};
+use windlass_runner::{
+    Failure, GatePolicy, JournalLocation, JournalView, Runner, Session, StartOptions,
+};
 use windlass_sim::{Sim, SimClock};
 use windlass_workflows::{HOSTED_CONFIG, HOSTED_ETCD_RESTORE, HOSTED_RESTORE, HOSTED_UPDATE, Plan};
 
@@ -107,8 +109,8 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
     let clock: Arc<dyn Clock> = Arc::new(SimulatedTime(sim.clock().clone()));
     let client = kube::Client::new(sim.service(), "default");
     let settings = Settings::simulated(clock.clone()).with_cloud(cloud_access(&sim));
-    let dir = journal_dir(app)?;
-    let starter = runner_at(&app.ui, Some(JournalLocation::Folder(dir.clone())))
+    let (dir, runner) = journal(app)?;
+    let starter = runner
         .rehearsal_starter(client, settings, args.shape.seed())
         .await?;
     let baseline = RehearsalBaseline::of(&sim);
@@ -172,14 +174,15 @@ async fn rehearse(
 
 /// The journal given on the command line, or a scratch directory kept for later inspection. The
 /// environment's journal is ignored because it holds real runs.
-fn journal_dir(app: &App) -> Result<PathBuf, Failure> {
+fn journal(app: &App) -> Result<(PathBuf, Runner), Failure> {
+    let at = |dir: &Path| runner_at(&app.ui, Some(JournalLocation::Folder(dir.to_owned())));
     let named = std::env::args().any(|word| word == "--journal" || word.starts_with("--journal="));
     if let Some(dir) = app.global.journal.as_ref().filter(|_| named) {
         app.runner.require_folder(
             "a rehearsal",
             "leave out --journal, or name a directory: other runners would see its run",
         )?;
-        return Ok(dir.clone());
+        return Ok((dir.clone(), at(dir)));
     }
     let scratch = tempfile::Builder::new()
         .prefix("windlass-rehearsal-")
@@ -187,7 +190,8 @@ fn journal_dir(app: &App) -> Result<PathBuf, Failure> {
         .tempdir();
     let scratch = scratch
         .map_err(|e| Failure::io("creating a scratch directory in", &std::env::temp_dir(), &e))?;
-    Ok(scratch.keep())
+    let runner = at(scratch.path()).with_scratch_journal();
+    Ok((scratch.keep(), runner))
 }
 
 async fn judge(

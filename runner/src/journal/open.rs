@@ -6,10 +6,24 @@ use std::sync::Arc;
 use windlass_engine::Clock;
 use windlass_engine::journal::{DiskJournal, JournalError, JournalOptions};
 
+use super::scratch::ScratchFiles;
+
 /// Opens the journal for writing, with the lock.
 pub(crate) fn open_for_writing(
     dir: &Path,
     clock: &Arc<dyn Clock>,
 ) -> Result<DiskJournal, JournalError> {
     DiskJournal::open(dir, clock, JournalOptions::default())
+}
+
+/// The same for a journal that need not outlast a power failure.
+pub(crate) fn open_scratch(
+    dir: &Path,
+    clock: &Arc<dyn Clock>,
+) -> Result<DiskJournal, JournalError> {
+    let options = JournalOptions {
+        media: Arc::new(ScratchFiles),
+        ..JournalOptions::default()
+    };
+    DiskJournal::open(dir, clock, options)
 }

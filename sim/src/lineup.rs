@@ -33,7 +33,7 @@ fn openshift(rng: &Rng) -> Vec<Box<dyn Controller>> {
     vec![
         Box::new(Disruptions),
         Box::new(Cvo::new(rng.fork("cvo"))),
-        Box::new(UpgradeableController),
+        Box::new(UpgradeableController::default()),
         Box::new(Olm::new(rng.fork("olm"))),
         Box::new(BackupController::new(rng.fork("backup"))),
         Box::new(Mco::new(rng.fork("mco"))),

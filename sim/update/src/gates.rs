@@ -22,7 +22,22 @@ const NAMES_LARGEST_SINCE: u64 = 18;
 const FEW: usize = 3;
 
 /// Maintains `Upgradeable` on operators that check other objects.
-pub struct UpgradeableController;
+#[derive(Default)]
+pub struct UpgradeableController {
+    has_looked: bool,
+}
+
+/// Whether anything but nodes has changed that the verdicts depend on.
+fn have_objects_changed(change_set: &ChangeSet) -> bool {
+    let tables = [
+        &CLUSTERSERVICEVERSIONS,
+        &CLOUDCREDENTIALS,
+        &CLUSTEROPERATORS,
+        &CLUSTERVERSIONS,
+        &SECRETS,
+    ];
+    tables.iter().any(|r| change_set.of(r))
+}
 
 impl Controller for UpgradeableController {
     fn name(&self) -> &'static str {
@@ -30,21 +45,14 @@ impl Controller for UpgradeableController {
     }
 
     fn concerns(&self, change_set: &ChangeSet) -> bool {
-        !change_set.nodes.is_empty()
-            || [
-                &CLUSTERSERVICEVERSIONS,
-                &CLOUDCREDENTIALS,
-                &CLUSTEROPERATORS,
-                &CLUSTERVERSIONS,
-                &SECRETS,
-            ]
-            .iter()
-            .any(|r| change_set.of(r))
+        !change_set.nodes.is_empty() || have_objects_changed(change_set)
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
-        sync_upgradeable(cx, "operator-lifecycle-manager", |version| olm(cx, version));
-        sync_upgradeable(cx, "cloud-credential", |_| credentials(cx));
+        if !std::mem::replace(&mut self.has_looked, true) || have_objects_changed(cx.change_set) {
+            sync_upgradeable(cx, "operator-lifecycle-manager", |version| olm(cx, version));
+            sync_upgradeable(cx, "cloud-credential", |_| credentials(cx));
+        }
         sync_upgradeable(cx, "kube-apiserver", |version| kubelets(cx, version));
         None
     }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::accept::Accept;
@@ -10,7 +9,7 @@ use super::reply::{self, Reply};
 use super::request::ApiRequest;
 use super::scale;
 use super::selector::Selector;
-use super::table::{metadata_only, render_one, table};
+use super::table::{PartialObject, render_one, table};
 use crate::store::{ApiError, Store};
 
 pub(super) fn get(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
@@ -21,6 +20,9 @@ pub(super) fn get(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError
         .get(r, target.ns(), name)
         .ok_or_else(|| ApiError::not_found(r, name))?;
     match target.subresource.as_deref() {
+        None if matches!(request.accept, Accept::Object) => {
+            Ok(reply::json(200, &store.texts.of(&object)))
+        }
         None | Some("status" | "approval") => Ok(reply::json(
             200,
             &*render_one(r, request.accept, &object, store.clock().now()),
@@ -80,13 +82,13 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
     Ok(match request.accept {
         Accept::Table(rows) => reply::json(200, &table(r, rows, &selected, &meta, now)),
         Accept::Metadata => {
-            let items: Vec<Value> = selected.iter().map(|o| metadata_only(o)).collect();
-            let kind = "PartialObjectMetadataList";
-            let version = "meta.k8s.io/v1";
-            reply::json(
-                200,
-                &json!({ "kind": kind, "apiVersion": version, "metadata": meta, "items": items }),
-            )
+            let list = ListBody {
+                kind: "PartialObjectMetadataList".to_owned(),
+                api_version: "meta.k8s.io/v1".to_owned(),
+                metadata: meta,
+                items: selected.iter().map(|it| PartialObject::of(it)).collect(),
+            };
+            reply::json(200, &list)
         }
         Accept::Object => {
             let list = ListBody {
@@ -102,11 +104,11 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
 
 #[derive(serde::Serialize)]
 #[serde(rename_all = "camelCase")]
-struct ListBody {
+struct ListBody<Item> {
     kind: String,
     api_version: String,
     metadata: Value,
-    items: Vec<Arc<RawValue>>,
+    items: Vec<Item>,
 }
 
 /// The selectors of a request for a collection; a name in the path selects too.

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::store::{ApiError, IndexFilter, ResourceType, resources};
+use crate::world::json::label;
 
 /// Which objects of a collection a client wants.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -88,10 +89,7 @@ impl Selector {
     }
 
     pub fn matches(&self, object: &Value) -> bool {
-        let labels = &object["metadata"]["labels"];
-        self.labels
-            .iter()
-            .all(|r| r.matches(labels.get(&r.key).and_then(Value::as_str)))
+        self.labels.iter().all(|r| r.matches(label(object, &r.key)))
             && self.fields.iter().all(|t| t.matches(object))
     }
 

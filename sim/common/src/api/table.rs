@@ -52,12 +52,26 @@ pub(super) fn table(
 }
 
 /// The object's metadata alone.
-pub(super) fn metadata_only(object: &Value) -> Value {
-    json!({
-        "kind": "PartialObjectMetadata",
-        "apiVersion": "meta.k8s.io/v1",
-        "metadata": object["metadata"],
-    })
+fn metadata_only(object: &Value) -> Value {
+    json!(PartialObject::of(object))
+}
+
+#[derive(serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct PartialObject<'a> {
+    kind: &'static str,
+    api_version: &'static str,
+    metadata: &'a Value,
+}
+
+impl<'a> PartialObject<'a> {
+    pub(super) fn of(object: &'a Value) -> Self {
+        Self {
+            kind: "PartialObjectMetadata",
+            api_version: "meta.k8s.io/v1",
+            metadata: &object["metadata"],
+        }
+    }
 }
 
 fn definition(r: &ResourceType, column: &Column) -> Value {

@@ -27,20 +27,55 @@ fn changed_owners(changes: &ChangeSet) -> impl Iterator<Item = &PodKey> {
 pub struct BudgetController {
     /// Whether the initial sync is done.
     has_looked: bool,
-    /// For each budget, the names of the pods and their owners that it was last computed from.
-    sources: BTreeMap<PodKey, BTreeSet<String>>,
+    computed: BTreeMap<PodKey, Computed>,
+}
+
+/// What a budget's status was last computed from.
+struct Computed {
+    pods: BTreeSet<PodKey>,
+    /// The names of the pods' owners.
+    owners: BTreeSet<String>,
+    /// The expected and the healthy pods.
+    counts: (Result<usize, String>, usize),
+    /// The budget as this controller left it.
+    written: Arc<Value>,
 }
 
 impl BudgetController {
+    /// A budget's pods. Only those that it had, and those that have changed, can be among them.
+    fn selected<'a>(
+        &self,
+        cx: &ReconcileContext<'a>,
+        key: &PodKey,
+        selector: &Value,
+    ) -> (BTreeSet<PodKey>, Vec<&'a CachedPod>) {
+        let candidates: Vec<(&PodKey, &CachedPod)> = match self.computed.get(key) {
+            Some(last) => {
+                let keys = last
+                    .pods
+                    .union(&cx.change_set.pods)
+                    .filter(|pod| pod.0 == key.0);
+                keys.filter_map(|pod| Some((pod, cx.informer.pod(pod)?)))
+                    .collect()
+            }
+            None => cx.informer.pods_in(&key.0).collect(),
+        };
+        candidates
+            .into_iter()
+            .filter(|(_, pod)| selects(selector, &pod.object["metadata"]["labels"]))
+            .map(|(key, pod)| (key.clone(), pod))
+            .unzip()
+    }
+
     fn is_affected(&self, cx: &ReconcileContext<'_>, key: &PodKey, selector: &Value) -> bool {
-        let Some(sources) = self.sources.get(key) else {
+        let Some(Computed { pods, owners, .. }) = self.computed.get(key) else {
             return true;
         };
         let changes = cx.change_set;
-        let is_source = |(ns, name): &PodKey| *ns == key.0 && sources.contains(name);
+        let is_owner = |(ns, name): &PodKey| *ns == key.0 && owners.contains(name);
         let neighbours = changes.pods.iter().filter(|(ns, _)| *ns == key.0);
-        changes.pods.iter().any(is_source)
-            || changed_owners(changes).any(is_source)
+        !changes.pods.is_disjoint(pods)
+            || changed_owners(changes).any(is_owner)
             || neighbours
                 .filter_map(|pod| cx.informer.pod(pod))
                 .any(|pod| selects(selector, &pod.object["metadata"]["labels"]))
@@ -60,11 +95,15 @@ impl Controller for BudgetController {
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         for changed in cx.change_set.keys(&PDBS) {
-            self.sources.remove(changed);
+            let stored = cx.store.get(&PDBS, Some(&changed.0), &changed.1);
+            let both = stored.zip(self.computed.get(changed));
+            if !both.is_some_and(|(stored, last)| Arc::ptr_eq(&stored, &last.written)) {
+                self.computed.remove(changed);
+            }
         }
-        let sets = cx
-            .change_set
-            .keys(&PDBS)
+        let changed = cx.change_set.keys(&PDBS);
+        let sets = changed
+            .filter(|key| !self.computed.contains_key(key))
             .chain(changed_owners(cx.change_set));
         let touched: BTreeSet<&str> = cx
             .change_set
@@ -88,25 +127,31 @@ impl Controller for BudgetController {
             if !self.is_affected(cx, &key, selector) {
                 continue;
             }
-            let pods: Vec<&CachedPod> = cx
-                .informer
-                .pods_in(ns)
-                .map(|(_, pod)| pod)
-                .filter(|p| selects(selector, &p.object["metadata"]["labels"]))
-                .collect();
-            let mut sources = BTreeSet::new();
-            for pod in &pods {
-                sources.insert(name(&pod.object).to_owned());
-                sources.extend(pod.owner.iter().map(|(_, owner)| owner.clone()));
-            }
-            self.sources.insert(key, sources);
+            let (keys, pods) = self.selected(cx, &key, selector);
             let healthy = pods.iter().filter(|p| p.ready && !p.terminating).count();
-            let expected = expected(cx, ns, &budget["spec"], &pods);
-            let now = cx.now;
-            cx.modify(&PDBS, Some(ns), name(budget), |b| match &expected {
-                Ok(expected) => apply(b, *expected, healthy, now),
-                Err(why) => fail(b, why, now),
-            });
+            let counts = (expected(cx, ns, &budget["spec"], &pods), healthy);
+            let is_current =
+                |last: &Computed| last.counts == counts && Arc::ptr_eq(&last.written, budget);
+            let written = if self.computed.get(&key).is_some_and(is_current) {
+                Some(budget.clone())
+            } else {
+                cx.modify(&PDBS, Some(ns), name(budget), |b| match &counts.0 {
+                    Ok(expected) => apply(b, *expected, healthy, cx.now),
+                    Err(why) => fail(b, why, cx.now),
+                })
+            };
+            if let Some(written) = written {
+                let computed = Computed {
+                    pods: keys,
+                    owners: pods
+                        .iter()
+                        .filter_map(|pod| Some(pod.owner.as_ref()?.1.clone()))
+                        .collect(),
+                    counts,
+                    written,
+                };
+                self.computed.insert(key, computed);
+            }
         }
         None
     }

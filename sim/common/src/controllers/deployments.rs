@@ -22,6 +22,8 @@ const DEADLINE_SECONDS: i64 = 600;
 pub(super) struct Deployments {
     /// The counts and time of each rollout's last progress.
     progress: BTreeMap<PodKey, (Counts, DateTime<Utc>)>,
+    /// Those that the last pass has only reported on, as it left them. That needs no further step.
+    reported: BTreeMap<PodKey, Arc<Value>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +47,15 @@ struct DeploymentSync<'a> {
 impl Deployments {
     /// Advances deployments that changed or whose sets changed; returns the next reconcile time.
     pub(super) fn follow(&mut self, cx: &ReconcileContext<'_>) -> Option<DateTime<Utc>> {
-        let mut touched: BTreeSet<PodKey> = cx.change_set.keys(&DEPLOYMENTS).cloned().collect();
+        let reported = std::mem::take(&mut self.reported);
+        let is_news = |key: &&PodKey| {
+            let both = reported
+                .get(key)
+                .zip(cx.store.get(&DEPLOYMENTS, Some(&key.0), &key.1));
+            !both.is_some_and(|(reported, stored)| Arc::ptr_eq(reported, &stored))
+        };
+        let changed = cx.change_set.keys(&DEPLOYMENTS).filter(is_news);
+        let mut touched: BTreeSet<PodKey> = changed.cloned().collect();
         for (ns, set) in cx.change_set.keys(&REPLICASETS) {
             let Some(set) = cx.store.get(&REPLICASETS, Some(ns), set) else {
                 continue;
@@ -68,10 +78,14 @@ impl Deployments {
             let revision = cx.store.revision();
             let mut rollout = DeploymentSync::read(cx, &deployment);
             let seen = rollout.advance(cx);
-            if cx.store.revision() != revision {
+            let has_advanced = cx.store.revision() != revision;
+            if has_advanced {
                 rollout = DeploymentSync::read(cx, &deployment);
             }
-            self.report(cx, &key, &rollout, seen);
+            let written = self.report(cx, &key, &rollout, seen);
+            if let Some(written) = written.filter(|_| !has_advanced) {
+                self.reported.insert(key, written);
+            }
         }
         let waiting = self
             .progress
@@ -82,14 +96,14 @@ impl Deployments {
             .fold(None, |due, at| earlier(due, Some(at)))
     }
 
-    /// Writes the counts and conditions of a deployment.
+    /// Writes the counts and conditions of a deployment. Returns it if they have changed.
     fn report(
         &mut self,
         cx: &ReconcileContext<'_>,
         key: &PodKey,
         rollout: &DeploymentSync<'_>,
         seen: bool,
-    ) {
+    ) -> Option<Arc<Value>> {
         let all = rollout
             .sets()
             .map(|set| (status(set, "replicas"), status(set, "readyReplicas")));
@@ -147,7 +161,7 @@ impl Deployments {
             }
             set_condition(d, "Available", &available, cx.now);
             set_condition(d, "Progressing", &progressing, cx.now);
-        });
+        })
     }
 }
 

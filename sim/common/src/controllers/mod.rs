@@ -154,18 +154,23 @@ impl ReconcileContext<'_> {
     }
 
     /// Like [`modify`](Self::modify), but `f` gets only the status and the generation. Most reports
-    /// change nothing, and then the rest is not copied.
-    fn report(&self, r: &ResourceType, ns: &str, name: &str, f: impl FnOnce(&mut Value)) {
-        let Some(object) = self.store.get(r, Some(ns), name) else {
-            return;
-        };
+    /// change nothing, and then the rest is not copied. Returns the object if it has changed.
+    fn report(
+        &self,
+        r: &ResourceType,
+        ns: &str,
+        name: &str,
+        f: impl FnOnce(&mut Value),
+    ) -> Option<Arc<Value>> {
+        let object = self.store.get(r, Some(ns), name)?;
         let mut part = Value::Null;
         part["metadata"]["generation"] = object["metadata"]["generation"].clone();
         part["status"] = object["status"].clone();
         f(&mut part);
-        if part["status"] != object["status"] {
-            self.modify(r, Some(ns), name, |it| it["status"] = part["status"].take());
+        if part["status"] == object["status"] {
+            return None;
         }
+        self.modify(r, Some(ns), name, |it| it["status"] = part["status"].take())
     }
 
     /// Creates an object unless it already exists.

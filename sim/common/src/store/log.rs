@@ -2,10 +2,19 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::ResourceType;
+
+/// Older changes are dropped, since each holds a whole object. This is by the clients' clock, which
+/// a fast cluster outruns.
+const LIFETIME: Duration = Duration::from_secs(5 * 60);
+
+/// So many changes stay, however old they are.
+const ALWAYS_KEPT: usize = 1_000;
 
 /// One write that changed something.
 #[derive(Clone, Debug)]
@@ -31,7 +40,7 @@ pub enum ChangeKind {
 /// The newest changes. Revisions have no gaps, so a revision is an index.
 #[derive(Debug)]
 pub(super) struct ChangeLog {
-    changes: VecDeque<Arc<StoreChange>>,
+    changes: VecDeque<(Instant, Arc<StoreChange>)>,
     revision: u64,
     keep: usize,
 }
@@ -60,8 +69,12 @@ impl ChangeLog {
     pub(super) fn push(&mut self, change: StoreChange) {
         assert_eq!(change.revision, self.revision + 1, "revisions have no gaps");
         self.revision = change.revision;
-        self.changes.push_back(Arc::new(change));
+        let now = Instant::now();
+        self.changes.push_back((now, Arc::new(change)));
         self.compact_to(self.keep);
+        while self.changes.len() > ALWAYS_KEPT && now - self.changes[0].0 > LIFETIME {
+            self.changes.pop_front();
+        }
     }
 
     pub(super) fn keep(&mut self, keep: usize) {
@@ -84,7 +97,39 @@ impl ChangeLog {
         Ok(self
             .changes
             .iter()
-            .skip(usize::try_from(skip).unwrap_or(usize::MAX)))
+            .skip(usize::try_from(skip).unwrap_or(usize::MAX))
+            .map(|(_, change)| change))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::resources::NODES;
+
+    fn write(log: &mut ChangeLog, changes: usize) {
+        for _ in 0..changes {
+            log.push(StoreChange {
+                revision: log.revision() + 1,
+                resource: NODES,
+                kind: ChangeKind::Added,
+                object: Arc::default(),
+                previous: None,
+            });
+        }
+    }
+
+    /// Catches: a controller misses a part of a burst, or old objects pile up.
+    #[tokio::test(start_paused = true)]
+    async fn a_burst_stays_whole_until_it_is_old() {
+        let mut log = ChangeLog::new(10_000);
+        write(&mut log, 3_000);
+        tokio::time::advance(LIFETIME).await;
+        write(&mut log, 1);
+        assert_eq!(log.since(1).map(Iterator::count), Ok(3_001));
+        tokio::time::advance(Duration::from_secs(1)).await;
+        write(&mut log, 1);
+        assert_eq!(log.since(1).err(), Some(Compacted { oldest: 2_003 }));
     }
 }
 

@@ -1,5 +1,6 @@
 //! Metadata as the API server keeps it.
 
+use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Map, Value, json};
 
 use super::{ResourceType, resources};
@@ -85,6 +86,23 @@ pub(super) fn may_vanish(object: &Value) -> bool {
         && !has_finalizers(object)
         && meta["deletionGracePeriodSeconds"].as_i64().unwrap_or(0) == 0
         && !is_held_namespace(object)
+}
+
+/// How long a pod takes to stop, if its grace period allows.
+const STOP_SECONDS: i64 = 45;
+/// The annotation of a pod that takes another number of seconds.
+const STOPS_AFTER: &str = "sim.windlass.dev/stops-after";
+
+/// The grace period is a limit: the deletion timestamp says when the pod would be killed.
+pub(super) fn stops_at(pod: &Value) -> DateTime<Utc> {
+    let metadata = &pod["metadata"];
+    let killed = DateTime::parse_from_rfc3339(str_at(metadata, "/deletionTimestamp"));
+    let killed = killed.unwrap_or_default().to_utc();
+    let grace = metadata["deletionGracePeriodSeconds"].as_i64().unwrap_or(0);
+    let own = metadata["annotations"][STOPS_AFTER].as_str();
+    let needed = own.and_then(|it| it.parse().ok()).unwrap_or(STOP_SECONDS);
+    let spare = u32::try_from(grace.saturating_sub(needed)).unwrap_or(0);
+    killed - TimeDelta::seconds(spare.into())
 }
 
 /// Whether it is a namespace that is not finalized yet.

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::log::{ChangeLog, Compacted};
 use super::meta::{
     begin_status, bump_generation, clear_server_owned, keep_server_owned, may_vanish, metadata,
-    spec_differs,
+    spec_differs, stops_at,
 };
 use super::texts::ObjectTexts;
 use super::{ApiError, ChangeKind, ResourceType, StoreChange, resources};
@@ -17,7 +18,7 @@ use crate::clock::{SimClock, rfc3339};
 use crate::disruption::{Cause, Disruption, DisruptionLog, Kind};
 use crate::rng::Rng;
 
-/// Default number of changes kept for resuming watches.
+/// By default, at most this many changes are kept for resuming watches.
 const DEFAULT_HISTORY: usize = 10_000;
 
 /// All objects of the cluster; clones share them.
@@ -35,8 +36,8 @@ pub(super) struct StoreState {
     tables: HashMap<(&'static str, &'static str), BTreeMap<Key, Arc<Value>>>,
     log: ChangeLog,
     rng: Rng,
-    /// Pods that have a deletionTimestamp, so that termination needs no search.
-    pub(super) terminating: BTreeSet<Key>,
+    /// When each pod with a deletionTimestamp has stopped, so that termination needs no search.
+    pub(super) terminating: BTreeMap<Key, DateTime<Utc>>,
     /// Set by [`Store::delegate_pods`].
     pub(super) wanted_evictions: Option<BTreeSet<Key>>,
     /// The pods of each node.
@@ -173,7 +174,7 @@ impl Store {
             tables: HashMap::new(),
             log,
             rng,
-            terminating: BTreeSet::new(),
+            terminating: BTreeMap::new(),
             wanted_evictions: None,
             pods_on: HashMap::new(),
             read: 0,
@@ -680,7 +681,7 @@ impl StoreState {
         if removed || !pod["metadata"]["deletionTimestamp"].is_string() {
             self.terminating.remove(key);
         } else {
-            self.terminating.insert(key.clone());
+            self.terminating.insert(key.clone(), stops_at(pod));
         }
     }
 }

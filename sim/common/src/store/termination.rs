@@ -12,10 +12,6 @@ use crate::clock::rfc3339;
 
 /// The default pod grace period.
 const DEFAULT_GRACE_SECONDS: i64 = 30;
-/// How long a pod takes to stop, if its grace period allows.
-const STOP_SECONDS: i64 = 45;
-/// The annotation of a pod that takes another number of seconds.
-const STOPS_AFTER: &str = "sim.windlass.dev/stops-after";
 
 impl Store {
     /// Deletes an object, or marks it when finalizers or a pod's grace period hold it.
@@ -91,18 +87,20 @@ impl Store {
     /// Removes the pods that are due; returns the next due time.
     fn end_due_pods(&self, held: &impl Fn(&Store, &Value) -> bool) -> Option<DateTime<Utc>> {
         let now = self.clock().now();
-        let terminating: Vec<Key> = self.lock().terminating.iter().cloned().collect();
+        let mut due: Vec<Key> = Vec::new();
         let mut next = None;
-        for (ns, name) in terminating {
+        for (key, until) in &self.lock().terminating {
+            if *until <= now {
+                due.push(key.clone());
+            } else if next.is_none_or(|next| *until < next) {
+                next = Some(*until);
+            }
+        }
+        for (ns, name) in due {
             let Some(pod) = self.get(&resources::PODS, Some(&ns), &name) else {
                 continue;
             };
-            let until = stops_at(&pod);
             if held(self, &pod) || has_finalizers(&pod) {
-                continue;
-            }
-            if until > now {
-                next = Some(next.map_or(until, |n: DateTime<Utc>| n.min(until)));
                 continue;
             }
             // Losing the race against another deletion is as good as winning it.
@@ -112,18 +110,6 @@ impl Store {
         }
         next
     }
-}
-
-/// The grace period is a limit: the deletion timestamp says when the pod would be killed.
-fn stops_at(pod: &Value) -> DateTime<Utc> {
-    let metadata = &pod["metadata"];
-    let killed = DateTime::parse_from_rfc3339(str_at(metadata, "/deletionTimestamp"));
-    let killed = killed.unwrap_or_default().to_utc();
-    let grace = metadata["deletionGracePeriodSeconds"].as_i64().unwrap_or(0);
-    let own = metadata["annotations"][STOPS_AFTER].as_str();
-    let needed = own.and_then(|it| it.parse().ok()).unwrap_or(STOP_SECONDS);
-    let spare = u32::try_from(grace.saturating_sub(needed)).unwrap_or(0);
-    killed - TimeDelta::seconds(spare.into())
 }
 
 fn pod_grace(pod: &Value, asked: Option<i64>) -> i64 {

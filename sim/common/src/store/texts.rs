@@ -1,4 +1,4 @@
-//! The JSON text of listed objects. Clients list the same, mostly unchanged objects again and again.
+//! The JSON text of objects. Clients read the same, mostly unchanged objects again and again.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};

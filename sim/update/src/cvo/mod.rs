@@ -137,6 +137,18 @@ fn write(cx: &ReconcileContext<'_>, f: impl FnOnce(&mut Value)) {
     cx.modify(&CLUSTERVERSIONS, None, "version", f);
 }
 
+/// Like [`write()`], but `f` gets only the conditions. Most calls change nothing, and then the rest
+/// is not copied.
+fn write_conditions(cx: &ReconcileContext<'_>, version: &Value, f: impl FnOnce(&mut Value)) {
+    let mut part = Value::Null;
+    part["status"]["conditions"] = version["status"]["conditions"].clone();
+    f(&mut part);
+    let conditions = part["status"]["conditions"].take();
+    if conditions != version["status"]["conditions"] {
+        write(cx, |v| v["status"]["conditions"] = conditions);
+    }
+}
+
 fn request_of(version: &Value) -> Option<UpdateRequest> {
     let desired = version["spec"]["desiredUpdate"].as_object()?;
     let field = |key: &str| {
@@ -413,7 +425,7 @@ impl Cvo {
         self.upgradeable_at = is_start.then(|| cx.in_seconds(1));
         self.judged_at = Some(cx.now);
         let conditions = upgradeable::conditions(cx, &version);
-        write(cx, |v| upgradeable::write(v, &conditions, cx.now));
+        write_conditions(cx, &version, |v| upgradeable::write(v, &conditions, cx.now));
     }
 
     /// Reports operators that stay degraded outside an update.
@@ -443,8 +455,9 @@ impl Cvo {
                 failing.push(name(operator).to_owned());
             }
         }
-        write(cx, |v| {
-            let version = text(v, "/status/desired/version").to_owned();
+        let object = cx.store.get(&CLUSTERVERSIONS, None, "version")?;
+        write_conditions(cx, &object, |v| {
+            let version = text(&object, "/status/desired/version");
             let (fails, progress) = match failing.as_slice() {
                 [] => (
                     ConditionValue::no(),

@@ -182,8 +182,8 @@ fn release(cx: &ReconcileContext<'_>) -> Release {
     find_release(cx, version)
 }
 
-fn selectors(pool: &Value) -> [Value; 2] {
-    ["machineConfigSelector", "nodeSelector"].map(|key| pool["spec"][key].clone())
+fn selectors(pool: &Value) -> [&Value; 2] {
+    ["machineConfigSelector", "nodeSelector"].map(|key| &pool["spec"][key])
 }
 
 impl Mco {
@@ -213,10 +213,10 @@ impl Mco {
                 state.uid = pool["metadata"]["uid"].clone();
                 state.generation = pool["status"]["observedGeneration"].clone();
                 text(pool, "/spec/configuration/name").clone_into(&mut state.target);
-            } else if state.selectors == selectors {
+            } else if state.selectors.each_ref() == selectors {
                 continue;
             }
-            state.selectors = selectors;
+            state.selectors = selectors.map(Value::clone);
             met = true;
         }
         met

@@ -105,14 +105,17 @@ pub(super) fn write_status(
 ) {
     let target = text(pool, "/spec/configuration/name").to_owned();
     let paused = pool["spec"]["paused"] == true;
-    let count = |f: &dyn Fn(&NodeFacts) -> bool| nodes.iter().filter(|n| f(n)).count();
-    let updated_count = count(&|n| updated(n, &target, image));
-    let ready = count(&|n| updated(n, &target, image) && n.ready && !n.cordoned);
-    let unavailable = count(&|n| !n.is_available());
-    let failing: Vec<(&str, &str)> = nodes
-        .iter()
-        .filter_map(|n| Some((n.name.as_str(), n.failure.as_deref()?)))
-        .collect();
+    let mut updated_count = 0;
+    let mut ready = 0;
+    let mut unavailable = 0;
+    let mut failing = Vec::new();
+    for node in nodes {
+        let is_updated = updated(node, &target, image);
+        updated_count += usize::from(is_updated);
+        ready += usize::from(is_updated && node.ready && !node.cordoned);
+        unavailable += usize::from(!node.is_available());
+        failing.extend(node.failure.as_ref().map(|why| (&node.name, why)));
+    }
     let settled = updated_count == nodes.len() && ready == nodes.len() && unavailable == 0;
     let generation = pool["metadata"]["generation"].clone();
     let status = &mut pool["status"];

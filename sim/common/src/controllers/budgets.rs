@@ -7,7 +7,7 @@ use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
 use super::informer::{CachedPod, ChangeSet, PodKey};
-use super::{Controller, ReconcileContext};
+use super::{Controller, ReconcileContext, has_same_spec};
 use crate::store::ResourceType;
 use crate::store::resources::{PDBS, POSTGRESQLCLUSTERS, REPLICASETS, STATEFULSETS};
 use crate::world::json::{ConditionValue, name, namespace, selects, set_condition};
@@ -140,7 +140,13 @@ impl Controller for BudgetController {
                     Err(why) => fail(b, why, cx.now),
                 })
             };
-            if let Some(written) = written {
+            let last = self.computed.remove(&key).map(|last| last.written);
+            // Otherwise the next pass looks at all pods.
+            let is_plain = |written: &Arc<Value>| {
+                has_same_spec(written, budget)
+                    && last.is_none_or(|last| has_same_spec(&last, budget))
+            };
+            if let Some(written) = written.filter(is_plain) {
                 let computed = Computed {
                     pods: keys,
                     owners: pods

@@ -7,7 +7,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
 use super::informer::PodKey;
-use super::{ReconcileContext, earlier};
+use super::{ReconcileContext, earlier, has_same_spec};
 use crate::store::resources::{DEPLOYMENTS, REPLICASETS};
 use crate::world::json::{
     ConditionValue, annotate, annotation, name, namespace, set_condition, text,
@@ -83,7 +83,9 @@ impl Deployments {
                 rollout = DeploymentSync::read(cx, &deployment);
             }
             let written = self.report(cx, &key, &rollout, seen);
-            if let Some(written) = written.filter(|_| !has_advanced) {
+            if let Some(written) =
+                written.filter(|it| !has_advanced && has_same_spec(it, &deployment))
+            {
                 self.reported.insert(key, written);
             }
         }

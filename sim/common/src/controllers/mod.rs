@@ -212,6 +212,12 @@ impl ReconcileContext<'_> {
     }
 }
 
+/// Whether two states are of one object with one spec. A client may write in the middle of a pass.
+fn has_same_spec(one: &Value, other: &Value) -> bool {
+    let same = |field| one["metadata"][field] == other["metadata"][field];
+    same("uid") && same("generation")
+}
+
 /// The earlier of two times; `None` means never.
 pub fn earlier(a: Option<DateTime<Utc>>, b: Option<DateTime<Utc>>) -> Option<DateTime<Utc>> {
     match (a, b) {

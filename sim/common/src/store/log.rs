@@ -14,7 +14,7 @@ use super::ResourceType;
 const LIFETIME: Duration = Duration::from_secs(5 * 60);
 
 /// So many changes stay, however old they are.
-const ALWAYS_KEPT: usize = 1_000;
+pub const ALWAYS_KEPT: usize = 1_000;
 
 /// One write that changed something.
 #[derive(Clone, Debug)]
@@ -131,12 +131,6 @@ mod tests {
         write(&mut log, 1);
         assert_eq!(log.since(1).err(), Some(Compacted { oldest: 2_003 }));
     }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::store::resources::NODES;
 
     #[test]
     fn readers_resume_until_the_log_is_compacted() {

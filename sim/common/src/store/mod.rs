@@ -17,6 +17,6 @@ mod termination;
 mod texts;
 
 pub use error::{ApiError, StatusCause};
-pub use log::{ChangeKind, StoreChange};
+pub use log::{ALWAYS_KEPT, ChangeKind, StoreChange};
 pub use objects::{Deleted, Edit, IndexFilter, Preconditions, Removal, Scope, Store, WriteOutcome};
 pub use resource::{Cell, Column, ResourceType};

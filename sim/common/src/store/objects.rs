@@ -478,7 +478,7 @@ impl Store {
         self.lock().log.revision()
     }
 
-    /// Sets how many changes are kept for watches to resume from.
+    /// Sets the most changes that are kept for watches to resume from.
     pub fn keep_history(&self, changes: usize) {
         self.lock().log.keep(changes);
     }

@@ -9,7 +9,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::Value;
 use windlass_sim_common::containers::Output;
 use windlass_sim_common::store::resources::{DEPLOYMENTS, NODES};
-use windlass_sim_common::store::{ChangeKind, ResourceType, Store};
+use windlass_sim_common::store::{ALWAYS_KEPT, ChangeKind, ResourceType, Store};
 use windlass_sim_common::world::json::{name, namespace, text};
 use windlass_sim_common::world::shape::hosted_etcd::{EtcdShape, EtcdVersion};
 
@@ -280,7 +280,7 @@ impl EtcdPlane {
         };
         let newest = guest.revision();
         // Changes that the store no longer keeps are left out.
-        let from = (*seen).max(newest.saturating_sub(1000));
+        let from = (*seen).max(newest.saturating_sub(ALWAYS_KEPT as u64));
         *seen = newest;
         if from == newest || !self.has_writers || !self.staged {
             return;

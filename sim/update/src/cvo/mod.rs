@@ -137,15 +137,14 @@ fn write(cx: &ReconcileContext<'_>, f: impl FnOnce(&mut Value)) {
     cx.modify(&CLUSTERVERSIONS, None, "version", f);
 }
 
-/// Like [`write()`], but `f` gets only the conditions. Most calls change nothing, and then the rest
-/// is not copied.
-fn write_conditions(cx: &ReconcileContext<'_>, version: &Value, f: impl FnOnce(&mut Value)) {
+/// Like [`write()`], but tries `f` on the conditions first. Most calls change nothing, and then the
+/// rest is not copied.
+fn write_conditions(cx: &ReconcileContext<'_>, version: &Value, f: impl Fn(&mut Value)) {
     let mut part = Value::Null;
     part["status"]["conditions"] = version["status"]["conditions"].clone();
     f(&mut part);
-    let conditions = part["status"]["conditions"].take();
-    if conditions != version["status"]["conditions"] {
-        write(cx, |v| v["status"]["conditions"] = conditions);
+    if part["status"]["conditions"] != version["status"]["conditions"] {
+        write(cx, f);
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, Once};
 use std::time::Instant;
 
 use windlass_cluster::lease::HeldLeases;
-use windlass_engine::journal::{JournalError, JournalReader, private};
+use windlass_engine::journal::{FileSystem, JournalError, JournalReader, Media, private};
 use windlass_engine::{Clock, RunId, SystemClock, Timestamp};
 use windlass_etcd::EtcdStore;
 
@@ -18,7 +18,7 @@ use crate::approval::PresentedToken;
 use crate::contexts::KnownContext;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
-use crate::journal::{EtcdLocation, JournalLocation, JournalView, LazyEtcd};
+use crate::journal::{EtcdLocation, JournalLocation, JournalView, LazyEtcd, ScratchFiles};
 use crate::report::hints::{ClusterOptions, JournalOptions};
 use crate::shared::SharedContexts;
 use crate::simulated::SimulatedHost;
@@ -33,7 +33,8 @@ pub(crate) type ClusterLocator =
 #[derive(Clone)]
 pub struct Runner {
     location: Option<JournalLocation>,
-    pub(crate) has_scratch_journal: bool,
+    /// What its worker writes a journal in a directory to.
+    pub(crate) media: Arc<dyn Media>,
     pub(crate) etcd: Arc<LazyEtcd>,
     /// Why this process's worker must end, once it has learned of a restore.
     pub(crate) restore: Arc<tokio::sync::watch::Sender<Option<Failure>>>,
@@ -67,7 +68,7 @@ impl Runner {
     ) -> Self {
         Self {
             location,
-            has_scratch_journal: false,
+            media: Arc::new(FileSystem),
             etcd: Arc::default(),
             restore: Arc::default(),
             on_event: Arc::new(on_event),
@@ -87,7 +88,7 @@ impl Runner {
     #[must_use]
     pub fn with_scratch_journal(self) -> Self {
         Self {
-            has_scratch_journal: true,
+            media: Arc::new(ScratchFiles),
             ..self
         }
     }

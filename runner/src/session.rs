@@ -11,7 +11,7 @@ use windlass_engine::{Clock, RunId};
 use crate::claim::{ClusterClaim, claimed_by};
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
-use crate::journal::{open_for_writing, open_scratch};
+use crate::journal::open_on;
 use crate::open_pool::OpenPool;
 use crate::ownership::{self, Ownership};
 use crate::reconnect::Reconnect;
@@ -74,12 +74,7 @@ impl Session {
             }
             (Box::new(session.journal()), session.journal_id(), None)
         } else {
-            let dir = runner.unchecked_dir()?;
-            let mut journal = if runner.has_scratch_journal {
-                open_scratch(dir, clock)?
-            } else {
-                open_for_writing(dir, clock)?
-            };
+            let mut journal = open_on(runner.media.clone(), runner.unchecked_dir()?, clock)?;
             let id = journal.id();
             let tail = journal.tail();
             (Box::new(journal), id, Some(tail))

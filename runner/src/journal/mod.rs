@@ -27,11 +27,12 @@ pub use location::{EtcdLocation, JournalLocation};
 pub use moved::is_imposed_end;
 pub(crate) use moved::{abandoned_error, abandoned_event, moved_event, moved_to};
 pub(crate) use node_times::node_times;
-pub(crate) use open::{open_for_writing, open_scratch};
+pub(crate) use open::{open_for_writing, open_on};
 pub(crate) use plan_signal::{FILE_SIGNAL, file_in};
 pub use plan_signal::{PLAN_SIGNAL, plan_in, start_reason};
 pub(crate) use plan_signal::{PlanApproval, approval_in};
 pub use reverted::{RevertedChanges, has_leftovers, retain_leftovers};
+pub(crate) use scratch::ScratchFiles;
 pub(crate) use start_lock::StartLock;
 pub use view::{
     JournalRecords, JournalView, LATEST, ReadRun, ReadRuns, RunLog, find_worker, is_interrupted,

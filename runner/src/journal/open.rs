@@ -4,9 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use windlass_engine::Clock;
-use windlass_engine::journal::{DiskJournal, JournalError, JournalOptions};
-
-use super::scratch::ScratchFiles;
+use windlass_engine::journal::{DiskJournal, JournalError, JournalOptions, Media};
 
 /// Opens the journal for writing, with the lock.
 pub(crate) fn open_for_writing(
@@ -16,13 +14,14 @@ pub(crate) fn open_for_writing(
     DiskJournal::open(dir, clock, JournalOptions::default())
 }
 
-/// The same for a journal that need not outlast a power failure.
-pub(crate) fn open_scratch(
+/// The same on these media.
+pub(crate) fn open_on(
+    media: Arc<dyn Media>,
     dir: &Path,
     clock: &Arc<dyn Clock>,
 ) -> Result<DiskJournal, JournalError> {
     let options = JournalOptions {
-        media: Arc::new(ScratchFiles),
+        media,
         ..JournalOptions::default()
     };
     DiskJournal::open(dir, clock, options)

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use windlass_engine::journal::{FileSystem, Media, MediaFile};
 
-pub(super) struct ScratchFiles;
+pub(crate) struct ScratchFiles;
 
 struct ScratchFile(Box<dyn MediaFile>);
 
@@ -42,5 +42,20 @@ impl MediaFile for ScratchFile {
 
     fn truncate(&mut self, length: u64) -> io::Result<()> {
         self.0.truncate(length)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Runner;
+
+    /// Catches: a real journal is not synced. Only a real sync notices that its target is missing.
+    #[test]
+    fn only_a_scratch_journal_skips_the_sync() {
+        let missing = tempfile::tempdir().unwrap().path().join("missing");
+        let runner = Runner::new(None, |_| {});
+        assert!(runner.media.sync_dir(&missing).is_err());
+        let scratch = runner.with_scratch_journal();
+        assert!(scratch.media.sync_dir(&missing).is_ok());
     }
 }

@@ -377,9 +377,9 @@ fn still_a_member_needs_several_samples_in_one_term() {
     // Slow answers that agree settle it. An election after the limit ends the wait.
     for (last, is_settled) in [(&still, true), (&elected, false)] {
         let mut settling = KickTracker::begun(at(0));
-        assert_eq!(settling.take(&kick, &still, at(90)), None);
-        assert_eq!(settling.take(&kick, &still, at(180)), None);
-        let outcome = settling.take(&kick, last, at(270)).unwrap();
+        assert_eq!(settling.take(&kick, &still, at(45)), None);
+        assert_eq!(settling.take(&kick, &still, at(80)), None);
+        let outcome = settling.take(&kick, last, at(115)).unwrap();
         assert_eq!(matches!(outcome, KickOutcome::Still(_)), is_settled);
     }
 }

@@ -1,6 +1,8 @@
 //! Operators that can block the next minor update: OLM, and the credential and API server
 //! operators.
 
+use std::collections::BTreeMap;
+
 use chrono::{DateTime, Utc};
 use semver::Version;
 use serde_json::Value;
@@ -25,6 +27,8 @@ const FEW: usize = 3;
 #[derive(Default)]
 pub struct UpgradeableController {
     has_looked: bool,
+    /// The minor version of each node's kubelet, at the last look.
+    kubelets: BTreeMap<String, Option<u64>>,
 }
 
 /// Whether anything but nodes has changed that the verdicts depend on.
@@ -39,6 +43,22 @@ fn have_objects_changed(change_set: &ChangeSet) -> bool {
     tables.iter().any(|r| change_set.of(r))
 }
 
+impl UpgradeableController {
+    /// Returns whether a changed node is new to it, is gone, or has another kubelet.
+    fn note_kubelets(&mut self, cx: &ReconcileContext<'_>) -> bool {
+        let mut is_news = false;
+        for node in &cx.change_set.nodes {
+            if let Some(facts) = cx.informer.facts.get(node) {
+                is_news |= self.kubelets.insert(node.clone(), facts.kubelet) != Some(facts.kubelet);
+            } else {
+                self.kubelets.remove(node);
+                is_news = true;
+            }
+        }
+        is_news
+    }
+}
+
 impl Controller for UpgradeableController {
     fn name(&self) -> &'static str {
         "gates"
@@ -49,11 +69,15 @@ impl Controller for UpgradeableController {
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
-        if !std::mem::replace(&mut self.has_looked, true) || have_objects_changed(cx.change_set) {
+        let is_due =
+            !std::mem::replace(&mut self.has_looked, true) || have_objects_changed(cx.change_set);
+        if is_due {
             sync_upgradeable(cx, "operator-lifecycle-manager", |version| olm(cx, version));
             sync_upgradeable(cx, "cloud-credential", |_| credentials(cx));
         }
-        sync_upgradeable(cx, "kube-apiserver", |version| kubelets(cx, version));
+        if self.note_kubelets(cx) || is_due {
+            sync_upgradeable(cx, "kube-apiserver", |version| kubelets(cx, version));
+        }
         None
     }
 }

@@ -97,7 +97,8 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
                 metadata: meta,
                 items: selected.iter().map(|it| store.texts.of(it)).collect(),
             };
-            reply::json(200, &list)
+            let items: usize = list.items.iter().map(|it| it.get().len() + 1).sum();
+            reply::large_json(items + 1_000, &list)
         }
     })
 }

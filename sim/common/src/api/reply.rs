@@ -9,13 +9,34 @@ use crate::store::ApiError;
 
 pub(super) type Reply = Response<ResponseBody>;
 
+const JSON: &str = "application/json";
+
 pub(super) fn json<T: Serialize + ?Sized>(code: u16, value: &T) -> Reply {
-    typed_json(code, value, HeaderValue::from_static("application/json"))
+    typed_json(code, value, HeaderValue::from_static(JSON))
+}
+
+/// A success of about this many bytes. A buffer that grows to megabytes is copied several times.
+pub(super) fn large_json<T: Serialize>(bytes: usize, value: &T) -> Reply {
+    json_in(
+        Vec::with_capacity(bytes),
+        200,
+        value,
+        HeaderValue::from_static(JSON),
+    )
 }
 
 pub(super) fn typed_json<T: Serialize + ?Sized>(code: u16, value: &T, media: HeaderValue) -> Reply {
-    match serde_json::to_vec(value) {
-        Ok(bytes) => raw(code, bytes, media),
+    json_in(Vec::with_capacity(128), code, value, media)
+}
+
+fn json_in<T: Serialize + ?Sized>(
+    mut bytes: Vec<u8>,
+    code: u16,
+    value: &T,
+    media: HeaderValue,
+) -> Reply {
+    match serde_json::to_writer(&mut bytes, value) {
+        Ok(()) => raw(code, bytes, media),
         Err(error) => raw(
             500,
             error.to_string().into_bytes(),

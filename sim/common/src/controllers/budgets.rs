@@ -10,7 +10,7 @@ use super::informer::{CachedPod, ChangeSet, PodKey};
 use super::{Controller, ReconcileContext, has_same_spec};
 use crate::store::ResourceType;
 use crate::store::resources::{PDBS, POSTGRESQLCLUSTERS, REPLICASETS, STATEFULSETS};
-use crate::world::json::{ConditionValue, name, namespace, selects, set_condition};
+use crate::world::json::{ConditionValue, field, meta, name, namespace, selects, set_condition};
 
 /// Condition reason for a budget whose pods can't be counted.
 pub(crate) const SYNC_FAILED: &str = "SyncFailed";
@@ -62,7 +62,7 @@ impl BudgetController {
         };
         candidates
             .into_iter()
-            .filter(|(_, pod)| selects(selector, &pod.object["metadata"]["labels"]))
+            .filter(|(_, pod)| selects(selector, meta(&pod.object, "labels")))
             .map(|(key, pod)| (key.clone(), pod))
             .unzip()
     }
@@ -78,7 +78,7 @@ impl BudgetController {
             || changed_owners(changes).any(is_owner)
             || neighbours
                 .filter_map(|pod| cx.informer.pod(pod))
-                .any(|pod| selects(selector, &pod.object["metadata"]["labels"]))
+                .any(|pod| selects(selector, meta(&pod.object, "labels")))
     }
 }
 
@@ -122,7 +122,7 @@ impl Controller for BudgetController {
         };
         for budget in &budgets {
             let ns = namespace(budget);
-            let selector = &budget["spec"]["selector"];
+            let selector = field(field(budget, "spec"), "selector");
             let key = (ns.to_owned(), name(budget).to_owned());
             if !self.is_affected(cx, &key, selector) {
                 continue;

@@ -9,7 +9,7 @@ use super::capacity::{Amount, NodeLoad};
 use super::node_facts::NodeFacts;
 use crate::store::resources::{NODES, PINNEDIMAGESETS, PODS};
 use crate::store::{ChangeKind, ResourceType, Store, StoreChange};
-use crate::world::json::{condition_is, has_annotation, name, namespace, text};
+use crate::world::json::{condition_is, has_annotation, meta, name, namespace, text};
 
 /// Number of changes read from the store per batch.
 const BATCH: usize = 1_000;
@@ -34,13 +34,13 @@ pub struct CachedPod {
 
 impl CachedPod {
     fn read(object: &Arc<Value>) -> Self {
-        let owner = object.pointer("/metadata/ownerReferences/0");
+        let owner = meta(object, "ownerReferences").get(0);
         Self {
             object: object.clone(),
             node: text(object, "/spec/nodeName").to_owned(),
             owner: owner.map(|o| (text(o, "/kind").to_owned(), text(o, "/name").to_owned())),
             ready: condition_is(object, "Ready", "True"),
-            terminating: object["metadata"]["deletionTimestamp"].is_string(),
+            terminating: meta(object, "deletionTimestamp").is_string(),
             is_static: has_annotation(object, "kubernetes.io/config.mirror"),
             requests: Amount::requested(object),
         }

@@ -5,13 +5,29 @@ use serde_json::{Map, Value, json};
 
 use crate::clock::rfc3339;
 
+/// Like `object[key]`. That compares the bytes of each key that it passes. In the small objects
+/// that most are, it is faster to look at the lengths first.
+pub fn field<'a>(object: &'a Value, key: &str) -> &'a Value {
+    match object.as_object() {
+        Some(fields) if fields.len() <= 12 => {
+            let found = fields.iter().find(|(name, _)| *name == key);
+            found.map_or(&Value::Null, |(_, value)| value)
+        }
+        _ => &object[key],
+    }
+}
+
+/// A field of the object's metadata.
+pub fn meta<'a>(object: &'a Value, key: &str) -> &'a Value {
+    field(field(object, "metadata"), key)
+}
+
 /// The string at a pointer; empty when there is none.
 pub fn text<'a>(object: &'a Value, at: &str) -> &'a str {
     // `Value::pointer` allocates twice for each step, to undo escapes that few pointers have.
-    let step = |value: &'a Value, key: &str| {
-        value
-            .get(key)
-            .or_else(|| value.get(key.parse::<usize>().ok()?))
+    let step = |value: &'a Value, key: &str| match value.as_array() {
+        Some(items) => items.get(key.parse::<usize>().ok()?),
+        None => Some(field(value, key)),
     };
     let found = if at.contains('~') {
         object.pointer(at)
@@ -31,23 +47,23 @@ pub fn put(object: &mut Value, key: &str, value: Value) {
 }
 
 pub fn name(object: &Value) -> &str {
-    object["metadata"]["name"].as_str().unwrap_or_default()
+    meta(object, "name").as_str().unwrap_or_default()
 }
 
 pub fn namespace(object: &Value) -> &str {
-    object["metadata"]["namespace"].as_str().unwrap_or_default()
+    meta(object, "namespace").as_str().unwrap_or_default()
 }
 
 /// The value of an annotation; empty when there is none.
 pub fn annotation<'a>(object: &'a Value, key: &str) -> &'a str {
-    object["metadata"]["annotations"][key]
+    field(meta(object, "annotations"), key)
         .as_str()
         .unwrap_or_default()
 }
 
 /// Whether an annotation is present, with any value.
 pub fn has_annotation(object: &Value, key: &str) -> bool {
-    !object["metadata"]["annotations"][key].is_null()
+    !field(meta(object, "annotations"), key).is_null()
 }
 
 pub fn annotate(object: &mut Value, key: &str, value: &str) {
@@ -59,7 +75,7 @@ pub fn annotate(object: &mut Value, key: &str, value: &str) {
 
 /// The label's value, if present.
 pub fn label<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
-    object["metadata"]["labels"][key].as_str()
+    field(meta(object, "labels"), key).as_str()
 }
 
 /// A time written by [`rfc3339`].
@@ -123,7 +139,7 @@ pub fn set_condition(object: &mut Value, kind: &str, value: &ConditionValue, now
         }
         Value::Object(condition)
     };
-    match list.iter_mut().find(|c| c["type"] == kind) {
+    match list.iter_mut().find(|c| field(c, "type") == kind) {
         Some(old) => {
             let same = old["status"] == value.status;
             let since = if same {
@@ -140,9 +156,9 @@ pub fn set_condition(object: &mut Value, kind: &str, value: &ConditionValue, now
 /// Whether the object has this condition already, so that a controller need not copy it.
 pub fn has_condition(object: &Value, kind: &str, value: &ConditionValue) -> bool {
     condition(object, kind).is_some_and(|it| {
-        it["status"] == value.status
-            && it["reason"].as_str().unwrap_or_default() == value.reason
-            && it["message"].as_str().unwrap_or_default() == value.message
+        field(it, "status") == value.status
+            && field(it, "reason").as_str().unwrap_or_default() == value.reason
+            && field(it, "message").as_str().unwrap_or_default() == value.message
     })
 }
 
@@ -154,15 +170,15 @@ pub fn drop_condition(object: &mut Value, kind: &str) {
 }
 
 pub fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
-    object["status"]["conditions"]
+    field(field(object, "status"), "conditions")
         .as_array()?
         .iter()
-        .find(|c| c["type"] == kind)
+        .find(|c| field(c, "type") == kind)
 }
 
 /// Whether the condition of this type has this status.
 pub fn condition_is(object: &Value, kind: &str, status: &str) -> bool {
-    condition(object, kind).is_some_and(|c| c["status"] == status)
+    condition(object, kind).is_some_and(|c| field(c, "status") == status)
 }
 
 /// Whether a node's kubelet reports ready.
@@ -177,10 +193,10 @@ pub fn cordoned(node: &Value) -> bool {
 
 /// Whether a label selector (`matchLabels` and `matchExpressions`) selects these labels.
 pub fn selects(selector: &Value, labels: &Value) -> bool {
-    let equal = selector["matchLabels"]
+    let equal = field(selector, "matchLabels")
         .as_object()
         .is_none_or(|m| m.iter().all(|(k, v)| labels.get(k) == Some(v)));
-    let expressions = selector["matchExpressions"]
+    let expressions = field(selector, "matchExpressions")
         .as_array()
         .is_none_or(|all| all.iter().all(|e| expression_holds(e, labels)));
     equal && expressions
@@ -205,6 +221,17 @@ pub(super) fn expression_holds(expression: &Value, labels: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_field_is_what_the_index_gives() {
+        for size in [0, 3, 40] {
+            let object: Value = (0..size).map(|n| (format!("k{n}"), n)).collect();
+            for key in ["k0", "k2", "k39", "k", ""] {
+                assert_eq!(field(&object, key), &object[key]);
+            }
+        }
+        assert!(field(&json!(["k0"]), "k0").is_null());
+    }
 
     #[test]
     fn a_transition_time_moves_only_with_the_status() {

@@ -25,7 +25,7 @@ pub mod rhel;
 pub(crate) mod routes;
 pub(crate) mod script;
 pub mod shape;
-pub(crate) mod signers;
+pub mod signers;
 pub mod snapshot;
 pub mod updates;
 pub mod version;

@@ -12,6 +12,7 @@ mod playbook;
 mod pool;
 mod registries;
 mod settings;
+mod status;
 mod sync;
 mod tickets;
 mod update;
@@ -24,7 +25,6 @@ use serde_json::{Value, json};
 use windlass_sim_common::controllers::hosts::{add_taint, remove_taints};
 use windlass_sim_common::controllers::informer::ChangeSet;
 use windlass_sim_common::controllers::ledger::PoolLoad;
-use windlass_sim_common::controllers::node_facts::NodeFacts;
 use windlass_sim_common::controllers::systems::{find_release, system_of};
 use windlass_sim_common::controllers::{Controller, ReconcileContext, earlier};
 use windlass_sim_common::releases::rules::RULES;
@@ -39,9 +39,7 @@ use windlass_sim_common::world::json::{
     ConditionValue, annotate, annotation, name, set_condition, text,
 };
 use windlass_sim_common::world::network::{CLUSTER, Network, NodeNetworkConfig};
-use windlass_sim_common::world::pools::{
-    CERTIFICATES_SINCE, WAITING_TAINT, mco, spell_out_conditions,
-};
+use windlass_sim_common::world::pools::{WAITING_TAINT, mco, spell_out_conditions};
 use windlass_sim_common::world::render::{
     GENERATED_BY, configuration, controller_version, rendered_object, selected,
 };
@@ -50,6 +48,7 @@ use configs::ConfigChange;
 use generator::{Generator, is_outdated};
 use image::Image;
 use membership::PoolAssignments;
+use status::StatusWriter;
 use sync::{Choice, SYNC_DELAY, Step, Steps};
 use tickets::Refusal;
 use update::NodeUpdate;
@@ -66,6 +65,8 @@ pub struct Mco {
     membership: PoolAssignments,
     generator: Generator,
     rolling: operator::Rolling,
+    /// Whether the operator's status holds until an object changes.
+    is_reported: bool,
     /// Nodes that are being updated.
     updates: BTreeMap<String, NodeUpdate>,
     /// The first `status.noProxy` of the Proxy, which counts as part of the templates.
@@ -87,6 +88,7 @@ struct PoolSync {
     /// When the next sync begins, unless one is still under way.
     sync_at: Option<DateTime<Utc>>,
     steps: Steps,
+    status: StatusWriter,
     /// Set if the last sync was refused a node.
     refusal: Option<Refusal>,
 }
@@ -107,6 +109,7 @@ impl Mco {
             pools: BTreeMap::new(),
             membership: PoolAssignments::default(),
             rolling: operator::Rolling::default(),
+            is_reported: false,
             updates: BTreeMap::new(),
             installed_no_proxy: String::new(),
         }
@@ -137,6 +140,7 @@ impl Controller for Mco {
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        let revision = cx.store.revision();
         let release = release(cx);
         let pools = cx.store.list(&MACHINECONFIGPOOLS);
         let reshaped = self.forget_deleted(cx, &pools) | self.track_new_pools(&pools);
@@ -162,7 +166,11 @@ impl Controller for Mco {
             self.sync(cx, name(pool), &release);
         }
         self.step_updates(cx);
-        let timeout = operator::report(cx, &release, &mut self.rolling);
+        let mut timeout = None;
+        if !self.is_reported || self.concerns(cx.change_set) || cx.store.revision() != revision {
+            timeout = operator::report(cx, &release, &mut self.rolling);
+            self.is_reported = timeout.is_none();
+        }
         let due = earlier(timeout, self.generator.due());
         let pools = self.pools.values().fold(due, |due, p| {
             earlier(due, earlier(p.render_at, p.sync_due()))
@@ -367,7 +375,10 @@ impl Mco {
                     let nodes = self.membership.nodes_of(pool_name).cloned().collect();
                     steps = Steps::report(nodes, release.ordinal(), cx.now);
                 }
-                Step::Report(nodes) => report(cx, pool_name, &nodes, release),
+                Step::Report(nodes) => {
+                    let state = self.pools.entry(pool_name.to_owned()).or_default();
+                    state.status.report(cx, pool_name, &nodes, release);
+                }
             }
         }
         if let Some(state) = self.pools.get_mut(pool_name) {
@@ -437,21 +448,6 @@ fn set_taints(cx: &ReconcileContext<'_>, nodes: &[(String, bool)]) {
             }
         });
     }
-}
-
-/// Writes a pool's status.
-fn report(cx: &ReconcileContext<'_>, pool: &str, nodes: &[Arc<NodeFacts>], release: &Release) {
-    let Some(fresh) = cx.store.get(&MACHINECONFIGPOOLS, None, pool) else {
-        return;
-    };
-    let image = Image::of_pool(cx, &fresh);
-    let nodes: Vec<&NodeFacts> = nodes.iter().map(Arc::as_ref).collect();
-    cx.modify(&MACHINECONFIGPOOLS, None, pool, |p| {
-        pool::write_status(p, &nodes, &image, cx.now);
-        if release.ordinal() >= CERTIFICATES_SINCE {
-            p["status"]["certExpirys"] = cx.shared.client_ca.expirys();
-        }
-    });
 }
 
 /// Why a pool's sources do not render.

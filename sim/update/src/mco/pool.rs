@@ -96,31 +96,52 @@ pub(super) fn candidates(
     waiting.into_iter().map(|n| n.name.clone()).collect()
 }
 
-/// Writes a pool's status from its nodes.
-pub(super) fn write_status(
-    pool: &mut Value,
-    nodes: &[&NodeFacts],
-    image: &Image,
-    now: DateTime<Utc>,
-) {
+/// What a pool's status says of its nodes.
+#[derive(Default, PartialEq, Eq)]
+pub(super) struct NodeCounts {
+    all: usize,
+    updated: usize,
+    ready: usize,
+    unavailable: usize,
+    /// Each with the reason.
+    failing: Vec<(String, String)>,
+}
+
+impl NodeCounts {
+    pub(super) fn of(pool: &Value, nodes: &[Arc<NodeFacts>], image: &Image) -> Self {
+        let target = text(pool, "/spec/configuration/name");
+        let mut counts = Self::default();
+        for node in nodes {
+            let is_updated = updated(node, target, image);
+            counts.all += 1;
+            counts.updated += usize::from(is_updated);
+            counts.ready += usize::from(is_updated && node.ready && !node.cordoned);
+            counts.unavailable += usize::from(!node.is_available());
+            let failure = node.failure.clone();
+            counts
+                .failing
+                .extend(failure.map(|why| (node.name.clone(), why)));
+        }
+        counts
+    }
+}
+
+/// Writes a pool's status.
+pub(super) fn write_status(pool: &mut Value, counts: &NodeCounts, now: DateTime<Utc>) {
     let target = text(pool, "/spec/configuration/name").to_owned();
     let paused = pool["spec"]["paused"] == true;
-    let mut updated_count = 0;
-    let mut ready = 0;
-    let mut unavailable = 0;
-    let mut failing = Vec::new();
-    for node in nodes {
-        let is_updated = updated(node, &target, image);
-        updated_count += usize::from(is_updated);
-        ready += usize::from(is_updated && node.ready && !node.cordoned);
-        unavailable += usize::from(!node.is_available());
-        failing.extend(node.failure.as_ref().map(|why| (&node.name, why)));
-    }
-    let settled = updated_count == nodes.len() && ready == nodes.len() && unavailable == 0;
+    let &NodeCounts {
+        all,
+        updated,
+        ready,
+        unavailable,
+        ref failing,
+    } = counts;
+    let settled = updated == all && ready == all && unavailable == 0;
     let generation = pool["metadata"]["generation"].clone();
     let status = &mut pool["status"];
-    status["machineCount"] = json!(nodes.len());
-    status["updatedMachineCount"] = json!(updated_count);
+    status["machineCount"] = json!(all);
+    status["updatedMachineCount"] = json!(updated);
     status["readyMachineCount"] = json!(ready);
     status["unavailableMachineCount"] = json!(unavailable);
     status["degradedMachineCount"] = json!(failing.len());
@@ -318,6 +339,11 @@ mod tests {
 
     #[test]
     fn a_paused_pool_is_neither_updated_nor_updating() {
+        let write = |pool: &mut Value, nodes: &[&NodeFacts]| {
+            let nodes: Vec<_> = nodes.iter().map(|&node| Arc::new(node.clone())).collect();
+            let counts = NodeCounts::of(pool, &nodes, &Image::Plain);
+            write_status(pool, &counts, DateTime::UNIX_EPOCH);
+        };
         let old = node("a", "1", "r0", true, false);
         let new = node("b", "1", "r1", true, false);
         let mut pool = json!({
@@ -325,25 +351,15 @@ mod tests {
             "spec": { "paused": true, "configuration": { "name": "r1" } },
             "status": { "configuration": { "name": "r0" } },
         });
-        write_status(
-            &mut pool,
-            &[&old, &new],
-            &Image::Plain,
-            DateTime::UNIX_EPOCH,
-        );
+        write(&mut pool, &[&old, &new]);
         assert!(
             condition_is(&pool, "Updated", "False") && condition_is(&pool, "Updating", "False")
         );
         assert_eq!(pool["status"]["configuration"]["name"], "r0");
         pool["spec"]["paused"] = json!(false);
-        write_status(
-            &mut pool,
-            &[&old, &new],
-            &Image::Plain,
-            DateTime::UNIX_EPOCH,
-        );
+        write(&mut pool, &[&old, &new]);
         assert!(condition_is(&pool, "Updated", "False") && condition_is(&pool, "Updating", "True"));
-        write_status(&mut pool, &[&new], &Image::Plain, DateTime::UNIX_EPOCH);
+        write(&mut pool, &[&new]);
         assert!(condition_is(&pool, "Updated", "True") && condition_is(&pool, "Updating", "False"));
         assert_eq!(pool["status"]["configuration"]["name"], "r1");
     }

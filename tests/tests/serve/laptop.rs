@@ -339,11 +339,12 @@ fn a_wait_outlasts_a_night_without_a_network() {
     });
     site.await_notification("blocked: can't continue");
     assert!(!worker.has_ended(), "{}", worker.log());
+    // Later, at this speed, one slow call during a restart of the API server is an outage too.
+    let notified = site.notified();
+    assert_eq!(notified.matches("blocked: ").count(), 1, "{notified}");
 
     site.sim.service().cut_off(false);
     site.await_step(run, "wait until the control plane is at 4.18");
-    let notified = site.notified();
-    assert_eq!(notified.matches("blocked: ").count(), 1, "{notified}");
 }
 
 #[test]

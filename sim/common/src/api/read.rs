@@ -61,11 +61,10 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
     let wanted = page
         .limit
         .map_or(usize::MAX, |limit| limit.saturating_add(1));
-    let mut selected: Vec<Arc<Value>> = rest
+    let mut selected: Vec<&Arc<Value>> = rest
         .iter()
         .filter(|o| selector.matches(o))
         .take(wanted)
-        .cloned()
         .collect();
     let mut meta = json!({ "resourceVersion": revision.to_string() });
     if let Some(limit) = page.limit.filter(|limit| selected.len() > *limit) {
@@ -80,7 +79,10 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
     }
     let now = store.clock().now();
     Ok(match request.accept {
-        Accept::Table(rows) => reply::json(200, &table(r, rows, &selected, &meta, now)),
+        Accept::Table(rows) => {
+            let selected: Vec<_> = selected.into_iter().cloned().collect();
+            reply::json(200, &table(r, rows, &selected, &meta, now))
+        }
         Accept::Metadata => {
             let list = ListBody {
                 kind: "PartialObjectMetadataList".to_owned(),

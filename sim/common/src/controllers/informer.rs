@@ -98,6 +98,8 @@ pub struct Informer {
     pub nodes: BTreeMap<String, Arc<Value>>,
     /// Parsed facts for each node.
     pub facts: BTreeMap<String, Arc<NodeFacts>>,
+    /// The configs that the facts have named.
+    configs: BTreeSet<Arc<str>>,
     /// The control-plane nodes.
     pub masters: BTreeSet<String>,
     pods: BTreeMap<PodKey, CachedPod>,
@@ -222,7 +224,8 @@ impl Informer {
     }
 
     fn put_node(&mut self, object: Arc<Value>) {
-        let facts = NodeFacts::read(&object);
+        let mut facts = NodeFacts::read(&object);
+        facts.share_configs(&mut self.configs);
         let name = facts.name.clone();
         if facts.is_master {
             self.masters.insert(name.clone());

@@ -1,5 +1,8 @@
 //! Frequently used node properties, parsed once per node change instead of on every use.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use serde_json::Value;
 
 use crate::world::json::{annotation, cordoned, label, name, node_ready, text};
@@ -29,8 +32,8 @@ pub struct NodeFacts {
     pub done: bool,
     /// The machine-config daemon's error, if degraded.
     pub failure: Option<String>,
-    pub current_config: String,
-    pub desired_config: String,
+    pub current_config: Arc<str>,
+    pub desired_config: Arc<str>,
     pub desired_image: String,
 }
 
@@ -59,9 +62,20 @@ impl NodeFacts {
                 && same("currentConfig", "desiredConfig")
                 && same("currentImage", "desiredImage"),
             failure: (annotated("state") == "Degraded").then(|| annotated("reason").to_owned()),
-            current_config: annotated("currentConfig").to_owned(),
-            desired_config: annotated("desiredConfig").to_owned(),
+            current_config: annotated("currentConfig").into(),
+            desired_config: annotated("desiredConfig").into(),
             desired_image: annotated("desiredImage").to_owned(),
+        }
+    }
+
+    /// Uses one copy of each config's name, so that a scan of many nodes reads less memory.
+    pub(super) fn share_configs(&mut self, known: &mut BTreeSet<Arc<str>>) {
+        for config in [&mut self.current_config, &mut self.desired_config] {
+            if let Some(shared) = known.get(config) {
+                *config = shared.clone();
+            } else {
+                known.insert(config.clone());
+            }
         }
     }
 

@@ -6,34 +6,61 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 
-/// With more, all are forgotten, so that a large cluster is not held twice.
-const MOST: usize = 5_000;
+/// With more bytes, all are forgotten, so that a large cluster is not held twice.
+const MOST_BYTES: usize = 64 << 20;
+
+/// After so many new texts, those of replaced objects are forgotten.
+const SWEEP_AFTER: usize = 2_000;
 
 /// A stored object never changes, so its address identifies its text.
 #[derive(Debug, Default)]
-pub(crate) struct ObjectTexts(Mutex<HashMap<usize, ObjectText>>);
+pub(crate) struct ObjectTexts(Mutex<KnownTexts>);
+
+#[derive(Debug, Default)]
+struct KnownTexts {
+    by_address: HashMap<usize, ObjectText>,
+    /// How many have come since the last sweep.
+    new: usize,
+}
+
+impl KnownTexts {
+    fn sweep(&mut self) {
+        self.new = 0;
+        self.by_address.retain(|_, it| it.object.strong_count() > 0);
+        let bytes: usize = self.by_address.values().map(|it| it.text.get().len()).sum();
+        if bytes > MOST_BYTES {
+            self.by_address.clear();
+        }
+    }
+}
 
 #[derive(Debug)]
 struct ObjectText {
     text: Arc<RawValue>,
     /// Keeps another object from getting the address.
-    _object: Weak<Value>,
+    object: Weak<Value>,
 }
 
 impl ObjectTexts {
     pub(crate) fn of(&self, object: &Arc<Value>) -> Arc<RawValue> {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if known.len() >= MOST {
-            known.clear();
+        let address = Arc::as_ptr(object).addr();
+        if let Some(found) = known.by_address.get(&address) {
+            return found.text.clone();
         }
-        let entry = known.entry(Arc::as_ptr(object).addr());
-        let entry = entry.or_insert_with(|| ObjectText {
-            text: to_raw_value(object)
-                .expect("a JSON tree can be written")
-                .into(),
-            _object: Arc::downgrade(object),
-        });
-        entry.text.clone()
+        known.new += 1;
+        if known.new > SWEEP_AFTER {
+            known.sweep();
+        }
+        let text: Arc<RawValue> = to_raw_value(object)
+            .expect("a JSON tree can be written")
+            .into();
+        let entry = ObjectText {
+            text: text.clone(),
+            object: Arc::downgrade(object),
+        };
+        known.by_address.insert(address, entry);
+        text
     }
 }
 
@@ -44,9 +71,10 @@ mod tests {
     #[test]
     fn an_object_never_gets_the_text_of_a_dropped_one() {
         let texts = ObjectTexts::default();
-        for number in 0..2 * MOST {
+        for number in 0..3 * SWEEP_AFTER {
             let object = Arc::new(Value::from(number));
             assert_eq!(texts.of(&object).get(), number.to_string());
         }
+        assert!(texts.0.lock().unwrap().by_address.len() <= SWEEP_AFTER + 1);
     }
 }

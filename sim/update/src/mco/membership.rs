@@ -6,19 +6,17 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 use windlass_sim_common::clock::rfc3339;
 use windlass_sim_common::controllers::ReconcileContext;
-use windlass_sim_common::controllers::node_facts::NodeFacts;
 use windlass_sim_common::store::resources::EVENTS;
 use windlass_sim_common::world::json::name;
 
-use super::pool::{pool_of, pools_selecting};
+use super::pool::{PoolMembers, pool_of, pools_selecting};
 
 /// Cached pool membership.
 #[derive(Debug, Default)]
 pub(super) struct PoolAssignments {
     /// Each node's pool at the last sync; `None` before the first.
     homes: Option<BTreeMap<String, String>>,
-    /// The nodes of each pool, by name.
-    members: BTreeMap<String, BTreeMap<String, Arc<NodeFacts>>>,
+    members: BTreeMap<String, Arc<PoolMembers>>,
     /// Nodes that two pools claim.
     disputed: BTreeSet<String>,
 }
@@ -47,11 +45,11 @@ impl PoolAssignments {
                 None => homes.remove(node),
             };
             if let Some(members) = before.as_ref().and_then(|pool| self.members.get_mut(pool)) {
-                members.remove(node);
+                Arc::make_mut(members).remove(node);
             }
             if let (Some(pool), Some(facts)) = (&home, cx.informer.facts.get(node)) {
                 let members = self.members.entry(pool.clone()).or_default();
-                members.insert(node.clone(), facts.clone());
+                Arc::make_mut(members).insert(node.clone(), facts.clone());
             }
             match object.map(|o| (o, custom_pools(pools, o))) {
                 Some((object, claims @ 2..)) if home.is_none() => {
@@ -76,12 +74,9 @@ impl PoolAssignments {
         touched
     }
 
-    /// The nodes of a pool by name.
-    pub(super) fn nodes_of(&self, pool: &str) -> impl Iterator<Item = &Arc<NodeFacts>> {
-        self.members
-            .get(pool)
-            .into_iter()
-            .flat_map(BTreeMap::values)
+    /// The nodes of a pool as they are now.
+    pub(super) fn nodes_of(&self, pool: &str) -> Arc<PoolMembers> {
+        self.members.get(pool).cloned().unwrap_or_default()
     }
 }
 

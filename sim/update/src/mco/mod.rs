@@ -355,11 +355,8 @@ impl Mco {
             && let Some(pool) = cx.store.get(&MACHINECONFIGPOOLS, None, pool_name)
             && !text(&pool, "/spec/configuration/name").is_empty()
         {
-            let nodes: Vec<_> = self
-                .membership
-                .nodes_of(pool_name)
-                .map(Arc::as_ref)
-                .collect();
+            let members = self.membership.nodes_of(pool_name);
+            let nodes: Vec<_> = members.values().map(Arc::as_ref).collect();
             let is_busy = |node: &str| self.updates.contains_key(node);
             steps = Steps::plan(&pool, &nodes, &Image::of_pool(cx, &pool), is_busy, cx.now);
         }
@@ -372,7 +369,7 @@ impl Mco {
                 }
                 Step::Choose(choice) => self.begin(cx, pool_name, choice),
                 Step::Count => {
-                    let nodes = self.membership.nodes_of(pool_name).cloned().collect();
+                    let nodes = self.membership.nodes_of(pool_name);
                     steps = Steps::report(nodes, release.ordinal(), cx.now);
                 }
                 Step::Report(nodes) => {

@@ -1,5 +1,6 @@
 //! A pool's nodes, update candidates and status.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
@@ -62,12 +63,12 @@ pub(super) fn max_unavailable(pool: &Value, size: usize) -> usize {
 }
 
 fn updated(node: &NodeFacts, target: &str, image: &Image) -> bool {
-    node.done && node.current_config == target && image.is_desired_by(node)
+    node.done && *node.current_config == *target && image.is_desired_by(node)
 }
 
 /// Whether a node has yet to be chosen.
 pub(super) fn is_waiting(node: &NodeFacts, target: &str, image: &Image) -> bool {
-    node.desired_config != target || !image.is_desired_by(node)
+    *node.desired_config != *target || !image.is_desired_by(node)
 }
 
 /// The nodes to update next: by zone, then oldest first. Cordoned and NotReady nodes count against
@@ -96,6 +97,9 @@ pub(super) fn candidates(
     waiting.into_iter().map(|n| n.name.clone()).collect()
 }
 
+/// The nodes of a pool, by name.
+pub(super) type PoolMembers = BTreeMap<String, Arc<NodeFacts>>;
+
 /// What a pool's status says of its nodes.
 #[derive(Default, PartialEq, Eq)]
 pub(super) struct NodeCounts {
@@ -108,10 +112,10 @@ pub(super) struct NodeCounts {
 }
 
 impl NodeCounts {
-    pub(super) fn of(pool: &Value, nodes: &[Arc<NodeFacts>], image: &Image) -> Self {
+    pub(super) fn of(pool: &Value, nodes: &PoolMembers, image: &Image) -> Self {
         let target = text(pool, "/spec/configuration/name");
         let mut counts = Self::default();
-        for node in nodes {
+        for node in nodes.values() {
             let is_updated = updated(node, target, image);
             counts.all += 1;
             counts.updated += usize::from(is_updated);
@@ -340,7 +344,8 @@ mod tests {
     #[test]
     fn a_paused_pool_is_neither_updated_nor_updating() {
         let write = |pool: &mut Value, nodes: &[&NodeFacts]| {
-            let nodes: Vec<_> = nodes.iter().map(|&node| Arc::new(node.clone())).collect();
+            let named = |&node: &&NodeFacts| (node.name.clone(), Arc::new(node.clone()));
+            let nodes: PoolMembers = nodes.iter().map(named).collect();
             let counts = NodeCounts::of(pool, &nodes, &Image::Plain);
             write_status(pool, &counts, DateTime::UNIX_EPOCH);
         };

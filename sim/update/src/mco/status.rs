@@ -4,14 +4,13 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use windlass_sim_common::controllers::ReconcileContext;
-use windlass_sim_common::controllers::node_facts::NodeFacts;
 use windlass_sim_common::store::resources::MACHINECONFIGPOOLS;
 use windlass_sim_common::world::graph::Release;
 use windlass_sim_common::world::pools::CERTIFICATES_SINCE;
 use windlass_sim_common::world::signers::ClientCa;
 
 use super::image::Image;
-use super::pool::{NodeCounts, write_status};
+use super::pool::{NodeCounts, PoolMembers, write_status};
 
 #[derive(Default)]
 pub(super) struct StatusWriter(Option<LastStatus>);
@@ -28,7 +27,7 @@ impl StatusWriter {
         &mut self,
         cx: &ReconcileContext<'_>,
         name: &str,
-        nodes: &[Arc<NodeFacts>],
+        nodes: &PoolMembers,
         release: &Release,
     ) {
         let Some(pool) = cx.store.get(&MACHINECONFIGPOOLS, None, name) else {

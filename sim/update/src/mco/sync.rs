@@ -10,7 +10,7 @@ use windlass_sim_common::controllers::node_facts::NodeFacts;
 use windlass_sim_common::world::json::text;
 
 use super::image::Image;
-use super::pool;
+use super::pool::{self, PoolMembers};
 
 /// From a change of a pool or of its nodes to the start of the sync.
 pub(super) const SYNC_DELAY: TimeDelta = TimeDelta::seconds(5);
@@ -32,7 +32,7 @@ pub(super) enum Step {
     /// Lists the nodes for the status.
     Count,
     /// Writes the status from that list, and from the pool as it is by then.
-    Report(Vec<Arc<NodeFacts>>),
+    Report(Arc<PoolMembers>),
 }
 
 pub(super) struct Choice {
@@ -83,7 +83,7 @@ impl Steps {
     }
 
     /// The end of a sync on this minor release, once it has listed the nodes.
-    pub(super) fn report(nodes: Vec<Arc<NodeFacts>>, ordinal: u64, now: DateTime<Utc>) -> Self {
+    pub(super) fn report(nodes: Arc<PoolMembers>, ordinal: u64, now: DateTime<Utc>) -> Self {
         let reads = nodes.len() * usize::from(ordinal >= READS_EACH_NODE_SINCE);
         Self([(now + time_of(reads), Step::Report(nodes))].into())
     }

@@ -24,6 +24,8 @@ pub struct Snapshot {
     /// The position of each node's pool in `pools`, in the order of `nodes`; `None` if no watch
     /// maintains the snapshot.
     pub homes: Option<Arc<[Option<usize>]>>,
+    /// What [`Snapshot::restless_nodes`] returns; `None` if no watch maintains the snapshot.
+    pub restless: Option<Arc<[Arc<Node>]>>,
     /// The start time of each node's drain.
     pub draining_since: Arc<BTreeMap<String, Timestamp>>,
     pub watches: Watches,
@@ -175,6 +177,16 @@ impl Snapshot {
             .values()
             .map(Arc::as_ref)
             .filter(|pool| pool.is_required_for_upgrade())
+    }
+
+    /// The nodes that are not [at rest](Node::is_at_rest), by name. A large cluster has few.
+    pub fn restless_nodes(&self) -> impl Iterator<Item = &Node> {
+        let known = self.restless.as_deref();
+        let all = known.is_none().then(|| self.nodes.values());
+        (known.into_iter().flatten())
+            .chain(all.into_iter().flatten())
+            .map(Arc::as_ref)
+            .filter(|node| !node.is_at_rest())
     }
 
     /// The nodes of a pool, by the machine-config operator's own rule: a control-plane node is in

@@ -1,6 +1,6 @@
 //! Shared watches: four per cluster regardless of the number of waits, all feeding one snapshot.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
@@ -177,7 +177,10 @@ trait Watched: View + kube::Resource<Scope = kube::core::ClusterResourceScope> {
     }
 
     /// Precomputes values needed for every snapshot. The object is immutable afterwards.
-    fn settle(&mut self) {}
+    /// `names` holds the texts that objects share.
+    fn settle(&mut self, names: &mut BTreeSet<Arc<str>>) {
+        let _ = names;
+    }
 
     /// Whether replacing this object with `other` leaves pool membership unchanged.
     fn sorts_like(&self, other: &Self) -> bool {
@@ -246,8 +249,9 @@ impl Watched for Node {
         &mut snapshot.watches.nodes
     }
 
-    fn settle(&mut self) {
+    fn settle(&mut self, names: &mut BTreeSet<Arc<str>>) {
         Self::settle(self);
+        self.share_config(names);
     }
 
     fn sorts_like(&self, other: &Self) -> bool {
@@ -257,11 +261,13 @@ impl Watched for Node {
     /// A drain's start time is recorded only in the cordon taint, and not always there.
     fn derive(snapshot: &mut Snapshot, now: Timestamp) {
         let before = snapshot.draining_since.clone();
-        let draining = snapshot.nodes.iter().filter(|(_, node)| node.is_draining());
-        let since = draining.map(|(name, node)| {
-            let first_seen = before.get(name).copied();
+        let restless = snapshot.nodes.values().filter(|node| !node.is_at_rest());
+        snapshot.restless = Some(restless.cloned().collect());
+        let draining = snapshot.restless_nodes().filter(|node| node.is_draining());
+        let since = draining.map(|node| {
+            let first_seen = before.get(node.name()).copied();
             (
-                name.clone(),
+                node.name().to_owned(),
                 first_seen.or_else(|| node.cordoned_at()).unwrap_or(now),
             )
         });
@@ -283,6 +289,7 @@ async fn follow<K: Watched>(transport: Arc<ApiTransport>, board: Arc<watch::Send
             .default_backoff()
             .boxed();
         let mut listed = BTreeMap::new();
+        let mut names = BTreeSet::new();
         loop {
             tokio::select! {
                 biased;
@@ -291,7 +298,7 @@ async fn follow<K: Watched>(transport: Arc<ApiTransport>, board: Arc<watch::Send
                     Err(_) => return,
                 },
                 event = events.next() => match event {
-                    Some(Ok(event)) => take::<K>(&transport, &board, &mut listed, event),
+                    Some(Ok(event)) => take::<K>(&transport, &board, &mut listed, &mut names, event),
                     Some(Err(error)) => note_watch_error::<K>(&transport, &board, &error).await,
                     None => break,
                 },
@@ -307,11 +314,12 @@ fn take<K: Watched>(
     transport: &ApiTransport,
     board: &watch::Sender<Snapshot>,
     listed: &mut BTreeMap<String, Arc<K>>,
+    names: &mut BTreeSet<Arc<str>>,
     event: watcher::Event<K>,
 ) {
-    let keep = |mut object: K| {
+    let mut keep = |mut object: K| {
         object.meta_mut().managed_fields = None;
-        object.settle();
+        object.settle(names);
         object
             .dated()
             .iter()

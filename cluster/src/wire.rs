@@ -44,7 +44,12 @@ async fn receive(
     while let Some(frame) = in_time(body.frame()).await? {
         pieces.extend(frame.map_err(|error| broken_off(&error))?.into_data().ok());
     }
-    Ok(Response::from_parts(parts, pieces.concat()))
+    let whole = if pieces.len() == 1 {
+        pieces.remove(0).into()
+    } else {
+        pieces.concat()
+    };
+    Ok(Response::from_parts(parts, whole))
 }
 
 async fn in_time<T>(future: impl Future<Output = T>) -> Result<T, CallFailure> {

@@ -1,6 +1,7 @@
 //! Finds the objects that have changed from one snapshot to the next.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 
 use windlass_cluster::Objects;
 use windlass_cluster::views::View;
@@ -8,7 +9,11 @@ use windlass_cluster::views::View;
 /// The objects of the last snapshot, by name. To keep the snapshot itself would make the watch copy
 /// all its names at each event.
 #[derive(Debug, Default)]
-pub(crate) struct SeenObjects<K>(Vec<Arc<K>>);
+pub(crate) struct SeenObjects<K> {
+    objects: Vec<Arc<K>>,
+    /// While this exists, a change moves the map to another address.
+    map: Weak<BTreeMap<String, Arc<K>>>,
+}
 
 pub(crate) struct Differences<'a, K> {
     /// Each with its earlier state, unless it is new.
@@ -21,7 +26,11 @@ impl<K: View> SeenObjects<K> {
     pub(crate) fn advance_to<'a>(&mut self, now: &'a Objects<K>) -> Differences<'a, K> {
         let mut changed = Vec::new();
         let mut gone = Vec::new();
-        let earlier = std::mem::replace(&mut self.0, Vec::with_capacity(now.len()));
+        if std::ptr::eq(self.map.as_ptr(), Arc::as_ptr(now)) {
+            return Differences { changed, gone };
+        }
+        self.map = Arc::downgrade(now);
+        let earlier = std::mem::replace(&mut self.objects, Vec::with_capacity(now.len()));
         let mut earlier = earlier.into_iter().peekable();
         for object in now.values() {
             let is_same = |old: &Arc<K>| Arc::ptr_eq(old, object);
@@ -30,11 +39,11 @@ impl<K: View> SeenObjects<K> {
                 gone.push(old);
             }
             if let Some(same) = earlier.next_if(is_same) {
-                self.0.push(same);
+                self.objects.push(same);
             } else {
                 let before = earlier.next_if(|old| old.name() == object.name());
                 changed.push((object.as_ref(), before));
-                self.0.push(object.clone());
+                self.objects.push(object.clone());
             }
         }
         gone.extend(earlier);
@@ -60,7 +69,8 @@ mod tests {
         let mut seen = SeenObjects::default();
         assert_eq!(seen.advance_to(&nodes).changed.len(), 5);
 
-        let unshared = Arc::get_mut(&mut nodes).unwrap();
+        assert_eq!(Arc::strong_count(&nodes), 1);
+        let unshared = Arc::make_mut(&mut nodes);
         unshared.retain(|name, _| name != "a" && name != "f");
         unshared.extend(["c", "d"].map(node));
         let Differences { changed, gone } = seen.advance_to(&nodes);

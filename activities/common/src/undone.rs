@@ -75,7 +75,7 @@ pub async fn await_health_check(cx: &ActivityContext<Cluster>) {
     let is_busy = |snapshot: &Snapshot| {
         let mut version = snapshot.version().into_iter();
         version.any(|version| version.holds("Progressing").is_some())
-            || (snapshot.nodes.values()).any(|node| !node.is_at_rest() && !node.is_windows())
+            || snapshot.restless_nodes().any(|node| !node.is_windows())
     };
     await_sign(cx, WHILE_NODES_MOVE, &is_busy).await;
 }

@@ -1,5 +1,6 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -21,7 +22,7 @@ pub struct Node {
     pub status: NodeStatus,
     /// The config of an idle node; see [`Node::settle`].
     #[serde(skip)]
-    at_rest: Option<String>,
+    at_rest: Option<Arc<str>>,
 }
 view! { Node: "v1", "nodes", Cluster; numerous }
 
@@ -112,7 +113,19 @@ impl Node {
             !self.spec.unschedulable && !self.has_pending_drain_request() && !self.is_windows();
         let config = self.desired_config();
         let done = self.config_state() == "Done" && self.current_config() == config;
-        self.at_rest = (ready && free && done).then(|| config.to_owned());
+        self.at_rest = (ready && free && done).then(|| config.into());
+    }
+
+    /// Uses one copy of each config's name, so that a scan of many nodes reads less memory.
+    pub(crate) fn share_config(&mut self, known: &mut BTreeSet<Arc<str>>) {
+        let Some(config) = &mut self.at_rest else {
+            return;
+        };
+        if let Some(shared) = known.get(config) {
+            *config = shared.clone();
+        } else {
+            known.insert(config.clone());
+        }
     }
 
     /// Whether the node is known to be ready, schedulable and on its desired config. If false, it

@@ -22,16 +22,21 @@ pub struct Round<'a> {
 
 impl<'a> Round<'a> {
     pub fn of(snapshot: &'a Snapshot, pool: &'a MachineConfigPool) -> Self {
-        let nodes: Vec<&Node> = snapshot.nodes_of(pool).collect();
-        let target = &pool.spec.configuration.name;
-        let waiting = nodes.iter().filter(|node| node.desired_config() != target);
-        Self {
+        let mut round = Self {
             snapshot,
             pool,
-            waiting: waiting.count(),
-            under_way: nodes.iter().copied().filter(|it| moves(it)).collect(),
-            nodes,
+            nodes: Vec::with_capacity(snapshot.nodes.len()),
+            under_way: Vec::new(),
+            waiting: 0,
+        };
+        for node in snapshot.nodes_of(pool) {
+            round.nodes.push(node);
+            round.waiting += usize::from(node.desired_config() != pool.spec.configuration.name);
+            if moves(node) {
+                round.under_way.push(node);
+            }
         }
+        round
     }
 
     /// Whether half the slots are free, or all that are still needed. Waiting for the slowest node
@@ -70,11 +75,10 @@ impl<'a> Round<'a> {
     pub fn troubles(&self) -> Vec<Reason> {
         let snapshot = self.snapshot;
         let operators = snapshot.release_operators();
-        let nodes = snapshot.nodes.values();
-        let others = nodes.filter(|node| !node.is_at_rest() && !self.is_under_way(node.name()));
+        let others = (snapshot.restless_nodes()).filter(|node| !self.is_under_way(node.name()));
         (operators.flat_map(|operator| operator_faults(operator, snapshot.now)))
             .chain(snapshot.pools.values().flat_map(|pool| pool_troubles(pool)))
-            .chain(others.filter_map(|node| not_settled(node)))
+            .chain(others.filter_map(not_settled))
             .collect()
     }
 

@@ -51,11 +51,9 @@ impl<'a> BudgetIndex<'a> {
             pods: BTreeMap::new(),
             has_drain_cleaner: pods.iter().any(is_cleaner),
         };
-        for budget in budgets {
-            all.budgets
-                .entry(budget.namespace_name())
-                .or_default()
-                .push(budget);
+        for together in budgets.chunk_by(|a, b| a.namespace_name() == b.namespace_name()) {
+            let namespace = together[0].namespace_name();
+            all.budgets.entry(namespace).or_default().extend(together);
         }
         for pod in pods {
             all.pods.entry(pod.namespace_name()).or_default().push(pod);

@@ -75,15 +75,8 @@ impl MachineTracker {
 }
 
 fn away(snapshot: &Snapshot) -> Vec<&Node> {
-    let is_away = |node: &&Node| {
-        !node.is_at_rest() && (node.says("Ready") != Status::True || node.spec.unschedulable)
-    };
-    snapshot
-        .nodes
-        .values()
-        .map(AsRef::as_ref)
-        .filter(is_away)
-        .collect()
+    let is_away = |node: &&Node| node.says("Ready") != Status::True || node.spec.unschedulable;
+    snapshot.restless_nodes().filter(is_away).collect()
 }
 
 fn machine_of(node: &Node) -> Option<&str> {

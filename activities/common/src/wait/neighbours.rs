@@ -58,7 +58,6 @@ impl NeighbourTracker {
 }
 
 fn wanted(snapshot: &Snapshot) -> BTreeSet<NeighbourRead> {
-    let restless = snapshot.nodes.values().filter(|node| !node.is_at_rest());
     let of_node = |node: &Node| match not_ready(node) {
         Some(away) => {
             lasts(away.since, STARTING, snapshot).then_some(NeighbourRead::SigningRequests)
@@ -70,7 +69,7 @@ fn wanted(snapshot: &Snapshot) -> BTreeSet<NeighbourRead> {
         let troubles = operator_troubles(operator, snapshot.now);
         troubles.iter().any(|it| it.concern <= Concern::Slow)
     });
-    (restless.filter_map(|node| of_node(node)))
+    (snapshot.restless_nodes().filter_map(of_node))
         .chain(slow.map(|operator| NeighbourRead::Operator(operator.name().to_owned())))
         .collect()
 }

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use serde_json::value::{RawValue, to_raw_value};
 use windlass_cluster::NodeName;
@@ -14,7 +16,7 @@ use super::survey::NodeMark;
 type ByNode = BTreeMap<NodeName, NodeMark>;
 
 /// The marks that were parsed last, with their text.
-static PARSED: Mutex<Option<(Box<RawValue>, NodeMarks)>> = Mutex::new(None);
+static PARSED: Mutex<Option<(String, NodeMarks)>> = Mutex::new(None);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeMarks(Arc<MarksAndText>);
@@ -50,27 +52,28 @@ impl PartialEq for NodeMarks {
 
 impl Eq for NodeMarks {}
 
+/// In base64, the marks are one plain string, which a reader can pass over quickly.
 impl Serialize for NodeMarks {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         if let Some(text) = self.0.text.get() {
             return text.serialize(to);
         }
-        let text = to_raw_value(&**self).map_err(ser::Error::custom)?;
+        let json = serde_json::to_vec(&**self).map_err(ser::Error::custom)?;
+        let text = to_raw_value(&STANDARD.encode(json)).map_err(ser::Error::custom)?;
         self.0.text.get_or_init(|| text).serialize(to)
     }
 }
 
 impl<'de> Deserialize<'de> for NodeMarks {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let text = Box::<RawValue>::deserialize(from)?;
+        let text = String::deserialize(from)?;
         let mut parsed = PARSED.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((known, marks)) = &*parsed
-            && known.get() == text.get()
-        {
+        if let Some((_, marks)) = parsed.as_ref().filter(|(known, _)| *known == text) {
             return Ok(marks.clone());
         }
+        let json = STANDARD.decode(&text).map_err(de::Error::custom)?;
         let mut marks = Self::default();
-        *marks = serde_json::from_str(text.get()).map_err(de::Error::custom)?;
+        *marks = serde_json::from_slice(&json).map_err(de::Error::custom)?;
         *parsed = Some((text, marks.clone()));
         Ok(marks)
     }

@@ -59,11 +59,14 @@ impl NodeDiagnostics {
                 .is_none_or(|since| snapshot.now.since(since) < REMEMBERED)
         });
         let limit = self.limit();
-        let restless = snapshot
-            .nodes
-            .values()
-            .filter(|node| !node.is_at_rest() || self.often.contains(node.name()));
+        let often = (self.often.iter()).filter_map(|name| snapshot.nodes.get(name));
+        let often = often
+            .map(AsRef::as_ref)
+            .filter(|node: &&Node| node.is_at_rest());
+        let mut restless: Vec<&Node> = snapshot.restless_nodes().chain(often).collect();
+        restless.sort_by_key(|node| node.name());
         let mut found: Vec<Reason> = restless
+            .into_iter()
             .flat_map(|node| self.problems(node, snapshot.now, limit))
             .collect();
         let gone = self

@@ -281,8 +281,8 @@ mod tests {
     use crate::api::ApiService;
     use crate::clock::SimClock;
     use crate::controllers::Controllers;
-    use crate::store::Store;
     use crate::store::resources::PODS;
+    use crate::store::{Preconditions, Store};
 
     #[tokio::test(start_paused = true)]
     async fn a_budget_follows_its_owners_scale_and_its_pods_labels() {
@@ -312,6 +312,30 @@ mod tests {
             let budget = store.get(&PDBS, Some("shop"), "db").unwrap();
             assert_eq!(budget["status"]["expectedPods"], expected, "{name}{field}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_budget_misses_a_pod_whose_removal_has_left_the_log() {
+        let store = Store::new(SimClock::new(DateTime::UNIX_EPOCH, 1.0), 0);
+        let mut controllers = Controllers::for_workloads(ApiService::new(store.clone()), 0);
+        let labels = json!({"app": "db"});
+        let metadata = json!({"name": "db", "namespace": "shop", "labels": labels});
+        let limit = json!({"minAvailable": 1, "selector": {"matchLabels": labels}});
+        for (kind, spec) in [(&PODS, json!({"containers": []})), (&PDBS, limit)] {
+            let object = json!({"metadata": metadata, "spec": spec});
+            store.create(kind, object).unwrap();
+        }
+        let mut expected_pods = || {
+            controllers.settle();
+            store.get(&PDBS, Some("shop"), "db").unwrap()["status"]["expectedPods"].clone()
+        };
+        assert_eq!(expected_pods(), 1);
+
+        store
+            .delete(&PODS, Some("shop"), "db", &Preconditions::default())
+            .unwrap();
+        store.compact(0);
+        assert_eq!(expected_pods(), 0);
     }
 
     fn check(spec: &Value, expected: usize, healthy: usize, desired: u64, allowed: u64) {

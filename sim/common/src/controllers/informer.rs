@@ -183,6 +183,12 @@ impl Informer {
     }
 
     fn rebuild(&mut self, store: &Store, change_set: &mut ChangeSet) {
+        // The list won't name what was removed in the meantime.
+        change_set.nodes.extend(self.nodes.keys().cloned());
+        let pods: Vec<PodKey> = self.pods.keys().cloned().collect();
+        for key in &pods {
+            self.drop_pod(key, change_set);
+        }
         // Read the revision first: changes made during listing are replayed, which is harmless.
         *self = Self {
             revision: store.revision(),

@@ -4,7 +4,7 @@ use serde_json::json;
 use windlass_cluster::testing::{
     FakeApiServer, Fault, NODES, OPERATORS, POOLS, ProgressLog, attempt,
 };
-use windlass_cluster::views::MachineConfigPool;
+use windlass_cluster::views::{MachineConfigPool, View};
 use windlass_engine::FailureKind;
 
 use super::*;
@@ -394,4 +394,27 @@ async fn a_view_that_nothing_has_confirmed_for_minutes_is_read_again() {
     let seen = tokio::time::timeout(Duration::from_secs(10), waiting).await;
     assert_eq!(Ok(seen.unwrap().unwrap().evidence.as_str()), HEALTHY);
     assert_eq!(texts(&progress), [""; 0]);
+}
+
+/// Waits look only at these nodes, so one that is missing would pass for healthy.
+#[tokio::test(start_paused = true)]
+async fn the_watch_keeps_the_nodes_that_are_not_at_rest() {
+    let server = FakeApiServer::healthy();
+    let cluster = server.cluster().await;
+    let snapshots = cluster.snapshots();
+    for (node, is_cordoned, expected) in [
+        ("worker-1", true, &["worker-1"][..]),
+        ("master-0", true, &["master-0", "worker-1"]),
+        ("worker-1", false, &["master-0"]),
+        ("master-0", false, &[]),
+    ] {
+        server.edit(NODES, node, |node| {
+            node["spec"]["unschedulable"] = json!(is_cordoned);
+        });
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let snapshot = snapshots.borrow().clone();
+        assert!(snapshot.restless.is_some());
+        let restless: Vec<&str> = snapshot.restless_nodes().map(View::name).collect();
+        assert_eq!(restless, expected);
+    }
 }

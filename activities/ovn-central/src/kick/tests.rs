@@ -374,7 +374,7 @@ fn still_a_member_needs_several_samples_in_one_term() {
     let mut settling = KickTracker::begun(at(0));
     assert_eq!(settling.miss("unreachable".to_owned(), at(59)), None);
     assert!(settling.miss("unreachable".to_owned(), at(60)).is_some());
-    // Slow answers that agree settle it. An election after the limit ends the wait.
+    // Slow answers that agree settle it. Past the limit, no second series begins.
     for (last, is_settled) in [(&still, true), (&elected, false)] {
         let mut settling = KickTracker::begun(at(0));
         assert_eq!(settling.take(&kick, &still, at(45)), None);

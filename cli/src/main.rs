@@ -21,8 +21,6 @@ mod steer;
 
 use std::process::ExitCode;
 
-use windlass_allocator as _;
-
 fn main() -> ExitCode {
     entry::main()
 }

@@ -3,6 +3,8 @@
 //! Each allocation passes through the crate that declares the allocator. The tests' build optimises
 //! this one, and not the binaries.
 
+use tikv_jemalloc_ctl::{Access as _, Error, Name};
+
 /// Is fast with the millions of small JSON values in a simulated cluster, and gives memory back.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -17,9 +19,36 @@ const SETTINGS: &std::ffi::CStr =
 #[unsafe(export_name = "_rjem_malloc_conf")]
 static SETTINGS_SYMBOL: &u8 = &SETTINGS.to_bytes_with_nul()[0];
 
+/// How long the one arena keeps a free page, in milliseconds.
+#[expect(unsafe_code, reason = "only jemalloc's manual gives a setting's type")]
+fn decay() -> Result<Name<'static, isize>, Error> {
+    // SAFETY: the manual gives `ssize_t` for `arena.<i>.dirty_decay_ms`.
+    unsafe { Name::from_c_str(c"arena.0.dirty_decay_ms") }
+}
+
+/// Returns each page to the system as soon as it is free. That suits a process that mostly waits;
+/// a large rehearsal would take a fifth longer.
+///
+/// # Errors
+///
+/// If jemalloc no longer has the setting.
+pub fn keep_no_free_pages() -> Result<(), Error> {
+    decay()?.write(0)
+}
+
 #[cfg(test)]
 mod tests {
     use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn the_arena_stops_keeping_free_pages() {
+        let decay = decay().unwrap();
+        assert_eq!(decay.read(), Ok(1000));
+        keep_no_free_pages().unwrap();
+        assert_eq!(decay.read(), Ok(0));
+    }
 
     /// Catches: the symbol is not linked, or another version of jemalloc has dropped a setting.
     #[test]
@@ -28,7 +57,7 @@ mod tests {
         let this = this.arg("--list");
         let output = this.env("_RJEM_MALLOC_CONF", "confirm_conf:true").output();
         let told = String::from_utf8(output.unwrap().stderr).unwrap();
-        for setting in super::SETTINGS.to_str().unwrap().split(',') {
+        for setting in SETTINGS.to_str().unwrap().split(',') {
             let line = format!("Set conf value: {setting}\n");
             assert!(told.contains(&line), "{setting} is not in:\n{told}");
         }

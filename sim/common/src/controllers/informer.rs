@@ -183,7 +183,7 @@ impl Informer {
     }
 
     fn rebuild(&mut self, store: &Store, change_set: &mut ChangeSet) {
-        // The list won't name what was removed in the meantime.
+        // The lists won't name what was removed. Only for nodes and pods can the cache tell.
         change_set.nodes.extend(self.nodes.keys().cloned());
         let pods: Vec<PodKey> = self.pods.keys().cloned().collect();
         for key in &pods {

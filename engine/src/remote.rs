@@ -121,6 +121,15 @@ pub struct Listener {
     listener: UnixListener,
 }
 
+impl Drop for Listener {
+    /// Closing is not enough: a child process has a copy of the socket until it runs its program,
+    /// and that copy would take connections which nobody answers.
+    fn drop(&mut self) {
+        // The socket also closes with the last copy.
+        let _ = rustix::net::shutdown(&self.listener, rustix::net::Shutdown::Both);
+    }
+}
+
 impl Listener {
     /// Binds the socket in a journal's directory, replacing a stale one.
     pub fn bind(dir: &Path) -> io::Result<Self> {

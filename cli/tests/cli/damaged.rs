@@ -147,7 +147,7 @@ fn repair_leaves_a_locked_journal_alone() {
         before
             == std::fs::read(cli.journal().join("log/00000001.seg")).expect("the segment is there")
     );
-    drop(lock);
+    lock.unlock().expect("it is ours");
     assert_eq!(cli.windlass(&["repair", "--yes"]).code, 0);
     drop(open(&cli.journal()));
 }

@@ -268,6 +268,19 @@ async fn stale_socket_means_no_worker_and_is_replaced() {
     assert!(Remote::connect(dir.path()).await.is_ok());
 }
 
+/// Catches: a worker that has stopped looks suspended, because a child process was just starting.
+#[tokio::test]
+async fn a_copy_of_a_closed_socket_takes_no_connection() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let bound = Listener::bind(dir.path()).expect("it can be bound");
+    let _inherited = rustix::io::fcntl_dupfd_cloexec(&bound.listener, 0).expect("it can be copied");
+    drop(bound);
+    assert!(matches!(
+        Remote::connect(dir.path()).await,
+        Err(RemoteError::NoWorker)
+    ));
+}
+
 #[tokio::test]
 async fn unknown_request_gets_an_error_response() {
     let dir = tempfile::tempdir().expect("a temporary directory");

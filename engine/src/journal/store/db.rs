@@ -95,10 +95,8 @@ impl Db {
                 .recursive(true)
                 .mode(0o700)
                 .create(path)?;
-            // A sled thread may still hold the file of a just-closed store; sled itself would not
-            // wait.
             if let Ok(file) = fs::File::open(path.join("db")) {
-                file.lock()?;
+                await_unlocked(&file)?;
             }
             let sled = sled::Config::new()
                 .path(path)
@@ -347,6 +345,13 @@ pub(super) fn unsealed<T: bincode::Decode<()>>(key: &[u8], value: &[u8]) -> Resu
     codec::decode(layout).map_err(|_| damaged())
 }
 
+/// A sled thread may still hold the file of a just-closed store, and sled itself would not wait.
+fn await_unlocked(file: &fs::File) -> std::io::Result<()> {
+    file.lock()?;
+    // Closing is not enough: a child process has a copy of the file until it runs its program.
+    file.unlock()
+}
+
 fn guard<T>(what: &str, act: impl FnOnce() -> sled::Result<T>) -> Result<T, Damaged> {
     match catch_unwind(AssertUnwindSafe(act)) {
         Ok(Ok(value)) => Ok(value),
@@ -359,5 +364,18 @@ fn guard<T>(what: &str, act: impl FnOnce() -> sled::Result<T>) -> Result<T, Dama
                 text.unwrap_or_default()
             )))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Catches: a sound store is set aside as damaged, because a child process was just starting.
+    #[test]
+    fn waiting_for_the_file_leaves_no_lock_on_a_copy() {
+        let inherited = tempfile::NamedTempFile::new().unwrap();
+        await_unlocked(&inherited.as_file().try_clone().unwrap()).unwrap();
+        inherited.reopen().unwrap().try_lock().unwrap();
     }
 }

@@ -62,6 +62,7 @@ mod leave_window;
 mod leftovers;
 pub mod local_time;
 mod locate;
+mod lost_reply;
 mod network_outage;
 mod open_pool;
 mod own_cluster;

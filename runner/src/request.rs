@@ -1,6 +1,7 @@
 //! Sends a request to a run through its worker, or writes it under the journal lock if there is
 //! none.
 
+use std::io::ErrorKind::BrokenPipe;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use windlass_workflows::fleet::{CALENDARS_SIGNAL, CLUSTER_SIGNAL};
 use crate::failure::{Failure, FailureClass};
 use crate::identity::current_user;
 use crate::journal::open_for_writing;
+use crate::lost_reply::check_repeatable;
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared;
 use crate::workers::{connect_if_awake, offline_registry};
@@ -170,6 +172,7 @@ async fn deliver(
     open_for_writing(dir, clock).map_or_else(|error| Err(error.into()), |_| Err(no_answer()))
 }
 
+/// `None` if there is no worker any more, and the request can be recorded without one.
 async fn send_to_worker(dir: &Path, request: &Request) -> Result<Option<Delivery>, Failure> {
     let mut remote = match connect_if_awake(dir).await? {
         Ok(remote) => remote,
@@ -178,7 +181,13 @@ async fn send_to_worker(dir: &Path, request: &Request) -> Result<Option<Delivery
     };
     match remote.send(request.clone()).await {
         // The command found the run in the journal, so the worker is exiting.
-        Ok(Err(Refusal::NoSuchRun { .. })) | Err(RemoteError::NoWorker) => Ok(None),
+        Ok(Err(Refusal::NoSuchRun { .. })) => Ok(None),
+        // It closed the connection before the request was written.
+        Err(RemoteError::Io(error)) if error.kind() == BrokenPipe => Ok(None),
+        Err(RemoteError::NoWorker | RemoteError::Io(_)) => {
+            check_repeatable(dir, request)?;
+            Ok(None)
+        }
         Ok(answer) => {
             answer?;
             let undriven = remote.undriven().await.unwrap_or_default();

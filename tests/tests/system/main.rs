@@ -30,6 +30,7 @@ mod kubectl;
 mod kuryr;
 mod large_lists;
 mod leases;
+mod lost_reply;
 mod manual;
 mod many_clusters;
 mod mirror;

@@ -123,7 +123,7 @@ pub struct Listener {
 
 impl Drop for Listener {
     /// Closing is not enough: a child process has a copy of the socket until it runs its program,
-    /// and that copy would take connections which nobody answers.
+    /// and that copy would take connections and never answer.
     fn drop(&mut self) {
         // The socket also closes with the last copy.
         let _ = rustix::net::shutdown(&self.listener, rustix::net::Shutdown::Both);

@@ -2,49 +2,64 @@
 
 use std::path::Path;
 
-use windlass_engine::control::{Action, Request};
-use windlass_engine::journal::JournalReader;
-use windlass_engine::{Event, RunId};
+use windlass_engine::OpenRun;
+use windlass_engine::control::{Action, DecisionContext, Request, decide};
+use windlass_engine::journal::{JournalError, JournalReader};
 
-use crate::failure::{Failure, FailureClass};
+use crate::workers::offline_registry;
 
-/// Fails if sending the request again could record it twice.
-pub(crate) fn check_repeatable(dir: &Path, request: &Request) -> Result<(), Failure> {
-    for record in JournalReader::open(dir)?.records_of(request.run) {
-        if would_repeat(&request.what, &record?.event) {
-            return Err(unknown_outcome(request.run));
+/// A request, and where in its run's history it can be.
+pub(crate) struct UnansweredRequest<'a> {
+    dir: &'a Path,
+    request: &'a Request,
+    /// An error matters only if the reply is lost.
+    after_seq: Result<u64, JournalError>,
+}
+
+impl<'a> UnansweredRequest<'a> {
+    pub(crate) fn before_sending(dir: &'a Path, request: &'a Request) -> Self {
+        // An earlier one of these is as good while it holds, so a stop waits for no read.
+        let sets_state = matches!(
+            request.what,
+            Action::Start { .. } | Action::Cancel | Action::Pause
+        );
+        let last_seq = || {
+            let mut records = JournalReader::open(dir)?.records_of(request.run);
+            records.try_fold(0, |_, record| record.map(|record| record.seq))
+        };
+        Self {
+            dir,
+            request,
+            after_seq: if sets_state { Ok(0) } else { last_seq() },
         }
     }
-    Ok(())
-}
 
-pub(crate) fn unknown_outcome(run: RunId) -> Failure {
-    Failure::new(
-        FailureClass::Unavailable,
-        format!("the runner stopped before it answered a request for run {run:#}"),
-        format!("`windlass history {run:#}` shows whether it was recorded"),
-    )
-}
-
-/// Requests have no id, so the event of an earlier, similar one counts too.
-fn would_repeat(action: &Action, event: &Event) -> bool {
-    match action {
-        // A run refuses the second of these, and a stop must not be lost.
-        Action::Start { .. } | Action::Cancel | Action::Pause | Action::Reject { .. } => false,
-        Action::Approve { gate: sent, .. } => {
-            matches!(event, Event::GateApproved { gate, .. } if gate == sent)
+    /// Whether an event is exactly what the request gives at that place in the history. Ask only
+    /// after the journal was opened for writing again, which cuts a torn tail and syncs the rest.
+    pub(crate) fn is_recorded(self) -> Result<bool, JournalError> {
+        let after_seq = self.after_seq?;
+        let context = DecisionContext {
+            registry: &offline_registry(),
+            under_way: &|_| false,
+        };
+        let mut state: Option<OpenRun> = None;
+        let mut is_found = false;
+        for record in JournalReader::open(self.dir)?.records_of(self.request.run) {
+            let record = record?;
+            if record.seq > after_seq
+                && let Ok(events) = decide(state.as_ref(), self.request, &context)
+            {
+                is_found |= events.first() == Some(&record.event);
+            }
+            match &mut state {
+                Some(state) => state.apply(&record),
+                None => state = OpenRun::begin(&record),
+            }
         }
-        Action::Signal { signal: sent, .. } => {
-            matches!(event, Event::SignalReceived { signal, .. } if signal == sent)
+        if matches!(self.request.what, Action::Pause) {
+            let pause = state.and_then(|state| state.paused);
+            return Ok(is_found && pause.is_some_and(|pause| pause.by == self.request.by));
         }
-        Action::Note { text: sent } => {
-            matches!(event, Event::NoteAdded { text, .. } if text == sent)
-        }
-        Action::Unpark => matches!(event, Event::RunUnparked { .. }),
-        Action::Unpause => matches!(event, Event::RunUnpaused { .. }),
-        Action::Retry { .. } => matches!(event, Event::RetryRequested { .. }),
-        Action::Skip { .. } => matches!(event, Event::StepSkipped { .. }),
-        Action::MarkDone { .. } => matches!(event, Event::StepMarkedDone { .. }),
-        Action::SetTimeout { .. } => matches!(event, Event::TimeoutChanged { .. }),
+        Ok(is_found)
     }
 }

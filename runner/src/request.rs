@@ -1,7 +1,6 @@
 //! Sends a request to a run through its worker, or writes it under the journal lock if there is
 //! none.
 
-use std::io::ErrorKind::BrokenPipe;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use windlass_engine::control::{
     Action, RECOVERY_SIGNAL, RESTORE_CHECK, Refusal, Request, record_offline_with,
 };
 use windlass_engine::journal::{Journal, JournalError};
-use windlass_engine::remote::RemoteError;
+use windlass_engine::remote::{Remote, RemoteError};
 use windlass_engine::secrets::{scrub, scrub_json};
 use windlass_engine::{Clock, RunId};
 use windlass_workflows::calendar::CALENDAR_SIGNAL;
@@ -19,7 +18,7 @@ use windlass_workflows::fleet::{CALENDARS_SIGNAL, CLUSTER_SIGNAL};
 use crate::failure::{Failure, FailureClass};
 use crate::identity::current_user;
 use crate::journal::open_for_writing;
-use crate::lost_reply::check_repeatable;
+use crate::lost_reply::UnansweredRequest;
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared;
 use crate::workers::{connect_if_awake, offline_registry};
@@ -153,14 +152,43 @@ async fn deliver(
     clock: &Arc<dyn Clock>,
     request: Request,
 ) -> Result<Delivery, Failure> {
+    let mut unanswered = None;
+    let delivered = try_writers(dir, clock, &request, &mut unanswered).await;
+    delivered.map_err(|failure| match unanswered {
+        Some(_) => in_doubt(failure),
+        None => failure,
+    })
+}
+
+/// Leaves in `unanswered` a request that was sent, and neither answered nor looked up.
+async fn try_writers<'a>(
+    dir: &'a Path,
+    clock: &Arc<dyn Clock>,
+    request: &'a Request,
+    unanswered: &mut Option<UnansweredRequest<'a>>,
+) -> Result<Delivery, Failure> {
     for _ in 0..CONNECT_ATTEMPTS {
-        if let Some(delivery) = send_to_worker(dir, &request).await? {
-            return Ok(delivery);
+        match connect_if_awake(dir).await? {
+            Ok(mut remote) => {
+                if is_recorded(unanswered.take())? {
+                    return Ok(delivery_by(&mut remote, request.run).await);
+                }
+                let sent = UnansweredRequest::before_sending(dir, request);
+                if is_answered(remote.send(request.clone()).await)? {
+                    return Ok(delivery_by(&mut remote, request.run).await);
+                }
+                *unanswered = Some(sent);
+            }
+            Err(RemoteError::NoWorker) => {}
+            Err(error) => return Err(error.into()),
         }
         match open_for_writing(dir, clock) {
             Ok(mut journal) => {
-                let registry = offline_registry();
-                let answer = record_offline_with(&mut journal, &registry, &request, clock.now())?;
+                let answer = if is_recorded(unanswered.take())? {
+                    Ok(())
+                } else {
+                    record_offline_with(&mut journal, &offline_registry(), request, clock.now())?
+                };
                 Box::new(journal).close()?;
                 answer?;
                 return Ok(Delivery::Offline);
@@ -172,34 +200,36 @@ async fn deliver(
     open_for_writing(dir, clock).map_or_else(|error| Err(error.into()), |_| Err(no_answer()))
 }
 
-/// `None` if there is no worker any more, and the request can be recorded without one.
-async fn send_to_worker(dir: &Path, request: &Request) -> Result<Option<Delivery>, Failure> {
-    let mut remote = match connect_if_awake(dir).await? {
-        Ok(remote) => remote,
-        Err(RemoteError::NoWorker) => return Ok(None),
-        Err(error) => return Err(error.into()),
-    };
-    match remote.send(request.clone()).await {
+fn is_answered(reply: Result<Result<(), Refusal>, RemoteError>) -> Result<bool, Failure> {
+    match reply {
+        Ok(Ok(())) => Ok(true),
         // The command found the run in the journal, so the worker is exiting.
-        Ok(Err(Refusal::NoSuchRun { .. })) => Ok(None),
-        // It closed the connection before the request was written.
-        Err(RemoteError::Io(error)) if error.kind() == BrokenPipe => Ok(None),
-        Err(RemoteError::NoWorker | RemoteError::Io(_)) => {
-            check_repeatable(dir, request)?;
-            Ok(None)
+        Ok(Err(Refusal::NoSuchRun { .. })) | Err(RemoteError::NoWorker | RemoteError::Io(_)) => {
+            Ok(false)
         }
-        Ok(answer) => {
-            answer?;
-            let undriven = remote.undriven().await.unwrap_or_default();
-            let is_left_alone = undriven.get(&request.run) == Some(&None);
-            Ok(Some(if is_left_alone {
-                Delivery::Offline
-            } else {
-                Delivery::Worker
-            }))
-        }
+        Ok(Err(refusal)) => Err(refusal.into()),
         Err(error) => Err(error.into()),
     }
+}
+
+fn is_recorded(unanswered: Option<UnansweredRequest<'_>>) -> Result<bool, Failure> {
+    let found = unanswered.map_or(Ok(false), UnansweredRequest::is_recorded);
+    found.map_err(|error| in_doubt(error.into()))
+}
+
+async fn delivery_by(worker: &mut Remote, run: RunId) -> Delivery {
+    let undriven = worker.undriven().await.unwrap_or_default();
+    if undriven.get(&run) == Some(&None) {
+        Delivery::Offline
+    } else {
+        Delivery::Worker
+    }
+}
+
+fn in_doubt(mut failure: Failure) -> Failure {
+    let check = "the request may be recorded, so check `windlass history` first";
+    failure.next = format!("{check}; {}", failure.next);
+    failure
 }
 
 fn no_answer() -> Failure {

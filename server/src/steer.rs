@@ -293,7 +293,7 @@ async fn to_worker(tracker: &Tracker, request: Request) -> Result<Result<(), Ref
             let next = "the server's log has the cause; check the run's history before you retry";
             return Failure::new(FailureClass::Unavailable, "the request got no answer", next);
         }
-        let next = "retry when `windlass serve` is running again";
+        let next = "when `windlass serve` is running again, check the history before you retry";
         Failure::new(FailureClass::Unavailable, gone.to_string(), next)
     })
 }

@@ -11,7 +11,6 @@ use windlass_etcd::{EtcdStore, InboxOutcome, InboxRequest, claim_unit};
 use super::blocking::unblocked;
 use super::member::JournalMember;
 use crate::failure::{Failure, FailureClass};
-use crate::lost_reply::unknown_outcome;
 
 /// How often a request follows a claim that changes hands, or a run that others write to.
 const ATTEMPTS: u32 = 50;
@@ -55,7 +54,11 @@ pub(crate) async fn deliver(
                 let answer = to_group(member, group, rules, &unit, request).await?;
                 // A group that lives was refused by etcd. One that is gone may have lost the answer.
                 if answer.is_none() && group.undriven().await.is_err() {
-                    return Err(unknown_outcome(run));
+                    return Err(Failure::new(
+                        FailureClass::Unavailable,
+                        format!("the runner stopped before it answered a request for run {run:#}"),
+                        format!("`windlass history {run:#}` shows whether it was recorded"),
+                    ));
                 }
                 answer
             }

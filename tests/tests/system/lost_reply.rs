@@ -2,14 +2,16 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::Shutdown;
-use std::os::unix::net::UnixListener;
-use std::path::Path;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use windlass_engine::control::{Action, Request, record_offline};
-use windlass_engine::journal::{DiskJournal, Journal, JournalOptions};
+use serde_json::json;
+use tempfile::TempDir;
+use windlass_engine::control::{Action, Refusal, Request, record_offline};
+use windlass_engine::journal::{DiskJournal, Journal, JournalOptions, JournalReader};
 use windlass_engine::{Clock, Json, RunId, SystemClock};
-use windlass_runner::{Delivery, Failure, FailureClass, Runner, user_request};
+use windlass_runner::{Delivery, Failure, Runner, user_request};
 
 const RUN: RunId = RunId::from_bytes([7; 16]);
 
@@ -19,39 +21,82 @@ enum LastAct {
     Greets,
     Reads,
     Records,
+    /// As after a failed sync: its socket then answers that there is no such run.
+    RecordsAndFails,
+    RecordsAnother,
 }
 
 fn request(what: Action) -> Request {
     user_request(RUN, Some("test".to_owned()), what)
 }
 
-fn record(dir: &Path, what: Action) {
+fn open(dir: &Path) -> DiskJournal {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let mut journal = DiskJournal::open(dir, &clock, JournalOptions::default()).unwrap();
-    let answer = record_offline(&mut journal, &request(what), clock.now());
-    answer.unwrap().unwrap();
-    Box::new(journal).close().unwrap();
+    DiskJournal::open(dir, &clock, JournalOptions::default()).unwrap()
 }
 
-fn play_worker(listener: &UnixListener, dir: &Path, what: Action, last: LastAct) {
-    let (stream, _) = listener.accept().unwrap();
-    let mut lines = BufReader::new(&stream).lines().map(Result::unwrap);
+fn record(journal: &mut DiskJournal, what: &Action) {
+    let answer = record_offline(journal, &request(what.clone()), SystemClock.now());
+    answer.unwrap().unwrap();
+}
+
+/// Answers a command's greeting, and returns the request that follows.
+fn greet(mut stream: &UnixStream, reads_on: bool) -> Option<String> {
+    let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
     assert_eq!(lines.next().unwrap(), r#""undriven""#);
-    if last == LastAct::Greets {
+    if !reads_on {
         stream.shutdown(Shutdown::Read).unwrap();
     }
-    (&stream).write_all(b"{\"undriven\":[]}\n").unwrap();
-    assert_eq!(lines.next().is_none(), last == LastAct::Greets);
-    if last == LastAct::Records {
-        record(dir, what);
+    stream.write_all(b"{\"undriven\":[]}\n").unwrap();
+    lines.next()
+}
+
+fn play_worker(listener: &UnixListener, dir: &Path, what: &Action, last: LastAct) {
+    let (mut stream, _) = listener.accept().unwrap();
+    greet(&stream, last != LastAct::Greets);
+    match last {
+        LastAct::Greets | LastAct::Reads => {}
+        LastAct::Records => record(&mut open(dir), what),
+        LastAct::RecordsAndFails => {
+            record(&mut open(dir), what);
+            let reply = json!({"refused": Refusal::NoSuchRun { run: RUN }});
+            writeln!(stream, "{reply}").unwrap();
+        }
+        LastAct::RecordsAnother => record(&mut open(dir), &signal("west")),
     }
 }
 
-/// Sends a request to a run with this history, and checks that exactly one event is added.
-async fn send(history: &[Action], what: Action, last: LastAct) -> Result<Delivery, Failure> {
+fn journal_with(history: &[Action]) -> (TempDir, PathBuf, UnixListener) {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("journal");
-    let start = Action::Start {
+    let mut journal = open(&dir);
+    for earlier in history {
+        record(&mut journal, earlier);
+    }
+    Box::new(journal).close().unwrap();
+    let listener = UnixListener::bind(dir.join("worker.sock")).unwrap();
+    (root, dir, listener)
+}
+
+async fn send(dir: &Path, what: &Action) -> Result<Delivery, Failure> {
+    let runner = Runner::new(Some(dir.to_owned()), |_| {});
+    let clock = runner.clock_of(None);
+    let sent = runner.send_unconfirmed(request(what.clone()), &clock);
+    Ok(sent.await?.delivery)
+}
+
+async fn events_added(history: &[Action], what: &Action, last: LastAct) -> usize {
+    let (_root, dir, listener) = journal_with(history);
+    let held = dir.clone();
+    let received = what.clone();
+    let worker = std::thread::spawn(move || play_worker(&listener, &held, &received, last));
+    assert_eq!(send(&dir, what).await.unwrap(), Delivery::Offline);
+    worker.join().unwrap();
+    JournalReader::open(&dir).unwrap().records().count() - history.len()
+}
+
+fn start() -> Action {
+    Action::Start {
         workflow: "cluster-update".to_owned(),
         revision: 1,
         build: "0.3.0".to_owned(),
@@ -59,76 +104,73 @@ async fn send(history: &[Action], what: Action, last: LastAct) -> Result<Deliver
         cluster: None,
         approvals: Vec::new(),
         plan: None,
-    };
-    record(&dir, start);
-    for earlier in history {
-        record(&dir, earlier.clone());
     }
-    let runner = Runner::new(Some(dir.clone()), |_| {});
-    let count = || runner.view().unwrap().records_of(RUN).count();
-    let before = count();
-
-    let listener = UnixListener::bind(dir.join("worker.sock")).unwrap();
-    let received = what.clone();
-    let worker = std::thread::spawn(move || play_worker(&listener, &dir, received, last));
-    let clock = runner.clock_of(None);
-    let sent = runner.send_unconfirmed(request(what.clone()), &clock).await;
-    worker.join().unwrap();
-    assert_eq!(count(), before + 1, "{what:?}, {last:?}: {sent:?}");
-    sent.map(|sent| sent.delivery)
 }
 
-/// What a run would accept twice.
-fn repeatable(name: &str) -> [Action; 3] {
-    [
+fn signal(cluster: &str) -> Action {
+    Action::Signal {
+        signal: "skip".to_owned(),
+        payload: Json::of(cluster).unwrap(),
+    }
+}
+
+/// Most of them come twice, and the earlier one must not pass for the later.
+#[tokio::test]
+async fn each_request_is_recorded_once_wherever_the_worker_stops() {
+    let repeated = [
         Action::Note {
-            text: name.to_owned(),
+            text: "seen".to_owned(),
         },
         Action::Approve {
-            gate: name.to_owned(),
+            gate: "go".to_owned(),
             in_advance: true,
             seen: None,
             plan: None,
         },
-        Action::Signal {
-            signal: name.to_owned(),
-            payload: Json::null(),
-        },
-    ]
-}
-
-#[tokio::test]
-async fn a_recorded_request_is_not_sent_again() {
-    for what in repeatable("go") {
-        let failure = send(&[], what, LastAct::Records).await.unwrap_err();
-        assert_eq!(failure.kind, FailureClass::Unavailable);
-        assert!(failure.next.contains("windlass history"), "{failure:?}");
+        signal("east"),
+        Action::Pause,
+        Action::Unpause,
+    ];
+    let story = [&[start()][..], &repeated, &repeated, &[Action::Cancel]].concat();
+    for (at, what) in story.iter().enumerate() {
+        for last in [
+            LastAct::Greets,
+            LastAct::Reads,
+            LastAct::Records,
+            LastAct::RecordsAndFails,
+        ] {
+            let added = events_added(&story[..at], what, last).await;
+            assert_eq!(added, 1, "{at}: {what:?}, {last:?}");
+        }
     }
 }
 
 #[tokio::test]
-async fn a_request_that_the_history_lacks_is_recorded() {
-    for what in repeatable("go") {
-        let sent = send(&repeatable("other"), what, LastAct::Reads).await;
-        assert_eq!(sent.unwrap(), Delivery::Offline);
-    }
+async fn a_similar_request_does_not_pass_for_ours() {
+    let added = events_added(&[start()], &signal("east"), LastAct::RecordsAnother).await;
+    assert_eq!(added, 2);
 }
 
 #[tokio::test]
-async fn a_request_that_never_arrived_is_recorded_whatever_the_history() {
-    for what in repeatable("go") {
-        let sent = send(&repeatable("go"), what, LastAct::Greets).await;
-        assert_eq!(sent.unwrap(), Delivery::Offline);
-    }
+async fn the_next_worker_is_not_sent_what_the_last_one_recorded() {
+    let (_root, dir, listener) = journal_with(&[start()]);
+    let mut journal = open(&dir);
+    let workers = std::thread::spawn(move || {
+        let (first, _) = listener.accept().unwrap();
+        greet(&first, true);
+        record(&mut journal, &signal("east"));
+        drop(first);
+        greet(&listener.accept().unwrap().0, true)
+    });
+    assert_eq!(send(&dir, &signal("east")).await.unwrap(), Delivery::Worker);
+    assert_eq!(workers.join().unwrap().unwrap(), r#""undriven""#);
 }
 
 #[tokio::test]
-async fn a_stop_is_neither_lost_nor_doubled() {
-    let history = [Action::Pause, Action::Unpause];
-    for what in [Action::Pause, Action::Cancel] {
-        let sent = send(&history, what.clone(), LastAct::Reads).await;
-        assert_eq!(sent.unwrap(), Delivery::Offline);
-        let refusal = send(&history, what, LastAct::Records).await.unwrap_err();
-        assert!(refusal.message.contains("already"), "{refusal:?}");
-    }
+async fn a_journal_that_stays_locked_leaves_the_outcome_unknown() {
+    let (_root, dir, listener) = journal_with(&[start()]);
+    let _locked = open(&dir);
+    std::thread::spawn(move || greet(&listener.accept().unwrap().0, true));
+    let failure = send(&dir, &signal("east")).await.unwrap_err();
+    assert!(failure.next.contains("may be recorded"), "{failure:?}");
 }

@@ -213,7 +213,7 @@ fn is_answered(reply: Result<Result<(), Refusal>, RemoteError>) -> Result<bool, 
 }
 
 fn is_recorded(unanswered: Option<UnansweredRequest<'_>>) -> Result<bool, Failure> {
-    let found = unanswered.map_or(Ok(false), UnansweredRequest::is_recorded);
+    let found = unanswered.map_or(Ok(false), UnansweredRequest::look_up);
     found.map_err(|error| in_doubt(error.into()))
 }
 

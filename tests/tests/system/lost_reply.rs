@@ -24,6 +24,7 @@ enum LastAct {
     /// As after a failed sync: its socket then answers that there is no such run.
     RecordsAndFails,
     RecordsAnother,
+    RecordsAndCancels,
 }
 
 fn request(what: Action) -> Request {
@@ -61,6 +62,11 @@ fn play_worker(listener: &UnixListener, dir: &Path, what: &Action, last: LastAct
             record(&mut open(dir), what);
             let reply = json!({"refused": Refusal::NoSuchRun { run: RUN }});
             writeln!(stream, "{reply}").unwrap();
+        }
+        LastAct::RecordsAndCancels => {
+            let mut journal = open(dir);
+            record(&mut journal, what);
+            record(&mut journal, &Action::Cancel);
         }
         LastAct::RecordsAnother => record(&mut open(dir), &signal("west")),
     }
@@ -152,18 +158,33 @@ async fn a_similar_request_does_not_pass_for_ours() {
 }
 
 #[tokio::test]
-async fn the_next_worker_is_not_sent_what_the_last_one_recorded() {
-    let (_root, dir, listener) = journal_with(&[start()]);
-    let mut journal = open(&dir);
-    let workers = std::thread::spawn(move || {
-        let (first, _) = listener.accept().unwrap();
-        greet(&first, true);
-        record(&mut journal, &signal("east"));
-        drop(first);
-        greet(&listener.accept().unwrap().0, true)
-    });
-    assert_eq!(send(&dir, &signal("east")).await.unwrap(), Delivery::Worker);
-    assert_eq!(workers.join().unwrap().unwrap(), r#""undriven""#);
+async fn a_pause_does_not_come_back_after_a_newer_cancel() {
+    let added = events_added(&[start()], &Action::Pause, LastAct::RecordsAndCancels).await;
+    assert_eq!(added, 2);
+}
+
+#[tokio::test]
+async fn the_next_worker_is_sent_only_what_the_last_one_did_not_record() {
+    for is_recorded in [true, false] {
+        let (_root, dir, listener) = journal_with(&[start()]);
+        let mut journal = open(&dir);
+        let workers = std::thread::spawn(move || {
+            let (first, _) = listener.accept().unwrap();
+            greet(&first, true);
+            if is_recorded {
+                record(&mut journal, &signal("east"));
+            }
+            drop(first);
+            let (mut next, _) = listener.accept().unwrap();
+            let is_sent_again = greet(&next, true).unwrap().contains("east");
+            if is_sent_again {
+                next.write_all(b"\"told\"\n").unwrap();
+            }
+            is_sent_again
+        });
+        assert_eq!(send(&dir, &signal("east")).await.unwrap(), Delivery::Worker);
+        assert_eq!(workers.join().unwrap(), !is_recorded);
+    }
 }
 
 #[tokio::test]

@@ -5,8 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::os::fd::AsRawFd;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -17,6 +16,7 @@ use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::broadcast::error::RecvError;
 
+use self::address::SocketAddress;
 use crate::control::{Action, Refusal, Request};
 #[cfg(feature = "embed")]
 use crate::embed;
@@ -25,12 +25,10 @@ use crate::ids::RunId;
 use crate::time::Timestamp;
 use crate::worker::{Progress, Update, WorkerHandle};
 
+mod address;
+
 /// The socket's name in the journal's directory.
 const SOCKET: &str = "worker.sock";
-
-/// The longest path that fits the kernel's address; a longer one is reached through the directory's
-/// descriptor.
-const PATH_LIMIT: usize = 100;
 
 /// A request to a worker.
 #[derive(Debug, Serialize, Deserialize)]
@@ -119,14 +117,19 @@ pub enum RemoteError {
 /// A bound socket that is not serving yet. Only the journal's lock holder may create one.
 pub struct Listener {
     listener: UnixListener,
+    path: PathBuf,
+    inode: u64,
 }
 
 impl Drop for Listener {
     /// Closing is not enough: a child process has a copy of the socket until it runs its program,
     /// and that copy would take connections and never answer.
     fn drop(&mut self) {
-        // The socket also closes with the last copy.
-        let _ = rustix::net::shutdown(&self.listener, rustix::net::Shutdown::Both);
+        // macOS shuts down only connected sockets.
+        if rustix::net::shutdown(&self.listener, rustix::net::Shutdown::Both).is_err() {
+            // The socket also closes with the last copy.
+            let _ = self.unlink();
+        }
     }
 }
 
@@ -138,10 +141,22 @@ impl Listener {
             Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
             Ok(()) | Err(_) => {}
         }
-        let (short, _dir) = reachable(dir)?;
-        let listener = UnixListener::bind(&short)?;
+        let listener = UnixListener::bind(SocketAddress::of(dir)?.path())?;
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600))?;
-        Ok(Self { listener })
+        let inode = std::fs::metadata(&path)?.ino();
+        Ok(Self {
+            listener,
+            path,
+            inode,
+        })
+    }
+
+    /// Removes the socket's name, unless a later worker has taken it.
+    fn unlink(&self) -> io::Result<()> {
+        if std::fs::metadata(&self.path)?.ino() == self.inode {
+            std::fs::remove_file(&self.path)?;
+        }
+        Ok(())
     }
 
     /// Serves requests until dropped. `cluster` is the worker's cluster.
@@ -160,17 +175,6 @@ impl Listener {
             while connections.try_join_next().is_some() {}
         }
     }
-}
-
-/// A path to the socket that is short enough, and what keeps it valid.
-fn reachable(dir: &Path) -> io::Result<(PathBuf, Option<std::fs::File>)> {
-    let path = dir.join(SOCKET);
-    if path.as_os_str().len() <= PATH_LIMIT {
-        return Ok((path, None));
-    }
-    let held = std::fs::File::open(dir)?;
-    let short = PathBuf::from(format!("/proc/self/fd/{}/{SOCKET}", held.as_raw_fd()));
-    Ok((short, Some(held)))
 }
 
 async fn answer_all(stream: UnixStream, handle: WorkerHandle, cluster: Arc<Option<String>>) {
@@ -277,12 +281,12 @@ impl Remote {
     /// # Errors
     /// [`RemoteError::NoWorker`] when there is none, or only the socket of a dead one.
     pub async fn connect(dir: &Path) -> Result<Self, RemoteError> {
-        let (path, _dir) = match reachable(dir) {
+        let address = match SocketAddress::of(dir) {
             Ok(found) => found,
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Err(RemoteError::NoWorker),
             Err(e) => return Err(e.into()),
         };
-        match UnixStream::connect(path).await {
+        match UnixStream::connect(address.path()).await {
             Ok(stream) => Ok(Self {
                 wire: JsonLines::new(stream),
             }),

@@ -15,14 +15,6 @@ use windlass_input::limits::CERTIFICATES;
 use crate::error::{EtcdError, EtcdResult};
 use crate::options::EtcdTls;
 
-/// Where Debian, Red Hat, SUSE and macOS keep the system's authorities.
-const SYSTEM_BUNDLES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
-
 /// The parser's errors can quote the file, which may be a key.
 const NOT_PEM: &str = "it is not the expected kind of PEM file";
 
@@ -57,17 +49,27 @@ pub(crate) fn connector(tls: &EtcdTls) -> EtcdResult<TlsConnector> {
 fn authorities(named: Option<&Path>) -> EtcdResult<RootCertStore> {
     let file = named
         .map(Path::to_owned)
-        .or_else(|| std::env::var_os("SSL_CERT_FILE").map(PathBuf::from))
-        .or_else(|| {
-            let mut bundles = SYSTEM_BUNDLES.iter().map(PathBuf::from);
-            bundles.find(|bundle| bundle.exists())
-        })
-        .ok_or_else(|| {
-            EtcdError::Settings("this system has no CA certificates; set ETCDCTL_CACERT".into())
-        })?;
+        .or_else(|| std::env::var_os("SSL_CERT_FILE").map(PathBuf::from));
+    let found = match file {
+        Some(file) => certificates("ETCDCTL_CACERT", &file)?,
+        None => system_authorities()?,
+    };
     let mut store = RootCertStore::empty();
-    store.add_parsable_certificates(certificates("ETCDCTL_CACERT", &file)?);
+    store.add_parsable_certificates(found);
     Ok(store)
+}
+
+/// The distribution's bundle, or the keychain of macOS.
+fn system_authorities() -> EtcdResult<Vec<CertificateDer<'static>>> {
+    let found = rustls_native_certs::load_native_certs();
+    if found.certs.is_empty() {
+        let why = found.errors.first().map(|error| format!(" ({error})"));
+        return Err(EtcdError::Settings(format!(
+            "this system has no CA certificates{}; set ETCDCTL_CACERT",
+            why.unwrap_or_default()
+        )));
+    }
+    Ok(found.certs)
 }
 
 fn certificates(variable: &str, file: &Path) -> EtcdResult<Vec<CertificateDer<'static>>> {

@@ -15,7 +15,7 @@ use windlass_engine::{Clock as _, RunId, SystemClock, WorkerHandle};
 
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
-use crate::identity::{current_user, hostname};
+use crate::identity::{current_user, hostname, machine_id};
 use crate::open_pool::OpenPool;
 use crate::runner::Runner;
 use crate::shared::UnitClaim;
@@ -136,11 +136,8 @@ fn holder(dir: &Path, id: JournalId) -> Result<Holder, Failure> {
     let place = std::fs::metadata(&file)
         .map_err(|e| Failure::io("looking at", &file, &e))?
         .ino();
-    let machine = ["/etc/machine-id", "/var/lib/dbus/machine-id"]
-        .iter()
-        .find_map(|path| std::fs::read_to_string(path).ok());
     // The machine id is confidential.
-    let place = blake3::hash(format!("{}/{place}", machine.unwrap_or_default().trim()).as_bytes());
+    let place = blake3::hash(format!("{}/{place}", machine_id()).as_bytes());
     let home = format!("{}.{}", hostname(), &place.to_hex()[..10]);
     Ok(Holder {
         home,

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use sysinfo::{Pid, ProcessRefreshKind, ProcessStatus, ProcessesToUpdate, System};
 use tokio::time::{Instant, timeout};
 use windlass_cluster::Cluster;
 use windlass_engine::control::{Action, Request};
@@ -299,9 +300,14 @@ fn silent_worker(dir: &Path) -> Failure {
 
 /// Neither gone, nor a zombie, nor suspended.
 fn is_running(pid: u32) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    let state = stat.rsplit_once(") ").map(|(_, rest)| rest);
-    state.is_some_and(|state| !state.starts_with(['Z', 'X', 'T']))
+    let pid = Pid::from_u32(pid);
+    let mut system = System::new();
+    let only_state = ProcessRefreshKind::nothing().without_tasks();
+    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), true, only_state);
+    // On macOS, `Dead` is a process that waits for its disk.
+    let idle = [ProcessStatus::Zombie, ProcessStatus::Stop];
+    let process = system.process(pid);
+    process.is_some_and(|process| !idle.contains(&process.status()))
 }
 
 fn excludes(open: &OpenRun, request: &Request) -> bool {

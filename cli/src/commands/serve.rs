@@ -98,7 +98,7 @@ const RESTART_PAUSE: Duration = Duration::from_millis(500);
 
 /// After a restore of the journal, all that the server has in memory is wrong, so it starts over.
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    if let Err(error) = windlass_allocator::keep_no_free_pages() {
+    if let Err(error) = windlass_native::keep_no_free_pages() {
         tracing::warn!(%error, "the allocator keeps free pages");
     }
     let mut signals = ServerSignals::new()?;

@@ -33,7 +33,8 @@ impl Signals {
         Ok(Self {
             int: listen(SignalKind::interrupt())?,
             term: listen(SignalKind::terminate())?,
-            hup: (!is_hangup_ignored())
+            // A handler would undo `nohup`.
+            hup: (!windlass_native::is_hangup_ignored())
                 .then(|| listen(SignalKind::hangup()))
                 .transpose()?,
             cont: listen(cont)?,
@@ -121,12 +122,4 @@ fn listen(kind: SignalKind) -> Result<Signal, Failure> {
             "retry",
         )
     })
-}
-
-/// A handler would undo `nohup`.
-fn is_hangup_ignored() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & (1 << (Number::HUP.as_raw() - 1)) != 0)
 }

@@ -49,7 +49,7 @@ pub trait MediaFile: Send {
     /// Writes all bytes at an offset; not durable until [`MediaFile::sync_data`].
     fn write_all_at(&mut self, bytes: &[u8], offset: u64) -> io::Result<()>;
 
-    /// Makes the data and the length durable (`fdatasync`).
+    /// Makes the data and the length durable (`fdatasync`; on macOS, `F_FULLFSYNC`).
     fn sync_data(&mut self) -> io::Result<()>;
 
     /// Truncates the file to `length` bytes.

@@ -255,7 +255,10 @@ async fn stale_socket_means_no_worker_and_is_replaced() {
         Remote::connect(dir.path()).await,
         Err(RemoteError::NoWorker)
     ));
-    drop(Listener::bind(dir.path()).expect("it can be bound"));
+    let killed = UnixListener::bind(dir.path().join(SOCKET)).expect("it can be bound");
+    // A test beside this one may be starting a child, which has a copy.
+    let _ = rustix::net::shutdown(&killed, rustix::net::Shutdown::Both);
+    drop(killed);
     assert!(
         dir.path().join(SOCKET).exists(),
         "a killed worker leaves its socket"
@@ -279,6 +282,35 @@ async fn a_copy_of_a_closed_socket_takes_no_connection() {
         Remote::connect(dir.path()).await,
         Err(RemoteError::NoWorker)
     ));
+}
+
+/// Catches: a worker that stops late removes the socket of the next one.
+#[tokio::test]
+async fn a_listener_unlinks_only_its_own_socket() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let earlier = Listener::bind(dir.path()).expect("it can be bound");
+    let later = Listener::bind(dir.path()).expect("it can be bound");
+    earlier.unlink().expect("it can look");
+    assert!(Remote::connect(dir.path()).await.is_ok());
+    later.unlink().expect("it can be removed");
+    assert!(matches!(
+        Remote::connect(dir.path()).await,
+        Err(RemoteError::NoWorker)
+    ));
+}
+
+/// Catches: without `/proc`, a journal in a deep directory has no socket, or links are left behind.
+#[tokio::test]
+async fn a_link_reaches_the_socket_of_a_deep_directory() {
+    let top = tempfile::tempdir().expect("a temporary directory");
+    let dir = top.path().join("d".repeat(120));
+    std::fs::create_dir(&dir).expect("it can be made");
+    let address = SocketAddress::linked(&dir).expect("it can be linked");
+    let short = address.path();
+    let _listener = UnixListener::bind(&short).expect("the path is short enough");
+    drop(address);
+    assert!(!short.parent().expect("it is in the link").is_symlink());
+    assert!(Remote::connect(&dir).await.is_ok());
 }
 
 #[tokio::test]

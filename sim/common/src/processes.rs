@@ -22,6 +22,12 @@ pub fn find(name: &str) -> Option<PathBuf> {
         .find(|file| file.is_file())
 }
 
+/// Why this system can't run real servers, whatever is installed; `None` on Linux.
+pub fn unsupported() -> Option<String> {
+    let why = "real servers need Linux, for `setpriv` and for a loopback address on each node";
+    (!cfg!(target_os = "linux")).then(|| why.to_owned())
+}
+
 /// A command that is killed when its parent thread exits, however this process ends.
 pub fn tethered(program: &str) -> io::Result<Command> {
     let find = |name: &str| {

@@ -4,4 +4,4 @@
 mod rollout;
 mod workflow;
 
-use windlass_allocator as _;
+use windlass_native as _;

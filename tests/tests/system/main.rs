@@ -52,4 +52,4 @@ mod update;
 mod upstream;
 mod vsphere;
 
-use windlass_allocator as _;
+use windlass_native as _;

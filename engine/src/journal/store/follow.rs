@@ -78,8 +78,10 @@ impl StoreFollower {
         requests: &Receiver<StoreRequest>,
         report: &SyncSender<StoreReport>,
     ) {
-        // Yield to the worker. On Linux, niceness is per thread.
-        let _ = rustix::process::nice(NICENESS);
+        // Yield to the worker. Elsewhere, the whole process would lose priority.
+        if cfg!(target_os = "linux") {
+            let _ = rustix::process::nice(NICENESS);
+        }
         let Some(first) = self.until_needed(requests) else {
             return;
         };

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use windlass_sim_common::processes::{find, run, tethered};
+use windlass_sim_common::processes::{find, run, tethered, unsupported};
 
 use crate::backend::Database;
 
@@ -23,6 +23,9 @@ const NEEDED: [&str; 8] = [
 
 /// Describes what this machine lacks to run real Raft servers; `None` if nothing.
 pub fn missing() -> Option<String> {
+    if let Some(why) = unsupported() {
+        return Some(why);
+    }
     let program = NEEDED
         .iter()
         .find(|name| find(name).is_none())

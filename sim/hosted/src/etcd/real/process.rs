@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use serde::Deserialize as _;
 use serde_json::Value;
-use windlass_sim_common::processes::{find, tethered};
+use windlass_sim_common::processes::{find, tethered, unsupported};
 
 /// Names a directory with `etcd`, `etcdctl` and, from 3.6, `etcdutl`, to use instead of `PATH`.
 const DIRECTORY_VARIABLE: &str = "WINDLASS_ETCD_DIR";
@@ -26,6 +26,9 @@ fn location(program: &str) -> String {
 
 /// Describes what this machine lacks to run real etcd; `None` if nothing.
 pub fn missing() -> Option<String> {
+    if let Some(why) = unsupported() {
+        return Some(why);
+    }
     let needed = [location("etcd"), location("etcdctl"), "setpriv".to_owned()];
     let program = needed.iter().find(|program| find(program).is_none())?;
     Some(format!(

@@ -1,4 +1,4 @@
-//! The allocator of the command and of its tests.
+//! The allocator of the packages and of the tests.
 //!
 //! Each allocation passes through the crate that declares the allocator. The tests' build optimises
 //! this one, and not the binaries.
@@ -26,13 +26,7 @@ fn decay() -> Result<Name<'static, isize>, Error> {
     unsafe { Name::from_c_str(c"arena.0.dirty_decay_ms") }
 }
 
-/// Returns each page to the system as soon as it is free. That suits a process that mostly waits;
-/// a large rehearsal would take a fifth longer.
-///
-/// # Errors
-///
-/// If jemalloc no longer has the setting.
-pub fn keep_no_free_pages() -> Result<(), Error> {
+pub(crate) fn keep_no_free_pages() -> Result<(), Error> {
     decay()?.write(0)
 }
 

@@ -2,7 +2,7 @@
 //! long run.
 //!
 //! `steps MODE DIR A B` with the modes `seq`, `fan`, `fill`, `resume`; each prints `RESULT {json}`.
-//! See docs/performance.md.
+//! See docs/dev/performance.md.
 
 use std::error::Error;
 use std::io::Write;

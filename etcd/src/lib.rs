@@ -1,4 +1,4 @@
-//! A journal in etcd, shared by several workers. Format: docs/journal.md, "In etcd".
+//! A journal in etcd, shared by several workers. Format: docs/dev/journal.md, "In etcd".
 //!
 //! Every call blocks and may be made from any thread; the network is served by a thread of its own.
 

@@ -1,5 +1,5 @@
 # `windlass serve` on a management cluster. Copy this directory and edit this file.
-# See docs/monitoring.md.
+# See docs/teams/monitoring.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: windlass-system

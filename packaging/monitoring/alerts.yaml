@@ -1,4 +1,4 @@
-# Prometheus alert rules for `windlass serve`. See docs/monitoring.md.
+# Prometheus alert rules for `windlass serve`. See docs/teams/monitoring.md.
 groups:
   - name: windlass
     rules:

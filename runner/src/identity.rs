@@ -15,11 +15,7 @@ pub fn current_user() -> String {
     let user = ["SUDO_USER", "USER", "LOGNAME"]
         .iter()
         .find_map(|name| std::env::var(name).ok().filter(|user| !user.is_empty()));
-    format!(
-        "{}@{}",
-        user.unwrap_or_else(user_of_process),
-        hostname()
-    )
+    format!("{}@{}", user.unwrap_or_else(user_of_process), hostname())
 }
 
 /// A service or a container often has no `USER`.

@@ -32,12 +32,18 @@ pub fn windlass() -> &'static Path {
 fn build() {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut build = Command::new(cargo);
+    // With the whole workspace, each crate has the features that it has for the tests.
     build
-        .args(["build", "--quiet", "--package", "windlass"])
+        .args(["build", "--quiet", "--workspace", "--bin", "windlass"])
+        .args([
+            "--profile",
+            if cfg!(debug_assertions) {
+                "test"
+            } else {
+                "release"
+            },
+        ])
         .stdin(Stdio::null());
-    if !cfg!(debug_assertions) {
-        build.arg("--release");
-    }
     let mut build = build.spawn().expect("cargo runs");
     let started = Instant::now();
     let status = loop {

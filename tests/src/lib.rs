@@ -10,6 +10,7 @@ pub mod etcd;
 mod fixture;
 pub mod heavy;
 pub mod ledger;
+pub mod manual;
 pub mod migration;
 pub mod mirror;
 pub mod ovn_harness;

@@ -1,4 +1,4 @@
-# The rules that windlass ships. docs/operators.md describes the format.
+# The rules that windlass ships. docs/update/operators.md describes the format.
 operators:
   kubevirt-hyperconverged:
     name: OpenShift Virtualization

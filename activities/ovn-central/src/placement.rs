@@ -121,7 +121,7 @@ pub(crate) fn guard(
     let message = format!(
         "the pods of ovn-central, placed by {}, could miss a member and cost the quorum: {}; see \
          `kubectl get nodes --show-labels` and \"When the eligible nodes are wrong\" in \
-         docs/ovn-central.md",
+         docs/workflows/ovn-central.md",
         describe(&pod),
         faults.join(", ")
     );

@@ -14,7 +14,7 @@ pub(crate) struct CalendarArgs {
     /// Europe/Berlin" or "cron 0 22 * * 6 8h Europe/Berlin"; may be repeated [default: always]
     #[arg(long, value_name = "WINDOW", conflicts_with = "windows")]
     window: Vec<String>,
-    /// A YAML file that says when work is allowed; docs/windows.md shows one
+    /// A YAML file that says when work is allowed; docs/update/windows.md shows one
     #[arg(long, value_name = "FILE")]
     windows: Option<PathBuf>,
     /// Days without work, first and last included, and why: "2026-12-24 - 2027-01-02 year end"; may
@@ -49,7 +49,7 @@ fn refuse(error: &CalendarError) -> Failure {
     Failure::with_advice(
         FailureClass::Usage,
         &error.to_string(),
-        "docs/windows.md describes the format",
+        "docs/update/windows.md describes the format",
     )
 }
 

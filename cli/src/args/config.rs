@@ -261,7 +261,7 @@ impl Config {
             let failure = Failure::with_advice(
                 FailureClass::Usage,
                 &error.to_string(),
-                "docs/windows.md describes the format",
+                "docs/update/windows.md describes the format",
             );
             return Err((
                 entry.map_or(1, |entry| entry.line),
@@ -457,7 +457,7 @@ pub(crate) fn innermost(mut matches: &ArgMatches) -> &ArgMatches {
 
 fn top_level(path: &Path, text: &str) -> Result<Map<String, Value>, Failure> {
     let shown = path.display();
-    let how = "write one `key: value` per line; docs/config.md has an example";
+    let how = "write one `key: value` per line; docs/reference/config.md has an example";
     let is_comment = |line: &str| line.trim().is_empty() || line.trim_start().starts_with('#');
     let file = if text.lines().all(is_comment) {
         Ok(Value::Null)

@@ -433,15 +433,8 @@ mod tests {
     /// Catches: the manual shows a command that does not exist.
     #[test]
     fn every_command_in_the_manual_can_be_typed() {
-        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let docs = std::fs::read_dir(root.join("docs"))
-            .unwrap()
-            .map(|entry| entry.unwrap().path());
-        let pages = docs
-            .chain([root.join("README.md")])
-            .filter(|path| path.extension().is_some_and(|ending| ending == "md"));
         let mut wrong = Vec::new();
-        for page in pages {
+        for page in windlass_tests::manual::pages() {
             let text = std::fs::read_to_string(&page).unwrap();
             // Every second part is a fenced code block.
             let typed = text.split("\n```").skip(1).step_by(2).flat_map(|block| {

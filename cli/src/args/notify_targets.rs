@@ -19,9 +19,9 @@ use windlass_server::notify::{
 pub(crate) const KEY: &str = "notify.targets";
 
 pub(crate) const TEMPLATE: &str =
-    "\n# `windlass serve` can also post to webhooks and chats: see docs/monitoring.md.\n";
+    "\n# `windlass serve` can also post to webhooks and chats: see docs/teams/monitoring.md.\n";
 
-const NEXT: &str = "correct the target; docs/monitoring.md has examples";
+const NEXT: &str = "correct the target; docs/teams/monitoring.md has examples";
 
 /// A target sends one message at a time, so a longer wait would hold up the next ones.
 const LONGEST_TIMEOUT: Duration = Duration::from_secs(5 * 60);

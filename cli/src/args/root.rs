@@ -40,8 +40,8 @@ pub(crate) fn command() -> Command {
         .value_name("COMMAND")
         .global(true)
         .help(
-            "Run this command when a person is needed, and when the run ends; docs/config.md has \
-             examples",
+            "Run this command when a person is needed, and when the run ends; \
+             docs/reference/config.md has examples",
         );
     Cli::command().mut_subcommands(|command| {
         if DRIVING.contains(&command.get_name()) {

@@ -1,4 +1,5 @@
-//! Bug reports: a run and its cluster's layout, without private names. See docs/bug-report.md.
+//! Bug reports: a run and its cluster's layout, without private names. See
+//! docs/on-call/bug-report.md.
 
 mod compose;
 mod file;

@@ -53,7 +53,7 @@ pub(crate) struct Args {
 
 #[derive(clap::Args, Clone, Debug)]
 struct FileArgs {
-    /// The workflow, its options and its clusters; docs/apply.md shows such a file
+    /// The workflow, its options and its clusters; docs/teams/apply.md shows such a file
     #[arg(short, long, value_name = "FILE")]
     file: Option<PathBuf>,
     /// Go ahead without the clusters that can't start

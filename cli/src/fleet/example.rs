@@ -28,14 +28,18 @@ const USUAL: [(&str, &str, &str); 7] = [
         "~/etcd-backups",
         "they hold every Secret: keep them out of git",
     ),
-    ("hooks", "hooks.yaml", "your own steps: docs/hooks.md"),
+    (
+        "hooks",
+        "hooks.yaml",
+        "your own steps: docs/update/hooks.md",
+    ),
 ];
 
 const REST: &str = "
 # Gates to approve in advance, as the plan names them; '*' stands for all.
 #approve: ['*']
 
-# Without clusters, the file is for the current context. docs/fleet.md has more.
+# Without clusters, the file is for the current context. docs/teams/fleet.md has more.
 #clusters:
 #  - contexts: [staging, prod-*]
 #waves:

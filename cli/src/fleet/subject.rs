@@ -30,7 +30,7 @@ impl<F: clap::Args> CommandTarget<F> {
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct FleetArgs {
-    /// The fleet's clusters, waves and workflow; docs/fleet.md shows such a file
+    /// The fleet's clusters, waves and workflow; docs/teams/fleet.md shows such a file
     #[arg(short, long, value_name = "FILE")]
     file: PathBuf,
     /// Go ahead without the clusters that can't start

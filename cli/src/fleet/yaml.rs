@@ -177,7 +177,8 @@ impl YamlNode {
 
     pub(crate) fn wrong(&self, fault: &str) -> Failure {
         let fault = format!("{} {fault}", self.key);
-        self.place.refuse(fault, "docs/apply.md describes the file")
+        self.place
+            .refuse(fault, "docs/teams/apply.md describes the file")
     }
 }
 

@@ -18,7 +18,7 @@ pub(crate) mod refusal {
 
     const CAUSE: &str = "this build of windlass has no simulator";
     const NEXT: &str = "use a build that has it: `cargo install --locked --path cli` in the source \
-         makes one; see docs/install.md";
+         makes one; see docs/start/install.md";
 
     /// Takes any words, so that each command line gets the same answer.
     #[derive(clap::Args)]

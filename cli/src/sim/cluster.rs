@@ -227,8 +227,8 @@ fn faults_help() -> String {
     }
     text.push('\n');
     text.line(
-        "Join several with commas: --faults F1,F7,harsh. docs/simulator.md has the format of \
-         scenario files.",
+        "Join several with commas: --faults F1,F7,harsh. \
+         docs/reference/simulator.md has the format of scenario files.",
     );
     text
 }

@@ -217,7 +217,7 @@ async fn a_rehearsal_without_pdbs_does_not_vouch_for_them() {
 #[test]
 fn the_manual_states_the_limits_of_a_dump() {
     use windlass_input::limits::{count_text, size_text};
-    let page = include_str!("../../../docs/must-gather.md");
+    let page = include_str!("../../../docs/update/must-gather.md");
     for limit in [
         size_text(windlass_sim::DUMP.bytes),
         size_text(windlass_sim::DUMP_KEPT_BYTES),

@@ -266,7 +266,7 @@ fn every_input_names_what_pasting_adds() {
 
 #[test]
 fn the_manual_states_every_limit() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/config.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/config.md");
     let page = fs::read_to_string(page).unwrap();
     let (_, section) = page.split_once("## Limits on input").unwrap();
     let rows = section

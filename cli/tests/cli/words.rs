@@ -47,13 +47,9 @@ fn help_and_manual_say_runner_and_replica() {
     let cli = CliHarness::new();
     let man = cli.path("man");
     assert_eq!(cli.windlass(&["man", &man.display().to_string()]).code, 0);
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let mut pages = vec![root.join("README.md")];
-    for dir in [man, root.join("docs")] {
-        let entries = fs::read_dir(dir).expect("it exists");
-        pages.extend(entries.map(|entry| entry.expect("it is readable").path()));
-    }
-    pages.retain(|page| page.extension().is_some_and(|it| it == "md" || it == "1"));
+    let mut pages = windlass_tests::manual::pages();
+    let entries = fs::read_dir(man).expect("it exists");
+    pages.extend(entries.map(|entry| entry.expect("it is readable").path()));
     let mut wrong = Vec::new();
     for page in pages {
         for phrase in misuses(&suspect, &page_text(&page)) {

@@ -1,4 +1,4 @@
-//! The lines of an export and what links them: docs/journal.md, "Export".
+//! The lines of an export and what links them: docs/dev/journal.md, "Export".
 
 use std::fmt;
 

@@ -1,5 +1,5 @@
 //! Exports histories to a verifiable file, and imports them into another journal.
-//! Format: docs/journal.md, "Export".
+//! Format: docs/dev/journal.md, "Export".
 
 mod error;
 mod format;

@@ -1,4 +1,4 @@
-//! The recorded facts of a run. Additive only: see docs/journal.md before touching a variant.
+//! The recorded facts of a run. Additive only: see docs/dev/journal.md before touching a variant.
 
 mod fact;
 mod park;

@@ -1,5 +1,5 @@
 //! A journal that passes values and free text through a codec. What stays clear:
-//! docs/journal.md, "Codec".
+//! docs/dev/journal.md, "Codec".
 
 mod encryption;
 mod fields;

@@ -1,4 +1,5 @@
-//! One record as bytes: a fixed header and the event as JSON. Layout: docs/journal.md, "Record".
+//! One record as bytes: a fixed header and the event as JSON. Layout: docs/dev/journal.md,
+//! "Record".
 
 mod step;
 

@@ -1,4 +1,4 @@
-//! The log, open for writing. Guarantees and rationale: docs/journal.md.
+//! The log, open for writing. Guarantees and rationale: docs/dev/journal.md.
 
 mod rewrite;
 
@@ -150,7 +150,7 @@ impl Log {
             cut = Some(note);
         }
         // After a failed sync, the kernel may mark these bytes clean although they are not on disk.
-        // Rewrite them so the next sync covers them. See docs/journal.md, "Reopening".
+        // Rewrite them so the next sync covers them. See docs/dev/journal.md, "Reopening".
         file.write_all_at(&tail.unproven()?, tail.unproven_from)
             .map_err(|e| JournalError::refused("writing", &path, e))?;
         file.sync_data()

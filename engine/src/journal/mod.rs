@@ -1,5 +1,5 @@
 //! The journal: an append-only log as the source of truth, and a sled store derived from it.
-//! Format: docs/journal.md.
+//! Format: docs/dev/journal.md.
 
 #[cfg(feature = "embed")]
 mod coded;

@@ -1,5 +1,5 @@
 //! Restores the intact part of a damaged log and saves the rest, on demand only:
-//! docs/journal.md, "Repair".
+//! docs/dev/journal.md, "Repair".
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -459,7 +459,7 @@ impl Scanner {
         Ok(())
     }
 
-    /// Distinguishes a torn tail from damage: docs/journal.md, "Torn tail".
+    /// Distinguishes a torn tail from damage: docs/dev/journal.md, "Torn tail".
     fn classify_tail(&mut self, sealed: bool, detail: String) -> Result<(), JournalError> {
         // A writer may be replacing these bytes, so reread them next time.
         self.unread = 0..0;

@@ -1,4 +1,4 @@
-//! Segment files: names, headers and listing. Layout: docs/journal.md, "Segment".
+//! Segment files: names, headers and listing. Layout: docs/dev/journal.md, "Segment".
 
 use std::fs::File;
 use std::io;

@@ -1,4 +1,4 @@
-//! Upgrades events from earlier journal formats on read: docs/journal.md, "Compatibility".
+//! Upgrades events from earlier journal formats on read: docs/dev/journal.md, "Compatibility".
 
 use std::borrow::Cow;
 

@@ -426,7 +426,7 @@ impl ReplayState {
         }
     }
 
-    /// Whether the patched path runs; the rule is in docs/architecture.md.
+    /// Whether the patched path runs; the rule is in docs/dev/architecture.md.
     pub(crate) fn patched(&mut self, name: &str, site: &'static Location<'static>) -> bool {
         if let Some(known) = self.patches.get(name) {
             return *known;

@@ -140,6 +140,6 @@ fn refuse(error: &CalendarError) -> Failure {
     Failure::with_advice(
         FailureClass::Usage,
         &error.to_string(),
-        "docs/windows.md describes the format",
+        "docs/update/windows.md describes the format",
     )
 }

@@ -1,8 +1,8 @@
 //! A disk model built from a trace: its contents, and what survives a power cut.
 //!
-//! It assumes only what docs/journal.md does: syncing a file makes its data and length durable, and
-//! syncing a directory its entries. Everything else may persist in any order, in part, as zeros, or
-//! not at all.
+//! It assumes only what docs/dev/journal.md does: syncing a file makes its data and length durable,
+//! and syncing a directory its entries. Everything else may persist in any order, in part, as
+//! zeros, or not at all.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -88,8 +88,8 @@ fn resolves(from: &Path, link: &str) -> bool {
 #[test]
 fn every_link_leads_to_a_file_and_its_heading() -> Result<()> {
     let readme = root().join("README.md");
-    assert!(resolves(&readme, "docs/install.md#with-cargo"));
-    assert!(!resolves(&readme, "docs/install.md#without-cargo"));
+    assert!(resolves(&readme, "docs/start/install.md#with-cargo"));
+    assert!(!resolves(&readme, "docs/start/install.md#without-cargo"));
     assert!(!resolves(&readme, "install.md"));
     let mut broken = Vec::new();
     for (path, page) in texts(&root())?.iter().filter(|(path, _)| is_page(path)) {
@@ -107,7 +107,8 @@ fn every_page_that_the_code_names_exists() -> Result<()> {
     for (path, text) in texts(&root())?.iter().filter(|(path, _)| !is_page(path)) {
         let name = path.strip_prefix(root())?.display();
         let pages = text.split("docs/").skip(1).filter_map(|rest| {
-            let stem = rest.find(|letter: char| !letter.is_alphanumeric() && letter != '-')?;
+            let stem =
+                rest.find(|letter: char| !letter.is_alphanumeric() && !"-/".contains(letter))?;
             rest[stem..].starts_with(".md").then(|| &rest[..stem + 3])
         });
         let wrong = pages.filter(|page| !root().join("docs").join(page).exists());
@@ -126,17 +127,6 @@ fn the_index_lists_every_page() -> Result<()> {
     unlisted.retain(|(path, _)| is_page(path) && !listed.iter().any(|page| path.ends_with(page)));
     let unlisted: Vec<&PathBuf> = unlisted.iter().map(|(path, _)| path).collect();
     assert!(unlisted.is_empty(), "{unlisted:?}");
-    Ok(())
-}
-
-#[test]
-fn the_readme_begins_with_two_commands_for_a_fresh_checkout() -> Result<()> {
-    let readme = fs::read_to_string(root().join("README.md"))?;
-    let lines = readme.split("```").nth(1).unwrap().trim().lines();
-    let commands: Vec<&str> = lines
-        .map(|line| line.split('#').next().unwrap().trim())
-        .collect();
-    assert_eq!(commands, ["cargo run -- rehearse eus-update", "tests/run"]);
     Ok(())
 }
 

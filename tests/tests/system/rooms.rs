@@ -1,4 +1,4 @@
-//! The borders between the subjects, as docs/architecture.md states them.
+//! The borders between the subjects, as docs/dev/architecture.md states them.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,5 +1,5 @@
-//! Checks that the code referenced in docs/upstream.md exists, as do the rows referenced by tests,
-//! and that each row says which releases were read or run.
+//! Checks that the code referenced in docs/dev/upstream.md exists, as do the rows referenced by
+//! tests, and that each row says which releases were read or run.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ fn root() -> PathBuf {
 }
 
 fn page() -> Result<String> {
-    std::fs::read_to_string(root().join("docs/upstream.md")).context("docs/upstream.md")
+    std::fs::read_to_string(root().join("docs/dev/upstream.md")).context("docs/dev/upstream.md")
 }
 
 /// The rows that begin with an id; headings and rules do not.
@@ -231,7 +231,7 @@ fn each_row_that_a_comment_names_exists() -> Result<()> {
             .collect();
         assert!(
             unknown.is_empty(),
-            "{}: docs/upstream.md has no row {}",
+            "{}: docs/dev/upstream.md has no row {}",
             path.display(),
             unknown.join(", ")
         );

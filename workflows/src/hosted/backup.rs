@@ -1,5 +1,6 @@
 //! Backs up a hosted cluster with OADP, and checks that it can be restored from the result. Source:
-//! the vendor's "Hosted control planes", disaster recovery; docs/hosted-backup.md has the details.
+//! the vendor's "Hosted control planes", disaster recovery; docs/workflows/hosted-backup.md has the
+//! details.
 
 use std::time::Duration;
 

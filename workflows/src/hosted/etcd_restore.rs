@@ -1,5 +1,5 @@
-//! `hosted-etcd-restore`: restores every member from one file. docs/hosted-etcd.md explains the
-//! deviations from the vendor's procedure.
+//! `hosted-etcd-restore`: restores every member from one file. docs/workflows/hosted-etcd.md
+//! explains the deviations from the vendor's procedure.
 
 mod ending;
 

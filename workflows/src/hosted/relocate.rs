@@ -1,7 +1,7 @@
 //! Moves a hosted cluster's control plane to another management cluster, while its nodes keep
 //! running. The source is stopped before its last backup, and never runs again once the target has
-//! started. Source: the vendor's "Hosted control planes", disaster recovery; docs/hosted-backup.md
-//! has the details.
+//! started. Source: the vendor's "Hosted control planes", disaster recovery;
+//! docs/workflows/hosted-backup.md has the details.
 
 use std::time::Duration;
 

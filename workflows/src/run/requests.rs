@@ -1,5 +1,5 @@
 //! Requests that a controller may carry out late, and that only a person can safely withdraw.
-//! docs/gates.md lists them.
+//! docs/reference/gates.md lists them.
 
 use windlass_engine::WorkflowResult;
 

@@ -1,6 +1,6 @@
 //! Manual credentials: prepared once per minor release, before the control plane updates. Source:
-//! the vendor's "Updating clusters", chapter 7; docs/eus-update.md lists the manual and automated
-//! steps.
+//! the vendor's "Updating clusters", chapter 7; docs/update/eus-update.md lists the manual and
+//! automated steps.
 
 use windlass_activities::release::Release;
 use windlass_activities::update::credentials::{

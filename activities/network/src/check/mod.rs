@@ -1,7 +1,7 @@
 //! Detects migration blockers before anything is changed.
 //!
-//! The cluster is read once; each check is a pure function of the result. docs/preflight.md lists
-//! them.
+//! The cluster is read once; each check is a pure function of the result.
+//! docs/reference/preflight.md lists them.
 
 mod facts;
 mod hosts;

@@ -1,4 +1,4 @@
-//! Reads the file of `--hooks`, in the format of docs/hooks.md.
+//! Reads the file of `--hooks`, in the format of docs/update/hooks.md.
 
 use std::fmt;
 use std::path::Path;

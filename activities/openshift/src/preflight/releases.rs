@@ -238,8 +238,8 @@ pub(super) fn credentials(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         found.fine("the cluster has no credentials operator");
     }
     found.conclude(
-        "prepare them as described under \"Cloud credentials\" in docs/eus-update.md; the run asks \
-         before each update that needs it",
+        "prepare them as described under \"Cloud credentials\" in \
+         docs/update/eus-update.md; the run asks before each update that needs it",
     )
 }
 

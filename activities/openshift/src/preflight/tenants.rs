@@ -59,7 +59,7 @@ pub(super) fn hosted_clusters(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         count(facts.hosted.all().len(), "hosted cluster")
     ));
     found.conclude(
-        "see \"Updating the management cluster\" in docs/hosted.md; `windlass start \
+        "see \"Updating the management cluster\" in docs/workflows/hosted.md; `windlass start \
          hosted-etcd-replace` repairs a member",
     )
 }

@@ -79,7 +79,7 @@ pub(super) fn advice(
 
 const NO_QUORUM: &str = "to repair ovn-central: no command of windlass is safe without a leader. \
      Bring back a majority of the members. If they are lost, see \"Restoring a backup\" in \
-     docs/ovn-central.md";
+     docs/workflows/ovn-central.md";
 
 /// Kube-OVN's label belongs on the members' nodes, and on no other.
 fn relabelling(look: &CentralObservation, damaged: &BTreeSet<IpAddr>) -> Option<String> {

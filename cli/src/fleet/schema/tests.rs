@@ -119,14 +119,8 @@ fn every_example_is_valid_as_printed_and_with_its_settings_uncommented() {
 #[test]
 fn every_file_in_the_manual_is_valid() {
     let schema = committed();
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let docs = std::fs::read_dir(root.join("docs")).unwrap();
-    let docs = docs.map(|entry| entry.unwrap().path());
     let mut count = 0;
-    for page in docs.chain([root.join("README.md")]) {
-        if page.extension().is_none_or(|ending| ending != "md") {
-            continue;
-        }
+    for page in windlass_tests::manual::pages() {
         let page = std::fs::read_to_string(page).unwrap();
         for rest in page.split("```yaml\n").skip(1) {
             let block = rest.split("```").next().unwrap();

@@ -1,4 +1,4 @@
-//! Deletes ended runs from the open journal: docs/journal.md, "Pruning".
+//! Deletes ended runs from the open journal: docs/dev/journal.md, "Pruning".
 
 use std::collections::HashSet;
 use std::path::Path;

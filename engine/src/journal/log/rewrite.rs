@@ -1,4 +1,4 @@
-//! Replaces the log with a copy that lacks some runs: docs/journal.md, "Pruning".
+//! Replaces the log with a copy that lacks some runs: docs/dev/journal.md, "Pruning".
 
 use std::collections::HashSet;
 use std::io;

@@ -182,7 +182,7 @@ fn two_exports_do_not_splice() {
     );
 }
 
-/// Relinks and signs lines with the given key, as described in docs/journal.md.
+/// Relinks and signs lines with the given key, as described in docs/dev/journal.md.
 fn relinked(bodies: &[String], seed: u8) -> String {
     let mut link = [0; 32];
     let mut text = String::new();

@@ -94,7 +94,7 @@ fn truncated_segment_is_located_damage_or_a_torn_tail() {
                 .damage
                 .map(|damage| (damage.record, damage.segment, damage.offset, damage.at_tail));
             let expect = match &next {
-                // The loss is undetectable: docs/journal.md, "What the log can't tell".
+                // The loss is undetectable: docs/dev/journal.md, "What the log can't tell".
                 None if clean => None,
                 None => Some((record, name.clone(), begins as u64, true)),
                 Some(next) if clean => Some((record, next.clone(), 0, false)),

@@ -1,5 +1,5 @@
-//! The bytes of format 1, as docs/journal.md describes them. They never change; a new format gets a
-//! test of its own.
+//! The bytes of format 1, as docs/dev/journal.md describes them. They never change; a new format
+//! gets a test of its own.
 
 use std::fmt::Write;
 use std::fs;

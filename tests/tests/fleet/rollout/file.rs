@@ -92,7 +92,7 @@ const MISTAKES: [(&str, &str, &str); 18] = [
     (
         "- {acm: hub}",
         "line 4: acm needs the key serviceAccount",
-        "docs/apply.md",
+        "docs/teams/apply.md",
     ),
     (
         "- contexts: pier",

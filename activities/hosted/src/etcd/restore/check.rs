@@ -211,7 +211,7 @@ fn lost_node(member: &EtcdMember) -> Option<String> {
     (is_terminating || why.contains(UNSCHEDULED) || why.contains("dialing backend")).then(|| {
         format!(
             "the node of {} may be lost, and the run needs every volume: see \"A lost node\" in \
-             docs/hosted-etcd.md",
+             docs/workflows/hosted-etcd.md",
             member.name
         )
     })

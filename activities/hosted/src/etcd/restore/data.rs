@@ -99,7 +99,7 @@ impl DataDirectories {
     fn unexpected(&self, member: &str) -> ActivityError {
         let message = format!(
             "the volume of {member} was changed outside this run: it has {}; see \"Directories on \
-             a volume\" in docs/hosted-etcd.md",
+             a volume\" in docs/workflows/hosted-etcd.md",
             self.existing.join(", ")
         );
         ActivityError::permanent("unexpected-directories", message)

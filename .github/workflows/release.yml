@@ -36,19 +36,50 @@ jobs:
           fi
       - name: Build the static binary, its packages and SHA256SUMS
         run: packaging/build dist
-      # The test `static` needs a user namespace, which Ubuntu restricts for all but root.
+      # `static` and `lookup` need a user namespace, which Ubuntu restricts for all but root.
       - name: Install each package, and rehearse an update with it
         run: |
           packaging/test dist archive deb
-          sudo packaging/test dist static
+          sudo packaging/test dist static lookup
       - uses: actions/upload-artifact@v4
         with:
           name: dist
           path: dist/
           if-no-files-found: error
 
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Install Rust
+        run: |
+          rustup toolchain install stable --profile minimal --component clippy --no-self-update
+          rustup default stable
+      - run: .ci/release-check
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Install Rust
+        run: |
+          rustup toolchain install stable --profile minimal --no-self-update
+          rustup default stable
+      - run: tests/run --quick
+
+  # The files are for Linux, so a failure on macOS is shown, and does not stop them.
   draft:
-    needs: build
+    needs: [build, check]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

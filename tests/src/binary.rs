@@ -17,32 +17,26 @@ const LONGEST_BUILD: Duration = Duration::from_secs(30 * 60);
 pub fn windlass() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(|| {
-        if std::env::var_os("WINDLASS_BUILT").is_none() {
-            build();
-        }
         let tests = std::env::current_exe().expect("a test has a path");
         let folder = tests
             .ancestors()
             .nth(2)
             .expect("test binaries lie in a folder of the target directory");
+        if std::env::var_os("WINDLASS_BUILT").is_none() {
+            let is_release = folder.ends_with("release");
+            build(if is_release { "release" } else { "test" });
+        }
         folder.join("windlass")
     })
 }
 
-fn build() {
+fn build(profile: &str) {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut build = Command::new(cargo);
     // With the whole workspace, each crate has the features that it has for the tests.
     build
         .args(["build", "--quiet", "--workspace", "--bin", "windlass"])
-        .args([
-            "--profile",
-            if cfg!(debug_assertions) {
-                "test"
-            } else {
-                "release"
-            },
-        ])
+        .args(["--profile", profile])
         .stdin(Stdio::null());
     let mut build = build.spawn().expect("cargo runs");
     let started = Instant::now();

@@ -1,0 +1,29 @@
+//! The command as a newcomer has built it: each main workflow survives `kill -9`, and the histories
+//! of all releases replay. Nothing here is specific to Linux.
+
+#[path = "../src/binary.rs"]
+mod binary;
+mod killed;
+mod replayed;
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+/// The command, with its settings and its journal in `home`.
+fn windlass(home: &Path, args: &[&str]) -> Command {
+    let mut command = Command::new(binary::windlass());
+    command.args(args).current_dir(home).stdin(Stdio::null());
+    command.env_clear().env("HOME", home);
+    command.env("WINDLASS_JOURNAL", home.join("journal"));
+    command.env("KUBECONFIG", home.join("sim/kubeconfig"));
+    command
+}
+
+/// What a command that must succeed prints as data.
+fn output(mut command: Command) -> String {
+    let ended = command.output().expect("the command runs");
+    let data = String::from_utf8_lossy(&ended.stdout).into_owned();
+    let talk = String::from_utf8_lossy(&ended.stderr);
+    assert!(ended.status.success(), "{command:?}:\n{data}{talk}");
+    data
+}

@@ -92,7 +92,7 @@ fn kill_and_resume(cluster: &[&str], start: &[&str], once: &str, times: usize) {
     assert_eq!(writes(home, once), times, "{}", log(home));
     let history = output(windlass(home, &["history", "--all"]));
     assert!(history.contains("resumed"), "{history}");
-    output(windlass(home, &["journal", "verify"]));
+    output(windlass(home, &["verify"]));
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn an_eus_update_asks_for_each_release_once() {
 #[test]
 fn a_network_migration_reboots_each_node_once() {
     kill_and_resume(
-        &["--nodes", "3+2", "--speed", "300", "--network", "sdn"],
+        &["--nodes", "3+2", "--speed", "300", "--network", "OpenShiftSDN"],
         &["start", "sdn-to-ovn"],
         "systemd-run",
         5,

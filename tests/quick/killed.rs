@@ -108,7 +108,14 @@ fn an_eus_update_asks_for_each_release_once() {
 #[test]
 fn a_network_migration_reboots_each_node_once() {
     kill_and_resume(
-        &["--nodes", "3+2", "--speed", "300", "--network", "OpenShiftSDN"],
+        &[
+            "--nodes",
+            "3+2",
+            "--speed",
+            "300",
+            "--network",
+            "OpenShiftSDN",
+        ],
         &["start", "sdn-to-ovn"],
         "systemd-run",
         5,

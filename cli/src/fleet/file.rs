@@ -1,4 +1,4 @@
-//! The file that describes a maintenance. docs/teams/apply.md has its format.
+//! The file that describes a maintenance. docs/reference/files.md has its format.
 
 use std::num::NonZeroUsize;
 use std::path::Path;

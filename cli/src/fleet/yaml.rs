@@ -178,7 +178,7 @@ impl YamlNode {
     pub(crate) fn wrong(&self, fault: &str) -> Failure {
         let fault = format!("{} {fault}", self.key);
         self.place
-            .refuse(fault, "docs/teams/apply.md describes the file")
+            .refuse(fault, "docs/reference/files.md describes the file")
     }
 }
 

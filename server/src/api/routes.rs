@@ -53,7 +53,7 @@ const RESCHEDULE: &str = "reschedule";
 /// The fields that take a text or a list of texts.
 const LISTS: [&str; 3] = ["window", "blackout", "lift_blackout"];
 
-const SEE_DOCS: &str = "docs/teams/serve.md lists the routes and their fields";
+const SEE_DOCS: &str = "docs/reference/api.md lists the routes and their fields";
 
 pub(crate) async fn respond(tracker: &Tracker, call: &HttpCall) -> HttpReply {
     let answer = route(tracker, call).await;

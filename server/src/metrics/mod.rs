@@ -1,4 +1,4 @@
-//! `/metrics`, in Prometheus' text format. docs/teams/monitoring.md lists the metrics.
+//! `/metrics`, in Prometheus' text format. docs/reference/metrics.md lists the metrics.
 
 mod exposition;
 mod journal;

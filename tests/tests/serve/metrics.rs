@@ -169,7 +169,7 @@ fn rules_dashboard_and_manual_name_only_exposed_metrics() {
             &named - &exposed
         );
     }
-    let manual = fs::read_to_string(packaged("../../docs/teams/monitoring.md")).unwrap();
+    let manual = fs::read_to_string(packaged("../../docs/reference/metrics.md")).unwrap();
     assert_eq!(metric_names(&manual), exposed);
 }
 

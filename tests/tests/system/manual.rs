@@ -1,4 +1,4 @@
-//! Checks the links, the index and the README of the manual.
+//! Checks the links, the index and the generated parts of the manual.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -122,21 +122,34 @@ fn every_page_that_the_code_names_exists() -> Result<()> {
 fn the_index_lists_every_page() -> Result<()> {
     let index = fs::read_to_string(root().join("docs/README.md"))?;
     let files = links(&index).filter_map(|link| link.split('#').next());
-    let listed: Vec<&str> = files.chain(["README.md"]).collect();
+    // Approvals cover the texts that name these paths, so each has a page that only points on.
+    let pointers = ["hosted-backup.md", "hosted-etcd.md", "ovn-central.md"];
+    let listed = files.chain(["README.md"]).chain(pointers);
+    let listed: Vec<PathBuf> = listed.map(|page| root().join("docs").join(page)).collect();
     let mut unlisted = texts(&root().join("docs"))?;
-    unlisted.retain(|(path, _)| is_page(path) && !listed.iter().any(|page| path.ends_with(page)));
+    unlisted.retain(|(path, _)| is_page(path) && !listed.contains(path));
     let unlisted: Vec<&PathBuf> = unlisted.iter().map(|(path, _)| path).collect();
     assert!(unlisted.is_empty(), "{unlisted:?}");
     Ok(())
 }
 
-#[test]
-fn the_readme_shows_what_a_rehearsal_prints() -> Result<()> {
-    let check = Command::new(root().join("scripts/readme"))
+/// Has a script compare the pages that it makes with what the command prints today.
+fn assert_up_to_date(script: &str) -> Result<()> {
+    let check = Command::new(root().join(script))
         .arg("--check")
         .arg(windlass_tests::windlass())
         .output()?;
     let why = String::from_utf8_lossy(&check.stderr);
     assert!(check.status.success(), "{why}");
     Ok(())
+}
+
+#[test]
+fn every_screen_is_what_its_commands_print() -> Result<()> {
+    assert_up_to_date("scripts/screens")
+}
+
+#[test]
+fn the_reference_of_commands_is_their_help() -> Result<()> {
+    assert_up_to_date("scripts/commands")
 }

@@ -1,5 +1,5 @@
 //! Requests that a controller may carry out late, and that only a person can safely withdraw.
-//! docs/reference/gates.md lists them.
+//! docs/reference/guarantees.md lists them.
 
 use windlass_engine::WorkflowResult;
 

@@ -1,7 +1,7 @@
-//! The times in which the promise of docs/reference/gates.md is weaker: a pool has no tickets and
-//! no worker that could pause it in time, or no worker can withdraw a request that is on record.
-//! The story tells the judge of them, and `accounts.rs` checks that the run reports what came of
-//! it.
+//! The times in which the promise of docs/reference/guarantees.md is weaker: a pool has no tickets
+//! and no worker that could pause it in time, or no worker can withdraw a request that is on
+//! record. The story tells the judge of them, and `accounts.rs` checks that the run reports what
+//! came of it.
 
 use std::collections::BTreeSet;
 

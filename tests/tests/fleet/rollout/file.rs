@@ -92,7 +92,7 @@ const MISTAKES: [(&str, &str, &str); 18] = [
     (
         "- {acm: hub}",
         "line 4: acm needs the key serviceAccount",
-        "docs/teams/apply.md",
+        "docs/reference/files.md",
     ),
     (
         "- contexts: pier",

@@ -51,7 +51,7 @@ pub(crate) struct ShapeArgs {
     /// databases, node-health-checks, aro, multi-arch, disconnected, stale-mirror, update-service,
     /// hosted, second-management, operators, virtualization, odf, sr-iov, multicluster-engine
     #[arg(long, value_name = "NAME,…", conflicts_with_all = ["kube_ovn", "from"], global = true, help_heading = CLUSTER)]
-    with: Option<String>,
+    pub(crate) with: Option<String>,
     /// Simulate the cluster of this must-gather, dump or snapshot
     #[arg(long, value_name = "PATH", conflicts_with_all = ["nodes", "pools", "version", "kube_ovn"], global = true)]
     pub(crate) from: Option<PathBuf>,

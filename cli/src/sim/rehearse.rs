@@ -95,6 +95,7 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
         HOSTED_ETCD_RESTORE | HOSTED_RESTORE | windlass_workflows::RELEASE_MIRROR => {
             args.shape.from = None;
         }
+        windlass_workflows::OVN_CENTRAL_REPLACE => args.shape.with = None,
         _ => {}
     }
     if args.speed.is_none() {

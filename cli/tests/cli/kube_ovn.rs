@@ -36,6 +36,18 @@ fn hazards_of_ovn_central_stop_a_rehearsal() {
     );
 }
 
+/// Catches: the workflow's --with is taken for that of the simulated cluster.
+#[test]
+fn a_replacement_is_rehearsed_with_the_node_that_is_named() {
+    let line = "rehearse ovn-central-replace --node control-plane-2 --with worker-0";
+    let output = CliHarness::new().windlass(&line.split(' ').collect::<Vec<_>>());
+    assert!(
+        output.code == 0 && output.out.contains("Verified"),
+        "{}",
+        output.transcript()
+    );
+}
+
 #[test]
 fn kube_ovn_option_takes_an_optional_version() {
     let cli = CliHarness::new();

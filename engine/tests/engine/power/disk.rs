@@ -93,6 +93,16 @@ pub(crate) enum FaultKind {
     NoHandles,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Strike {
+    /// The faulty call was not reached.
+    Missed,
+    /// A lasting fault would have failed a later call too.
+    Repeatable,
+    /// No later call could fail, so a lasting fault gives the same case, call for call.
+    Last,
+}
+
 impl FaultKind {
     fn errno(self) -> Errno {
         match self {
@@ -161,6 +171,19 @@ impl Disk {
     /// All calls so far.
     pub(crate) fn calls(&self) -> Vec<Call> {
         self.lock().calls.clone()
+    }
+
+    /// How a transient fault has struck, given whether the caller has noticed it.
+    pub(crate) fn strike_of(&self, what: FaultKind, is_noticed: bool) -> Strike {
+        let state = self.lock();
+        let mut later = state.calls.iter().skip_while(|call| !call.failed).skip(1);
+        if !is_noticed {
+            Strike::Missed
+        } else if later.any(|call| what.strikes(call.op)) {
+            Strike::Repeatable
+        } else {
+            Strike::Last
+        }
     }
 
     /// Cuts the power, keeping synced data and a random part of the rest.
@@ -248,6 +271,7 @@ impl State {
 
     fn fail_sync(&mut self, file: usize, aftermath: FailedSyncEffect) {
         self.files[file].fail_sync(aftermath, &mut self.rng);
+        self.show_file(file);
     }
 
     fn lose_power(&mut self) {
@@ -510,7 +534,6 @@ impl MediaFile for OpenFile {
             Err(FaultKind::SyncLies) => state.fail_sync(self.file, FailedSyncEffect::CalledClean),
             Err(_) => {}
         }
-        state.show_file(self.file);
         let on_sync = Arc::clone(&state.on_sync);
         drop(state);
         on_sync();

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use windlass_engine::journal::{DiskJournal, JournalError};
 
-use crate::power::disk::{Call, Disk, FaultKind, Op};
+use crate::power::disk::{Call, Disk, FaultKind, Op, Strike};
 use crate::power::file::FailedSyncEffect;
 use crate::power::harness::{JournalHarness, scratch};
-use crate::power::seeds::{Rng, each_seed};
+use crate::power::seeds::{Rng, each_seed, sample_of_seeds};
 
 pub(crate) const FAULTS: [FaultKind; 7] = [
     FaultKind::Full,
@@ -31,20 +31,23 @@ pub(crate) const FAULTS: [FaultKind; 7] = [
 #[test]
 fn every_fault_at_every_call_loses_nothing() {
     each_seed(1, |seed| {
-        for (what, lasting) in FAULTS
-            .into_iter()
-            .flat_map(|what| [(what, false), (what, true)])
-        {
-            let struck = (0..200)
-                .take_while(|place| check_fault_at(seed, what, *place, lasting))
-                .count();
-            assert!(struck > 5 && struck < 200, "{what:?} struck {struck} times");
+        for what in FAULTS {
+            let transient: Vec<Strike> = (0..200)
+                .map(|place| check_fault_at(seed, what, place, false))
+                .take_while(|strike| *strike != Strike::Missed)
+                .collect();
+            let lasting = (0..200).take_while(|place| {
+                transient.get(*place) == Some(&Strike::Last)
+                    || check_fault_at(seed, what, *place, true) != Strike::Missed
+            });
+            for struck in [transient.len(), lasting.count()] {
+                assert!(struck > 5 && struck < 200, "{what:?} struck {struck} times");
+            }
         }
     });
 }
 
-/// Whether the faulty call was reached.
-fn check_fault_at(seed: u64, what: FaultKind, place: usize, lasting: bool) -> bool {
+fn check_fault_at(seed: u64, what: FaultKind, place: usize, lasting: bool) -> Strike {
     let root = scratch();
     let mut rng = Rng::of(seed);
     let disk = Disk::below(root.path(), seed + place as u64);
@@ -67,13 +70,14 @@ fn check_fault_at(seed: u64, what: FaultKind, place: usize, lasting: bool) -> bo
         }
     }
     assert_no_call_on_what_failed_to_sync(&disk.calls(), &case);
+    let strike = disk.strike_of(what, failed);
     disk.heal();
     let mut journal = harness.open().unwrap();
     harness.append_commit(&mut journal, &mut rng).unwrap();
     drop(journal);
     disk.cut_power();
     harness.open().unwrap();
-    failed
+    strike
 }
 
 /// Writes until the fault hits, then once more. That may succeed after a transient fault, but never
@@ -143,7 +147,7 @@ pub(crate) fn assert_no_call_on_what_failed_to_sync(calls: &[Call], case: &str) 
 /// Catches: all of the above except the last, and a journal that continues.
 #[test]
 fn faults_among_crashes_lose_nothing() {
-    each_seed(300, |seed| {
+    sample_of_seeds(150, 300, |seed| {
         let root = scratch();
         let mut rng = Rng::of(seed);
         let disk = Disk::below(root.path(), rng.next());

@@ -111,7 +111,8 @@ impl Content {
 fn copy_sector(from: &[u8], to: &mut [u8], at: usize) {
     let begin = (at * SECTOR).min(to.len());
     let end = (begin + SECTOR).min(to.len());
-    for (place, byte) in to[begin..end].iter_mut().enumerate() {
-        *byte = from.get(begin + place).copied().unwrap_or(0);
-    }
+    let rest = from.get(begin..).unwrap_or_default();
+    let (copied, zeroed) = to[begin..end].split_at_mut(rest.len().min(end - begin));
+    copied.copy_from_slice(&rest[..copied.len()]);
+    zeroed.fill(0);
 }

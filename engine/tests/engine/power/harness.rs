@@ -88,12 +88,7 @@ impl JournalHarness {
                 .eq(1..=records.len() as u64)
         );
         let found: Vec<NewEvent> = records.into_iter().map(plain).collect();
-        let known: Vec<NewEvent> = self
-            .acknowledged
-            .iter()
-            .chain(&self.started)
-            .cloned()
-            .collect();
+        let known = self.acknowledged.iter().chain(&self.started);
         assert!(
             found.len() >= self.acknowledged.len(),
             "{} acknowledged, {} found",
@@ -101,25 +96,18 @@ impl JournalHarness {
             found.len()
         );
         assert!(
-            found.len() <= known.len() && found == known[..found.len()],
+            found.iter().eq(known.take(found.len())),
             "what was never told is there, or in another order"
         );
         self.acknowledged = found;
         self.started.clear();
+        let heads = journal.runs().unwrap();
         for run in (0..RUNS).map(run) {
-            let expect: Vec<NewEvent> = self
-                .acknowledged
-                .iter()
-                .filter(|event| event.run == run)
-                .cloned()
-                .collect();
-            let head = journal
-                .runs()
-                .unwrap()
-                .into_iter()
-                .find(|head| head.run == run);
+            let all = self.acknowledged.iter();
+            let expect: Vec<&NewEvent> = all.filter(|event| event.run == run).collect();
+            let head = heads.iter().find(|head| head.run == run);
             assert_eq!(head.map_or(0, |head| head.last_seq), expect.len() as u64);
-            assert_eq!(history(journal, run), expect);
+            assert_eq!(history(journal, run).iter().collect::<Vec<_>>(), expect);
         }
         assert_eq!(verify(&self.dir).unwrap().damage, None);
     }

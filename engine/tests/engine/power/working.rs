@@ -12,7 +12,7 @@ use windlass_engine::{
 };
 
 use crate::power::clocks::WallClock;
-use crate::power::disk::{Disk, FaultKind};
+use crate::power::disk::{Disk, FaultKind, Strike};
 use crate::power::faults::{FAULTS, assert_explained, assert_no_call_on_what_failed_to_sync};
 use crate::power::harness::scratch;
 use crate::power::seeds::{Rng, each_seed};
@@ -144,25 +144,33 @@ impl Harness {
 /// the last commit is not rewritten on opening; a step in doubt repeats without an outcome check.
 #[tokio::test(start_paused = true)]
 async fn worker_stops_at_every_fault_and_resumes_once_it_clears() {
-    for (what, lasting) in FAULTS
-        .into_iter()
-        .flat_map(|what| [(what, false), (what, true)])
-    {
+    for what in FAULTS {
+        let mut transient = Vec::new();
+        loop {
+            match check_stop_and_resume(what, false, transient.len()).await {
+                Strike::Missed => break,
+                strike @ (Strike::Repeatable | Strike::Last) => transient.push(strike),
+            }
+        }
         let mut place = 0;
-        while check_stop_and_resume(what, lasting, place).await {
+        while transient.get(place) == Some(&Strike::Last)
+            || check_stop_and_resume(what, true, place).await != Strike::Missed
+        {
             place += 1;
         }
-        assert!((5..200).contains(&place), "{what:?} struck {place} times");
+        for struck in [transient.len(), place] {
+            assert!((5..200).contains(&struck), "{what:?} struck {struck} times");
+        }
     }
 }
 
-/// Whether the faulty call was reached.
-async fn check_stop_and_resume(what: FaultKind, lasting: bool, place: usize) -> bool {
+async fn check_stop_and_resume(what: FaultKind, lasting: bool, place: usize) -> Strike {
     let case = format!("{what:?} at call {place}, lasting {lasting}");
     let mut site = Harness::new(place as u64);
     site.disk.trouble(what, place, lasting);
     let stopped = site.work().await.err();
     assert_no_call_on_what_failed_to_sync(&site.disk.calls(), &case);
+    let strike = site.disk.strike_of(what, stopped.is_some());
     site.disk.heal();
     if place.is_multiple_of(2) {
         site.disk.cut_power();
@@ -172,7 +180,7 @@ async fn check_stop_and_resume(what: FaultKind, lasting: bool, place: usize) -> 
         site.work().await.unwrap();
     }
     site.assert_done(&case);
-    stopped.is_some()
+    strike
 }
 
 /// Disk latency must not count against an attempt's timeout.

@@ -480,13 +480,20 @@ mod tests {
     /// Catches: a suggestion that changes a cluster or a run when it is pasted.
     #[test]
     fn no_suggestion_changes_anything() {
-        let root = root::command();
+        // Building the command line is most of the cost of a refusal, so the slips share one.
+        let mut root = root::command();
+        root.build();
+        let mut parser = root::command();
         for name in root.get_subcommands().map(Command::get_name) {
             let slips = (0..name.len()).map(|at| format!("{}{}", &name[..at], &name[at + 1..]));
             for slip in
                 slips.filter(|slip| !slip.is_empty() && root.find_subcommand(slip).is_none())
             {
-                let next = refused(&format!("windlass {slip}")).next;
+                let words = &words(&format!("windlass {slip}"));
+                let error = parser.try_get_matches_from_mut(words).expect_err(&slip);
+                assert_eq!(error.kind(), ErrorKind::InvalidSubcommand, "{slip}");
+                let path = path(&root, words);
+                let next = PartialCommand { path, words }.no_command(&slip).next;
                 let command = next.split(' ').nth(1).unwrap();
                 assert!(
                     next.ends_with(" --help") || READING.contains(&command),

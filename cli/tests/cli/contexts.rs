@@ -15,7 +15,7 @@ pub(crate) struct TwoClusters {
 impl TwoClusters {
     pub(crate) fn new() -> Self {
         let cli = CliHarness::new();
-        let sim = Served::at_speed(&cli, "1000", &["--clusters", "2"]);
+        let sim = Served::at_speed(&cli, "1000", &["--clusters", "2", "--pools", "worker=2"]);
         std::fs::create_dir(cli.path(".kube")).unwrap();
         std::os::unix::fs::symlink(sim.kubeconfig(), cli.path(".kube/config")).unwrap();
         Self {

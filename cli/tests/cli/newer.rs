@@ -145,6 +145,8 @@ fn no_command_touches_the_journal_of_a_newer_windlass() {
         ("codec 2", newer_codec),
         ("an unknown event", newer_event),
     ];
+    let commands = commands(&CliHarness::new());
+    assert!(commands.len() > 20, "{commands:?}");
     for (what, make) in newer {
         let cli = CliHarness::new();
         crafted(&cli.journal());
@@ -155,10 +157,8 @@ fn no_command_touches_the_journal_of_a_newer_windlass() {
         make(&mut bytes);
         std::fs::write(&segment, bytes).expect("the segment can be written");
         let before = state_of(&cli.journal());
-        let commands = commands(&cli);
-        assert!(commands.len() > 20, "{commands:?}");
-        for command in commands {
-            let (words, reads) = arguments(&command);
+        for command in &commands {
+            let (words, reads) = arguments(command);
             let words: Vec<&str> = std::iter::once(command.as_str())
                 .chain(words.iter().map(String::as_str))
                 .collect();

@@ -4,6 +4,9 @@ use crate::support::CliHarness;
 
 pub(crate) const NIGHTS: &str = "Sat,Sun 22:00-06:00 Europe/Berlin";
 
+/// For a rehearsal in which the number of nodes plays no part.
+const SMALL: &str = "--pools=worker=2";
+
 #[test]
 fn a_rehearsal_is_the_same_each_time() {
     let report = || {
@@ -20,7 +23,7 @@ fn a_rehearsal_is_the_same_each_time() {
 #[test]
 fn interactive_rehearsal_stops_at_its_gates() {
     let cli = CliHarness::new();
-    let output = cli.windlass(&["rehearse", "eus-update", "--ask"]);
+    let output = cli.windlass(&["rehearse", "eus-update", SMALL, "--ask"]);
     assert_eq!(output.code, 3, "{}", output.transcript());
     assert!(
         output.err.contains("next: windlass approve"),
@@ -82,7 +85,13 @@ fn blocking_check_is_accepted_by_name_with_a_reason() {
     std::fs::write(&faults, "world: [{kind: signer-ends, days: 20}]\n").expect("it can be written");
     let faults = faults.display().to_string();
     let rehearse = |more: &[&str]| {
-        cli.windlass(&[&["rehearse", "eus-update", "--faults", &faults], more].concat())
+        cli.windlass(
+            &[
+                &["rehearse", "eus-update", SMALL, "--faults", &faults],
+                more,
+            ]
+            .concat(),
+        )
     };
     let refused = |more: &[&str], code: i32, expect: &str| {
         let output = rehearse(more);
@@ -137,6 +146,7 @@ fn migrations_and_ovn_central_take_accepted_checks() {
         cli.windlass(&[
             "rehearse",
             workflow,
+            SMALL,
             "--accept-check",
             check,
             "--reason",
@@ -232,7 +242,10 @@ fn migrations_are_rehearsed_live_and_back() {
         "ovn-to-sdn --live",
         "ovn-to-sdn --mtu 1300 --vxlan-port 4790 --reboot-interval 3m",
     ] {
-        let args: Vec<&str> = ["rehearse"].into_iter().chain(line.split(' ')).collect();
+        let args: Vec<&str> = ["rehearse", SMALL]
+            .into_iter()
+            .chain(line.split(' '))
+            .collect();
         let output = CliHarness::new().windlass(&args);
         assert!(
             output.code == 0 && output.out.contains("Verified: network migrated"),

@@ -17,7 +17,7 @@ use windlass_sim::{Rng, Scenario, Sim, SimClock};
 use super::finding::Finding;
 use super::machine::{Machine, create_private};
 use super::process::{News, Process};
-use super::setting::{BALANCER, Setting, epoch};
+use super::setting::{BALANCER, Setting};
 use super::story::{Deed, Story};
 
 /// The person of every story.
@@ -165,7 +165,8 @@ impl Reply {
 
 impl Play {
     pub(super) fn new(story: &Story, scratch: PathBuf, is_verbose: bool) -> Self {
-        let clock = SimClock::new(epoch(), 1.0);
+        let begins_at = story.setting.begins_at;
+        let clock = SimClock::new(begins_at, 1.0);
         let start = |index| {
             let shape = story
                 .setting
@@ -208,7 +209,7 @@ impl Play {
             openings: 0,
             alarms: [None; 2],
             reconcilers: Vec::new(),
-            trouble_until: epoch(),
+            trouble_until: begins_at,
             has_lost_history: false,
             has_lost_replica: false,
             has_unwitnessed_word: false,
@@ -218,7 +219,7 @@ impl Play {
             begun: BTreeSet::new(),
             last_resume: (0, 0),
             at_work_since: None,
-            next_inspection: epoch() + TimeDelta::minutes(20),
+            next_inspection: begins_at + TimeDelta::minutes(20),
             findings: Vec::new(),
             script: Vec::new(),
             is_verbose,

@@ -1,10 +1,10 @@
 //! Stories that the search has found, written out so that a change of its draws does not lose them.
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 
 use super::Telling;
 use super::setting::{
-    Hook, Launch, NO_GUARD, Replica, SIMPLEST_POOLS, Setting, WORKFLOWS, Windows,
+    Hook, Launch, NO_GUARD, Replica, SIMPLEST_POOLS, Setting, WORKFLOWS, Windows, epoch,
 };
 use super::story::{Cue, Deed, Meddling, Mishap, Story, Trouble, Verb};
 
@@ -38,6 +38,7 @@ fn served_update() -> Setting {
     Setting {
         workflow: &WORKFLOWS[0].1,
         options: Vec::new(),
+        begins_at: epoch(),
         launch: Launch::Start,
         is_served: true,
         approves_all: true,
@@ -51,6 +52,11 @@ fn served_update() -> Setting {
         pools: SIMPLEST_POOLS,
         has_empty_pool: false,
     }
+}
+
+/// A worker renews its lease all through a blackout, so a story with one begins nearer to its end.
+fn hours_later(hours: i64) -> DateTime<Utc> {
+    epoch() + TimeDelta::hours(hours)
 }
 
 #[test]
@@ -71,10 +77,11 @@ fn a_fleet_in_the_foreground_closes_the_window_of_a_cluster_that_waits_at_a_gate
     let refusal = Meddling::Trouble(Trouble::UpdateRefused, 300);
     let telling = tell(
         Setting {
+            begins_at: hours_later(3),
             launch: Launch::Fleet(2),
             is_served: false,
             windows: Some(Windows {
-                first_hour: 17,
+                first_hour: 20,
                 every: 6,
                 hours: 2,
             }),
@@ -131,6 +138,7 @@ fn a_cancel_that_finds_no_lease_is_repeated_after_a_restore() {
 fn a_blackout_that_the_replica_lacks_is_named_when_a_paused_run_is_adopted() {
     let telling = tell(
         Setting {
+            begins_at: hours_later(6),
             launch: Launch::File,
             ..served_update()
         },
@@ -240,12 +248,13 @@ fn a_clock_that_is_set_back_does_not_stop_the_watch_over_a_pool() {
 #[test]
 fn a_blackout_ends_the_window_of_a_run_that_waits_at_a_gate() {
     let setting = Setting {
+        begins_at: hours_later(6),
         launch: Launch::File,
         approves_all: false,
         hooks: vec![Hook::Balancer, Hook::Announce],
         ..served_update()
     };
-    let broken_hooks = Deed::Neighbour(Meddling::Trouble(Trouble::HooksFail, 300), 0);
+    let broken_hooks = Deed::Neighbour(Meddling::Trouble(Trouble::HooksFail, 90), 0);
     let blackout = (Cue::Gate(1), Deed::Say(Verb::Blackout, 0));
     for events in [
         &[blackout][..],

@@ -138,6 +138,7 @@ impl Windows {
 pub(super) struct Setting {
     pub(super) workflow: &'static Workflow,
     pub(super) options: Vec<Choice>,
+    pub(super) begins_at: DateTime<Utc>,
     pub(super) launch: Launch,
     pub(super) is_served: bool,
     /// Whether the start approves all gates of the plan.
@@ -189,6 +190,7 @@ impl Setting {
         Self {
             workflow,
             options,
+            begins_at: epoch(),
             launch: weighted(rng, &launches),
             is_served: rng.chance(if is_update { 0.5 } else { 0.3 }),
             approves_all: rng.chance(if is_update { 0.35 } else { 0.15 }),

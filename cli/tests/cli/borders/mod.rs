@@ -34,7 +34,8 @@ struct TestCluster {
 
 impl TestCluster {
     fn new() -> Self {
-        Self::of(ClusterShape::default(), Scenario::calm())
+        let shape = ClusterShape::default().with_pools("worker=2");
+        Self::of(shape.expect("they are pools"), Scenario::calm())
     }
 
     fn of(shape: ClusterShape, scenario: Scenario) -> Self {

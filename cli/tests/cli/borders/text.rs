@@ -1,6 +1,7 @@
 //! Injects hostile text into every printable field and checks that it is escaped.
 
 use serde_json::{Value, json};
+use tokio::runtime::Runtime;
 use windlass_engine::Event;
 use windlass_engine::journal::{Journal as _, JournalReader};
 use windlass_sim::store::Store;
@@ -76,9 +77,12 @@ fn every_object_field_is_escaped_and_stored_without_secrets() {
         .map(|kind| (*kind, cluster.sim.store().list(kind)))
         .filter(|(_, all)| !all.is_empty())
         .collect();
-    let clock = cluster
-        .runtime
-        .block_on(async { SimClock::new(cluster.sim.clock().now(), 1.0) });
+    let now = cluster.sim.clock().now();
+    // Only its objects are needed, and its controllers end with its runtime.
+    let TestCluster { cli, runtime, .. } = cluster;
+    drop(runtime);
+    let runtime = Runtime::new().unwrap();
+    let clock = runtime.block_on(async { SimClock::new(now, 1.0) });
     let mut shown = 0;
     // One kind at a time, then the free text of all kinds: a bad name or version hides the fields
     // that depend on it.
@@ -106,17 +110,11 @@ fn every_object_field_is_escaped_and_stored_without_secrets() {
                 store.restore(kind, object);
             }
         }
-        let dir = cluster.cli.path("frozen");
-        let _server = cluster
-            .runtime
+        let dir = cli.path("frozen");
+        let _server = runtime
             .block_on(async { SimServer::start(ApiService::new(store), &dir, 0).await })
             .unwrap();
-        let run = |command: &str| {
-            run(
-                &cluster.cli,
-                &format!("--kubeconfig frozen/kubeconfig {command}"),
-            )
-        };
+        let run = |command: &str| run(&cli, &format!("--kubeconfig frozen/kubeconfig {command}"));
         for command in [
             "preflight -v eus-update --to 4.18",
             "plan eus-update --to 4.18 --graph graph.json --requests",

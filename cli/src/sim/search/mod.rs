@@ -40,7 +40,7 @@ pub(crate) use process::Process;
 use story::Story;
 
 /// The number of stories in `tests/run`.
-const SAMPLE: u64 = 27;
+const SAMPLE: u64 = 40;
 
 /// As much as the command's main thread has.
 const STACK: usize = 8 << 20;

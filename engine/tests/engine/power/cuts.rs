@@ -4,7 +4,7 @@ use windlass_engine::journal::JournalError;
 
 use crate::power::disk::{Disk, FaultKind};
 use crate::power::harness::{JournalHarness, scratch};
-use crate::power::seeds::{Rng, each_seed, sample_of_seeds};
+use crate::power::seeds::{Rng, each_seed};
 
 /// Repeatedly opens and writes a journal until the disk freezes; it must stay intact and usable.
 ///
@@ -17,7 +17,7 @@ use crate::power::seeds::{Rng, each_seed, sample_of_seeds};
 /// - the incarnation is read from the last segment alone
 #[test]
 fn acknowledged_records_survive_repeated_crashes() {
-    sample_of_seeds(250, 500, |seed| {
+    each_seed(500, |seed| {
         let root = scratch();
         let mut rng = Rng::of(seed);
         let disk = Disk::below(root.path(), rng.next());
@@ -40,7 +40,7 @@ fn acknowledged_records_survive_repeated_crashes() {
 /// Catches: most of the above; directories are synced only up to the journal's parent.
 #[test]
 fn survives_a_power_cut_at_every_call() {
-    sample_of_seeds(1, 3, |seed| {
+    each_seed(3, |seed| {
         let mut place = 0;
         loop {
             let root = scratch();

@@ -7,7 +7,7 @@ use windlass_engine::journal::{DiskJournal, JournalError};
 use crate::power::disk::{Call, Disk, FaultKind, Op, Strike};
 use crate::power::file::FailedSyncEffect;
 use crate::power::harness::{JournalHarness, scratch};
-use crate::power::seeds::{Rng, each_seed, sample_of_seeds};
+use crate::power::seeds::{Rng, each_seed};
 
 pub(crate) const FAULTS: [FaultKind; 7] = [
     FaultKind::Full,
@@ -147,7 +147,7 @@ pub(crate) fn assert_no_call_on_what_failed_to_sync(calls: &[Call], case: &str) 
 /// Catches: all of the above except the last, and a journal that continues.
 #[test]
 fn faults_among_crashes_lose_nothing() {
-    sample_of_seeds(150, 300, |seed| {
+    each_seed(300, |seed| {
         let root = scratch();
         let mut rng = Rng::of(seed);
         let disk = Disk::below(root.path(), rng.next());

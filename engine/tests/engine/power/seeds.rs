@@ -1,6 +1,6 @@
 //! Reproducible randomness: each case has a seed, printed on failure.
 
-use crate::support::seeds::{seeds, soaking};
+use crate::support::seeds::seeds;
 
 /// A small generator (splitmix64); the cases need spread, not secrecy.
 #[derive(Clone, Debug)]
@@ -35,9 +35,4 @@ pub(crate) fn each_seed(count: u64, case: impl Fn(u64)) {
     for seed in seeds(count) {
         case(seed);
     }
-}
-
-/// Tries the first `sample` seeds, and `all` in `tests/soak`.
-pub(crate) fn sample_of_seeds(sample: u64, all: u64, case: impl Fn(u64)) {
-    each_seed(if soaking() { all } else { sample }, case);
 }

@@ -44,7 +44,8 @@ fn write(path: &Path, text: &str) {
 
 /// A cluster at 4.18 whose RHEL node is behind, and the programs that make this machine that node.
 async fn harness() -> CliHarness {
-    let clock = SimClock::new(chrono::Utc::now(), 120.0);
+    // Ansible must answer within ten simulated minutes, also on a busy machine.
+    let clock = SimClock::new(chrono::Utc::now(), 40.0);
     let mut harness = CliHarness::of(shape(2, false).with_version("4.18.5"), clock).await;
     let store = harness.sim().store();
     let age = |node: &mut Value| node["status"]["nodeInfo"]["kubeletVersion"] = json!("v1.29.6");

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use tokio::process::{Child, Command};
 use windlass_engine::journal::{JournalReader, verify};
 use windlass_engine::{Event, Record};
@@ -23,15 +24,11 @@ pub struct CliHarness {
 
 impl CliHarness {
     /// A served cluster and an empty disk. `pace` is simulated seconds per second.
-    pub async fn new(seed: u64, pace: f64) -> Self {
-        let shape = ClusterShape {
-            seed,
-            ..ClusterShape::default()
-        };
-        Self::of(shape, SimClock::new(chrono::Utc::now(), pace)).await
+    pub async fn new(shape: ClusterShape, pace: f64) -> Self {
+        Self::of(shape, SimClock::new(Utc::now(), pace)).await
     }
 
-    /// The same for any cluster.
+    /// The same with any clock.
     pub async fn of(shape: ClusterShape, clock: SimClock) -> Self {
         let sim = Sim::start(shape, Scenario::default(), clock).expect("the shape can be built");
         let before = ClusterBaseline::of(&sim);
@@ -46,6 +43,23 @@ impl CliHarness {
 
     pub fn sim(&self) -> &Sim {
         &self.served.sim
+    }
+
+    /// Moves the cluster's clock forward to a time. A command reads the clock from the kubeconfig
+    /// when it starts, so none may be running.
+    pub fn skip_to(&self, at: DateTime<Utc>) {
+        const KEY: &str = "showed_micros: ";
+        let clock = self.sim().clock();
+        let millis = (at - clock.now()).num_milliseconds().max(0);
+        let path = self.served.server.kubeconfig();
+        let text = std::fs::read_to_string(path).expect("the server has written it");
+        let showed = text.lines().find_map(|line| line.trim().strip_prefix(KEY));
+        let showed: i64 = showed
+            .and_then(|micros| micros.parse().ok())
+            .expect("it describes the clock");
+        let [old, new] = [showed, showed + millis * 1000].map(|micros| format!("{KEY}{micros}"));
+        std::fs::write(path, text.replace(&old, &new)).expect("a file can be written");
+        clock.jump(millis);
     }
 
     /// The folder that holds the journal and nothing else.

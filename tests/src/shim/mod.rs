@@ -5,11 +5,12 @@ mod trace;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
 
 pub use disk::{Disk, Unsynced};
 pub use trace::{Call, Change, trace};
 
-/// The library, built for one test.
+/// One test's copy of the library.
 pub struct Shim {
     library: PathBuf,
 }
@@ -42,9 +43,16 @@ pub enum FaultKind {
 }
 
 impl Shim {
-    /// Compiles the library into a folder.
+    /// Puts the library into a folder. It is compiled once for all tests of a process.
     pub fn build(folder: &Path) -> Self {
+        static COMPILED: OnceLock<Vec<u8>> = OnceLock::new();
         let library = folder.join("shim.so");
+        let bytes = COMPILED.get_or_init(|| Self::compile(&library));
+        std::fs::write(&library, bytes).expect("a file can be written");
+        Self { library }
+    }
+
+    fn compile(library: &Path) -> Vec<u8> {
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("shim/shim.c");
         let mut cc = Command::new("cc");
         cc.args([
@@ -57,7 +65,7 @@ impl Shim {
             "-shared",
             "-o",
         ])
-        .arg(&library)
+        .arg(library)
         .arg(source);
         assert!(
             cc.args(["-ldl", "-lpthread"])
@@ -66,7 +74,7 @@ impl Shim {
                 .success(),
             "the library compiles"
         );
-        Self { library }
+        std::fs::read(library).expect("the compiler has written it")
     }
 
     /// Preloads the library into a command, to trace file changes under a directory.

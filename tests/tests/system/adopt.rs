@@ -14,12 +14,14 @@ use windlass_cluster::{Cluster, Settings};
 use windlass_engine::journal::JournalReader;
 use windlass_engine::replica::{Adoptable, adoptable, read_directory};
 use windlass_engine::{Event, Record};
+use windlass_sim::Rng;
 use windlass_sim::check::{ClusterBaseline, requested_targets};
-use windlass_sim::{ClusterShape, Rng};
 use windlass_tests::{Fixture, ServedCluster, seeds, windlass};
 
-/// Simulated seconds per second: a three-hour update takes about four seconds.
-const SPEED: f64 = 3_000.0;
+use crate::shapes::quick_with_seed;
+
+/// Simulated seconds per second: the update takes about five seconds.
+const SPEED: f64 = 900.0;
 
 /// A worker normally takes a few seconds; this long means it hung.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -50,10 +52,7 @@ impl TwoLaptops {
         tokio::task::spawn_blocking(windlass)
             .await
             .expect("the command is built");
-        let shape = ClusterShape {
-            seed,
-            ..ClusterShape::default()
-        };
+        let shape = quick_with_seed(seed);
         let sim = Fixture::of(shape).beginning_now().speed(times).sim();
         let before = ClusterBaseline::of(&sim);
         let served = ServedCluster::ready(sim).await;
@@ -528,7 +527,7 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_live_laptops_never_drive_the_same_run() {
     // Slow enough that the first laptop loses the lease before it finishes.
-    let laptops = TwoLaptops::at_speed(1, 600.0, ReplicaLocation::Share).await;
+    let laptops = TwoLaptops::at_speed(1, 180.0, ReplicaLocation::Share).await;
     let share = laptops.mirror();
     let start = [
         "start",

@@ -10,12 +10,14 @@ use windlass_runner::report::format;
 use windlass_runner::report::logbook::Logbook;
 use windlass_runner::report::requests::requests_in;
 use windlass_runner::report::step_lines::step_lines;
+use windlass_sim::Scenario;
 use windlass_sim::api::Verb;
 use windlass_sim::disruption::Kind;
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::scenario::{When, WorldFault};
-use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{TestCluster, on_paused_time};
+
+use crate::shapes::lean;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -24,7 +26,7 @@ fn test_cluster(world: Vec<WorldFault>) -> TestCluster {
         world,
         ..Scenario::default()
     };
-    TestCluster::new("eus-update", ClusterShape::default(), scenario)
+    TestCluster::new("eus-update", lean(), scenario)
 }
 
 async fn start(cluster: &TestCluster) {
@@ -231,7 +233,7 @@ fn the_repeats_of_a_refused_request_are_recorded_once() {
             api: vec![busy],
             ..Scenario::default()
         };
-        let cluster = TestCluster::new("eus-update", ClusterShape::default(), scenario);
+        let cluster = TestCluster::new("eus-update", lean(), scenario);
         start(&cluster).await;
         assert_eq!(cluster.retries(), 3);
         let requests = requests_in(&cluster.history());

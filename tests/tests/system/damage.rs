@@ -3,8 +3,8 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use serde_json::{Value, json};
 use tokio::sync::Notify;
@@ -12,8 +12,10 @@ use windlass_engine::journal::{
     DiskJournal, Journal as _, JournalError, JournalOptions, RecoveryNote, verify,
 };
 use windlass_engine::{AttemptHook, AttemptInfo, Before, Event, Record};
-use windlass_sim::{ClusterShape, Scenario};
+use windlass_sim::Scenario;
 use windlass_tests::{TestCluster, on_paused_time};
+
+use crate::shapes::quick;
 
 /// In the middle of the second hop.
 const CRASH_AT: usize = 20;
@@ -75,10 +77,12 @@ fn records(cluster: &TestCluster, dir: &Path) -> Vec<Record> {
 }
 
 /// The cluster writes of an undisturbed run.
-fn baseline() -> Vec<String> {
+static BASELINE: LazyLock<Vec<String>> = LazyLock::new(undisturbed);
+
+fn undisturbed() -> Vec<String> {
     on_paused_time(async {
         let dir = tempfile::tempdir().unwrap();
-        let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+        let cluster = TestCluster::new("eus-update", quick(), Scenario::default());
         let creation = cluster.creation(&input(), &approvals()).unwrap();
         cluster
             .drive(
@@ -94,15 +98,11 @@ fn baseline() -> Vec<String> {
 
 /// Corrupts a journal midway, resumes, and compares the cluster writes; returns the recovery notes.
 /// `lossy` damage destroys acknowledged events.
-fn check(
-    baseline: &[String],
-    what: &str,
-    lossy: bool,
-    damage: impl FnOnce(&Path),
-) -> Vec<RecoveryNote> {
+fn check(what: &str, lossy: bool, damage: impl FnOnce(&Path)) -> Vec<RecoveryNote> {
+    let baseline = BASELINE.as_slice();
     on_paused_time(async {
         let dir = tempfile::tempdir().unwrap();
-        let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+        let cluster = TestCluster::new("eus-update", quick(), Scenario::default());
         half_way(&cluster, dir.path()).await;
         damage(dir.path());
         let journal = open(&cluster, dir.path()).unwrap();
@@ -159,7 +159,7 @@ fn rebuilt(output: &[RecoveryNote]) -> bool {
 
 #[test]
 fn deleted_store_is_rebuilt_and_the_run_continues() {
-    let output = check(&baseline(), "store deleted", false, |dir| {
+    let output = check("store deleted", false, |dir| {
         fs::remove_dir_all(dir.join("store")).unwrap();
     });
     assert!(rebuilt(&output), "{output:?}");
@@ -167,10 +167,8 @@ fn deleted_store_is_rebuilt_and_the_run_continues() {
 
 #[test]
 fn a_flipped_byte_in_the_store_changes_nothing() {
-    let baseline = baseline();
     for share in [0, 1, 2, 3] {
         check(
-            &baseline,
             &format!("every file of the store flipped at {share}/4"),
             false,
             |dir| {
@@ -187,23 +185,17 @@ fn a_flipped_byte_in_the_store_changes_nothing() {
 
 #[test]
 fn truncated_log_resumes_from_the_remaining_records() {
-    let baseline = baseline();
     for bytes in [1, 60, 333, 1_000, 4_000] {
         // A crash can tear only the last record; anything more is data loss.
         let lossy = bytes > 400;
-        let output = check(
-            &baseline,
-            &format!("{bytes} bytes cut off the log"),
-            lossy,
-            |dir| {
-                let file = fs::OpenOptions::new()
-                    .write(true)
-                    .open(segment(dir))
-                    .unwrap();
-                file.set_len(file.metadata().unwrap().len() - bytes)
-                    .unwrap();
-            },
-        );
+        let output = check(&format!("{bytes} bytes cut off the log"), lossy, |dir| {
+            let file = fs::OpenOptions::new()
+                .write(true)
+                .open(segment(dir))
+                .unwrap();
+            file.set_len(file.metadata().unwrap().len() - bytes)
+                .unwrap();
+        });
         let cut = output
             .iter()
             .any(|note| matches!(note, RecoveryNote::TailCut { .. }));
@@ -218,7 +210,7 @@ fn truncated_log_resumes_from_the_remaining_records() {
 fn a_flipped_byte_in_the_log_is_named_and_no_worker_starts() {
     on_paused_time(async {
         let dir = tempfile::tempdir().unwrap();
-        let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+        let cluster = TestCluster::new("eus-update", quick(), Scenario::default());
         half_way(&cluster, dir.path()).await;
         let whole = verify(dir.path()).unwrap();
         flip(&segment(dir.path()), 2_000);

@@ -7,6 +7,8 @@ use windlass_sim::shape::{CredentialsMode, CredentialsShape, NetworkPlugin};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
+use crate::shapes::quick;
+
 /// A Friday at noon.
 fn friday() -> DateTime<Utc> {
     Utc.with_ymd_and_hms(2026, 3, 6, 12, 0, 0)
@@ -73,27 +75,24 @@ fn a_run_that_starts_on_friday_changes_nothing_before_sunday() {
         json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": settings()});
     let pools = ["release-pool-infra", "release-pool-worker"];
     let of_eus = [["ack-hop-1", "ack-hop-2"], pools].concat();
-    assert_eq!(
-        early_writes("eus-update", &eus, &of_eus, ClusterShape::default()),
-        none
-    );
+    assert_eq!(early_writes("eus-update", &eus, &of_eus, quick()), none);
     let mut canary = eus.clone();
     canary["terms"]["canary"] =
         json!({"waves": [{"name": "first", "select": {"percent": 25}}], "soak_minutes": 10});
     let of_canary = [of_eus.as_slice(), &["release-pool-workerpool-first"]].concat();
     assert_eq!(
-        early_writes("eus-update", &canary, &of_canary, ClusterShape::default()),
+        early_writes("eus-update", &canary, &of_canary, quick()),
         none
     );
     let cluster = json!({"wanted": "newest", "pause_days": 14, "terms": settings()});
     assert_eq!(
-        early_writes("cluster-update", &cluster, &pools, ClusterShape::default()),
+        early_writes("cluster-update", &cluster, &pools, quick()),
         none
     );
     let network = json!({"windows": windows()});
     let sdn = ClusterShape {
         network: NetworkPlugin::Sdn,
-        ..ClusterShape::default()
+        ..quick()
     };
     assert_eq!(
         early_writes(

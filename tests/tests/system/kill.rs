@@ -8,11 +8,13 @@ use windlass_engine::Record;
 use windlass_sim::Rng;
 use windlass_tests::{CliHarness, kill_after, seeds};
 
+use crate::shapes::quick_with_seed;
+
 /// Few enough for every test run.
 const TRIALS: u64 = 5;
 
-/// Simulated seconds per second: a three-hour update takes about two seconds.
-const SPEED: f64 = 5_000.0;
+/// Simulated seconds per second: the update takes about three seconds.
+const SPEED: f64 = 1_600.0;
 
 /// Maximum kills per trial.
 const MAX_KILLS: u64 = 4;
@@ -25,7 +27,7 @@ async fn a_killed_worker_resumes_and_nothing_is_doubled_or_lost() {
 }
 
 async fn trial(seed: u64) {
-    let harness = CliHarness::new(seed, SPEED).await;
+    let harness = CliHarness::new(quick_with_seed(seed), SPEED).await;
     let mut rng = Rng::new(seed);
     let mut known: Vec<Record> = Vec::new();
     let kills = 1 + rng.range(0..MAX_KILLS);

@@ -21,8 +21,10 @@ use windlass_engine::{
 };
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::{LEASES, MACHINECONFIGPOOLS};
-use windlass_sim::{ClusterShape, FaultScript, Rng, Scenario, Sim, SimClock};
+use windlass_sim::{FaultScript, Rng, Scenario, Sim, SimClock};
 use windlass_tests::{Fixture, RunOutcome, SimulatedTime, TestCluster, seeds};
+
+use crate::shapes::quick;
 
 /// The cluster's time on a machine with clock skew.
 struct SkewedClock {
@@ -605,7 +607,7 @@ async fn drive(test_cluster: &TestCluster, laptop: &Laptop, held: &LeaseGuard, b
 /// normally. Catches: a fenced attempt is retried, which parks the run.
 #[tokio::test(start_paused = true)]
 async fn fenced_worker_stops_and_its_successor_finishes() {
-    let shape = ClusterShape::default();
+    let shape = quick();
     let calm = TestCluster::new("eus-update", shape.clone(), Scenario::calm());
     let ana = Laptop::new(&calm.sim, "ana@laptop-1", 0).await;
     drive(&calm, &ana, &ana.start().await.expect("it is free"), true).await;

@@ -45,6 +45,7 @@ mod replicas;
 mod rooms;
 mod runbook;
 mod runner;
+mod shapes;
 mod shim;
 mod snapshot;
 mod texts;

@@ -12,6 +12,8 @@ use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::migration::{by_openstack, to_ovn};
 use windlass_tests::{Fixture, RunOutcome, TestCluster, windlass};
 
+use crate::shapes::{lean, short_timing};
+
 /// Grants that these runs don't use, by description prefix, and when each is needed.
 const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
     ("get daemonsets.apps */", "a switch without a status"),
@@ -235,6 +237,10 @@ async fn used(
     input: Value,
     approvals: &[&str],
 ) -> BTreeSet<AuditedAccess> {
+    let shape = ClusterShape {
+        timing: short_timing(),
+        ..shape
+    };
     let cluster = TestCluster::new(workflow, shape, Scenario::calm());
     let approvals: Vec<String> = approvals.iter().map(|gate| (*gate).to_owned()).collect();
     cluster.run(&input, &approvals).await;
@@ -286,11 +292,7 @@ async fn update_roles_match_usage() {
         "release-pool-worker",
         "release-pool-workerpool-first",
     ];
-    let shape = || {
-        ClusterShape::default()
-            .with_pools("worker=8,infra=2")
-            .expect("a shape")
-    };
+    let shape = || lean().with_pools("worker=5,infra=2").expect("a shape");
     for (workflow, mut input) in [("eus-update", eus), ("cluster-update", patch)] {
         compare(
             &format!("{workflow} --with canary,secrets"),
@@ -317,9 +319,9 @@ async fn the_role_for_an_enforced_pause_matches_usage() {
         "release-pool-worker",
     ];
     // As in a plan of an earlier release, and as in a new one.
-    let mut both = used(ClusterShape::default(), "eus-update", eus.clone(), &gates).await;
+    let mut both = used(lean(), "eus-update", eus.clone(), &gates).await;
     eus["terms"]["tickets"] = json!(true);
-    both.extend(used(ClusterShape::default(), "eus-update", eus, &gates).await);
+    both.extend(used(lean(), "eus-update", eus, &gates).await);
     compare("eus-update --with enforce-pause,secrets", &both);
 }
 
@@ -337,7 +339,7 @@ async fn the_roles_for_backups_and_pulls_match_usage() {
         "release-pool-infra",
         "release-pool-worker",
     ];
-    let shape = ClusterShape::default().with_version("4.20.8");
+    let shape = lean().with_version("4.20.8");
     let used = used(shape, "eus-update", eus, &gates).await;
     compare("eus-update --with etcd-backup,prepull,secrets", &used);
 }
@@ -354,13 +356,7 @@ async fn the_role_for_rhel_nodes_matches_usage() {
         "release-pool-infra",
         "release-pool-worker",
     ];
-    let used = used(
-        ClusterShape::default().with_rhel(),
-        "eus-update",
-        eus,
-        &gates,
-    )
-    .await;
+    let used = used(lean().with_rhel(), "eus-update", eus, &gates).await;
     compare("eus-update --with rhel,secrets", &used);
 }
 
@@ -403,7 +399,7 @@ async fn membership_change_roles_match_usage() {
             };
             let shape = ClusterShape {
                 kube_ovn: Some(kube_ovn),
-                ..ClusterShape::default()
+                ..lean()
             };
             all.extend(used(shape, workflow, input.clone(), &["kick-control-plane-2"]).await);
         }
@@ -419,7 +415,7 @@ async fn the_roles_follow_kube_ovn_into_its_namespace() {
     };
     let shape = ClusterShape {
         kube_ovn: Some(kube_ovn),
-        ..ClusterShape::default()
+        ..lean()
     };
     let mut all = used(
         shape,
@@ -458,7 +454,7 @@ async fn migration_roles_match_usage() {
     let on = |network| ClusterShape {
         network,
         egress: true,
-        ..ClusterShape::default()
+        ..lean()
     };
     let mut all = used(
         on(NetworkPlugin::Sdn),
@@ -471,7 +467,7 @@ async fn migration_roles_match_usage() {
     // An already finished migration, inspected for adoption.
     all.extend(
         used(
-            ClusterShape::default(),
+            lean(),
             "sdn-to-ovn",
             json!({"adopt": true}),
             &MIGRATION_GATES,

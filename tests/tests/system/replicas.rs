@@ -12,8 +12,10 @@ use windlass_cluster::{Cluster, Connection, Settings};
 use windlass_engine::replica::{ReplicaCopy, read_directory};
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::LEASES;
-use windlass_sim::{ClusterShape, FaultScript, Scenario, Sim, SimClock};
+use windlass_sim::{FaultScript, Scenario, Sim, SimClock};
 use windlass_tests::{Fixture, ServedCluster, serve, windlass};
+
+use crate::shapes::{quick, quick_with_seed};
 
 /// Simulated seconds per second.
 const SPEED: f64 = 3_000.0;
@@ -23,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A cluster, two shares, and a run with these flags that waits for its first approval.
 async fn waiting_run(flags: &[&str]) -> ServedCluster {
-    let served = Fixture::default()
+    let served = Fixture::of(quick())
         .beginning_now()
         .speed(SPEED)
         .served()
@@ -454,12 +456,8 @@ async fn a_restored_journal_gets_the_end_of_a_cancelled_run_from_its_replica() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_cluster_replicates_only_its_own_runs() {
     let served = waiting_run(&["--replica", "cluster", "--replica-required"]).await;
-    let shape = ClusterShape {
-        seed: 2,
-        ..ClusterShape::default()
-    };
     let other = Sim::start(
-        shape,
+        quick_with_seed(2),
         Scenario::calm(),
         SimClock::new(chrono::Utc::now(), SPEED),
     )

@@ -11,6 +11,8 @@ use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::TestCluster;
 
+use crate::shapes::lean;
+
 struct Planned {
     runner: Runner,
     access: ClusterAccess,
@@ -43,7 +45,7 @@ async fn plan(workflow: &'static str, shape: ClusterShape, input: Value) -> Resu
 
 async fn plan_update(terms: Value) -> Result<Planned> {
     let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 30, "terms": terms});
-    plan("eus-update", ClusterShape::default(), input).await
+    plan("eus-update", lean(), input).await
 }
 
 impl Planned {
@@ -119,6 +121,7 @@ async fn an_update_asks_at_each_gate_and_keeps_each_night_to_its_nodes() -> Resu
 async fn the_rest_of_a_run_takes_over_and_repeats_no_request() -> Result<()> {
     let mut terms = short_nights();
     terms["tickets"] = json!(true);
+    terms["windows"]["slots"][0]["days"] = json!(["mon", "tue", "wed", "thu", "fri", "sat", "sun"]);
     let rest = plan_update(terms)
         .await?
         .rest_at("follow the nodes of pool infra")

@@ -8,13 +8,15 @@ use windlass_runner::{
     ActiveWorker, ClusterAccess, ClusterEndpoint, FailureClass, GatePolicy, ResumeOptions, Resumed,
     Runner, Session, StartOptions, WorkflowInput,
 };
+use windlass_sim::Scenario;
 use windlass_sim::check::ClusterBaseline;
-use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::TestCluster;
+
+use crate::shapes::lean;
 
 #[tokio::test(start_paused = true)]
 async fn an_interrupted_run_resumes_and_completes() {
-    let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::calm());
+    let cluster = TestCluster::new("eus-update", lean(), Scenario::calm());
     let baseline = ClusterBaseline::of(&cluster.sim);
     let access = ClusterAccess {
         endpoint: ClusterEndpoint::Client(kube::Client::new(cluster.sim.service(), "default")),

@@ -204,7 +204,10 @@ async fn cluster_round_trips_through_its_snapshot() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
-    let real = start(ClusterShape::default().with_nodes("3+59")?).await;
+    let mut shape = ClusterShape::default().with_nodes("3+59")?;
+    shape.workloads_per_node = 2;
+    shape.pools[0].max_unavailable = "10%".to_owned();
+    let real = start(shape).await;
     let path = take_snapshot(&real).await?;
     let from = path.to_string_lossy();
     let output = windlass(

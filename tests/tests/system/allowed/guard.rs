@@ -9,15 +9,16 @@ use windlass_tests::{assert_rule, on_paused_time};
 
 use super::pools::{create_gpu_pool, move_node_to_gpu};
 use super::*;
+use crate::shapes::quick;
 
 const WORKERS: usize = 4;
 const GATE: &str = "release-pool-worker";
 
 fn cluster() -> TestCluster {
-    let shape = ClusterShape {
-        workloads_per_node: 0,
-        ..ClusterShape::default()
-    };
+    cluster_of(lean())
+}
+
+fn cluster_of(shape: ClusterShape) -> TestCluster {
     let shape = shape.with_pools(&format!("worker={WORKERS}"));
     let shape = shape.expect("such a pool can be").with_version("4.18.4");
     TestCluster::new("cluster-update", shape, Scenario::calm())
@@ -120,7 +121,7 @@ fn a_worker_that_dies_in_a_round_costs_that_round_and_no_other() {
 #[test]
 fn the_rounds_go_on_beside_a_client_that_unpauses_twice_a_second() {
     on_paused_time(async {
-        let cluster = cluster();
+        let cluster = cluster_of(quick());
         let sim = &cluster.sim;
         start(&cluster, true).await;
         let meddle = async {

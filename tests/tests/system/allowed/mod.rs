@@ -24,6 +24,8 @@ use windlass_sim::store::resources::CLUSTERVERSIONS;
 use windlass_sim::{ClusterShape, Scenario, Sim};
 use windlass_tests::{RunOutcome, TestCluster};
 
+use crate::shapes::lean;
+
 pub(super) use calendar::change_to;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -37,7 +39,7 @@ const GATES: [&str; 4] = [
 ];
 
 fn update(scenario: Scenario) -> TestCluster {
-    TestCluster::new("eus-update", ClusterShape::default(), scenario)
+    TestCluster::new("eus-update", lean(), scenario)
 }
 
 /// Drives the update with these settings and approvals, beside what other people and programs `act`.

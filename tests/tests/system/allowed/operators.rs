@@ -2,13 +2,14 @@
 
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
+use windlass_sim::Scenario;
 use windlass_sim::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, NODES};
-use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{TestCluster, on_paused_time};
 
 use super::{
     GATES, MINUTE, drive, is_open, is_updating, patch_as, rebooted_workers, until, update, version,
 };
+use crate::shapes::lean;
 
 const WAVE: &str = "workerpool-first";
 const WAVE_GATE: &str = "release-pool-workerpool-first";
@@ -18,7 +19,7 @@ fn canary() -> Value {
 }
 
 fn with_large_workers() -> TestCluster {
-    let shape = ClusterShape::default().with_max_pods("worker", 500);
+    let shape = lean().with_max_pods("worker", 500);
     TestCluster::new("eus-update", shape, Scenario::default())
 }
 
@@ -166,7 +167,7 @@ fn no_hop_is_requested_after_an_operator_has_objected() {
 #[test]
 fn neither_an_acknowledgement_nor_a_restarting_controller_raises_an_alarm() {
     on_paused_time(async {
-        let mut shape = ClusterShape::default();
+        let mut shape = lean();
         shape.timing.render_degraded = 1.0;
         let cluster = TestCluster::new("eus-update", shape, Scenario::default());
         let sim = &cluster.sim;

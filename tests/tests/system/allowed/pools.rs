@@ -1,24 +1,18 @@
 //! Pools that have no nodes when the run starts, or do not exist yet.
 
-use windlass_sim::shape::Timing;
 use windlass_sim::store::resources::{MACHINECONFIGPOOLS, NODES};
 use windlass_tests::assert_rule;
 use windlass_workflows::NEWS;
 
 use super::*;
+use crate::shapes::short_timing;
 
 const GPU: &str = "release-pool-gpu";
 
 fn small_update() -> TestCluster {
     let shape = ClusterShape {
-        workloads_per_node: 0,
-        timing: Timing {
-            operators_minutes: 5.0,
-            write_minutes: 0.3,
-            reboot_minutes: 1.0,
-            ..Timing::default()
-        },
-        ..ClusterShape::default()
+        timing: short_timing(),
+        ..lean()
     };
     let shape = shape.with_nodes("3+2").expect("a shape");
     TestCluster::new("eus-update", shape, Scenario::calm())

@@ -17,7 +17,7 @@ const WORKERS: usize = 12;
 const GATE: &str = "release-pool-worker";
 
 fn cluster() -> TestCluster {
-    let shape = ClusterShape::default().with_pools(&format!("worker={WORKERS}"));
+    let shape = lean().with_pools(&format!("worker={WORKERS}"));
     let shape = shape.expect("such a pool can be");
     TestCluster::new("cluster-update", shape, Scenario::default())
 }

@@ -14,6 +14,13 @@ use super::*;
 /// A day takes half a minute.
 const SPEED: f64 = 3_000.0;
 
+/// Its nodes take as long as usual, so that a pool outlasts a window.
+fn with_a_short_hop() -> ClusterShape {
+    let mut shape = lean();
+    shape.timing.operators_minutes = 5.0;
+    shape
+}
+
 fn command(harness: &CliHarness, arguments: &[&str]) -> Command {
     let mut command = Command::new(windlass());
     command.arg("--journal").arg(harness.journal());
@@ -36,7 +43,7 @@ async fn succeeds(harness: &CliHarness, arguments: &[&str]) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_node_is_begun_after_the_close_despite_a_low_estimate_and_a_kill() {
     // A round is open for some simulated seconds, which must be more than a hiccup of this machine.
-    let harness = CliHarness::new(1, SPEED / 4.0).await;
+    let harness = CliHarness::new(with_a_short_hop(), SPEED / 4.0).await;
     let sim = harness.sim();
     let chosen = || {
         let all = sim.disruptions().into_iter();
@@ -64,7 +71,7 @@ async fn no_node_is_begun_after_the_close_despite_a_low_estimate_and_a_kill() {
 /// Catches: a machine that wakes after the close calls a person for a node that is long back.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_machine_that_sleeps_through_the_close_starts_no_node_and_calls_no_person() {
-    let harness = CliHarness::new(1, SPEED / 4.0).await;
+    let harness = CliHarness::new(with_a_short_hop(), SPEED / 4.0).await;
     let sim = harness.sim();
     let chosen = || {
         let all = sim.disruptions().into_iter();
@@ -99,7 +106,7 @@ async fn a_machine_that_sleeps_through_the_close_starts_no_node_and_calls_no_per
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_worker_reboots_once_in_a_window_despite_a_kill_an_unpause_and_a_pause() {
-    let harness = CliHarness::new(1, SPEED).await;
+    let harness = CliHarness::new(lean(), SPEED).await;
     let sim = harness.sim();
     // Each day has a window of twenty hours, and the first is open.
     let opens = sim.clock().now().with_minute(0).unwrap();
@@ -128,6 +135,8 @@ async fn each_worker_reboots_once_in_a_window_despite_a_kill_an_unpause_and_a_pa
     worker.kill().await.unwrap();
 
     succeeds(&harness, &["pause", "latest", "--reason", "an incident"]).await;
+    until(sim, || !is_updating(sim)).await;
+    harness.skip_to(opens + TimeDelta::hours(20));
     until(sim, || hour_of_window(sim.clock().now()) == 20).await;
     succeeds(&harness, &["unpause", "latest"]).await;
     harness.finish("after the pause").await;
@@ -148,7 +157,7 @@ async fn three_nights_with_a_kill_approvals_by_day_and_a_new_blackout() {
     let today = Utc::now().date_naive().and_time(NaiveTime::MIN).and_utc();
     let at = |day: i64, hour: i64| today + TimeDelta::days(day) + TimeDelta::hours(hour);
     let clock = SimClock::new(at(0, 20), SPEED);
-    let harness = CliHarness::of(ClusterShape::default(), clock).await;
+    let harness = CliHarness::of(lean(), clock).await;
     let sim = harness.sim();
     let spawn = |arguments: &[&str]| command(&harness, arguments).spawn().unwrap();
     let stops_at_gate = async |mut worker: tokio::process::Child| {
@@ -173,7 +182,7 @@ async fn three_nights_with_a_kill_approvals_by_day_and_a_new_blackout() {
     worker.kill().await.unwrap();
     stops_at_gate(spawn(&["resume"])).await;
 
-    sim.clock().sleep_until(at(1, 18)).await;
+    harness.skip_to(at(1, 18));
     let freeze = at(2, 0).date_naive().to_string();
     succeeds(&harness, &["approve", "latest", "ack-hop-2"]).await;
     let reschedule = [
@@ -187,7 +196,9 @@ async fn three_nights_with_a_kill_approvals_by_day_and_a_new_blackout() {
     succeeds(&harness, &reschedule).await;
     stops_at_gate(spawn(&["resume"])).await;
 
-    sim.clock().sleep_until(at(3, 18)).await;
+    // A pool that was left open would reboot a node in this time.
+    sim.clock().sleep(MINUTE * 60).await;
+    harness.skip_to(at(3, 18));
     assert_eq!(rebooted_workers(sim), [""; 0]);
     succeeds(&harness, &["approve", "latest", "release-pool-infra"]).await;
     succeeds(

@@ -10,20 +10,15 @@ use std::path::Path;
 use serde_json::{Value, json};
 use windlass_activities::hooks::Hooks;
 use windlass_sim::ClusterShape;
-use windlass_sim::shape::Timing;
 use windlass_tests::{RunOutcome, TestCluster};
+
+use crate::shapes::{lean, short_timing};
 
 /// Nodes that update in minutes.
 fn small_cluster(workers: u32) -> ClusterShape {
     let shape = ClusterShape {
-        workloads_per_node: 0,
-        timing: Timing {
-            operators_minutes: 5.0,
-            write_minutes: 0.3,
-            reboot_minutes: 1.0,
-            ..Timing::default()
-        },
-        ..ClusterShape::default()
+        timing: short_timing(),
+        ..lean()
     };
     shape.with_nodes(&format!("3+{workers}")).expect("a shape")
 }

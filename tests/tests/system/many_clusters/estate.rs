@@ -17,6 +17,7 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::SimulatedTime;
 
 use crate::leases::lease_of;
+use crate::shapes::lean;
 
 pub const MINUTE: Duration = Duration::from_secs(60);
 
@@ -37,12 +38,15 @@ fn access_to(sim: &Sim) -> ClusterAccess {
 
 impl Estate {
     pub fn of(clusters: u64) -> Self {
+        Self::shaped(clusters, &lean())
+    }
+
+    pub fn shaped(clusters: u64, shape: &ClusterShape) -> Self {
         let clock = SimClock::new("2026-06-01T00:00:00Z".parse().unwrap(), 1.0);
         let start = |seed| {
             let shape = ClusterShape {
                 seed,
-                workloads_per_node: 0,
-                ..ClusterShape::default()
+                ..shape.clone()
             };
             Sim::start(shape, Scenario::calm(), clock.clone()).unwrap()
         };

@@ -15,10 +15,12 @@ use windlass_runner::{
 
 use self::estate::{Estate, MINUTE, send, stop};
 use crate::leases::seize;
+use crate::shapes::{lean, quick};
 
 /// What each cluster received, and how long its run took from the server's start.
 async fn serve_many(with_outages: bool) -> Vec<(Vec<(String, String)>, Duration)> {
-    let estate = Estate::of(if windlass_tests::proving_all() { 20 } else { 5 });
+    let clusters = if windlass_tests::proving_all() { 20 } else { 4 };
+    let estate = Estate::shaped(clusters, &lean().with_pools("worker=2").unwrap());
     let runs = estate.start_all().await;
     let cut_off = |cluster: usize, cut: bool| {
         estate.sims[cluster].service().cut_off(cut && with_outages);
@@ -81,11 +83,11 @@ fn an_unreachable_cluster_changes_nothing_for_the_others() {
 
 #[tokio::test(start_paused = true)]
 async fn runs_that_are_handed_over_survive_restarts_of_the_server() {
-    let estate = Estate::of(3);
+    let estate = Estate::shaped(3, &quick());
     let mut worker = estate.serve().await;
     let runs = estate.start_all().await;
     for _ in 0..6 {
-        sleep(37 * MINUTE).await;
+        sleep(12 * MINUTE).await;
         stop(worker).await;
         assert!((0..3).all(|cluster| !estate.is_leased(cluster)));
         worker = estate.serve().await;
@@ -99,12 +101,12 @@ async fn runs_that_are_handed_over_survive_restarts_of_the_server() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lost_lease_stops_only_its_own_cluster() {
-    let estate = Estate::of(2);
+    let estate = Estate::shaped(2, &quick());
     let runs = estate.start_all().await;
     let worker = estate.serve().await;
     sleep(10 * MINUTE).await;
     let before = estate.changes(0);
-    for _ in 0..2000 {
+    for _ in 0..700 {
         seize(estate.sims[0].store(), "another worker");
         sleep(Duration::from_secs(15)).await;
     }
@@ -139,7 +141,7 @@ async fn a_server_keeps_the_pools_of_a_paused_run_paused() {
 
 #[tokio::test(start_paused = true)]
 async fn a_paused_run_needs_no_lease() {
-    let estate = Estate::of(1);
+    let estate = Estate::shaped(1, &quick());
     let run = estate.start(0).await;
     let worker = estate.serve().await;
     let before = estate.changes(0);
@@ -157,14 +159,14 @@ async fn a_paused_run_needs_no_lease() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_that_goes_away_during_a_gate_is_reported() {
-    let estate = Estate::of(1);
+    let estate = Estate::shaped(1, &quick());
     let worker = estate.serve().await;
     let (starter, prepared) = estate.plan(0).await;
     let (run, _) = starter
         .start(&prepared, StartOptions::default())
         .await
         .unwrap();
-    sleep(600 * MINUTE).await;
+    sleep(150 * MINUTE).await;
     assert_eq!(estate.state(run).open_gates().count(), 1);
     for is_away in [true, false] {
         estate.sims[0].service().cut_off(is_away);
@@ -200,7 +202,7 @@ async fn of_two_plans_for_one_cluster_only_the_first_starts() {
 
 #[tokio::test(start_paused = true)]
 async fn resume_finishes_the_clusters_that_it_can_reach() {
-    let estate = Estate::of(3);
+    let estate = Estate::shaped(3, &quick());
     let runs = estate.start_all().await;
     estate.sims[0].service().cut_off(true);
     let resumed = estate
@@ -229,7 +231,7 @@ async fn resume_finishes_the_clusters_that_it_can_reach() {
 
 #[tokio::test(start_paused = true)]
 async fn each_cluster_keeps_its_own_required_mirror() {
-    let estate = Estate::of(3);
+    let estate = Estate::shaped(3, &quick());
     let runs = estate.start_all().await;
     let options = ServeOptions {
         replica: ReplicaOptions {

@@ -20,6 +20,7 @@ use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{KUBELETCONFIGS, MACHINEHEALTHCHECKS, NODES};
 
 use super::estate::{Estate, MINUTE, stop};
+use crate::shapes::quick;
 
 async fn watch(estate: &Estate) -> (RunId, ActiveWorker) {
     let (run, started) = estate.runner.watch(&estate.access(0), None).await.unwrap();
@@ -179,7 +180,7 @@ async fn idle_hours_add_nothing_and_an_outage_adds_one_record() {
 
 #[tokio::test(start_paused = true)]
 async fn a_served_watch_takes_no_lease_and_lets_a_run_pass() {
-    let estate = Estate::of(1);
+    let estate = Estate::shaped(1, &quick());
     let replica = ReplicaOptions {
         target: Some(IN_CLUSTER.to_owned()),
         ..ReplicaOptions::default()

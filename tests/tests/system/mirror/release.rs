@@ -16,6 +16,8 @@ use windlass_tests::{Hooks, Proof, TestCluster, proofs};
 use windlass_workflows::RELEASE_MIRROR;
 use windlass_workflows::mirror::MirrorReport;
 
+use crate::shapes::quick;
+
 const OURS: &str = "windlass-releases";
 /// The cluster has rules for the top of the mirror only.
 const ELSEWHERE: &str = "/other";
@@ -33,8 +35,17 @@ pub(crate) fn input(path: &str) -> Value {
     })
 }
 
+/// With fewer nodes and pods for a new rule to drain.
+fn small_shape(add_ons: &str) -> ClusterShape {
+    ClusterShape {
+        pools: quick().pools,
+        workloads_per_node: 0,
+        ..shape(add_ons)
+    }
+}
+
 fn stale(add_ons: &str) -> TestCluster {
-    TestCluster::new(RELEASE_MIRROR, shape(add_ons), Scenario::calm())
+    TestCluster::new(RELEASE_MIRROR, small_shape(add_ons), Scenario::calm())
 }
 
 fn registries(cluster: &TestCluster) -> &Registries {
@@ -91,7 +102,7 @@ fn proof() -> Proof {
         workflow: RELEASE_MIRROR,
         input,
         approvals: vec!["mirror-rules".to_owned()],
-        shape: shape(""),
+        shape: small_shape(""),
         hooks: Hooks {
             after: |cluster| {
                 async {
@@ -274,7 +285,7 @@ async fn a_cluster_at_4_12_gets_the_older_kind_of_rule() {
     let shape = ClusterShape {
         version: "4.12.30".to_owned(),
         channel: "stable-4.12".into(),
-        ..shape("")
+        ..small_shape("")
     };
     let cluster = TestCluster::new(RELEASE_MIRROR, shape, Scenario::calm());
     for (kind, name) in [
@@ -350,5 +361,9 @@ async fn a_pool_that_its_controller_skips_blocks_a_new_rule() {
 
 #[test]
 fn the_plan_is_as_recorded() {
-    crate::recorded::assert_plan("release_mirror", &proof());
+    let proof = Proof {
+        shape: shape(""),
+        ..proof()
+    };
+    crate::recorded::assert_plan("release_mirror", &proof);
 }

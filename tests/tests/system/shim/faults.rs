@@ -7,6 +7,7 @@ use rustix::io::Errno;
 use windlass_tests::CliHarness;
 use windlass_tests::shim::{Change, Fault, FaultKind, Shim, trace};
 
+use crate::shapes::quick_with_seed;
 use crate::shim::update::{AT_ONCE, SPEED, assert_on_record, run_with_fault};
 
 const CASES: [(&str, Fault); 7] = [
@@ -87,7 +88,7 @@ async fn disk_error_is_reported_and_the_update_resumes_later() {
 }
 
 async fn refused(name: &str, fault: Fault) -> String {
-    let harness = CliHarness::new(7, SPEED).await;
+    let harness = CliHarness::new(quick_with_seed(7), SPEED).await;
     let (status, output) =
         run_with_fault(&harness, &Shim::build(&harness.beside("")), &fault).await;
     let known = harness.records();

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use windlass_tests::CliHarness;
 use windlass_tests::shim::{Call, Change, Disk, Shim, trace};
 
+use crate::shapes::quick;
 use crate::shim::StormHarness;
 use crate::shim::update::SPEED;
 
@@ -33,7 +34,7 @@ fn every_change_of_many_runs_is_seen() {
 /// The same for the real CLI.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_change_of_an_update_is_seen() {
-    let harness = CliHarness::new(1, SPEED).await;
+    let harness = CliHarness::new(quick(), SPEED).await;
     let shim = Shim::build(&harness.beside(""));
     let mut disk = Disk::load(&harness.disk());
     let mut command = harness.command();

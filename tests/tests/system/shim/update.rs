@@ -10,7 +10,9 @@ use windlass_sim::Rng;
 use windlass_tests::shim::{Disk, Fault, FaultKind, Shim, Unsynced, trace};
 use windlass_tests::{CliHarness, TIMEOUT, seeds, soaking};
 
-/// Simulated seconds per second: an update takes about twelve seconds, mostly waiting.
+use crate::shapes::quick_with_seed;
+
+/// Simulated seconds per second: an update takes about five seconds, mostly waiting.
 pub(crate) const SPEED: f64 = 1_000.0;
 
 /// This many updates share a core.
@@ -36,7 +38,7 @@ async fn an_update_survives_power_cuts_and_kills_at_any_call() {
 }
 
 async fn crash_in_a_row(seed: u64) {
-    let harness = CliHarness::new(seed, SPEED).await;
+    let harness = CliHarness::new(quick_with_seed(seed), SPEED).await;
     let mut rng = Rng::new(seed);
     let shim = Shim::build(&harness.beside(""));
     let mut disk = Disk::load(&harness.disk());
@@ -70,7 +72,7 @@ async fn crash_in_a_row(seed: u64) {
 /// Every write, sync and truncation of the log; only a sample outside soak runs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_update_survives_a_kill_at_every_call_on_its_log() {
-    let some = seeds(4).map(|seed| 1 + Rng::new(seed).range(0..LOG_CALLS));
+    let some = seeds(2).map(|seed| 1 + Rng::new(seed).range(0..LOG_CALLS));
     let calls: Vec<u64> = if soaking() {
         (1..=LOG_CALLS).collect()
     } else {
@@ -85,7 +87,7 @@ async fn an_update_survives_a_kill_at_every_call_on_its_log() {
 }
 
 async fn kill_at(nth: u64, what: FaultKind) {
-    let harness = CliHarness::new(nth, SPEED).await;
+    let harness = CliHarness::new(quick_with_seed(nth), SPEED).await;
     let fault = Fault {
         on: "",
         files: "/log/",

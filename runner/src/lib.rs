@@ -70,6 +70,7 @@ mod own_etcd;
 mod ownership;
 mod permit;
 mod plan;
+mod processes;
 mod reconnect;
 pub mod recorded;
 mod replace_file;
@@ -117,6 +118,7 @@ pub use plan::{
     BlockingRun, ClusterStanding, DumpSource, Inheritance, PlanFile, PlanFileError, Planner,
     PreparedRun, WorkflowInput, has_goal, refuse_missing_programs,
 };
+pub use processes::ProcessUsage;
 pub use replica::{
     GIVE_UP_REPLICA, IN_CLUSTER, ReplicaOptions, ReplicaStatus, WITHOUT_REPLICA, has_replica,
     is_replica_chosen, replica_selector,

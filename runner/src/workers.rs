@@ -6,7 +6,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use sysinfo::{Pid, ProcessRefreshKind, ProcessStatus, ProcessesToUpdate, System};
 use tokio::time::{Instant, timeout};
 use windlass_cluster::Cluster;
 use windlass_engine::control::{Action, Request};
@@ -20,6 +19,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::identity::hostname;
 use crate::journal::{find_worker, lock_owner};
 use crate::plan::{BlockingRun, WorkflowInput};
+use crate::processes::is_running;
 use crate::runner::Runner;
 use crate::shared::{JournalBoard, JournalRelay, RequestRules, unblocked};
 
@@ -296,18 +296,6 @@ fn silent_worker(dir: &Path) -> Failure {
         format!("{SILENT_WORKER}{pid} does not answer"),
         format!("if it is suspended, continue it with `fg` or `kill -CONT {pid}`"),
     )
-}
-
-/// Neither gone, nor a zombie, nor suspended.
-fn is_running(pid: u32) -> bool {
-    let pid = Pid::from_u32(pid);
-    let mut system = System::new();
-    let only_state = ProcessRefreshKind::nothing().without_tasks();
-    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), true, only_state);
-    // On macOS, `Dead` is a process that waits for its disk.
-    let idle = [ProcessStatus::Zombie, ProcessStatus::Stop];
-    let process = system.process(pid);
-    process.is_some_and(|process| !idle.contains(&process.status()))
 }
 
 fn excludes(open: &OpenRun, request: &Request) -> bool {

@@ -194,8 +194,10 @@ fn non_store_entries_are_moved_aside() {
         "timed out after",
         &|store| {
             replace(&store.join("conf"));
-            rustix::fs::mkfifoat(rustix::fs::CWD, store.join("conf"), rustix::fs::Mode::RUSR)
-                .unwrap();
+            let made = std::process::Command::new("mkfifo")
+                .arg(store.join("conf"))
+                .status();
+            assert!(made.unwrap().success());
         },
     );
 }

@@ -19,12 +19,12 @@ use futures::future::LocalBoxFuture;
 use serde_json::Value;
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, Event};
-use windlass_judge::watch_and_judge;
+use windlass_judge::{judge, watch_and_judge};
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::{ClusterShape, Scenario};
 
 use crate::fixture::{RunOutcome, TestCluster};
-use crate::sample::prove_cases;
+use crate::sample::{prove_cases, proving_all};
 pub use cancel::{cancel_after_every_rejection, cancel_at_every_append};
 use changes::Clusters;
 pub use delay::delay_every_step;
@@ -92,6 +92,10 @@ pub struct Baseline {
     activities: Vec<String>,
     /// The gates that opened.
     gates: Vec<String>,
+    /// Whether the run paused anything.
+    pauses: bool,
+    /// The cases of [`undo_every_change`].
+    undoings: Vec<(String, meddler::Case)>,
 }
 
 /// More resumes than any single crash needs; a run that exceeds this is stuck.
@@ -103,6 +107,28 @@ impl Proof {
     pub fn away_for_hours(mut self, hours: u64) -> Self {
         self.hooks.away = Duration::from_secs(hours * 3600);
         self
+    }
+
+    /// The same on a cluster with only the platform's pods, whose operators and nodes update in
+    /// minutes. `tests/soak` keeps the cluster as it is.
+    #[must_use]
+    pub fn quick(mut self) -> Self {
+        if !proving_all() {
+            self.shape.workloads_per_node = 0;
+            self.shape.timing.operators_minutes = 5.0;
+            self.shape.timing.write_minutes = 0.3;
+            self.shape.timing.reboot_minutes = 1.0;
+        }
+        self
+    }
+
+    /// Like `quick`, with these pools, such as `worker=2,infra=1`.
+    #[must_use]
+    pub fn quick_on(mut self, pools: &str) -> Self {
+        if !proving_all() {
+            self.shape = self.shape.with_pools(pools).expect("such pools can be");
+        }
+        self.quick()
     }
 
     /// The same without the approval of this gate, so that a run stops there.
@@ -186,13 +212,14 @@ impl Proof {
 
     fn undisturbed(&self) -> Baseline {
         on_paused_time(async {
-            let cluster = self.cluster();
+            let (cluster, clusters) = self.set_up().await;
             let attempts = Arc::new(Attempts {
+                observer: meddler::Observer::new(&cluster, clusters),
                 since: self.hooks.since,
                 journal: cluster.journal.clone(),
                 seen: Mutex::default(),
             });
-            self.begin(&cluster, None, Some(attempts.clone())).await;
+            self.start(&cluster, None, Some(attempts.clone())).await;
             assert_eq!(
                 cluster.ending(),
                 RunOutcome::Completed,
@@ -215,6 +242,9 @@ impl Proof {
                 };
                 Some(gate)
             });
+            let pauses = cluster.history().into_iter().any(
+                |it| matches!(it.event, Event::ChangeHeld { key, .. } if key.contains("pause")),
+            );
             Baseline {
                 effects: self.effects(&cluster),
                 writes,
@@ -222,6 +252,8 @@ impl Proof {
                 attempts: attempt..activities.len(),
                 activities,
                 gates: gates.collect(),
+                pauses,
+                undoings: meddler::cases(&cluster, &attempts.observer),
             }
         })
     }
@@ -388,10 +420,19 @@ pub fn fail_every_activity(proof: &Proof, check_left_behind: impl Fn(&TestCluste
 }
 
 /// Asserts the rule for a run. If it has ended, a simulated day passes first.
+///
+/// With Kube-OVN it is an hour, except in `tests/soak`: no operator disrupts nodes there, and a day
+/// of probes costs as much as the run.
 pub async fn assert_rule(cluster: &TestCluster, what: &str) {
-    let violations = watch_and_judge(&cluster.sim, &cluster.ledger())
-        .await
-        .violations;
+    let (sim, ledger) = (&cluster.sim, cluster.ledger());
+    let violations = if sim.kube_ovn().is_some() && !proving_all() {
+        if cluster.state().is_some_and(|run| run.ended.is_some()) {
+            sim.clock().sleep(Duration::from_secs(3600)).await;
+        }
+        judge(sim, &ledger).violations
+    } else {
+        watch_and_judge(sim, &ledger).await.violations
+    };
     assert!(violations.is_empty(), "{what}: {}", violations.join("; "));
 }
 
@@ -498,6 +539,7 @@ pub fn on_paused_time<T>(case: impl Future<Output = T>) -> T {
 
 /// Lists attempts, and records the append and attempt counts at which fault injection starts.
 struct Attempts {
+    observer: meddler::Observer,
     since: Option<&'static str>,
     journal: MemoryJournal,
     seen: Mutex<(Vec<String>, Option<FirstCase>)>,
@@ -517,6 +559,7 @@ impl AttemptHook for Attempts {
             Some(_) => {}
         }
         activities.push(info.activity.clone());
+        self.observer.note(info);
         Before::Proceed
     }
 }

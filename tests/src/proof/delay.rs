@@ -13,8 +13,9 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 /// The worker is away for a day between each decision and its step. If the workflow takes windows,
 /// the day ends outside of them. The run still completes, and the rule holds.
 pub fn delay_every_step(proof: &Proof) {
-    let proof = with_windows(proof.clone());
+    // The other proofs share the baseline, so it has no windows.
     let steps = proof.baseline().activities;
+    let proof = with_windows(proof.clone());
     let cases = steps.iter().enumerate();
     let cases = cases.map(|(at, step)| (format!("a day before attempt {at}, {step}"), at));
     prove_cases(cases, async |what, at| {

@@ -6,18 +6,19 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use tokio::sync::Notify;
-use windlass_engine::{AttemptHook, AttemptInfo, Before, Event, RunEnd};
+use windlass_engine::{AttemptHook, AttemptInfo, Before, RunEnd};
 use windlass_sim::SimClock;
 
 use super::changes::{Change, Clusters, MEDDLER};
-use super::{Proof, assert_completed, assert_rule, on_paused_time};
+use super::{Proof, assert_completed, assert_rule};
 use crate::fixture::{RunOutcome, TestCluster};
 use crate::sample::prove_cases;
 
 /// How long a change may stay undone while no node moves.
 const PATIENCE: Duration = Duration::from_secs(15 * 60);
 
-struct Case {
+#[derive(Clone)]
+pub(super) struct Case {
     attempt: usize,
     change: usize,
     /// False if the run is about to revert the change anyway.
@@ -27,7 +28,12 @@ struct Case {
 /// Another actor undoes each temporary change at each step. The run restores and reports it, and
 /// completes, and the rule holds.
 pub fn undo_every_change(proof: &Proof) {
-    prove_cases(on_paused_time(cases(proof)), async |what, case| {
+    let baseline = proof.baseline();
+    assert!(
+        !(baseline.pauses && baseline.undoings.is_empty()),
+        "the run's pauses were not found on the cluster"
+    );
+    prove_cases(baseline.undoings, async |what, case| {
         let (cluster, clusters) = proof.set_up().await;
         let cue = Arc::new(Cue {
             at: case.attempt,
@@ -82,14 +88,7 @@ fn assert_reported(cluster: &TestCluster, change: &Change, what: &str) {
 }
 
 /// One case for each step of an undisturbed run and each change that is in force at its start.
-async fn cases(proof: &Proof) -> Vec<(String, Case)> {
-    let (cluster, clusters) = proof.set_up().await;
-    let observer = Arc::new(Observer {
-        clusters,
-        clock: cluster.sim.clock().clone(),
-        steps: Mutex::default(),
-    });
-    proof.start(&cluster, None, Some(observer.clone())).await;
+pub(super) fn cases(cluster: &TestCluster, observer: &Observer) -> Vec<(String, Case)> {
     let disruptions = cluster.sim.disruptions();
     let steps = observer.steps.lock().expect("no panic");
     let mut cases = Vec::new();
@@ -120,17 +119,11 @@ async fn cases(proof: &Proof) -> Vec<(String, Case)> {
             cases.push((what, case));
         }
     }
-    let pauses = cluster.history().into_iter().any(
-        |record| matches!(record.event, Event::ChangeHeld { key, .. } if key.contains("pause")),
-    );
-    assert!(
-        !(pauses && cases.is_empty()),
-        "the run's pauses were not found on the cluster"
-    );
     cases
 }
 
-struct Observer {
+/// Notes the changes in force at each step.
+pub(super) struct Observer {
     clusters: Clusters,
     clock: SimClock,
     steps: Mutex<Vec<Step>>,
@@ -142,14 +135,21 @@ struct Step {
     changes: Vec<Change>,
 }
 
-impl AttemptHook for Observer {
-    fn before(&self, info: &AttemptInfo) -> Before {
+impl Observer {
+    pub(super) fn new(cluster: &TestCluster, clusters: Clusters) -> Self {
+        Self {
+            clusters,
+            clock: cluster.sim.clock().clone(),
+            steps: Mutex::default(),
+        }
+    }
+
+    pub(super) fn note(&self, info: &AttemptInfo) {
         self.steps.lock().expect("no panic").push(Step {
             at: self.clock.now(),
             activity: info.activity.clone(),
             changes: self.clusters.changes(),
         });
-        Before::Proceed
     }
 }
 

@@ -438,7 +438,7 @@ fn half_rebooted() -> Proof {
     proof(|simulated| by_hand(simulated, Stop::RebootedInPart).boxed_local())
 }
 
-proofs!(adopted, half_rebooted(), |simulated, what| {
+proofs!(adopted, half_rebooted().quick(), |simulated, what| {
     let held: Vec<String> = simulated
         .state()
         .map(|state| state.held.into_keys().collect())
@@ -460,6 +460,6 @@ proofs!(
 );
 proofs!(
     an_hour_without_a_worker,
-    half_rebooted().away_for_hours(1),
+    half_rebooted().quick().away_for_hours(1),
     [crash_at_every_append]
 );

@@ -22,13 +22,16 @@ enum CancelPoint {
 }
 
 fn test_cluster() -> TestCluster {
-    let shape = ClusterShape {
+    // A reboot keeps its length, so that a health check can run out of patience.
+    let mut shape = ClusterShape {
         network: NetworkPlugin::Sdn,
+        workloads_per_node: 0,
         ..ClusterShape::default()
     };
+    shape.timing.write_minutes = 0.3;
     TestCluster::new(
         "sdn-to-ovn",
-        shape.with_nodes("3+2").expect("a shape"),
+        shape.with_nodes("3+1").expect("a shape"),
         Scenario::default(),
     )
 }

@@ -12,8 +12,16 @@ use windlass_tests::migration::{
 };
 use windlass_tests::{Proof, TestCluster, on_paused_time, proofs};
 
-proofs!(forward, live(to_ovn()), assert_revert_pending_if_started);
-proofs!(back, live(to_sdn()), assert_revert_pending_if_started);
+proofs!(
+    forward,
+    live(to_ovn()).quick_on("worker=1"),
+    assert_revert_pending_if_started
+);
+proofs!(
+    back,
+    live(to_sdn()).quick_on("worker=1"),
+    assert_revert_pending_if_started
+);
 proofs!(
     hours_without_a_worker,
     unattended(),
@@ -22,14 +30,14 @@ proofs!(
 
 /// The operator has finished when the worker returns, and has reset its conditions.
 fn unattended() -> Proof {
-    let mut proof = live(to_ovn()).away_for_hours(4);
+    let mut proof = live(to_ovn()).quick_on("worker=1").away_for_hours(4);
     proof.hooks.since = Some("start-live-migration");
     proof
 }
 
 #[test]
 fn a_cancelled_run_is_adopted_wherever_it_was() {
-    adopt_after_every_cancel(&live(to_ovn()), 5);
+    adopt_after_every_cancel(&live(to_ovn()).quick_on("worker=1"), 5);
 }
 
 #[test]

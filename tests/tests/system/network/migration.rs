@@ -28,20 +28,24 @@ fn proof() -> Proof {
     to_ovn()
 }
 
-proofs!(offline, proof(), assert_revert_pending_if_started);
+fn quick_proof() -> Proof {
+    proof().quick_on("worker=1")
+}
+
+proofs!(offline, quick_proof(), assert_revert_pending_if_started);
 
 // The simulated cluster's server emulates ssh; `reboot_ssh.rs` uses a real one.
 // Catches: the boot id is neither read on the host nor included in the request.
 proofs!(
     over_ssh,
-    by_ssh(proof()),
+    by_ssh(quick_proof()),
     [crash_at_every_append, lose_every_reply]
 );
 
 // The laptop returns after all requested reboots have happened.
 proofs!(
     an_hour_without_a_worker,
-    proof().away_for_hours(1),
+    quick_proof().away_for_hours(1),
     [crash_at_every_append]
 );
 
@@ -255,7 +259,7 @@ fn extra_reboot_happens_once_despite_a_crash_at_any_append() {
                 approvals,
                 shape,
                 ..
-            } = proof();
+            } = quick_proof();
             let stranded = WorldFault::PodsStranded {
                 when: When::default(),
                 node: "worker-0".to_owned(),
@@ -326,7 +330,7 @@ fn nodes_reboot_as_often_as_the_plan_says_on_small_and_large_clusters() {
         "3+15"
     };
     for nodes in ["3+6", large] {
-        for mut proof in [to_ovn(), to_sdn(), live(to_ovn()), live(to_sdn())] {
+        for mut proof in [to_ovn(), to_sdn(), live(to_ovn()), live(to_sdn())].map(Proof::quick) {
             proof.shape = proof.shape.with_nodes(nodes).unwrap();
             on_paused_time(async {
                 let cluster = cluster_for(&proof);

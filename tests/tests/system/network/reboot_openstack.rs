@@ -68,7 +68,7 @@ fn assert_one_reboot_request(simulated: &TestCluster) {
 }
 
 // Catches: Nova's request history is not checked; a host is abandoned after one failure.
-proofs!(by_nova, proof(), assert_revert_pending_if_started);
+proofs!(by_nova, proof().quick(), assert_revert_pending_if_started);
 
 /// Catches: Nova's request history is not checked.
 #[test]

@@ -14,10 +14,14 @@ use windlass_tests::migration::{
 };
 use windlass_tests::{RunOutcome, on_paused_time, proofs};
 
-proofs!(rollback, to_sdn(), assert_revert_pending_if_started);
+proofs!(
+    rollback,
+    to_sdn().quick_on("worker=1"),
+    assert_revert_pending_if_started
+);
 proofs!(
     an_hour_without_a_worker,
-    to_sdn().away_for_hours(1),
+    to_sdn().quick_on("worker=1").away_for_hours(1),
     [crash_at_every_append]
 );
 
@@ -92,7 +96,7 @@ fn the_request_is_refused_while_a_pool_is_not_paused() {
 
 #[test]
 fn a_cancelled_run_is_adopted_wherever_it_was() {
-    adopt_after_every_cancel(&to_sdn(), 45);
+    adopt_after_every_cancel(&to_sdn().quick_on("worker=1"), 45);
 }
 
 /// The first node of each pool has lost its network, and only the switch brings it back.

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
+use windlass_sim::Scenario;
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS};
 use windlass_sim::store::{Edit, Scope};
-use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
+
+use crate::shapes::quick;
 
 fn gates(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
@@ -75,8 +77,7 @@ fn pools_that_a_rejected_update_left_paused_are_updated_by_the_next_run() {
                  rejected: &'static str,
                  left: &'static [&'static str]| {
         on_paused_time(async {
-            let cluster =
-                TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+            let cluster = TestCluster::new("eus-update", quick(), Scenario::default());
             let before = ClusterBaseline::of(&cluster.sim);
             let error = rejected_at(&cluster, &input, approved, rejected).await;
             let again = "\nTo continue with the pools that are still paused: windlass start \
@@ -112,11 +113,7 @@ fn pools_that_a_rejected_update_left_paused_are_updated_by_the_next_run() {
 #[test]
 fn a_rejected_patch_update_is_continued_by_naming_its_release_again() {
     on_paused_time(async {
-        let cluster = TestCluster::new(
-            "cluster-update",
-            ClusterShape::default(),
-            Scenario::default(),
-        );
+        let cluster = TestCluster::new("cluster-update", quick(), Scenario::default());
         let newest = json!({"wanted": "newest", "pause_days": 14});
         let error = rejected_at(
             &cluster,
@@ -160,7 +157,7 @@ fn a_rejected_patch_update_is_continued_by_naming_its_release_again() {
 fn a_health_check_is_taken_over_although_no_pool_is_left() {
     let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
     on_paused_time(async {
-        let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+        let cluster = TestCluster::new("eus-update", quick(), Scenario::default());
         let approvals = gates(&["ack-hop-1", "ack-hop-2", "release-pool-infra"]);
         cluster.run(&input, &approvals).await;
         let how = Edit {
@@ -203,7 +200,7 @@ fn canary_waves_of_a_stopped_update_are_taken_over() {
         })
     };
     on_paused_time(async {
-        let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+        let cluster = TestCluster::new("eus-update", quick(), Scenario::default());
         let before = ClusterBaseline::of(&cluster.sim);
         let failing = update(json!({
             "http": [{"url": "http://shop.example.com/no-such-path", "expect_status": 200}],

@@ -100,7 +100,7 @@ fn proof() -> Proof {
     }
 }
 
-proofs!(without_service, proof(), |_, _| ());
+proofs!(without_service, proof().quick_on("worker=1"), |_, _| ());
 
 #[tokio::test(start_paused = true)]
 async fn a_missing_part_of_the_last_hop_blocks_before_any_change() {

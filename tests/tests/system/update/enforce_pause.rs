@@ -3,10 +3,12 @@
 use serde_json::{Value, json};
 use windlass_activities::openshift::enforce_pause::HELD_BY;
 use windlass_engine::control::Action;
+use windlass_sim::Scenario;
 use windlass_sim::store::resources::{BINDINGS, MACHINECONFIGPOOLS, POLICIES};
 use windlass_sim::store::{Edit, Scope};
-use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{TestCluster, on_paused_time};
+
+use crate::shapes::quick;
 
 fn input() -> Value {
     let settings = json!({"enforce_pause": true});
@@ -15,7 +17,7 @@ fn input() -> Value {
 
 /// An update from 4.16 that waits before its second hop.
 async fn after_first_hop() -> TestCluster {
-    let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+    let cluster = TestCluster::new("eus-update", quick(), Scenario::default());
     let approvals = ["ack-hop-1".to_owned()];
     cluster.run(&input(), &approvals).await;
     cluster.assert_at_gate("ack-hop-2");
@@ -82,7 +84,7 @@ fn the_policy_is_removed_after_a_rejection_and_after_a_cancel() {
 #[test]
 fn the_preflight_warns_if_a_hop_brings_policies_and_blocks_if_none_does() {
     on_paused_time(async {
-        let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+        let cluster = TestCluster::new("eus-update", quick(), Scenario::default());
         let plan = cluster.plan(&input()).await.unwrap();
         let late = "enforce-pause: the pause is enforced only once the control plane runs 4.17";
         assert!(plan.blockers.is_empty() && plan.warnings.iter().any(|it| it.starts_with(late)));

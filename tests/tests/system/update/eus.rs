@@ -48,12 +48,23 @@ fn proof_with_settings() -> Proof {
     proof
 }
 
-proofs!(plain, proof(), assert_changes_recorded);
-proofs!(with_settings, proof_with_settings(), |_, _| ());
+const POOLS: &str = "worker=2,infra=1";
 
-proofs!(one_hop, cluster_update(), |_, _| ());
+proofs!(plain, proof().quick_on(POOLS), assert_changes_recorded);
+proofs!(
+    with_settings,
+    proof_with_settings().quick_on(POOLS),
+    |_, _| ()
+);
 
-proofs!(in_rounds, cluster_update_in_rounds(), |_, _| ());
+proofs!(one_hop, cluster_update().quick_on(POOLS), |_, _| ());
+
+// Three workers take two rounds.
+proofs!(
+    in_rounds,
+    cluster_update_in_rounds().quick_on("worker=3,infra=1"),
+    |_, _| ()
+);
 
 /// How often a pool is opened depends on the disturbance. What its nodes do does not.
 fn cluster_update_in_rounds() -> Proof {
@@ -136,7 +147,10 @@ fn temporary_changes(cluster: &TestCluster) -> Vec<String> {
 
 #[test]
 fn the_judge_sees_hops_and_pools() {
-    windlass_tests::assert_judge_sees(&proof(), &["the update to 4.", "the drain of worker"]);
+    windlass_tests::assert_judge_sees(
+        &proof().quick_on(POOLS),
+        &["the update to 4.", "the drain of worker"],
+    );
 }
 
 #[test]

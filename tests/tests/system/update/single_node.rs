@@ -8,7 +8,8 @@ use windlass_tests::{RunOutcome, TestCluster};
 
 /// Drives an update to completion; returns its writes to health checks.
 async fn health_check_writes(nodes: &str) -> Vec<String> {
-    let shape = ClusterShape::default().with_nodes(nodes).expect("a shape");
+    let mut shape = ClusterShape::default().with_nodes(nodes).expect("a shape");
+    shape.timing.operators_minutes = 5.0;
     let cluster = TestCluster::new("eus-update", shape, Scenario::calm());
     let before = ClusterBaseline::of(&cluster.sim);
     let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});

@@ -1,6 +1,7 @@
 //! An EUS-to-EUS update of a large cluster over four weekends, with all the usual faults. It stays
 //! within its windows, succeeds, and makes the same writes if killed at any journal boundary.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -49,6 +50,7 @@ fn approvals() -> Vec<String> {
 fn shape() -> ClusterShape {
     let shape = ClusterShape {
         api_outage_on_master_reboot: true,
+        workloads_per_node: 1,
         ..ClusterShape::default()
     };
     let shape = shape
@@ -167,46 +169,55 @@ fn weekends(history: &[Record]) -> Vec<(String, String)> {
     history.iter().filter_map(disruptive).collect()
 }
 
+/// What a completed run without kills has done.
+struct CalmRun {
+    started: Vec<(String, String)>,
+    violations: Vec<String>,
+    effects: Vec<String>,
+}
+
+fn calm_run() -> &'static CalmRun {
+    static RUN: OnceLock<CalmRun> = OnceLock::new();
+    RUN.get_or_init(|| {
+        on_paused_time(async {
+            let cluster = test_cluster();
+            let baseline = ClusterBaseline::of(&cluster.sim);
+            cluster.run(&input(), &approvals()).await;
+            drive_to_end(&cluster).await;
+            cluster.assert_completed();
+            let violations = baseline.check_update(&cluster.sim, &["4.17.11", "4.18.5"]);
+            CalmRun {
+                started: weekends(&cluster.history()),
+                violations: violations.iter().map(ToString::to_string).collect(),
+                effects: cluster.effects(),
+            }
+        })
+    })
+}
+
 #[test]
 fn completes_within_four_windows() {
-    on_paused_time(async {
-        let cluster = test_cluster();
-        let baseline = ClusterBaseline::of(&cluster.sim);
-        cluster.run(&input(), &approvals()).await;
-        drive_to_end(&cluster).await;
-        cluster.assert_completed();
-        let started: Vec<(String, String)> = weekends(&cluster.history());
-        // Clocks go forward in the night of 28 March: its window has seven hours, and the worker
-        // pool needs more.
-        let expect = [
-            ("2026-03-07", "ask the cluster to update to 4.17.11"),
-            ("2026-03-07", "ask the cluster to update to 4.17.11"),
-            ("2026-03-14", "ask the cluster to update to 4.18.5"),
-            ("2026-03-21", "unpause pool infra"),
-            ("2026-04-04", "unpause pool worker"),
-        ];
-        let started: Vec<(&str, &str)> = started
-            .iter()
-            .map(|(day, what)| (day.as_str(), what.as_str()))
-            .collect();
-        assert_eq!(started, expect);
-        let violations: Vec<String> = baseline
-            .check_update(&cluster.sim, &["4.17.11", "4.18.5"])
-            .iter()
-            .map(ToString::to_string)
-            .collect();
-        assert_eq!(violations, Vec::<String>::new());
-    });
+    let calm = calm_run();
+    // Clocks go forward in the night of 28 March: its window has seven hours, and the worker
+    // pool needs more.
+    let expect = [
+        ("2026-03-07", "ask the cluster to update to 4.17.11"),
+        ("2026-03-07", "ask the cluster to update to 4.17.11"),
+        ("2026-03-14", "ask the cluster to update to 4.18.5"),
+        ("2026-03-21", "unpause pool infra"),
+        ("2026-04-04", "unpause pool worker"),
+    ];
+    let started: Vec<(&str, &str)> = calm
+        .started
+        .iter()
+        .map(|(day, what)| (day.as_str(), what.as_str()))
+        .collect();
+    assert_eq!(started, expect);
+    assert_eq!(calm.violations, Vec::<String>::new());
 }
 
 #[test]
 fn kills_at_every_journal_boundary_produce_the_same_writes() {
-    let calm = on_paused_time(async {
-        let cluster = test_cluster();
-        cluster.run(&input(), &approvals()).await;
-        drive_to_end(&cluster).await;
-        cluster.effects()
-    });
     let (kills, stormy) = on_paused_time(async {
         let cluster = test_cluster();
         cluster
@@ -232,7 +243,7 @@ fn kills_at_every_journal_boundary_produce_the_same_writes() {
         (kills, cluster.effects())
     });
     assert!(kills > 50, "{kills} kills are not every boundary");
-    assert_eq!(lasting(stormy), lasting(calm));
+    assert_eq!(lasting(stormy), lasting(calm_run().effects.clone()));
 }
 
 /// Without the requests that were withdrawn. A kill restarts the wait for a refusal to pass.

@@ -126,7 +126,7 @@ fn proof() -> Proof {
     }
 }
 
-proofs!(hardware, proof(), |cluster, what| {
+proofs!(hardware, proof().quick(), |cluster, what| {
     let held = cluster.state().map(|run| run.held).unwrap_or_default();
     // The one failure of a case may be that of the revert.
     if !held.keys().any(|key| key.starts_with("vsphere-")) {

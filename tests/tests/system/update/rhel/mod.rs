@@ -152,11 +152,11 @@ fn proof(stalls: bool) -> Proof {
     }
 }
 
-proofs!(returning, proof(false), |cluster, what| {
+proofs!(returning, proof(false).quick(), |cluster, what| {
     assert!(playbooks(&cluster.sim).len() <= 1, "{what}");
 });
 
-proofs!(stalling, proof(true), [crash_at_every_append]);
+proofs!(stalling, proof(true).quick(), [crash_at_every_append]);
 
 /// Catches: a playbook beside one of the daemon's reboots, outside a window, or after the soak.
 #[tokio::test(start_paused = true)]

@@ -11,7 +11,7 @@ use crate::served::{Daemon, HttpRequest};
 /// If set, as by `tests/run`, tests fail instead of skipping when the browser is unavailable.
 const MUST: &str = "WINDLASS_REAL_BROWSER";
 
-const FLAGS: [&str; 12] = [
+const FLAGS: [&str; 13] = [
     "--headless",
     "--disable-gpu",
     "--disable-quic",
@@ -20,6 +20,9 @@ const FLAGS: [&str; 12] = [
     "--disable-component-update",
     "--disable-sync",
     "--no-proxy-server",
+    // Its own toolbar is a set of pages, which cost more than those under test.
+    "--disable-features=InitialWebUI,PreloadTopChromeWebUI,WebUIReloadButton,\
+     WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup",
     // Names under .test lead to loopback, and all others nowhere.
     "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
     // Containers have a small /dev/shm.

@@ -1,6 +1,6 @@
 //! The members' processes.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -230,7 +230,9 @@ impl EtcdMembers {
 
     /// Not `endpoint health`, which newer versions fail on any alarm.
     fn health(&self) -> Result<(), String> {
-        self.undisturbed().iter().try_for_each(|(_, url)| {
+        self.undisturbed().iter().try_for_each(|(index, url)| {
+            // After a refused connection, `etcdctl` waits a whole second.
+            TcpStream::connect(self.members[*index].client).map_err(|error| error.to_string())?;
             output(self.etcdctl_at(url).args(["get", "no-such-key"])).map(drop)
         })
     }

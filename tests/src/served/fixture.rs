@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output, Stdio};
 
 use serde_json::Value;
-use windlass_engine::journal::JournalReader;
+use windlass_engine::journal::{JournalReader, Records};
 use windlass_engine::view::RunView;
 use windlass_engine::{Event, Record, RunId};
 
 use super::client::{HttpAnswer, HttpRequest};
 use super::daemon::Daemon;
-use super::wait::try_until;
+use super::wait::{try_seldom, try_until};
 use crate::binary::windlass;
 
 /// Simulated seconds per second: an EUS update reaches its first gate in three seconds.
@@ -243,32 +243,33 @@ impl Served {
 
     /// The runs of the journal, oldest first.
     pub fn runs(&self) -> Vec<RunId> {
-        let first = self.all_records().into_iter().filter(|r| r.seq == 1);
+        let all = self.read(JournalReader::records);
+        let first = all.into_iter().filter(|r| r.seq == 1);
         first.map(|record| record.run).collect()
     }
 
     pub fn records(&self, run: RunId) -> Vec<Record> {
-        let mut records = self.all_records();
-        records.retain(|record| record.run == run);
-        records
+        self.read(|reader| reader.records_of(run))
     }
 
     /// Waits until the run has an open gate, and returns its name.
     #[track_caller]
     pub fn await_gate(&self, run: RunId) -> String {
-        self.await_history("an open gate", run, |records| {
+        let gate = |records: &[Record]| {
             let view = RunView::fold(records)?;
             view.open_gates().next().map(|gate| gate.name.clone())
-        })
+        };
+        try_seldom("an open gate", || self.check_history(run, gate))
     }
 
     /// Waits for the event that ends the run.
     #[track_caller]
     pub fn await_end(&self, run: RunId) -> Event {
-        self.await_history("the end of the run", run, |records| {
+        let end = |records: &[Record]| {
             let mut events = records.iter().map(|record| &record.event);
             events.find(|event| event.ends_run()).cloned()
-        })
+        };
+        try_seldom("the end of the run", || self.check_history(run, end))
     }
 
     #[track_caller]
@@ -278,13 +279,19 @@ impl Served {
         run: RunId,
         mut check: impl FnMut(&[Record]) -> Option<T>,
     ) -> T {
-        try_until(what, || {
-            let records = self.records(run);
-            if self.retry_if_simulator_lagged(&records) {
-                return Err("the simulator lags".to_owned());
-            }
-            check(&records).ok_or_else(|| format!("last event: {:?}", records.last()))
-        })
+        try_until(what, || self.check_history(run, &mut check))
+    }
+
+    fn check_history<T>(
+        &self,
+        run: RunId,
+        check: impl FnOnce(&[Record]) -> Option<T>,
+    ) -> Result<T, String> {
+        let records = self.records(run);
+        if self.retry_if_simulator_lagged(&records) {
+            return Err("the simulator lags".to_owned());
+        }
+        check(&records).ok_or_else(|| format!("last event: {:?}", records.last()))
     }
 
     /// On a loaded machine the simulator can miss the five minutes that a cluster has to accept an
@@ -301,17 +308,17 @@ impl Served {
         true
     }
 
-    fn all_records(&self) -> Vec<Record> {
+    fn read(&self, select: impl FnOnce(&JournalReader) -> Records) -> Vec<Record> {
         let Ok(reader) = JournalReader::open(&self.journal()) else {
             return Vec::new();
         };
-        let records = reader.records().collect::<Result<_, _>>();
+        let records = select(&reader).collect::<Result<_, _>>();
         records.expect("the journal is intact")
     }
 
     /// Preflight has blockers until the operators of a new cluster have reported.
     fn once_ready(&self, args: &[&str]) -> Output {
-        let output = try_until("the cluster to have no blockers", || {
+        let output = try_seldom("the cluster to have no blockers", || {
             let output = self.run(args);
             let printed = transcript(&output);
             if !output.status.success() && printed.contains("can't start on this cluster") {

@@ -11,4 +11,4 @@ mod wait;
 pub use client::{EventStream, HttpAnswer, HttpRequest};
 pub use daemon::Daemon;
 pub use fixture::Served;
-pub use wait::{WAIT_LIMIT, poll, try_until};
+pub use wait::{WAIT_LIMIT, poll, try_seldom, try_until};

@@ -5,7 +5,7 @@ use windlass_engine::journal::Journal as _;
 use windlass_engine::{Clock as _, Event, Json, NewEvent, RunId, SystemClock};
 use windlass_etcd::{EtcdOptions, EtcdStore};
 use windlass_tests::etcd::{EtcdMembers, EtcdProxy, journal_at};
-use windlass_tests::served::{Served, try_until};
+use windlass_tests::served::{Served, try_seldom, try_until};
 
 const SMALL: usize = 2;
 const LARGE: usize = 102;
@@ -68,7 +68,7 @@ fn bytes_of_a_night(etcd: &EtcdMembers, ended: usize) -> usize {
     // The first worker indexes the journal.
     served.serve(&[]);
     served.terminate();
-    try_until("a plan without blockers", || {
+    try_seldom("a plan without blockers", || {
         let output = served.run(&["plan", "fleet", "--file", &file]);
         (output.status.success().then_some(())).ok_or(format!("{output:?}"))
     });

@@ -6,7 +6,7 @@ use std::process::Command;
 use chrono::{TimeDelta, Utc};
 use serde_json::{Value, json};
 use windlass_tests::etcd::EtcdMembers;
-use windlass_tests::served::{Served, poll, try_until};
+use windlass_tests::served::{Served, poll, try_seldom, try_until};
 
 const SMALL: [&str; 4] = ["--nodes", "3+2", "--speed", "1000"];
 
@@ -93,7 +93,7 @@ fn assert_says(text: &str, parts: &[&str]) {
 
 /// The digest of a plan, once the new cluster has no blockers.
 fn digest(host: &Served, plan: &[&str]) -> String {
-    let plan = try_until("a plan without blockers", || json(host, plan));
+    let plan = try_seldom("a plan without blockers", || json(host, plan));
     plan["digest"].as_str().unwrap().to_owned()
 }
 
@@ -125,7 +125,7 @@ fn start_waiting(host: &Served, context: &str) -> String {
 /// Waits for a run's gate or state, and approves all other gates on the way.
 #[track_caller]
 fn advance(host: &Served, run: &str, goal: &str) {
-    try_until(goal, || {
+    try_seldom(goal, || {
         let status = json(host, &["status", run])?;
         let waits = status["waiting_on"].as_array().unwrap().iter();
         let mut gates = waits.filter(|wait| wait["what"] == "gate");
@@ -136,14 +136,13 @@ fn advance(host: &Served, run: &str, goal: &str) {
         if let Some(gate) = gate {
             host.succeed(&["approve", run, gate]);
         }
-        std::thread::sleep(std::time::Duration::from_millis(200));
         Err(status.to_string())
     });
 }
 
 #[track_caller]
 fn await_held(host: &Served, count: usize) {
-    try_until("all open runs to be held", || {
+    try_seldom("all open runs to be held", || {
         let open = json(host, &["list", "--open"])?;
         let held = open.as_array().unwrap().iter();
         let held = held.filter(|run| run["awaits_recovery"] == true).count();
@@ -368,7 +367,7 @@ fn a_fleet_without_a_witness_is_not_applied_again_unasked() {
     );
     std::fs::rename(host.path("away"), &kubeconfig).unwrap();
     host.serve(&[]);
-    try_until("the lease of the ended run to be free", || {
+    try_seldom("the lease of the ended run to be free", || {
         let output = host.run(&apply);
         assert!(!output.status.success(), "{output:?}");
         let text = String::from_utf8_lossy(&output.stderr).into_owned();

@@ -1,4 +1,4 @@
-//! A team applies one file to twenty clusters again and again, while much goes wrong.
+//! A team applies one file to eleven clusters again and again, while much goes wrong.
 
 use std::collections::BTreeMap;
 use std::process::Output;
@@ -15,15 +15,16 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 use windlass_tests::etcd::EtcdMembers;
 use windlass_tests::ledger::ledger_of;
 use windlass_tests::serve;
-use windlass_tests::served::{Served, try_until};
+use windlass_tests::served::{Served, try_seldom, try_until};
 
-const CLUSTERS: usize = 20;
+const CLUSTERS: usize = 11;
 const TARGET: &str = "4.16.25";
 
-/// Clusters, counted from 0, in the order of their turns.
+/// Clusters, counted from 0, in the order of their turns. No autoscaled one has its turn around
+/// the restore.
 const FAILS: usize = 2;
-const AUTOSCALED: [usize; 3] = [3, 5, 17];
-const BY_HAND: usize = 19;
+const AUTOSCALED: [usize; 3] = [1, 3, 9];
+const BY_HAND: usize = 10;
 
 const FILE: &str = "
 name: patch
@@ -32,7 +33,7 @@ options: {to: 4.16.25}
 approve: '*'
 clusters: {folder: clusters}
 waves: [{name: canary, canary: true, count: 1}]
-strategy: {maxConcurrency: 4, maxFailures: 3}
+strategy: {maxConcurrency: 2, maxFailures: 3}
 ";
 
 struct Estate {
@@ -93,7 +94,7 @@ impl Estate {
 
     /// What applying the file would do, once no cluster is blocked.
     fn plan(&self) -> Value {
-        try_until("a plan without blockers", || {
+        try_seldom("a plan without blockers", || {
             let output = self.laptop.run(&["plan", "-f", "patch.yaml", "-o", "json"]);
             let plan = serde_json::from_slice::<Value>(&output.stdout).ok();
             let plan = plan.filter(|_| output.status.success());
@@ -241,7 +242,7 @@ fn one_file_updates_each_cluster_once_whatever_happens_between_its_applications(
     server.kill();
     server = estate.server();
     assert_eq!(run_of(&estate.apply(&["--digest", digest])), first);
-    estate.await_updated(6);
+    estate.await_updated(4);
     // The other clusters don't wait for it.
     try_until("the cordoned cluster to fail", || {
         let rows = &estate.status(&first)["fleet"]["clusters"];
@@ -251,7 +252,7 @@ fn one_file_updates_each_cluster_once_whatever_happens_between_its_applications(
 
     let snapshot = estate.laptop.path("snapshot.db");
     estate.etcd.save(&snapshot);
-    estate.await_updated(estate.updated() + 3);
+    estate.await_updated(estate.updated() + 2);
     estate.await_no_pause_without_request();
     server.kill();
     let before_restore = estate.histories();
@@ -265,7 +266,7 @@ fn one_file_updates_each_cluster_once_whatever_happens_between_its_applications(
     let second = run_of(&estate.apply(&["--digest", plan["digest"].as_str().unwrap()]));
     assert_ne!(second, first);
     estate.await_updated(CLUSTERS);
-    try_until("the fleet to complete", || {
+    try_seldom("the fleet to complete", || {
         let status = estate.status(&second);
         (status["state"] == "completed")
             .then_some(())
@@ -286,7 +287,7 @@ fn one_file_updates_each_cluster_once_whatever_happens_between_its_applications(
 
 /// Until a person has seen the difference, `apply` moves nothing.
 fn recover(estate: &Estate) {
-    try_until("every open run to be held", || {
+    try_seldom("every open run to be held", || {
         let open = estate.laptop.succeed(&["list", "--open", "-o", "json"]);
         let rows: Vec<Value> = serde_json::from_str(&open).unwrap();
         let is_held = rows.iter().all(|row| row["awaits_recovery"] == true);

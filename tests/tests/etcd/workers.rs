@@ -12,7 +12,7 @@ use windlass_engine::view::RunView;
 use windlass_engine::{Event, Record, RunId};
 use windlass_etcd::{EtcdOptions, EtcdStore};
 use windlass_tests::etcd::EtcdMembers;
-use windlass_tests::served::{Daemon, Served, poll, team, try_until};
+use windlass_tests::served::{Daemon, Served, poll, team, try_seldom, try_until};
 
 const UPDATE: [&str; 3] = ["eus-update", "--to", "4.18"];
 const FIRST_GATE: &str = "ack-hop-2";
@@ -35,7 +35,7 @@ impl SharedSite {
         let etcd = EtcdMembers::start(1)?;
         let address = etcd.journal("night");
         let mut laptop = Served::new();
-        laptop.simulate(1, &[]);
+        laptop.simulate(1, &["--nodes", "3+4"]);
         laptop.env("WINDLASS_JOURNAL", &address);
         let command = laptop.command(&[]);
         let mut variables = command.get_envs();
@@ -87,7 +87,7 @@ impl SharedSite {
 
     /// The arguments of `start`, once the new cluster has no blockers.
     fn start_args(&self) -> Vec<String> {
-        let plan = try_until("a plan without blockers", || {
+        let plan = try_seldom("a plan without blockers", || {
             let output = self
                 .laptop
                 .run(&[&["-o", "json", "plan"], &UPDATE[..]].concat());
@@ -120,8 +120,12 @@ impl SharedSite {
     /// On a loaded machine the simulator can be too slow to accept an update; a person says retry.
     #[track_caller]
     fn await_view(&self, run: RunId, check: impl Fn(&RunView) -> bool) {
-        try_until("the run to get there", || {
-            let history = self.history(run);
+        let mut history: Vec<Record> = Vec::new();
+        try_seldom("the run to get there", || {
+            let head = self.store.run(run).unwrap().unwrap().head;
+            if history.last().map(|record| record.seq) != Some(head.last_seq) {
+                history = self.history(run);
+            }
             let view = RunView::fold(&history).unwrap();
             for gate in view.open_gates() {
                 if gate.text.contains("did not start the update") {
@@ -135,6 +139,12 @@ impl SharedSite {
 
     #[track_caller]
     fn await_gate(&self, run: RunId, name: &str) {
+        // The summary costs much less than the history.
+        try_seldom("a gate", || {
+            let state = self.store.run(run).unwrap().unwrap().state.unwrap();
+            let is_open = state.open_gates().next().is_some();
+            is_open.then_some(()).ok_or_else(|| format!("{state:?}"))
+        });
         self.await_view(run, |view| view.open_gates().any(|gate| gate.name == name));
     }
 
@@ -148,7 +158,7 @@ impl SharedSite {
 
     fn assert_driven_by(&self, run: RunId, server: &Served) {
         let pid = format!("pid {}", server.pid());
-        try_until("status to name the worker", || {
+        try_seldom("status to name the worker", || {
             let status = self.laptop.succeed(&["status", &run.to_string()]);
             status.contains(&pid).then_some(()).ok_or(status)
         });
@@ -192,7 +202,7 @@ fn signal(server: &Served, signal: Signal) {
 
 #[track_caller]
 fn await_text(what: &str, read: impl Fn() -> String) {
-    try_until(what, || {
+    try_seldom(what, || {
         let text = read();
         text.contains(what).then_some(()).ok_or(text)
     });

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use windlass_engine::control::text_digest;
 use windlass_engine::{Event, Json, RunId};
 use windlass_tests::served::synthetic::{self, GATE, HOSTILE};
-use windlass_tests::served::{HttpAnswer, Served, poll};
+use windlass_tests::served::{HttpAnswer, Served, poll, try_seldom};
 
 fn act(served: &Served, run: RunId, action: &str, body: &Value) -> HttpAnswer {
     served.post(&format!("/api/v1/runs/{run}/{action}"), body)
@@ -60,20 +60,22 @@ fn answers_equal_those_of_the_command_line() {
 #[test]
 fn a_run_is_approved_to_its_end() {
     let mut served = Served::new();
-    served.simulate(1, &[]);
+    served.simulate(1, &["--nodes", "3+2"]);
     served.serve(&[]);
     let run = served.start_gated(0);
     let plan = served.get(&format!("/api/v1/runs/{run}/plan")).json();
     let steps = plan["steps"].as_array().expect("a plan has steps");
     assert!(steps.iter().any(|step| step["gate"] == GATE), "{plan}");
     let mut approved = Vec::new();
-    poll("the run to complete", || {
+    try_seldom("the run to complete", || {
         if let Some(gate) = open_gate(&served, run) {
             let answer = act(&served, run, "approve", &gate);
             assert_eq!(answer.status, 200, "{}", answer.body);
             approved.push(gate["gate"].clone());
         }
-        (status(&served, run).json()["state"] == "completed").then_some(())
+        let now = status(&served, run);
+        let is_completed = now.json()["state"] == "completed";
+        is_completed.then_some(()).ok_or(now.body)
     });
     assert_eq!(approved.last(), Some(&json!(GATE)));
     let printed = served.succeed(&["status", "-o", "json"]);

@@ -186,7 +186,7 @@ fn the_token_stays_out_of_logs() {
 #[test]
 fn sigterm_releases_the_lease_and_leaves_the_run_resumable() {
     let mut served = Served::new();
-    served.simulate(1, &[]);
+    served.simulate(1, &["--nodes", "3+2"]);
     served.serve(&[]);
     let run = served.start_gated(0);
     let gate = served.await_gate(run);

@@ -21,7 +21,7 @@ fn name_and_reason_are_everywhere_and_survive_an_export() {
     served.simulate(2, &["--nodes", "3+2"]);
     served.serve(&[]);
     let update = ["cluster-update", "--to", "latest"];
-    let plan = windlass_tests::served::try_until("a plan", || {
+    let plan = windlass_tests::served::try_seldom("a plan", || {
         let output =
             served.run(&[&["--context", "sim-2", "-o", "json", "plan"], &update[..]].concat());
         let plan = serde_json::from_slice::<Value>(&output.stdout).ok();

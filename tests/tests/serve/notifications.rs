@@ -449,7 +449,7 @@ fn a_simulated_update_reports_its_gate_an_outage_and_its_end() {
         &mut served,
         &json!({"command": script, "targets": {"hook": hook}}),
     );
-    served.simulate(1, &[]);
+    served.simulate(1, &["--nodes", "3+2"]);
     served.serve(&[]);
     let run = served.start_gated(0);
     let gate = served.await_gate(run);

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt as _;
 
 use serde_json::Value;
-use windlass_tests::served::{Served, poll, try_until};
+use windlass_tests::served::{Served, poll, try_seldom};
 
 const UPDATE: [&str; 3] = ["eus-update", "--to", "4.18"];
 
 fn cluster_id(served: &Served, context: &str) -> String {
     let args = [&["--context", context, "-o", "json", "plan"], &UPDATE[..]].concat();
-    let plan: Value = try_until("a plan without blockers", || {
+    let plan: Value = try_seldom("a plan without blockers", || {
         let output = served.run(&args);
         if !output.status.success() {
             return Err(String::from_utf8_lossy(&output.stderr).into_owned());

@@ -17,8 +17,6 @@ use windlass_sim::check::ClusterBaseline;
 use windlass_sim::{ApiService, AuditRecord, ClusterShape, Scenario, Sim, SimClock, SimServer};
 use windlass_tests::serve;
 
-pub(super) const CLUSTERS: u64 = 5;
-
 const SPEED: f64 = 600.0;
 
 /// The process ids of the workers that run.
@@ -41,11 +39,16 @@ struct ClusterFront {
 }
 
 /// Serves the clusters until the runtime ends, and writes one kubeconfig for all.
-pub(super) async fn start(dir: &Path, seed: u64, workers: &WorkerPids) -> Vec<StormCluster> {
+pub(super) async fn start(
+    dir: &Path,
+    count: u64,
+    seed: u64,
+    workers: &WorkerPids,
+) -> Vec<StormCluster> {
     let clock = SimClock::new(chrono::Utc::now(), SPEED);
     let mut clusters = Vec::new();
     let mut entries = Vec::new();
-    for number in 1..=CLUSTERS {
+    for number in 1..=count {
         let context = format!("sim-{number}");
         let shape = ClusterShape {
             seed: seed * 100 + number,

@@ -6,7 +6,7 @@ use std::time::Instant;
 use serde_json::Value;
 use windlass_tests::served::try_until;
 
-use super::clusters::{CLUSTERS, StormCluster};
+use super::clusters::StormCluster;
 use super::person::{SentNote, text};
 use super::tally::StormTally;
 use super::workers::StormMachine;
@@ -16,15 +16,19 @@ const HOPS: [&str; 2] = ["4.17.11", "4.18.5"];
 /// The lines of `windlass history -o json` for each run.
 pub(super) type PrintedHistories = BTreeMap<String, Vec<Value>>;
 
-pub(super) fn histories(machine: &StormMachine, tally: &mut StormTally) -> PrintedHistories {
+pub(super) fn histories(
+    machine: &StormMachine,
+    clusters: u64,
+    tally: &mut StormTally,
+) -> PrintedHistories {
     let runs = try_until("the list", || machine.json(&["list", "--all"]));
     let runs = runs.as_array().expect("it is a list");
     let completed = runs
         .iter()
         .filter(|run| run["workflow"] == "eus-update" && run["state"] == "completed");
     let updates = completed.count();
-    if updates as u64 > CLUSTERS {
-        tally.find(format!("{CLUSTERS} clusters have {updates} updates"));
+    if updates as u64 > clusters {
+        tally.find(format!("{clusters} clusters have {updates} updates"));
     }
     let mut histories = PrintedHistories::new();
     for row in runs {

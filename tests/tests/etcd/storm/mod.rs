@@ -1,9 +1,9 @@
-//! Three workers update five clusters while they and three etcd members are disturbed at random.
+//! Three workers update three clusters while they and three etcd members are disturbed at random.
 //! Once in each round etcd is restored from a snapshot, and a person recovers.
 //!
-//! `WINDLASS_STORM_SECONDS=3600` repeats rounds for an hour; `WINDLASS_SEED=N` is the first round's
-//! seed. A failed round keeps its files, and the next one begins. Odd seeds start the updates as
-//! one fleet, and even ones each by itself.
+//! `WINDLASS_STORM_SECONDS=3600` repeats rounds for an hour, with five clusters; `WINDLASS_SEED=N`
+//! is the first round's seed. A failed round keeps its files, and the next one begins. Odd seeds
+//! start the updates as one fleet, and even ones each by itself.
 
 mod clusters;
 mod judge;
@@ -33,6 +33,7 @@ fn a_storm_loses_and_repeats_nothing() {
     let seconds = std::env::var("WINDLASS_STORM_SECONDS").ok();
     let duration = seconds.map(|text| Duration::from_secs(text.parse().expect("it is a number")));
     let weather = duration.map_or(SHORT_WEATHER, |all| all.min(LONG_WEATHER));
+    let clusters = if duration.is_some() { 5 } else { 3 };
     windlass_tests::windlass();
     let began = Instant::now();
     let mut total = StormTally::default();
@@ -43,7 +44,7 @@ fn a_storm_loses_and_repeats_nothing() {
         let dir = dir.expect("a temporary directory");
         let started = Instant::now();
         let outcome = catch_unwind(std::panic::AssertUnwindSafe(|| {
-            round::run(etcd, dir.path(), seed, weather)
+            round::run(etcd, dir.path(), clusters, seed, weather)
         }));
         let tally = outcome.unwrap_or_else(|_| {
             let mut tally = StormTally::default();

@@ -18,11 +18,17 @@ use super::workers::{StormMachine, StormWorker};
 /// How long the runs may take once nothing is disturbed any more.
 const CALM_LIMIT: Duration = Duration::from_secs(300);
 
-pub(super) fn run(mut etcd: EtcdMembers, dir: &Path, seed: u64, weather: Duration) -> StormTally {
+pub(super) fn run(
+    mut etcd: EtcdMembers,
+    dir: &Path,
+    count: u64,
+    seed: u64,
+    weather: Duration,
+) -> StormTally {
     let journal = etcd.journal(PREFIX);
     let pids = WorkerPids::default();
     let runtime = tokio::runtime::Runtime::new().expect("a runtime starts");
-    let clusters = runtime.block_on(clusters::start(dir, seed, &pids));
+    let clusters = runtime.block_on(clusters::start(dir, count, seed, &pids));
     let mut workers = ["worker-0", "worker-1", "worker-2"]
         .map(|name| StormWorker::new(dir, name, &etcd.addresses(), &pids));
     workers.iter_mut().for_each(StormWorker::await_serving);
@@ -51,7 +57,7 @@ pub(super) fn run(mut etcd: EtcdMembers, dir: &Path, seed: u64, weather: Duratio
         storm.blow(weather, || attending.is_finished())
     });
     etcd.await_healthy();
-    let histories = judge::histories(&laptop, &mut tally);
+    let histories = judge::histories(&laptop, count, &mut tally);
     judge::notes(
         &histories,
         &person.notes,

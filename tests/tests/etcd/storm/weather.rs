@@ -12,7 +12,7 @@ use windlass_sim::Rng;
 use windlass_tests::etcd::EtcdMembers;
 use windlass_tests::served::poll;
 
-use super::clusters::{CLUSTERS, StormCluster};
+use super::clusters::StormCluster;
 use super::tally::StormTally;
 use super::workers::StormWorker;
 
@@ -200,7 +200,7 @@ impl StormWeather<'_> {
         };
         let healthy: Vec<usize> = (0..3).filter(|index| !is_harmed(*index)).collect();
         let any = healthy[self.below(healthy.len() as u64)];
-        let holder = self.clusters[self.below(CLUSTERS)].holder();
+        let holder = self.clusters[self.below(self.clusters.len() as u64)].holder();
         let risks_quorum = self.rng.chance(QUORUM_LOSS);
         match (healthy.len(), harm.is_of_etcd()) {
             (1, _) => None,

@@ -1,7 +1,7 @@
 //! People and servers whose kubeconfigs have different names for one cluster.
 
 use serde_json::{Value, json};
-use windlass_tests::served::{poll, try_until};
+use windlass_tests::served::{poll, try_seldom};
 
 use super::SharedSite;
 
@@ -115,7 +115,7 @@ fn a_start_keeps_the_context_of_a_fleet() {
         "{left:?}"
     );
 
-    try_until("a run of her own", || {
+    try_seldom("a run of her own", || {
         let started = ana.run(&["start", "eus-update", "--to", "4.18", "--yes", "--detach"]);
         started
             .status

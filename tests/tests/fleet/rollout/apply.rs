@@ -8,7 +8,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use windlass_engine::Event;
 use windlass_tests::TIMEOUT;
-use windlass_tests::served::{Served, poll, try_until};
+use windlass_tests::served::{Served, poll, try_seldom};
 
 use super::support::{simulated, stderr, write};
 
@@ -41,7 +41,7 @@ fn apply(served: &Served, more: &[&str]) -> Output {
 }
 
 fn plan(served: &Served) -> Value {
-    try_until("a plan without blockers", || {
+    try_seldom("a plan without blockers", || {
         let output = served.run(&["plan", "-f", "patch.yaml", "-o", "json"]);
         assert_ne!(output.status.code(), Some(2), "{}", stderr(&output));
         let plan = serde_json::from_slice(&output.stdout).ok();
@@ -203,7 +203,7 @@ fn blackouts_reach_the_open_run_and_its_cancel_outlasts_the_journal() {
     let run = served.runs()[0];
     let url = format!("/api/v1/runs/{run}");
     let await_start_on = |ahead| {
-        try_until("the wait for that window", || {
+        try_seldom("the wait for that window", || {
             let text = served.succeed(&["status"]);
             let is_it = |line: &str| {
                 let (_, rest) = line.split_once("continues at ").unwrap_or_default();

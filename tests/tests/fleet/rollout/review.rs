@@ -3,13 +3,13 @@
 use std::os::unix::fs::PermissionsExt as _;
 
 use serde_json::Value;
-use windlass_tests::served::{Served, try_until};
+use windlass_tests::served::{Served, try_seldom};
 
 use super::support::{simulated, stderr, write};
 
 /// What `plan` prints, once the new clusters' operators have reported.
 fn planned(served: &Served, args: &[&str]) -> String {
-    try_until("a plan without blockers", || {
+    try_seldom("a plan without blockers", || {
         let output = served.run(&[&["plan"], args].concat());
         assert_ne!(output.status.code(), Some(2), "{}", stderr(&output));
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -139,7 +139,7 @@ fn a_review_shows_each_distinct_plan_once_and_the_digest_that_apply_takes() {
     let stale = login.replace("token: ", "token: old");
     write(&served, "logins/stale.yaml", &stale);
     write(&served, "fleet.yaml", FLEET);
-    let review = try_until("one blocked cluster", || {
+    let review = try_seldom("one blocked cluster", || {
         let output = served.run(&["plan", "-f", "fleet.yaml", "-o", "markdown"]);
         assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
         let text = String::from_utf8_lossy(&output.stdout).into_owned();

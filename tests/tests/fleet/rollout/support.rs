@@ -2,7 +2,7 @@ use std::process::Output;
 
 use serde_json::Value;
 use windlass_engine::Event;
-use windlass_tests::served::{Served, poll, try_until};
+use windlass_tests::served::{Served, poll, try_seldom};
 
 /// The cheapest update, on the smallest clusters.
 pub(super) const UPDATE: &str = "procedure: cluster-update\noptions: {to: latest}\n";
@@ -25,7 +25,7 @@ pub(super) fn stderr(output: &Output) -> String {
 
 /// The plan of fleet.yaml, once the new clusters' operators have reported.
 pub(super) fn plan_with(served: &Served, blocked: usize) -> Value {
-    try_until("the clusters to have no blockers", || {
+    try_seldom("the clusters to have no blockers", || {
         let output = served.run(&["plan", "fleet", "--file", "fleet.yaml", "-o", "json"]);
         assert_ne!(output.status.code(), Some(2), "{}", stderr(&output));
         let plan: Value = serde_json::from_slice(&output.stdout).map_err(|_| stderr(&output))?;

@@ -50,7 +50,7 @@ fn each_child_writes_what_it_writes_alone_wherever_the_worker_stops() {
         runtime.enable_all().start_paused(true).build().unwrap()
     };
     let alone = runtime().block_on(async {
-        let clusters = SimulatedFleet::of(3);
+        let clusters = SimulatedFleet::quick(3);
         let mut runs = Vec::new();
         for cluster in 0..3 {
             runs.push(clusters.start_alone(cluster, true).await);
@@ -60,7 +60,7 @@ fn each_child_writes_what_it_writes_alone_wherever_the_worker_stops() {
     });
     assert!(alone.iter().all(|writes| writes.len() >= 3), "{alone:?}");
     runtime().block_on(async {
-        let clusters = SimulatedFleet::of(3);
+        let clusters = SimulatedFleet::quick(3);
         let strategy = RolloutStrategy {
             min_success_seconds: 600,
             ..tolerating(1)
@@ -105,7 +105,7 @@ async fn next_boundary(worker: &ActiveWorker, fleet: RunId) {
 /// The commit was torn after the child's first event.
 #[tokio::test(start_paused = true)]
 async fn a_half_recorded_child_gets_its_approvals_and_plan_before_it_runs() {
-    let clusters = SimulatedFleet::of(1);
+    let clusters = SimulatedFleet::quick(1);
     let input = clusters.plan(&[1], tolerating(0)).await;
     let member = input.waves[0].clusters[0].clone();
     assert!(!member.approvals.is_empty());
@@ -136,7 +136,7 @@ async fn a_half_recorded_child_gets_its_approvals_and_plan_before_it_runs() {
 
 #[tokio::test(start_paused = true)]
 async fn of_twenty_clusters_the_faulty_ones_fail_untouched_and_hold_up_no_other() {
-    let mut clusters = SimulatedFleet::of(20);
+    let mut clusters = SimulatedFleet::quick(20);
     let strategy = RolloutStrategy {
         max_concurrency: Some(ClusterCount::Number(8)),
         soft_failure_limit: true,
@@ -179,7 +179,7 @@ async fn of_twenty_clusters_the_faulty_ones_fail_untouched_and_hold_up_no_other(
 
 #[tokio::test(start_paused = true)]
 async fn a_worker_without_a_terminal_stops_when_a_child_needs_a_person() {
-    let clusters = SimulatedFleet::of(2);
+    let clusters = SimulatedFleet::quick(2);
     let mut input = clusters.plan(&[1, 1], tolerating(0)).await;
     let gate = input.waves[0].clusters[0].approvals.pop().unwrap();
     let fleet = clusters.start(input).await;
@@ -275,7 +275,7 @@ async fn after_soak(clusters: &SimulatedFleet, damage: impl FnOnce()) -> String 
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_that_breaks_during_its_soak_time_fails() {
-    let clusters = SimulatedFleet::of(1);
+    let clusters = SimulatedFleet::quick(1);
     let row = after_soak(&clusters, || disturb(&clusters, 0)).await;
     let is_unhealthy = row.starts_with("failed unhealthy after its soak time");
     assert!(is_unhealthy && row.contains("dns"), "{row}");
@@ -283,14 +283,14 @@ async fn a_cluster_that_breaks_during_its_soak_time_fails() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_that_goes_away_during_its_soak_time_is_never_done() {
-    let clusters = SimulatedFleet::of(1);
+    let clusters = SimulatedFleet::quick(1);
     let row = after_soak(&clusters, || clusters.sims[0].service().cut_off(true)).await;
     assert!(row.starts_with("failed no answer"), "{row}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_check_after_the_soak_time_runs_the_probes() {
-    let mut clusters = SimulatedFleet::of(1);
+    let mut clusters = SimulatedFleet::quick(1);
     let flag = clusters.dir.path().join("healthy");
     std::fs::write(&flag, "").unwrap();
     let probe = json!({"program": "test", "args": ["-e", flag]});

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use windlass_engine::{Event, RunId};
 use windlass_tests::browser::Browser;
 use windlass_tests::etcd::EtcdMembers;
-use windlass_tests::served::{Served, poll, try_until};
+use windlass_tests::served::{Served, poll, try_seldom};
 
 const FILE: &str = "\
 name: patch-night
@@ -44,7 +44,7 @@ fn serve_file(file: &str, states: &str) -> (Served, RunId) {
 /// Returns the digest.
 fn plan(served: &Served, file: &str) -> String {
     std::fs::write(served.path("fleet.yaml"), file).unwrap();
-    let plan: Value = try_until("a plan without blockers", || {
+    let plan: Value = try_seldom("a plan without blockers", || {
         let output = served.run(&["-o", "json", "plan", "fleet", "--file", "fleet.yaml"]);
         if !output.status.success() {
             return Err(String::from_utf8_lossy(&output.stderr).into_owned());
@@ -99,7 +99,7 @@ fn status(served: &Served, run: &str) -> Value {
 }
 
 fn await_states(served: &Served, fleet: RunId, expect: &str) {
-    try_until(expect, || {
+    try_seldom(expect, || {
         let answer = served.get(&format!("/api/v1/runs/{fleet}")).json();
         let rows = answer["fleet"]["clusters"].as_array().unwrap().iter();
         let states: Vec<&str> = rows.map(|row| row["state"].as_str().unwrap()).collect();

@@ -11,6 +11,7 @@ use windlass_runner::{
     ActiveWorker, ClusterAccess, ClusterEndpoint, Failure, FleetStart, GatePolicy, MemberStanding,
     PreparedRun, ResumeOptions, Resumed, Runner, StartOptions, Started, WorkflowInput,
 };
+use windlass_sim::shape::Timing;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::SimulatedTime;
 use windlass_workflows::fleet::{ApprovedScope, FleetInput, RolloutStrategy};
@@ -36,8 +37,24 @@ pub fn access_to(sim: &Sim) -> ClusterAccess {
 
 impl SimulatedFleet {
     pub fn of(clusters: u64) -> Self {
+        Self::timed(clusters, Timing::default())
+    }
+
+    /// Its updates take minutes, so it suits a test that does not act in the middle of one.
+    pub fn quick(clusters: u64) -> Self {
+        let timing = Timing {
+            operators_minutes: 5.0,
+            write_minutes: 0.3,
+            reboot_minutes: 1.0,
+            ..Timing::default()
+        };
+        Self::timed(clusters, timing)
+    }
+
+    fn timed(clusters: u64, timing: Timing) -> Self {
         let mut shape = ClusterShape {
             workloads_per_node: 0,
+            timing,
             ..ClusterShape::default()
         };
         shape.pools.truncate(1);

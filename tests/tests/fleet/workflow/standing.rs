@@ -88,7 +88,7 @@ fn settings_with_window(window: &str) -> Value {
 
 #[tokio::test(start_paused = true)]
 async fn routine_change_passes_and_a_new_risk_of_the_target_asks() {
-    let clusters = SimulatedFleet::of(4);
+    let clusters = SimulatedFleet::quick(4);
     let mut input = clusters.plan(&[1, 3], tolerating(2)).await;
     // As a released build has recorded it.
     let old = &mut input.waves[1].clusters[2];
@@ -281,7 +281,7 @@ async fn a_canary_that_was_not_checked_is_soaked_again_by_the_next_fleet() {
 
 #[tokio::test(start_paused = true)]
 async fn a_canary_whose_run_failed_at_the_target_is_soaked_by_a_later_fleet() {
-    let clusters = SimulatedFleet::of(2);
+    let clusters = SimulatedFleet::quick(2);
     let soak = RolloutStrategy {
         min_success_seconds: 6 * 3600,
         ..tolerating(0)

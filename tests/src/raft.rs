@@ -1,6 +1,7 @@
 //! ovn-central pods on a standalone backend, without a cluster: real processes or the model.
 
 mod cases;
+mod direct;
 
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
@@ -15,6 +16,7 @@ use windlass_sim::ovn_central::real::{self, RealRaft, RealSettings};
 use windlass_sim::ovn_central::{Backend, Database, Health, Member};
 
 pub use cases::{CASES, Case};
+pub use direct::DirectStatus;
 
 /// If set, as by `tests/run`, tests fail instead of skipping when real Raft servers are
 /// unavailable.

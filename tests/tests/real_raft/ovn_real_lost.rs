@@ -10,7 +10,7 @@ use windlass_sim::ovn_central::{KubeOvn, KubeOvnShape};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::NODES;
-use windlass_tests::raft::{real_raft, until};
+use windlass_tests::raft::{DirectStatus, real_raft, until};
 use windlass_tests::real::try_all;
 use windlass_tests::{RunOutcome, TestCluster};
 
@@ -37,7 +37,8 @@ async fn remove_two() -> Result<()> {
         ..ClusterShape::default()
     };
     let shape = shape.with_nodes("5+2").map_err(anyhow::Error::msg)?;
-    let cluster = TestCluster::on_backend("ovn-central-remove", shape, 20.0, raft.clone());
+    let cluster =
+        TestCluster::on_backend("ovn-central-remove", shape, 20.0, DirectStatus::of(&raft));
     let ovn = cluster.sim.kube_ovn().expect("a Kube-OVN cluster");
     await_healthy(ovn, 5).await?;
     for node in ["control-plane-3", "control-plane-4"] {

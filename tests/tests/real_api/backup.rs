@@ -117,9 +117,13 @@ async fn back_up(sim: &Sim, sshd: &Sshd, dir: &Path) -> Result<(PathBuf, Option<
 #[tokio::test]
 async fn the_api_server_starts_on_a_restored_backup() -> Result<()> {
     let dir = tempfile::tempdir()?;
-    let Some(mut plane) = ControlPlane::start(dir.path()).await? else {
+    if !ControlPlane::is_installed()? {
+        return Ok(());
+    }
+    let Some(mut etcd) = EtcdMembers::start(1) else {
         return Ok(());
     };
+    let plane = ControlPlane::start_on(dir.path(), &etcd).await?;
     // One node, so that no other address is ever dialed.
     let shape = ClusterShape::default()
         .with_nodes("1+0")
@@ -129,7 +133,7 @@ async fn the_api_server_starts_on_a_restored_backup() -> Result<()> {
         Scenario::calm(),
         SimClock::new(chrono::Utc::now(), 1.0),
     )?;
-    let Some((sshd, root)) = host(&sim, &plane.etcd)? else {
+    let Some((sshd, root)) = host(&sim, &etcd)? else {
         return Ok(());
     };
     let api = plane.api(ADMIN).await?;
@@ -148,7 +152,9 @@ async fn the_api_server_starts_on_a_restored_backup() -> Result<()> {
 
     let path = "/api/v1/namespaces/kube-system/configmaps/order";
     api.send(Method::DELETE, path, &Value::Null).await?;
-    plane.restore(&snapshot).await?;
+    drop(plane);
+    etcd.restore(&snapshot);
+    let plane = ControlPlane::start_on(dir.path(), &etcd).await?;
     assert_eq!(plane.api(ADMIN).await?.get(path).await?, created);
     Ok(())
 }

@@ -64,7 +64,8 @@ impl Bridge {
         store.delegate_pods();
         let mut resources: Vec<_> = store.resources().filter(|r| is_mirrored(r)).collect();
         resources.extend([&POLICIES, &BINDINGS]);
-        resources.sort_by_key(|resource| **resource != NAMESPACES);
+        // A pod that went ahead of its owner would need a second write.
+        resources.sort_by_key(|resource| (**resource != NAMESPACES, **resource == PODS));
         for resource in resources.iter().filter(|resource| resource.custom) {
             api.create(&definition(resource)).await?;
         }

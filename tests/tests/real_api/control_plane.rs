@@ -14,7 +14,7 @@ use windlass_sim::SimClock;
 use windlass_sim::serve::{CLOCK_EXTENSION, random_id};
 use windlass_tests::TIMEOUT;
 use windlass_tests::etcd::EtcdMembers;
-use windlass_tests::served::Daemon;
+use windlass_tests::served::{Daemon, try_until};
 
 use crate::audit::{self, STAND_IN, WINDLASS};
 use crate::kubelet;
@@ -31,7 +31,11 @@ pub const ADMIN: &str = "admin";
 /// Another program can take a port between our look and the server's start.
 const STARTS: usize = 5;
 
-const SERVER_OPTIONS: [&str; 16] = [
+/// Fewer garbage collections save processor time. With `GOMAXPROCS=1`, a server on a busy machine
+/// would get too small a share of it.
+const GO_SETTINGS: [(&str, &str); 1] = [("GOGC", "400")];
+
+const SERVER_OPTIONS: [&str; 17] = [
     "--bind-address=127.0.0.1",
     "--advertise-address=127.0.0.1",
     "--endpoint-reconciler-type=none",
@@ -46,6 +50,7 @@ const SERVER_OPTIONS: [&str; 16] = [
     "--service-account-issuer=https://127.0.0.1",
     "--service-cluster-ip-range=172.30.0.0/16",
     "--allow-privileged",
+    "--enable-priority-and-fairness=false",
     // These wait for controllers or objects that the cluster lacks.
     "--disable-admission-plugins=\
      ServiceAccount,Priority,TaintNodesByCondition,StorageObjectInUseProtection",
@@ -53,51 +58,91 @@ const SERVER_OPTIONS: [&str; 16] = [
     "--feature-gates=TranslateStreamCloseWebsocketRequests=false",
 ];
 
+/// etcd names a Unix socket like a host and a port, and creates it in its working directory.
+const ETCD_URL: &str = "unix://client:0";
+
+/// Its data need not outlast it.
+const ETCD_OPTIONS: [&str; 5] = [
+    "--data-dir=etcd-data",
+    "--listen-peer-urls=unix://peer:0",
+    "--unsafe-no-fsync",
+    "--logger=zap",
+    "--log-level=warn",
+];
+
 /// Dropping it kills its processes.
 pub struct ControlPlane {
     daemons: Vec<Daemon>,
-    pub etcd: EtcdMembers,
     dir: PathBuf,
     port: u16,
     secret: String,
 }
 
 impl ControlPlane {
-    /// Starts etcd and the API server. `None`, with a message, if they are not installed and not
-    /// required.
-    pub async fn start(dir: &Path) -> Result<Option<Self>> {
+    /// False, with a message, if its programs are not installed and not required.
+    pub fn is_installed() -> Result<bool> {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let is_missing = |name: &&str| !std::env::split_paths(&path).any(|d| d.join(name).exists());
         if let Some(name) = PROGRAMS.into_iter().chain(["etcd"]).find(is_missing) {
             let is_required = std::env::var_os("WINDLASS_REAL_API").is_some();
             ensure!(!is_required, "{name} is not on the PATH");
             eprintln!("skipped: {name} is not on the PATH");
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    /// Starts etcd and the API server. `None` if the test is skipped.
+    pub async fn start(dir: &Path) -> Result<Option<Self>> {
+        if !Self::is_installed()? {
             return Ok(None);
         }
-        let Some(etcd) = EtcdMembers::start(1) else {
-            return Ok(None);
-        };
-        let mut plane = Self {
+        let mut plane = Self::prepare(dir)?;
+        plane.start_etcd()?;
+        plane.start_on_free_port(ETCD_URL).await?;
+        Ok(Some(plane))
+    }
+
+    /// Starts the API server on the test's own etcd.
+    pub async fn start_on(dir: &Path, etcd: &EtcdMembers) -> Result<Self> {
+        let mut plane = Self::prepare(dir)?;
+        let url = format!("http://{}", etcd.addresses()[0]);
+        plane.start_on_free_port(&url).await?;
+        Ok(plane)
+    }
+
+    fn prepare(dir: &Path) -> Result<Self> {
+        let plane = Self {
             daemons: Vec::new(),
-            etcd,
             dir: dir.to_owned(),
             port: 0,
             secret: random_id()?.to_string(),
         };
         plane.write_files()?;
-        plane.start_on_free_port().await?;
-        Ok(Some(plane))
+        Ok(plane)
     }
 
-    /// Ends all processes, and starts etcd and the API server from a snapshot.
-    pub async fn restore(&mut self, snapshot: &Path) -> Result<()> {
-        self.daemons.clear();
-        self.etcd.restore(snapshot);
-        self.start_on_free_port().await
+    fn start_etcd(&mut self) -> Result<()> {
+        let chosen = std::env::var_os("WINDLASS_ETCD_DIR");
+        let chosen = chosen.map(|dir| std::path::absolute(Path::new(&dir).join("etcd")));
+        let mut command = Command::new(chosen.transpose()?.unwrap_or_else(|| "etcd".into()));
+        // etcd takes ETCD_* variables as options.
+        command.env_clear().envs(GO_SETTINGS).current_dir(&self.dir);
+        command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
+        command.args(["--listen-client-urls", ETCD_URL]);
+        command.args(["--advertise-client-urls", ETCD_URL]);
+        command.args(ETCD_OPTIONS);
+        let etcd = Daemon::spawn(command, &self.dir.join("etcd"));
+        let socket = self.dir.join(ETCD_URL.trim_start_matches("unix://"));
+        try_until("etcd to listen", || {
+            socket.exists().then_some(()).ok_or_else(|| etcd.log())
+        });
+        self.daemons.push(etcd);
+        Ok(())
     }
 
-    async fn start_on_free_port(&mut self) -> Result<()> {
-        let servers = format!("--etcd-servers=http://{}", self.etcd.addresses()[0]);
+    async fn start_on_free_port(&mut self, etcd: &str) -> Result<()> {
+        let servers = format!("--etcd-servers={etcd}");
         for _ in 0..STARTS {
             if self.start_server(&servers).await? {
                 return Ok(());
@@ -151,7 +196,7 @@ impl ControlPlane {
                 "kube-apiserver does not get ready: {error}\n{}",
                 server.log()
             );
-            tokio::time::sleep(Duration::from_millis(200)).await;
+            tokio::time::sleep(Duration::from_millis(400)).await;
         }
         self.daemons.push(server);
         Ok(true)
@@ -173,8 +218,7 @@ impl ControlPlane {
 
     fn spawn(&self, program: &str, options: &[&str]) -> Daemon {
         let mut command = Command::new(program);
-        // Fewer garbage collections save processor time.
-        command.env("GOGC", "300");
+        command.envs(GO_SETTINGS);
         command.current_dir(&self.dir).args(options);
         Daemon::spawn(command, &self.dir.join(program))
     }

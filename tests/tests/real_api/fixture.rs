@@ -27,7 +27,10 @@ use crate::kubelet;
 /// they would seem stuck.
 const SPEED: f64 = 120.0;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// For the bridge, and for a test that must act before the worker goes on.
+const SHORT_INTERVAL: Duration = Duration::from_millis(20);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Three control-plane nodes and two workers that update in minutes.
 pub fn small_cluster() -> ClusterShape {
@@ -96,7 +99,7 @@ impl RealCluster {
         tokio::spawn(async move {
             loop {
                 bridge.lock().await.round().await;
-                tokio::time::sleep(POLL_INTERVAL).await;
+                tokio::time::sleep(SHORT_INTERVAL).await;
             }
         });
         Ok(())
@@ -104,7 +107,7 @@ impl RealCluster {
 
     /// Waits until the server has all that the simulator has now.
     pub async fn catch_up(&self) -> Result<()> {
-        self.until("the bridge", async || {
+        self.as_soon_as("the bridge", async || {
             Ok(!self.bridge.lock().await.round().await)
         })
         .await
@@ -140,8 +143,22 @@ impl RealCluster {
     }
 
     /// Waits for a condition.
-    pub async fn until(
+    pub async fn until(&self, what: &str, check: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
+        self.poll(POLL_INTERVAL, what, check).await
+    }
+
+    /// Waits for a condition that is cheap to check, and returns without delay.
+    pub async fn as_soon_as(
         &self,
+        what: &str,
+        check: impl AsyncFnMut() -> Result<bool>,
+    ) -> Result<()> {
+        self.poll(SHORT_INTERVAL, what, check).await
+    }
+
+    async fn poll(
+        &self,
+        interval: Duration,
         what: &str,
         mut check: impl AsyncFnMut() -> Result<bool>,
     ) -> Result<()> {
@@ -150,7 +167,7 @@ impl RealCluster {
             if started.elapsed() > TIMEOUT {
                 bail!("waited too long for {what}\n{}", self.report().await);
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            tokio::time::sleep(interval).await;
         }
         Ok(())
     }
@@ -230,20 +247,20 @@ impl RealCluster {
     /// Completes a run. Each new write costs the worker its life, usually before the journal has
     /// the outcome. Returns the number of kills.
     pub async fn run_with_kills(&self, start: &str) -> Result<usize> {
-        let writes = || {
-            let writes = self.audited(AuditEvent::is_maintenance);
-            writes
-                .iter()
-                .map(AuditEvent::request)
-                .collect::<BTreeSet<_>>()
+        let mut audit = AuditTail::open(&self.plane.audit_log())?;
+        let mut known = BTreeSet::new();
+        let mut count_writes = || {
+            let writes = audit.read().into_iter().filter(AuditEvent::is_maintenance);
+            known.extend(writes.map(|write| write.request()));
+            known.len()
         };
         let mut words = start;
         let mut kills = 0;
         loop {
-            let before = writes();
+            let before = count_writes();
             let mut worker = self.worker(words);
-            let is_over = async || Ok(worker.has_ended() || writes() != before);
-            self.until("the next write", is_over).await?;
+            let is_over = async || Ok(worker.has_ended() || count_writes() > before);
+            self.as_soon_as("the next write", is_over).await?;
             let has_ended = worker.has_ended();
             drop(worker);
             if self.is_completed()? {

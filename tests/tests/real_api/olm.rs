@@ -2,19 +2,20 @@
 
 use anyhow::Result;
 use serde_json::{Value, json};
+use windlass_sim::ClusterShape;
 use windlass_sim::shape::{OlmOperator, OlmTrouble};
 use windlass_sim::store::resources::{CLUSTEROPERATORS, JOBS};
 
 use crate::fixture::{RealCluster, small_cluster};
 
-#[tokio::test]
-async fn the_pods_deployments_and_jobs_of_olm_are_valid() -> Result<()> {
-    let shape = small_cluster()
+pub fn shape() -> ClusterShape {
+    small_cluster()
         .with_operators([OlmOperator::Beacon])
-        .with_olm_trouble(OlmTrouble::FailedUnpack);
-    let Some(cluster) = RealCluster::start(shape, "eus-update").await? else {
-        return Ok(());
-    };
+        .with_olm_trouble(OlmTrouble::FailedUnpack)
+}
+
+/// On a cluster of that [`shape`]. Its `finish` then fails if the server found an object invalid.
+pub async fn send_pods_deployments_and_jobs(cluster: &RealCluster) -> Result<()> {
     let sim = &cluster.sim;
     let hop =
         |operator: &mut Value| operator["status"]["versions"][0]["version"] = json!("4.17.11");
@@ -26,6 +27,5 @@ async fn the_pods_deployments_and_jobs_of_olm_are_valid() -> Result<()> {
     };
     let what = "an edge and a failed Job";
     cluster.until(what, has_happened).await?;
-    cluster.catch_up().await?;
-    cluster.finish().await
+    cluster.catch_up().await
 }

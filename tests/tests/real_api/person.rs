@@ -52,6 +52,8 @@ impl<'a> Shell<'a> {
             .env("HOME", cluster.path(""))
             .env("KUBECONFIG", cluster.admin_kubeconfig()?)
             .env("POLL_SECONDS", "2")
+            // Each `oc` ends too soon to gain from garbage collection.
+            .env("GOGC", "off")
             .stdin(Stdio::piped())
             .stdout(log.try_clone()?)
             .stderr(log)

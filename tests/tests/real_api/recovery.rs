@@ -44,7 +44,7 @@ async fn a_migration_is_retried_cancelled_and_adopted() -> Result<()> {
     let is_retry =
         |it: &AuditEvent| it.is_by(WINDLASS) && it.object_ref.name == "openshift-ovn-kubernetes";
     cluster
-        .until("the retry", async || {
+        .as_soon_as("the retry", async || {
             Ok(!cluster.audited(is_retry).is_empty())
         })
         .await?;

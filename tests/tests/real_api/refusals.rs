@@ -7,6 +7,7 @@ use windlass_sim::ClusterShape;
 
 use crate::audit::AuditEvent;
 use crate::fixture::{RealCluster, small_cluster};
+use crate::olm;
 
 #[tokio::test]
 async fn a_budget_that_holds_an_eviction_is_named() -> Result<()> {
@@ -63,11 +64,17 @@ async fn a_budget_that_holds_an_eviction_is_named() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_admission_policy_refuses_a_write_in_the_plan() -> Result<()> {
-    const MESSAGE: &str = "pools are never paused here";
-    let Some(cluster) = RealCluster::start(small_cluster(), "eus-update").await? else {
+async fn the_server_refuses_what_a_policy_forbids_and_nothing_of_olm() -> Result<()> {
+    let Some(cluster) = RealCluster::start(olm::shape(), "eus-update").await? else {
         return Ok(());
     };
+    an_admission_policy_refuses_a_write_in_the_plan(&cluster).await?;
+    olm::send_pods_deployments_and_jobs(&cluster).await?;
+    cluster.finish().await
+}
+
+async fn an_admission_policy_refuses_a_write_in_the_plan(cluster: &RealCluster) -> Result<()> {
+    const MESSAGE: &str = "pools are never paused here";
     let plan = "plan eus-update --to 4.18";
     let planned = cluster.windlass(plan).await?;
     assert_eq!(planned.code, Some(0), "{planned:?}");
@@ -112,5 +119,5 @@ async fn an_admission_policy_refuses_a_write_in_the_plan() -> Result<()> {
         "{text}"
     );
     assert!(cluster.audited(AuditEvent::is_maintenance).is_empty());
-    cluster.finish().await
+    Ok(())
 }

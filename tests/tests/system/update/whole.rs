@@ -105,9 +105,13 @@ fn once_only(effect: &str) -> Option<String> {
     (!may_repeat.iter().any(|word| effect.contains(word))).then(|| effect.to_owned())
 }
 
-proofs!(everything, proof(), |cluster: &TestCluster, what| {
-    assert_nothing_harmed(&cluster.sim, what);
-});
+proofs!(
+    everything,
+    proof().quick_on("worker=1"),
+    |cluster: &TestCluster, what| {
+        assert_nothing_harmed(&cluster.sim, what);
+    }
+);
 
 /// Catches: the run starts a day after its plan, and takes what the catalogs have by then.
 #[tokio::test(start_paused = true)]
@@ -220,24 +224,77 @@ fn assert_each_hook_ran_once(log: &str) {
 /// health check after a delay or another silence, is nothing new: killing it each time could keep it
 /// from ever starting.
 fn writes(harness: &CliHarness) -> (BTreeSet<String>, usize) {
-    let sim = harness.sim();
-    let is_maintenance = |write: &&AuditRecord| {
-        let path = &write.path;
-        write.code < 300 && !path.contains("/namespaces/windlass/") && !path.contains("review")
-    };
-    let audit = sim.audit().records();
-    let requests = audit.iter().filter(is_maintenance).map(|write| {
-        let mut body = write.body.clone();
-        if let Some(operations) = body.as_array_mut() {
-            operations.retain(|operation| operation["op"] != "test");
-        } else if let Some(metadata) = body.get_mut("metadata") {
-            metadata["resourceVersion"].take();
+    let audit = harness.sim().audit().records();
+    let requests = audit.iter().filter_map(maintenance).collect();
+    (requests, hooks_and_silences(harness))
+}
+
+/// A write without its preconditions; `None` if it is no maintenance.
+fn maintenance(write: &AuditRecord) -> Option<String> {
+    let path = &write.path;
+    if write.code >= 300 || path.contains("/namespaces/windlass/") || path.contains("review") {
+        return None;
+    }
+    let mut body = write.body.clone();
+    if let Some(operations) = body.as_array_mut() {
+        operations.retain(|operation| operation["op"] != "test");
+    } else if let Some(metadata) = body.get_mut("metadata") {
+        metadata["resourceVersion"].take();
+    }
+    if path.contains("/exec?") {
+        return Some(without_attempt(path));
+    }
+    let mut body = body.to_string();
+    // A ticket has another expiry each time.
+    if path.contains("/windlass-tickets") {
+        body.retain(|it| !it.is_ascii_digit());
+    }
+    // A wake has another value each time.
+    let lasting = body.split("windlass.dev/wake").next()?;
+    Some(format!("{path} {lasting}"))
+}
+
+/// A backup's directory and unit end in `STEP-ATTEMPT`, so each attempt would look new.
+fn without_attempt(command: &str) -> String {
+    let is_digit = |it: char| it.is_ascii_digit();
+    let mut is_after_number = false;
+    let parts = command.split('-').map(|part| {
+        if std::mem::replace(&mut is_after_number, part.ends_with(is_digit)) {
+            part.trim_start_matches(is_digit)
+        } else {
+            part
         }
-        format!("{} {body}", write.path)
     });
-    let silences = sim.monitoring().silences().len().min(5);
-    let others = silences + hook_log(harness).lines().count();
-    (requests.collect(), others)
+    parts.collect()
+}
+
+/// These are not in the audit.
+fn hooks_and_silences(harness: &CliHarness) -> usize {
+    let silences = harness.sim().monitoring().silences().len().min(5);
+    silences + hook_log(harness).lines().count()
+}
+
+fn is_day(harness: &CliHarness) -> bool {
+    DAY.contains(&harness.sim().clock().now().time())
+}
+
+/// Returns once the run has done anything new, or the night is over.
+async fn next_write(harness: &CliHarness, before: (BTreeSet<String>, usize)) {
+    let is_new = |write: &AuditRecord| maintenance(write).is_some_and(|it| !before.0.contains(&it));
+    let others = async {
+        // A write may have come before the audit was watched.
+        if writes(harness) != before {
+            return;
+        }
+        while hooks_and_silences(harness) == before.1 && !is_day(harness) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = harness.sim().audit().next_write(is_new) => {}
+        () = others => {}
+    }
 }
 
 /// Moves the cluster's clock, and the one in its kubeconfig.
@@ -259,31 +316,23 @@ async fn run_with_kills(harness: &CliHarness) -> usize {
     let has_completed = |record: &Record| matches!(record.event, Event::RunCompleted { .. });
     let mut kills = 0;
     let mut has_slept = false;
-    let is_day = || DAY.contains(&harness.sim().clock().now().time());
     while !harness.records().iter().any(has_completed) {
         // Once, the laptop stays dead for the rest of the night.
         let is_off = !has_slept && hook_log(harness).contains("after hop-1");
         has_slept |= is_off;
-        if is_off || is_day() {
+        if is_off || is_day(harness) {
             skip_to_the_evening(harness);
         }
         let output = harness.beside("stderr");
         let stderr = Stdio::from(std::fs::File::create(&output).unwrap());
         let before = writes(harness);
         let mut worker = harness.command().stderr(stderr).spawn().unwrap();
-        let next_write = async {
-            let mut writing = harness.sim().audit().writing();
-            while writes(harness) == before && !is_day() {
-                // Hooks and silences are not in the audit.
-                let _ = tokio::time::timeout(Duration::from_millis(20), writing.changed()).await;
-            }
-        };
         tokio::select! {
             status = worker.wait() => {
                 let output = std::fs::read_to_string(output).unwrap();
                 assert!(status.unwrap().success(), "after {kills} kills: {output}");
             }
-            wrote = tokio::time::timeout(TIMEOUT, next_write) => {
+            wrote = tokio::time::timeout(TIMEOUT, next_write(harness, before)) => {
                 assert!(wrote.is_ok(), "it hangs: {:#?}", harness.records().last());
                 worker.kill().await.unwrap();
                 kills += 1;

@@ -424,7 +424,8 @@ pub fn fail_every_activity(proof: &Proof, check_left_behind: impl Fn(&TestCluste
 /// With Kube-OVN it is an hour, except in `tests/soak`: no operator disrupts nodes there, and a day
 /// of probes costs as much as the run.
 pub async fn assert_rule(cluster: &TestCluster, what: &str) {
-    let (sim, ledger) = (&cluster.sim, cluster.ledger());
+    let sim = &cluster.sim;
+    let ledger = cluster.ledger();
     let violations = if sim.kube_ovn().is_some() && !proving_all() {
         if cluster.state().is_some_and(|run| run.ended.is_some()) {
             sim.clock().sleep(Duration::from_secs(3600)).await;

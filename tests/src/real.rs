@@ -22,7 +22,7 @@ use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::NODES;
 
 use crate::fixture::{RunOutcome, TestCluster};
-use crate::raft::{real_raft, until};
+use crate::raft::{DirectStatus, real_raft, until};
 use data::{rows, write};
 pub use quorum::watch_quorum;
 pub use together::{Case, try_all};
@@ -127,7 +127,7 @@ impl RealOvnHarness {
             ..ClusterShape::default()
         };
         let shape = shape.with_nodes("3+2").map_err(anyhow::Error::msg)?;
-        let cluster = TestCluster::on_backend(REPLACE, shape, SPEED, raft.clone());
+        let cluster = TestCluster::on_backend(REPLACE, shape, SPEED, DirectStatus::of(&raft));
         let node = String::new();
         let ids = BTreeMap::new();
         let written = Mutex::default();

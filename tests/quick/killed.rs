@@ -1,5 +1,6 @@
 //! A runner is killed just after a write that must not be repeated, and another one resumes.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
@@ -44,7 +45,7 @@ fn simulator(home: &Path, options: &[&str]) -> Running {
 fn runner(home: &Path, args: &[&str]) -> Running {
     let log = File::create(home.join("runner.log")).expect("it can be written");
     let mut runner = windlass(home, args);
-    let runner = runner.arg("--yes").stdout(Stdio::null()).stderr(log);
+    let runner = runner.stdout(Stdio::null()).stderr(log);
     Running(runner.spawn().expect("it starts"))
 }
 
@@ -60,54 +61,62 @@ fn wait_until(home: &Path, mut is_so: impl FnMut() -> bool) {
     }
 }
 
-/// The number of writes that the cluster accepted, and whose path or body contains `text`.
-fn writes(home: &Path, text: &str) -> usize {
+/// The paths of the writes that the cluster accepted, and whose path or body contains `text`.
+fn writes(home: &Path, text: &str) -> Vec<String> {
     let audit = fs::read_to_string(home.join("sim/audit.jsonl")).unwrap_or_default();
     let lines = audit.split_inclusive('\n');
     lines
         .filter(|line| line.ends_with('\n') && line.contains(text) && !line.contains("dryRun"))
         .map(|line| serde_json::from_str::<Value>(line).expect("it is JSON"))
         .filter(|write| write["code"].as_u64().is_some_and(|code| code < 300))
-        .count()
+        .map(|write| write["path"].to_string())
+        .collect()
 }
 
-/// Kills the runner at the first write with the text `once`, which a whole run makes `times` times.
-fn kill_and_resume(cluster: &[&str], start: &[&str], once: &str, times: usize) {
+/// Kills the runner at the first write with this text. Returns all such writes of the whole run.
+fn kill_and_resume(cluster: &[&str], workflow: &[&str], text: &str) -> Vec<String> {
     let top = tempfile::tempdir().expect("a temporary directory");
     // Too long for the address of the runner's socket.
     let home = &top.path().join("deep".repeat(25));
     fs::create_dir(home).expect("it can be made");
     let _sim = simulator(home, cluster);
 
-    let mut first = runner(home, start);
-    wait_until(home, || writes(home, once) > 0 || first.has_ended());
+    // A new cluster is blocked until its operators have had a first look.
+    wait_until(home, || {
+        let mut plan = runner(home, &[&["plan"], workflow].concat());
+        plan.0.wait().expect("it ends").success()
+    });
+
+    let mut first = runner(home, &[&["start"], workflow, &["--yes"]].concat());
+    wait_until(home, || !writes(home, text).is_empty() || first.has_ended());
     assert!(!first.has_ended(), "it was not killed:\n{}", log(home));
     drop(first);
 
-    let mut second = runner(home, &["resume"]);
+    let mut second = runner(home, &["resume", "--yes"]);
     wait_until(home, || second.has_ended());
     let status = second.0.wait().expect("it has ended");
     assert!(status.success(), "{status}:\n{}", log(home));
 
-    assert_eq!(writes(home, once), times, "{}", log(home));
     let history = output(windlass(home, &["history", "--all"]));
     assert!(history.contains("resumed"), "{history}");
     output(windlass(home, &["verify"]));
+    writes(home, text)
 }
 
 #[test]
 fn an_eus_update_asks_for_each_release_once() {
-    kill_and_resume(
-        &["--nodes", "3+2", "--speed", "1000"],
-        &["start", "eus-update", "--to", "4.18"],
+    let requests = kill_and_resume(
+        &["--nodes", "3+2", "--speed", "600"],
+        &["eus-update", "--to", "4.18"],
         "/spec/desiredUpdate\"",
-        2,
     );
+    assert_eq!(requests.len(), 2, "{requests:#?}");
 }
 
+/// A request may be repeated, because it ends with the id of the only boot that it can end.
 #[test]
-fn a_network_migration_reboots_each_node_once() {
-    kill_and_resume(
+fn a_network_migration_ends_one_boot_of_each_node() {
+    let requests = kill_and_resume(
         &[
             "--nodes",
             "3+2",
@@ -116,18 +125,21 @@ fn a_network_migration_reboots_each_node_once() {
             "--network",
             "OpenShiftSDN",
         ],
-        &["start", "sdn-to-ovn"],
+        &["sdn-to-ovn"],
         "systemd-run",
-        5,
     );
+    let boots: BTreeSet<&str> = requests
+        .iter()
+        .map(|path| path.split_once("boot_id").expect("it names a boot").1)
+        .collect();
+    assert_eq!(boots.len(), 5, "{requests:#?}");
 }
 
 #[test]
 fn an_ovn_central_member_is_kicked_once_from_each_database() {
-    kill_and_resume(
+    let kicks = kill_and_resume(
         &["--nodes", "3+1", "--speed", "30", "--kube-ovn"],
         &[
-            "start",
             "ovn-central-replace",
             "--node",
             "control-plane-2",
@@ -135,6 +147,6 @@ fn an_ovn_central_member_is_kicked_once_from_each_database() {
             "worker-0",
         ],
         "kick",
-        2,
     );
+    assert_eq!(kicks.len(), 2, "{kicks:#?}");
 }

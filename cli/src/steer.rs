@@ -4,11 +4,12 @@ use windlass_activities::fleet::Withdrawal;
 use windlass_engine::RunId;
 use windlass_engine::control::Action;
 use windlass_engine::secrets::scrub;
+use windlass_runner::RunModels;
+use windlass_runner::report::aftermath::{Aftermath, Stop};
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::format::count;
-use windlass_runner::{
-    Delivery, Failure, Rescheduled, open_pool_warning, stopped_vm_warning, under_way, user_request,
-};
+use windlass_runner::run::unfinished::Unfinished;
+use windlass_runner::{Delivery, Failure, Rescheduled, open_pool_warning, under_way, user_request};
 use windlass_workflows::fleet::{ClusterAction, ClusterOverride};
 
 use crate::app::App;
@@ -32,9 +33,7 @@ pub(crate) async fn send(
     print_done(app, run, done);
     if delivery == Delivery::Offline {
         let state = app.runner.view()?.run(run)?.view.state;
-        if let Some(warning) =
-            stopped_vm_warning(&state, false).or_else(|| open_pool_warning(&state))
-        {
+        if let Some(warning) = open_pool_warning(&state) {
             app.ui.notice(&app.hints(run).complete(&warning));
         }
     }
@@ -42,6 +41,43 @@ pub(crate) async fn send(
         print_next(app, run, delivery);
     }
     Ok(Exit::Done)
+}
+
+/// Says what a stop leaves on these runs' clusters. If that must be finished, a terminal asks first;
+/// a script goes on. Returns whether to send the stop.
+pub(crate) async fn agrees_to(app: &App, runs: &[RunId], stop: Stop) -> Result<bool, Failure> {
+    let journal = app.runner.view()?;
+    let mut open = journal.named(journal.open_runs()).runs;
+    open.retain(|run| runs.contains(&run.run));
+    // Of many runs, only what must be finished is worth a line.
+    open.retain(|run| !run.held.is_empty() && (runs.len() == 1 || Unfinished::is_possible(run)));
+    if open.is_empty() {
+        return Ok(true);
+    }
+    let mut models = RunModels::default();
+    models.refresh(&app.runner, &journal, &open).await?;
+    let mut is_grave = false;
+    for model in open.iter().filter_map(|run| models.get(run.run)) {
+        let Aftermath { warnings, notes } = Aftermath::of(model, stop);
+        let title = app.runner.run_title(model.view.state.run);
+        for warning in &warnings {
+            app.ui.prose(&format!("warning: {title}: {warning}"));
+            is_grave = true;
+        }
+        if runs.len() == 1 {
+            for note in &notes {
+                app.ui.hint(note);
+            }
+        }
+    }
+    if !is_grave || !app.ui.asks {
+        return Ok(true);
+    }
+    let agrees = app.ui.confirm("Leave it unfinished? [y/N]").await;
+    if !agrees {
+        app.ui.info("nothing was changed");
+    }
+    Ok(agrees)
 }
 
 /// Skips or retries one cluster of a fleet.
@@ -77,6 +113,10 @@ pub(crate) async fn to_fleet(
     done: &str,
 ) -> Outcome {
     let children = fleet.withdrawn_by(&what);
+    let ids: Vec<RunId> = children.iter().map(|(_, child)| *child).collect();
+    if !agrees_to(app, &ids, Stop::End).await? {
+        return Ok(Exit::NeedsPerson);
+    }
     let clock = app.clock();
     let request = user_request(run, reason, what);
     let delivery = app.runner.send(request, &clock).await?;

@@ -16,6 +16,22 @@ groups:
           summary: "{{ $labels.cluster }}: {{ $labels.workflow }} is parked"
           description: "Run `windlass explain {{ $labels.run }}`."
 
+      - alert: WindlassMustBeFinished
+        expr: windlass_run_needs_person{need="unfinished"}
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster }}: an outage or a weakened quorum lasts, and no run works on it"
+          description: "Run `windlass explain {{ $labels.run }}`."
+
+      # Every need that has no rule of its own, also one that a later release adds.
+      - alert: WindlassRunWaits
+        expr: windlass_run_needs_person{need!~"unfinished|gate|parked|blocked|overdue|warning"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: a run needs a person ({{ $labels.need }})"
+          description: "Run `windlass explain {{ $labels.run }}`."
+
       - alert: WindlassStepTooLong
         expr: >-
           time() - windlass_step_started_timestamp_seconds > 1.5 * windlass_step_expected_seconds

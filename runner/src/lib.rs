@@ -30,7 +30,7 @@
 //! | decide about runs after a restore | [`Runner::hold_restored`], [`Runner::review`] |
 //! | approve, pause, cancel, retry | [`Runner::send`] |
 //! | change the calendar of an open run | [`Runner::reschedule`] |
-//! | read runs, also beside a worker | [`JournalView`] |
+//! | read runs, also beside a worker | [`JournalView`], [`RunModels`] |
 //!
 //! Starting, resuming and adopting all lead to a [`Session`]. It takes the journal's lock, the
 //! cluster's lease and the replica, in that order. The worker claims further clusters as their runs
@@ -39,109 +39,76 @@
 //! This crate never prints or prompts. It reports [`RunnerEvent`]s, asks a [`LocalUseApprover`],
 //! and fails with a [`Failure`] that says what to do next.
 
-mod abandon;
-mod access;
-mod adopt;
-mod allowed;
-mod applied;
 pub mod approval;
-mod claim;
+mod begin;
 mod connect;
-mod contexts;
-mod elsewhere;
+mod documents;
+mod drive;
 mod event;
 mod failure;
 mod fleet;
-mod front;
-mod hints;
-mod identity;
-mod import;
+mod host;
+mod inspect;
 mod journal;
-pub mod labels;
-mod leave_window;
-mod leftovers;
-pub mod local_time;
-mod locate;
-mod lost_reply;
-mod network_outage;
-mod open_pool;
-mod own_cluster;
-mod own_etcd;
-mod ownership;
-mod permit;
 mod plan;
-mod processes;
-mod reconnect;
-pub mod recorded;
-mod replace_file;
 mod replica;
 pub mod report;
-mod request;
-mod reschedule;
 mod restore;
-mod resume;
 pub mod rollout;
-mod run_calendar;
+pub mod run;
 mod runbook;
 mod runner;
-mod select;
-mod session;
 mod shared;
-mod simulated;
-mod start;
-mod stopped_vm;
-mod supervisor;
+mod steer;
 mod transfer;
-mod watch;
-mod worker;
-mod workers;
 
-pub use access::{ClusterAccess, ClusterEndpoint};
-pub use adopt::{AdoptOptions, Adopted, LocalUseApprover};
-pub use applied::{FILE_CHANGED, FileRun, FileRuns};
-pub use contexts::KnownContext;
-pub use elsewhere::RunElsewhere;
+pub use begin::adopt::{AdoptOptions, Adopted, LocalUseApprover};
+pub use begin::applied::{FILE_CHANGED, FileRun, FileRuns};
+pub use begin::resume::{ResumeOptions, Resumed};
+pub use begin::start::{StartOptions, Started, Starter};
+pub use begin::watch::is_watch;
+pub use connect::access::{ClusterAccess, ClusterEndpoint};
+pub use connect::contexts::KnownContext;
+pub use drive::open_pool::open_pool_warning;
+pub use drive::session::Session;
+pub use drive::supervisor::{DrivenRun, MetricSink};
+pub use drive::worker::{ActiveWorker, GatePolicy, ServeOptions};
 pub use event::RunnerEvent;
 pub use failure::{Failure, FailureClass};
 pub use fleet::{EarlierFleet, FleetStart, MemberStanding};
-pub use identity::current_user;
+pub use host::identity::current_user;
+pub use host::local_time;
+pub use host::processes::ProcessUsage;
+pub use host::simulated::SimulatedHost;
+pub use inspect::elsewhere::RunElsewhere;
+pub use inspect::labels;
+pub use inspect::leftovers::ChangeSurvey;
+pub use inspect::models::{ReadModel, RunModels};
+pub use inspect::select::{hosted_name, is_named, or_by_name, run_named};
+pub use inspect::workers::offline_registry;
 pub use journal::{
     EtcdLocation, JournalLocation, JournalRecords, JournalView, JournalWorkers, LATEST,
-    PLAN_SIGNAL, ReadRun, ReadRuns, RevertedChanges, RunLog, find_worker, has_leftovers, is_damage,
-    is_imposed_end, is_interrupted, is_of_one_run, no_such_run, plan_in, retain_leftovers,
-    short_ids, start_reason,
+    PLAN_SIGNAL, ReadRun, ReadRuns, RevertedChanges, RunLog, find_worker, has_leftovers,
+    is_interrupted, is_of_one_run, no_such_run, plan_in, retain_leftovers, short_ids, start_reason,
 };
-pub use leftovers::ChangeSurvey;
-pub use network_outage::network_outage_warning;
-pub use open_pool::open_pool_warning;
 pub use plan::{
     BlockingRun, ClusterStanding, DumpSource, Inheritance, PlanFile, PlanFileError, Planner,
     PreparedRun, WorkflowInput, has_goal, refuse_missing_programs,
 };
-pub use processes::ProcessUsage;
 pub use replica::{
     GIVE_UP_REPLICA, IN_CLUSTER, ReplicaOptions, ReplicaStatus, WITHOUT_REPLICA, has_replica,
     is_replica_chosen, replica_selector,
 };
-pub use request::{Delivery, SentRequest, user_request};
-pub use reschedule::{
-    CalendarEdit, ChangeAuthor, ClusterCalendar, Rescheduled, always_open, under_way,
-};
-pub use restore::{LeaseStop, RunFate, RunReview, can_only_end, recovery_needed};
-pub use resume::{ResumeOptions, Resumed};
-pub use run_calendar::{calendar_in, calendar_of};
+pub use restore::{LeaseStop, RunFate, RunReview, recovery_needed};
+pub use run::calendar::{calendar_in, calendar_of};
+pub use run::recorded::is_imposed_end;
 pub use runbook::Runbook;
 pub use runner::{Runner, RunnerFuture};
-pub use select::{hosted_name, is_named, or_by_name, run_named};
-pub use session::Session;
 pub use shared::{
     JournalMember, JournalOutage, UnitClaim, on_own_thread, on_own_thread_with, unblocked,
 };
-pub use simulated::SimulatedHost;
-pub use start::{StartOptions, Started, Starter};
-pub use stopped_vm::stopped_vm_warning;
-pub use supervisor::{DrivenRun, MetricSink};
+pub use steer::request::{Delivery, SentRequest, user_request};
+pub use steer::reschedule::{
+    CalendarEdit, ChangeAuthor, ClusterCalendar, Rescheduled, always_open, under_way,
+};
 pub use transfer::{CopyOutcome, PrunePlan, RunArchiver};
-pub use watch::is_watch;
-pub use worker::{ActiveWorker, GatePolicy, ServeOptions};
-pub use workers::offline_registry;

@@ -13,15 +13,15 @@ use windlass_engine::journal::{FileSystem, JournalError, JournalReader, Media, p
 use windlass_engine::{Clock, RunId, SystemClock, Timestamp};
 use windlass_etcd::EtcdStore;
 
-use crate::access::ClusterAccess;
 use crate::approval::PresentedToken;
-use crate::contexts::KnownContext;
+use crate::connect::access::ClusterAccess;
+use crate::connect::contexts::KnownContext;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
+use crate::host::simulated::SimulatedHost;
 use crate::journal::{EtcdLocation, JournalLocation, JournalView, LazyEtcd, ScratchFiles};
 use crate::report::hints::{ClusterOptions, JournalOptions};
 use crate::shared::SharedContexts;
-use crate::simulated::SimulatedHost;
 
 /// Boxed, so that callers neither compile these large futures again nor keep them on the stack.
 pub type RunnerFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Failure>> + Send + 'a>>;

@@ -12,15 +12,14 @@ use windlass_engine::{Clock as _, Json, OpenRun, RunEnd, SystemClock, Timestamp}
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::{FleetRow, FleetRowState};
 use windlass_runner::report::format::rfc3339;
-use windlass_runner::report::list::Item;
 use windlass_runner::report::result::release_reached;
 use windlass_runner::report::schedule::RunSchedule;
+use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::{calendar_in, calendar_of};
 use windlass_runner::{hosted_name, is_watch, labels};
 use windlass_workflows::fleet::FleetInput;
 use windlass_workflows::hosted::hosted_cluster;
 
-use crate::page::needs_person;
 use crate::tracker::{TrackedRun, Tracker};
 
 /// A cluster's id, and the hosted cluster on it.
@@ -290,15 +289,23 @@ impl KnownCluster {
     }
 
     pub(crate) fn needs_person(&self) -> bool {
-        self.open
-            .as_deref()
-            .map_or_else(|| self.need_without_run().is_some(), needs_person)
+        self.open.as_deref().map_or_else(
+            || self.need_without_run().is_some(),
+            |run| run.need().is_some(),
+        )
     }
 
     /// What a person has to look at, if anything.
     pub(crate) fn need(&self, tracker: &Tracker) -> Option<String> {
-        match &self.open {
-            Some(run) => needs_person(run).then(|| explain(&tracker.details(run), None).headline),
+        if let Some(run) = &self.open {
+            return run
+                .need()
+                .map(|_| explain(&tracker.details(run), None).headline);
+        }
+        let last = self.last.as_ref().and_then(|run| tracker.followed(run.run));
+        let alarms = last.map(|run| Alarm::of(&run.watched, run.now()));
+        match alarms.unwrap_or_default().first() {
+            Some(alarm) => Some(alarm.line()),
             None => self.need_without_run().map(str::to_owned),
         }
     }
@@ -315,7 +322,7 @@ impl KnownCluster {
 
 /// The JSON form; a public contract.
 pub(crate) fn objects(tracker: &Tracker) -> Vec<Value> {
-    let item = |run: &OpenRun| Item::of(run, tracker.drivers.of(run).as_ref());
+    let item = |run: &OpenRun| tracker.item(run);
     let object = |cluster: &KnownCluster| {
         let window = |(_, window): (&Calendar, Window)| json!({"begins": rfc3339(window.begins), "ends": rfc3339(window.ends)});
         let place = |(fleet, row): &(Arc<TrackedRun>, FleetRow)| json!({"run": fleet.state().run, "name": fleet.cluster, "state": row.state});

@@ -16,6 +16,8 @@ mod page;
 mod redact;
 mod server;
 mod steer;
+#[cfg(test)]
+mod tests;
 mod tracker;
 
 pub use crate::http::{DEFAULT_ADDRESS, HttpOptions, ProxyOptions, TlsFiles};

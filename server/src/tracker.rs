@@ -2,7 +2,7 @@
 //! for all readers.
 
 mod fleet;
-mod left_paused;
+mod left;
 mod load;
 mod outage;
 mod reverted;
@@ -25,9 +25,11 @@ use windlass_engine::{
     Clock, Event, OpenRun, Progress, Record, Registry, RunId, Timestamp, Update, WorkerHandle,
 };
 use windlass_runner::report::interference::interference_in;
+use windlass_runner::report::list::{Item, ListEntry};
 use windlass_runner::report::logbook::{Logbook, Tone};
 use windlass_runner::report::run_details::RunDetails;
-use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::run::model::RunModel;
+use windlass_runner::run::state::Need;
 use windlass_runner::{Failure, Runner, no_such_run, offline_registry, retain_leftovers};
 
 use crate::access::Caller;
@@ -94,8 +96,8 @@ struct TrackedRuns {
     open: BTreeMap<RunId, FollowedRun>,
     /// Their steps are read from the journal on demand.
     ended: BTreeMap<RunId, OpenRun>,
-    /// Those of them that ended with a pool paused.
-    left_paused: BTreeMap<RunId, Arc<TrackedRun>>,
+    /// Those of them that still matter, with their steps.
+    left: BTreeMap<RunId, Arc<TrackedRun>>,
     recent: VecDeque<RecentLine>,
     /// When the worker last answered; `None` while the journal is first read.
     answered_at: Option<Instant>,
@@ -114,7 +116,7 @@ struct FollowedRun {
 /// A run with all its steps.
 #[derive(Clone)]
 pub(crate) struct TrackedRun {
-    pub(crate) watched: WatchedRun,
+    pub(crate) watched: RunModel,
     /// The kubeconfig context of its cluster, or else the cluster's id.
     pub(crate) cluster: String,
     /// `None` if workers leave it alone, as they do while the run is parked or paused.
@@ -150,7 +152,23 @@ impl TrackedRun {
 
     /// Why the worker can't drive it although it could continue: the cluster is away, or taken.
     pub(crate) fn obstacle(&self) -> Option<&str> {
-        self.watched.obstacle.as_ref().map(|(why, _)| why.as_str())
+        self.watched.obstacle()
+    }
+
+    /// What a person is needed for now, if anything.
+    pub(crate) fn need(&self) -> Option<Need> {
+        self.watched.need_at(self.now())
+    }
+
+    #[cfg(test)]
+    pub(crate) fn new(watched: RunModel, clock: Arc<dyn Clock>) -> Self {
+        Self {
+            watched,
+            cluster: "east".to_owned(),
+            driver: None,
+            gate_digests: BTreeMap::new(),
+            clock,
+        }
     }
 
     /// The time on its cluster's clock, which is faster for a simulated one.
@@ -203,7 +221,14 @@ impl Tracker {
     }
 
     /// Applies updates until the worker has stopped.
-    pub(crate) async fn follow(&self, mut inbox: TrackerInbox) -> Result<(), Failure> {
+    pub(crate) async fn follow(&self, inbox: TrackerInbox) -> Result<(), Failure> {
+        tokio::select! {
+            followed = self.apply_updates(inbox) => followed,
+            () = self.keep_looking_at_unfinished() => Ok(()),
+        }
+    }
+
+    async fn apply_updates(&self, mut inbox: TrackerInbox) -> Result<(), Failure> {
         let mut ticks = tokio::time::interval(ASK_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut looks = tokio::time::interval(reverted::LOOK_EVERY);
@@ -304,11 +329,20 @@ impl Tracker {
         recent
     }
 
-    /// An open run from memory, or an ended one from the journal.
+    /// A run whose steps are in memory: an open one, or an ended one that still matters.
+    pub(crate) fn followed(&self, run: RunId) -> Option<Arc<TrackedRun>> {
+        let runs = &mut *self.lock();
+        match runs.open.get(&run) {
+            Some(followed) => Some(followed.tracked.clone()),
+            None => runs.left_run(run),
+        }
+    }
+
+    /// A run from memory, or else from the journal.
     pub(crate) fn run(&self, run: RunId) -> Result<Arc<TrackedRun>, Failure> {
         self.refuse_hidden(run)?;
-        if let Some(followed) = self.lock().open.get(&run) {
-            return Ok(followed.tracked.clone());
+        if let Some(followed) = self.followed(run) {
+            return Ok(followed);
         }
         let mut tracked = self.fold(run, &self.records(run)?)?;
         if let Some(known) = self.lock().ended.get(&run) {
@@ -339,28 +373,27 @@ impl Tracker {
         Ok(records)
     }
 
+    /// A run as `list` has it.
+    pub(crate) fn item(&self, run: &OpenRun) -> Item {
+        let followed = self.followed(run.run);
+        let entry = ListEntry {
+            run,
+            model: followed.as_ref().map(|tracked| &tracked.watched),
+            now: followed.as_ref().map_or(run.last_at, |it| it.now()),
+        };
+        entry.item(self.drivers.of(run).as_ref())
+    }
+
     /// What `status` and `explain` are made from.
     pub(crate) fn details<'a>(&'a self, run: &'a TrackedRun) -> RunDetails<'a> {
         RunDetails {
-            view: &run.watched.view,
             worker: run.driver.as_ref(),
-            obstacle: run.obstacle(),
-            progress: &run.watched.progress,
-            planned: &run.watched.planned,
-            placements: &run.watched.placements,
-            interference: &run.watched.interference,
-            alerts: &run.watched.alerts,
-            first_approvals: &run.watched.first_approvals,
-            registry: &self.registry,
-            replica: None,
             fleet: self.fleet_table(run),
-            watch: &run.watched.watch,
             last_look: match run.watched.watch.stage {
                 Some(_) => self.runner.last_look(run.state()),
                 None => None,
             },
-            hints: &run.watched.hints,
-            now: run.now(),
+            ..RunDetails::new(&run.watched, &self.registry, run.now())
         }
     }
 
@@ -425,13 +458,15 @@ impl Tracker {
         let mut view = RunView::begin(first)?;
         self.runner.add_names([&mut view.state]);
         let hints = self.runner.hints(&view.state);
-        Some(TrackedRun {
+        let mut tracked = TrackedRun {
             cluster: self.runner.run_label(&view.state),
             clock: self.runner.clock_of_run(&view.state),
             driver: self.drivers.of(&view.state),
             gate_digests: BTreeMap::new(),
-            watched: WatchedRun::with_hints(view, hints),
-        })
+            watched: RunModel::with_hints(view, hints),
+        };
+        tracked.watched.is_driven = tracked.driver.is_some();
+        Some(tracked)
     }
 
     /// Ignores a record that is known already. Returns `false` if earlier ones are missing.
@@ -480,8 +515,8 @@ impl Tracker {
         }
         if followed.tracked.state().ended.is_some() {
             runs.ended.insert(run, followed.tracked.state().clone());
-            if left_paused::holds_pool(followed.tracked.state()) {
-                runs.left_paused.insert(run, followed.tracked);
+            if left::still_matters(followed.tracked.state()) {
+                runs.left.insert(run, followed.tracked);
             }
         } else {
             runs.open.insert(run, followed);
@@ -552,6 +587,7 @@ impl Tracker {
                 tracked.cluster = self.runner.run_label(tracked.state());
                 tracked.clock = self.runner.clock_of_run(tracked.state());
                 tracked.watched.on_obstacle(obstacle, tracked.clock.now());
+                tracked.watched.is_driven = driver.is_some();
                 tracked.driver = driver;
                 self.announce(*run, followed.tracked.state().next_seq - 1, None);
             }

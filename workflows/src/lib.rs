@@ -11,6 +11,7 @@ pub mod calendar;
 mod catalogue;
 mod declaration;
 mod duration;
+pub mod fate;
 pub mod fleet;
 mod goal;
 pub mod hosted;

@@ -2,6 +2,7 @@
 
 use windlass_engine::RunId;
 use windlass_engine::control::Action;
+use windlass_runner::report::aftermath::Stop;
 use windlass_runner::report::change;
 use windlass_runner::{Failure, JournalView, is_named, is_watch};
 
@@ -25,6 +26,13 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let run = select(&app.runs().await?, args.run.as_deref())?;
+    let mut runs = vec![run];
+    if let Some(fleet) = app.runner.fleet_table(run)? {
+        runs.extend([fleet.open_children(false), fleet.open_children(true)].concat());
+    }
+    if !args.abandon && !steer::agrees_to(app, &runs, Stop::End).await? {
+        return Ok(Exit::NeedsPerson);
+    }
     if let Some(reason) = args.reason.as_deref().filter(|_| args.abandon) {
         let state = app.runner.abandon(run, reason).await?;
         steer::print_done(app, run, "abandoned");

@@ -24,7 +24,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         .out_width()
         .filter(|_| app.ui.format == Format::Table);
     let details = found.details();
-    let state = &details.view.state;
+    let state = &details.run.view.state;
     let answer = explain(&details, width);
     match app.ui.format {
         Format::Table => {

@@ -2,6 +2,8 @@
 
 use windlass_engine::OpenRun;
 use windlass_runner::report::change;
+use windlass_runner::report::unfinished::Alarm;
+use windlass_runner::run::unfinished::Unfinished;
 use windlass_runner::{ChangeSurvey, JournalView, has_leftovers};
 
 use crate::app::App;
@@ -39,11 +41,24 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     if let Some(journal) = &journal {
         drop_reverted(app, journal, &survey, &mut runs);
     }
-    let holding = runs.iter().filter(|run| !run.held.is_empty());
-    let of_run = |run| Leftover::of_run(run, &app.runner.hints(run), &survey);
-    let mut leftovers: Vec<Leftover> = holding.flat_map(of_run).collect();
+    let mut leftovers = Vec::new();
+    for run in runs.iter().filter(|run| !run.held.is_empty()) {
+        let hints = app.runner.hints(run);
+        let mut model = None;
+        if Unfinished::is_possible(run) {
+            let mut read = app.runner.model(run.run).await?.model;
+            read.view.state.held.clone_from(&run.held);
+            for alarm in Alarm::of(&read, run.last_at) {
+                let title = app.runner.run_title(run.run);
+                app.ui.prose(&format!("{title}: {}", alarm.line()));
+            }
+            model = Some(read);
+        }
+        leftovers.extend(Leftover::of_run(run, model.as_ref(), &hints, &survey));
+    }
     for other in &others {
-        let held = of_run(&other.state).into_iter();
+        let hints = app.runner.hints(&other.state);
+        let held = Leftover::of_run(&other.state, None, &hints, &survey).into_iter();
         leftovers.extend(held.map(|leftover| leftover.in_journal(&other.journal)));
     }
     match app.ui.format {

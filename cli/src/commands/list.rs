@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use windlass_engine::{OpenRun, RunId};
-use windlass_runner::report::list::{Item, table};
+use windlass_engine::{OpenRun, RunId, Timestamp};
+use windlass_runner::report::list::{self, Item, ListEntry};
 use windlass_runner::report::printable::visible;
-use windlass_runner::{Failure, JournalView, JournalWorkers, ReadRuns, is_interrupted};
+use windlass_runner::run::state::RunState;
+use windlass_runner::run::unfinished::Unfinished;
+use windlass_runner::{Failure, JournalView, ReadRuns, RunModels};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -48,7 +50,10 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if args.watch {
         return watch(app, args, &journal).await;
     }
-    let list = RunList::read(app, args, &journal).await?;
+    let list = RunList::read(app, args, &journal, RunModels::default()).await?;
+    for alarm in list::alarms(&list.entries()) {
+        app.ui.prose(&alarm);
+    }
     match app.ui.format {
         Format::Table => {
             app.ui.data(&list.table(app.ui.out_width()))?;
@@ -68,10 +73,15 @@ async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
         (app.ui.format == Format::Table && app.ui.draws && app.ui.out_width().is_some())
             .then(Screen::new);
     let mut printed = String::new();
+    let mut models = RunModels::default();
     loop {
-        let list = RunList::read(app, args, journal).await?;
+        let list = RunList::read(app, args, journal, models).await?;
+        let alarms = list::alarms(&list.entries());
         let text = match app.ui.format {
-            Format::Table => list.table(app.ui.out_width()),
+            Format::Table => {
+                let above: String = alarms.iter().flat_map(|line| [line, "\n"]).collect();
+                above + &list.table(app.ui.out_width())
+            }
             Format::Json | Format::Yaml => serde_json::to_string(&list.rows()).unwrap_or_default(),
         };
         if let Some(screen) = &mut screen {
@@ -87,7 +97,7 @@ async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
                 .collect();
             // The newest are last, and the header stays.
             let hidden = (lines.len() + 1).saturating_sub(canvas.height);
-            let (header, rest) = lines.split_at(lines.len().min(1));
+            let (header, rest) = lines.split_at(lines.len().min(alarms.len() + 1));
             screen.draw([header, &rest[hidden.min(rest.len())..]].concat());
         } else if text != printed {
             match app.ui.format {
@@ -96,6 +106,7 @@ async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
             }
         }
         printed = text;
+        models = list.models;
         if let Some(damage) = list.read.damage {
             return Err(damage.into());
         }
@@ -108,12 +119,19 @@ async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
 
 struct RunList {
     read: ReadRuns,
-    workers: JournalWorkers,
+    models: RunModels,
+    /// The time on the clock of each run.
+    times: Vec<Timestamp>,
     folded: usize,
 }
 
 impl RunList {
-    async fn read(app: &App, args: &Args, journal: &JournalView) -> Result<Self, Failure> {
+    async fn read(
+        app: &App,
+        args: &Args,
+        journal: &JournalView,
+        mut models: RunModels,
+    ) -> Result<Self, Failure> {
         let mut read = if args.open {
             journal.named(journal.open_runs())
         } else {
@@ -126,23 +144,38 @@ impl RunList {
         } else {
             0
         };
+        let mut live = read.runs.clone();
+        live.retain(|run| run.ended.is_none() || Unfinished::is_possible(run));
+        models.refresh(&app.runner, journal, &live).await?;
+        let time = |run: &OpenRun| match models.get(run.run) {
+            Some(_) => app.runner.clock_of_run(run).now(),
+            None => run.last_at,
+        };
         Ok(Self {
-            workers: journal.workers_of(&read.runs).await?,
+            times: read.runs.iter().map(time).collect(),
+            models,
             read,
             folded,
         })
     }
 
+    fn entries(&self) -> Vec<ListEntry<'_>> {
+        let runs = self.read.runs.iter().zip(&self.times);
+        runs.map(|(run, now)| ListEntry {
+            run,
+            model: self.models.get(run.run),
+            now: *now,
+        })
+        .collect()
+    }
+
     fn table(&self, width: Option<usize>) -> String {
-        table(&self.read.runs, &self.workers, width)
+        list::table(&self.entries(), width)
     }
 
     fn rows(&self) -> Vec<Item> {
-        self.read
-            .runs
-            .iter()
-            .map(|run| Item::of(run, self.workers.of(run)).behind(self.workers.obstacle(run.run)))
-            .collect()
+        let item = |entry: &ListEntry<'_>| entry.item(self.models.workers.of(entry.run));
+        self.entries().iter().map(item).collect()
     }
 
     fn notes(&self) -> Vec<String> {
@@ -154,20 +187,18 @@ impl RunList {
             ));
         }
         let open = self.read.runs.iter().any(|run| run.ended.is_none());
-        for owner in self.workers.all().into_iter().filter(|_| open) {
+        for owner in self.models.workers.all().into_iter().filter(|_| open) {
             notes.push(format!("runner: pid {} on {}", owner.pid, owner.host));
         }
+        let entries = self.entries();
         let mut obstacles = BTreeSet::new();
-        for run in &self.read.runs {
-            let why = self.workers.obstacle(run.run);
+        for ListEntry { run, model, .. } in &entries {
+            let why = model.and_then(|model| model.obstacle());
             let new = why.filter(|why| obstacles.insert(*why));
             notes.extend(new.map(|why| format!("run {:#}: {why}", run.run)));
         }
-        let has_no_worker = |run: &OpenRun| {
-            let is_tried = self.workers.obstacle(run.run).is_some();
-            !is_tried && self.workers.of(run).is_none() && is_interrupted(run, None)
-        };
-        if self.read.runs.iter().any(has_no_worker) {
+        notes.extend(list::needs(&entries));
+        if entries.iter().any(|it| it.state() == RunState::Interrupted) {
             notes.push(format!(
                 "{NEXT}`windlass resume` continues the interrupted runs"
             ));
@@ -176,11 +207,11 @@ impl RunList {
     }
 }
 
-/// Drops older ended runs and returns how many were dropped.
+/// Drops older ended runs that can't have left something unfinished, and returns how many were dropped.
 fn fold(runs: &mut Vec<OpenRun>, recent: usize) -> usize {
     let ended: Vec<RunId> = runs
         .iter()
-        .filter(|run| run.ended.is_some())
+        .filter(|run| run.ended.is_some() && !Unfinished::is_possible(run))
         .map(|run| run.run)
         .collect();
     let old: BTreeSet<RunId> = ended[..ended.len().saturating_sub(recent)]

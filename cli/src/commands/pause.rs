@@ -1,10 +1,11 @@
 //! `windlass pause`
 
 use windlass_engine::control::Action;
+use windlass_runner::report::aftermath::Stop;
 use windlass_runner::report::format::count;
 
 use crate::app::App;
-use crate::exit::Outcome;
+use crate::exit::{Exit, Outcome};
 use crate::steer;
 
 /// Pause a run: running steps finish, no new steps or attempts start.
@@ -22,6 +23,15 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let run = app.runs().await?.resolve_or_open(args.run.as_deref())?;
+    let mut runs = vec![run];
+    if args.children
+        && let Some(fleet) = app.runner.fleet_table(run)?
+    {
+        runs.extend(fleet.open_children(false));
+    }
+    if !steer::agrees_to(app, &runs, Stop::Pause).await? {
+        return Ok(Exit::NeedsPerson);
+    }
     if args.children {
         return steer::with_children(app, run, Some(args.reason), Action::Pause).await;
     }

@@ -4,6 +4,7 @@ use windlass_cluster::shell::quote;
 use windlass_engine::control::Action;
 use windlass_runner::approval::refuse_rejection_ahead;
 use windlass_runner::local_time;
+use windlass_runner::report::aftermath::Stop;
 use windlass_runner::report::printable::quoted;
 
 use crate::app::App;
@@ -54,6 +55,9 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         }
         gate.name.clone()
     };
+    if !steer::agrees_to(app, &[run], Stop::End).await? {
+        return Ok(Exit::NeedsPerson);
+    }
     let done = format!("gate {gate} rejected");
     let what = Action::Reject { gate };
     match app.runner.fleet_table(run)? {

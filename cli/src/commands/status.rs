@@ -1,17 +1,12 @@
 //! `windlass status`
 
-use windlass_activities::alerts::AlertNote;
-use windlass_activities::update::watch::WatchLog;
-use windlass_engine::journal::LockOwner;
-use windlass_engine::{Progress, Registry, RunId, Timestamp};
-use windlass_runner::approval::FirstApproval;
+use windlass_engine::journal::{JournalError, LockOwner};
+use windlass_engine::{Registry, RunId, Timestamp};
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::FleetTable;
-use windlass_runner::report::hints::Hints;
-use windlass_runner::report::interference::Interference;
 use windlass_runner::report::run_details::RunDetails;
-use windlass_runner::{Failure, LATEST, ReadRun, ReplicaStatus, offline_registry};
-use windlass_workflows::Plan;
+use windlass_runner::run::model::RunModel;
+use windlass_runner::{Failure, LATEST, ReplicaStatus, offline_registry};
 
 use crate::app::App;
 use crate::elsewhere;
@@ -78,20 +73,13 @@ pub(crate) async fn print(app: &App, run: RunId) -> Outcome {
 
 /// Everything readable about a run without the lock.
 pub(crate) struct StatusSources {
-    read: ReadRun,
+    model: RunModel,
+    damage: Option<JournalError>,
     worker: Option<LockOwner>,
-    obstacle: Option<String>,
-    progress: Vec<Progress>,
-    plan: Plan,
-    interference: Vec<Interference>,
-    alerts: Vec<AlertNote>,
-    first_approvals: Vec<FirstApproval>,
     registry: Registry,
     replica: Option<ReplicaStatus>,
     fleet: Option<FleetTable>,
-    watch: WatchLog,
     last_look: Option<Timestamp>,
-    hints: Hints,
     now: Timestamp,
 }
 
@@ -99,75 +87,37 @@ impl StatusSources {
     /// Reads the run and queries its runner, if any.
     pub(crate) async fn load(app: &App, run: RunId) -> Result<Self, Failure> {
         let journal = app.runner.view()?;
-        let read = journal.run(run)?;
-        let (mut undriven, mut progress) =
-            tokio::join!(app.runner.undriven(), app.runner.progress());
-        let undriven = undriven.remove(&run);
-        let worker = journal.workers().await?.of(&read.view.state).cloned();
-        let worker = worker.filter(|_| undriven != Some(None));
-        let now = app.runner.clock_of_run(&read.view.state).now();
-        let fleet = app.runner.fleet_table(run)?;
-        progress.retain(|progress| worker.is_some() && progress.run == run);
-        let plan = journal.plan_of(run).unwrap_or_default();
-        let mut interference = Vec::new();
-        let mut alerts = Vec::new();
-        let mut watch = WatchLog::default();
-        let mut first_approvals = Vec::new();
-        // `read` has the damage, if there is any.
-        for record in journal.records_of(run).map_while(Result::ok) {
-            Interference::collect(&mut interference, &record);
-            AlertNote::collect(&mut alerts, &record.event);
-            watch.apply(&record);
-            FirstApproval::collect(&mut first_approvals, &record.event, &read.view.state);
-        }
-        let registry = offline_registry();
-        let replica = match watch.stage {
+        let read = app.runner.model(run).await?;
+        let state = &read.model.view.state;
+        let replica = match read.model.watch.stage {
             Some(_) => None,
-            None => ReplicaStatus::read(&journal, read.view.state.cluster.as_deref())?,
+            None => ReplicaStatus::read(&journal, state.cluster.as_deref())?,
         };
         Ok(Self {
-            hints: app.runner.hints(&read.view.state),
-            last_look: app.runner.last_look(&read.view.state),
-            watch,
-            read,
-            worker,
-            progress,
-            plan,
-            interference,
-            alerts,
-            first_approvals,
-            registry,
+            registry: offline_registry(),
             replica,
-            obstacle: undriven.flatten(),
-            fleet,
-            now,
+            fleet: app.runner.fleet_table(run)?,
+            last_look: app.runner.last_look(state),
+            now: app.runner.clock_of_run(state).now(),
+            model: read.model,
+            damage: read.damage,
+            worker: read.worker,
         })
     }
 
     pub(crate) fn details(&self) -> RunDetails<'_> {
         RunDetails {
-            view: &self.read.view,
             worker: self.worker.as_ref(),
-            obstacle: self.obstacle.as_deref(),
-            progress: &self.progress,
-            planned: &self.plan.steps,
-            placements: &self.plan.placements,
-            interference: &self.interference,
-            alerts: &self.alerts,
-            first_approvals: &self.first_approvals,
-            registry: &self.registry,
             replica: self.replica.as_ref(),
             fleet: self.fleet.clone(),
-            watch: &self.watch,
             last_look: self.last_look,
-            hints: &self.hints,
-            now: self.now,
+            ..RunDetails::new(&self.model, &self.registry, self.now)
         }
     }
 
     /// Succeeds unless the journal is damaged after the part shown.
     pub(crate) fn done(self) -> Outcome {
-        match self.read.damage {
+        match self.damage {
             Some(damage) => Err(damage.into()),
             None => Ok(Exit::Done),
         }

@@ -7,11 +7,11 @@ use serde_json::json;
 use windlass_activities::fleet::Adoption;
 use windlass_engine::Timestamp;
 use windlass_runner::approval::PlannedGate;
-use windlass_runner::recorded;
 use windlass_runner::report::format;
 use windlass_runner::rollout::{
     WaveCandidate, WaveEstimate, WaveRule, WorkProfile, assign_waves, estimate_waves,
 };
+use windlass_runner::run::recorded;
 use windlass_runner::{
     ClusterEndpoint, Failure, FailureClass, LeaseStop, MemberStanding, PreparedRun,
 };

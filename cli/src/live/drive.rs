@@ -3,14 +3,18 @@
 use windlass_cluster::shell::quote;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunEnd, RunId};
-use windlass_runner::approval::{START_HOLD, starts_held};
+use windlass_runner::approval::starts_held;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::format;
 use windlass_runner::report::result::{
     alerts, follow_up, interference, result, split_next_command,
 };
 use windlass_runner::report::schedule::RunSchedule;
+use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::report::{change, logbook};
+use windlass_runner::run::model::RunModel;
+use windlass_runner::run::recorded::START_HOLD;
+use windlass_runner::run::unfinished::Unfinished;
 use windlass_runner::{
     ActiveWorker, DrivenRun, Failure, FailureClass, GatePolicy, Session, Started, labels,
     local_time,
@@ -318,28 +322,18 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
         let hints = app.runner.hints(run);
         let name = labels::name(run).filter(|_| runs.len() > 1);
         let name = name.map(|name| format!("{name}: ")).unwrap_or_default();
-        if let Some(warning) = windlass_runner::stopped_vm_warning(run, false) {
-            app.ui
-                .notice(&format!("{name}{}", hints.complete(&warning)));
+        let unfinished = unfinished(app, run);
+        for alarm in unfinished.iter().flat_map(|it| Alarm::of(it, run.last_at)) {
+            app.ui.prose(&format!("{name}{}", alarm.line()));
         }
         app.ui.prose(&format!("{name}{}", hints.complete(&line)));
         if let Some(before) = needed_before(app, run) {
             app.ui
                 .notice(&format!("resume it {before}, or it misses its window"));
         }
-        for held in run.held.iter().filter(|_| run.ended.is_some()) {
-            // Prefer suggesting a run that finishes the rest; `windlass leftovers` lists the manual
-            // commands.
-            let lines = if next
-                .iter()
-                .any(|command| command.starts_with("windlass start"))
-            {
-                1
-            } else {
-                usize::MAX
-            };
-            for line in change::not_reverted(held.1).iter().take(lines) {
-                app.ui.notice(&hints.complete(line));
+        if run.ended.is_some() {
+            for line in left_by(run, unfinished.as_ref(), &next) {
+                app.ui.notice(&hints.complete(&line));
             }
         }
         for line in [interference(run), alerts(run), follow_up(run)].concat() {
@@ -352,6 +346,29 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
         exit = worst(exit, one);
     }
     exit
+}
+
+/// The model of a run that has something unfinished, now that this process leaves it.
+fn unfinished(app: &App, run: &OpenRun) -> Option<RunModel> {
+    if !Unfinished::is_possible(run) {
+        return None;
+    }
+    // The status says all that is known of a journal that can't be read.
+    let view = app.runner.view().ok()?.run(run.run).ok()?.view;
+    let mut model = RunModel::with_hints(view, app.runner.hints(run));
+    model.is_driven = false;
+    (!Unfinished::of(&model).is_empty()).then_some(model)
+}
+
+fn left_by(run: &OpenRun, unfinished: Option<&RunModel>, next: &[String]) -> Vec<String> {
+    if let Some(model) = unfinished {
+        return change::left_by(model);
+    }
+    // Prefer suggesting a run that finishes the rest; `windlass leftovers` lists the manual commands.
+    let goes_on = next.iter().any(|it| it.starts_with("windlass start"));
+    let lines = if goes_on { 1 } else { usize::MAX };
+    let of_change = |held| change::not_reverted(held).into_iter().take(lines);
+    run.held.values().flat_map(of_change).collect()
 }
 
 /// When a run that waits for a window needs a worker again.

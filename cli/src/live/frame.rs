@@ -4,16 +4,18 @@ use std::time::Duration;
 
 use console::Style;
 use windlass_activities::condition::Severity;
-use windlass_engine::view::{RunStatus, StepKind, StepState, StepView};
+use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{OpenRun, Timestamp};
 use windlass_runner::labels;
 use windlass_runner::report::cause::{self, Situation, rough};
 use windlass_runner::report::forecast::{TimeRemaining, ends_about};
 use windlass_runner::report::format;
 use windlass_runner::report::hints::Hints;
+use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::report::watch::{WatchStatus, unseen};
-use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::report::{logbook, rollout};
+use windlass_runner::run::model::RunModel;
+use windlass_runner::run::state::RunState;
 
 use crate::live::canvas::Canvas;
 
@@ -33,7 +35,7 @@ const INTERFERENCE: usize = 2;
 const TABLE: usize = 4;
 
 /// Draws one run.
-pub(crate) fn frame(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<String> {
+pub(crate) fn frame(board: &RunModel, now: Timestamp, canvas: &Canvas) -> Vec<String> {
     if let Some(watch) = board.watch_status(now) {
         return watch_frame(board, &watch, canvas);
     }
@@ -64,7 +66,7 @@ pub(crate) fn frame(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<
 }
 
 /// A watch has no steps worth listing, so the cluster gets their room.
-fn watch_frame(board: &WatchedRun, watch: &WatchStatus<'_>, canvas: &Canvas) -> Vec<String> {
+fn watch_frame(board: &RunModel, watch: &WatchStatus<'_>, canvas: &Canvas) -> Vec<String> {
     let situation = &watch.situation;
     let mut lines = header(board, situation, canvas);
     if watch.sees_cluster() {
@@ -96,14 +98,14 @@ fn watch_frame(board: &WatchedRun, watch: &WatchStatus<'_>, canvas: &Canvas) -> 
 }
 
 /// Draws one of several runs: its header and current step.
-pub(crate) fn brief(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<String> {
+pub(crate) fn brief(board: &RunModel, now: Timestamp, canvas: &Canvas) -> Vec<String> {
     let situation = board.at(now);
     let mut lines = header(board, &situation, canvas);
     lines.extend(under_way(&situation, &board.hints, canvas));
     lines
 }
 
-fn header(board: &WatchedRun, situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
+fn header(board: &RunModel, situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
     let state = &board.view.state;
     let elapsed = format::duration(
         board
@@ -117,19 +119,31 @@ fn header(board: &WatchedRun, situation: &Situation<'_>, canvas: &Canvas) -> Vec
         &elapsed,
         &canvas.head,
     )];
-    let status = board.view.status();
-    let detail = match status {
-        RunStatus::Running => board.status.clone(),
-        RunStatus::Waiting if board.view.open_gates().next().is_some() => {
-            Some("waiting for approval".to_owned())
-        }
-        RunStatus::Waiting => board.status.clone().or_else(|| Some("waiting".to_owned())),
-        RunStatus::Parked if state.paused.is_some() => logbook::suspension_reason(state),
-        RunStatus::Parked | RunStatus::Completed | RunStatus::Failed | RunStatus::Cancelled => {
-            Some(status.to_string())
-        }
+    for alarm in Alarm::of(board, situation.now) {
+        lines.extend(canvas.text(&format!(" ! {}", alarm.line()), &canvas.bad));
+    }
+    let run_state = board.state_at(situation.now);
+    let label = run_state.label().to_owned();
+    let detail = match run_state {
+        RunState::Paused(_) => logbook::suspension_reason(state),
+        RunState::Ended(_)
+        | RunState::Damaged
+        | RunState::Parked
+        | RunState::AtGate { is_working: false }
+        | RunState::Interrupted => Some(label),
+        RunState::WaitingForWindow | RunState::Waiting => board.status.clone().or(Some(label)),
+        // The steps below show these.
+        RunState::AtGate { is_working: true }
+        | RunState::Blocked(_)
+        | RunState::Watching(_)
+        | RunState::Stuck
+        | RunState::Overdue
+        | RunState::ClusterFailed
+        | RunState::Cancelling
+        | RunState::Retrying
+        | RunState::Working => board.status.clone(),
     };
-    let cancelling = if state.cancelling && !status.is_end() {
+    let cancelling = if state.cancelling && state.ended.is_none() {
         "being cancelled: "
     } else {
         ""
@@ -179,7 +193,7 @@ fn title(run: &OpenRun, room: usize) -> String {
     whole.find(|title| title.len() <= room).unwrap_or(title)
 }
 
-fn done(board: &WatchedRun, canvas: &Canvas) -> Vec<String> {
+fn done(board: &RunModel, canvas: &Canvas) -> Vec<String> {
     let over: Vec<&StepView> = board
         .view
         .steps

@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use windlass_engine::Timestamp;
-use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::run::model::RunModel;
 use windlass_server::notify::{CommandNotifier, NotifyEvent};
 
 use crate::output::ui::Ui;
@@ -50,7 +50,7 @@ impl Notifier {
 
     /// Notifies about new events in a run. Returns the lines to print: news that neither a frame nor
     /// the log has, and errors from earlier notifications.
-    pub(crate) fn poll(&mut self, board: &WatchedRun, now: Timestamp) -> Vec<String> {
+    pub(crate) fn poll(&mut self, board: &RunModel, now: Timestamp) -> Vec<String> {
         let new = self.command.poll(board, now);
         if self.bell {
             (0..new.len()).for_each(|_| self.ui.ring());
@@ -65,7 +65,7 @@ impl Notifier {
     }
 
     /// Notifies that no worker drives a run any more.
-    pub(crate) fn stopped(&mut self, board: &WatchedRun, now: Timestamp) {
+    pub(crate) fn stopped(&mut self, board: &RunModel, now: Timestamp) {
         self.command.poll_stopped(board, now);
     }
 

@@ -14,7 +14,8 @@ use windlass_runner::labels;
 use windlass_runner::report::forecast::{TimeRemaining, ends_about};
 use windlass_runner::report::format;
 use windlass_runner::report::logbook::Logbook;
-use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::report::person;
+use windlass_runner::run::model::RunModel;
 use windlass_runner::{ActiveWorker, Failure, JournalView, Runner, local_time};
 
 use crate::live::feed::{Feed, RequestSink, stop};
@@ -56,7 +57,7 @@ pub(crate) struct LiveView<'a> {
     clock: Arc<dyn Clock>,
     /// Only this run is of interest.
     focus: Option<RunId>,
-    boards: BTreeMap<RunId, WatchedRun>,
+    boards: BTreeMap<RunId, RunModel>,
     screen: Option<Screen>,
     logbooks: BTreeMap<RunId, Logbook>,
     printed: BTreeMap<(RunId, CommandId), Printed>,
@@ -337,7 +338,7 @@ impl<'a> LiveView<'a> {
                         .on_cluster(cluster);
                     self.logbooks.insert(record.run, logbook);
                     self.boards
-                        .insert(record.run, WatchedRun::with_hints(view, hints));
+                        .insert(record.run, RunModel::with_hints(view, hints));
                     true
                 }
                 None => false,
@@ -387,7 +388,7 @@ impl<'a> LiveView<'a> {
     fn flag_needed_input(&mut self) {
         let now = self.clock.now();
         for (run, board) in &self.boards {
-            let Some(why) = board.needs_person(now) else {
+            let Some(why) = person::call(board, now) else {
                 self.called.remove(run);
                 continue;
             };
@@ -429,7 +430,7 @@ impl<'a> LiveView<'a> {
         let mut lines = Vec::new();
         for (run, board) in &mut self.boards {
             let obstacle = undriven.remove(run).flatten();
-            match (&obstacle, board.obstacle.as_ref().map(|(known, _)| known)) {
+            match (obstacle.as_deref(), board.obstacle()) {
                 (Some(why), known) if known != Some(why) && !is_printed => {
                     lines.push(format!("the runner waits for the cluster: {why}"));
                 }
@@ -490,7 +491,7 @@ impl<'a> LiveView<'a> {
 
     /// Whether the run of interest needs nothing more from a worker.
     fn settled(&self) -> bool {
-        let settled = |board: &WatchedRun| {
+        let settled = |board: &RunModel| {
             let state = &board.view.state;
             state.ended.is_some() || state.is_suspended() || (state.needs_input() && !self.ui.asks)
         };

@@ -3,11 +3,12 @@
 use serde::Serialize;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunId};
-use windlass_runner::report::change;
+use windlass_runner::report::change::{self, ChangeFate};
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::report::hints::Hints;
+use windlass_runner::run::model::RunModel;
 use windlass_runner::{ChangeSurvey, labels, local_time};
-use windlass_workflows::{is_request, stopped_vm};
+use windlass_workflows::is_request;
 
 /// The JSON form of an unreverted temporary change; a public contract.
 #[derive(Serialize)]
@@ -25,9 +26,13 @@ pub(crate) struct Leftover {
     text: String,
     prior: serde_json::Value,
     since: String,
+    fate: ChangeFate,
     /// Whether the cluster has it now; absent if that was not checked.
     #[serde(skip_serializing_if = "Option::is_none")]
     in_force: Option<bool>,
+    /// Whether the run has something that must be finished first.
+    #[serde(skip)]
+    must_wait: bool,
     #[serde(skip)]
     since_local: String,
     /// The change, and how to revert it by hand once the run has ended.
@@ -40,8 +45,22 @@ pub(crate) struct Leftover {
 }
 
 impl Leftover {
-    /// A run's temporary changes.
-    pub(crate) fn of_run(run: &OpenRun, hints: &Hints, survey: &ChangeSurvey) -> Vec<Self> {
+    /// A run's changes. Only its `model` shows the outage of a migration.
+    pub(crate) fn of_run(
+        run: &OpenRun,
+        model: Option<&RunModel>,
+        hints: &Hints,
+        survey: &ChangeSurvey,
+    ) -> Vec<Self> {
+        let fate = |key: &str| match model {
+            Some(model) => ChangeFate::of(model, key),
+            None => ChangeFate::of_key(key),
+        };
+        let is_unfinished = run
+            .held
+            .keys()
+            .any(|key| fate(key) == ChangeFate::MustBeFinished);
+        let must_wait = |key: &str| is_unfinished && fate(key) != ChangeFate::MustBeFinished;
         let mut keys = run.held.keys();
         let age = if keys.any(|key| survey.is_in_force(run.run, key).is_some()) {
             None
@@ -59,18 +78,20 @@ impl Leftover {
             text: held.text.clone(),
             prior: held.prior.to_value(),
             since: format::rfc3339(held.since),
+            fate: fate(key),
+            must_wait: must_wait(key),
             since_local: local_time::moment(held.since),
             in_force: survey.is_in_force(run.run, key),
             age: age.clone(),
             hints: hints.clone(),
-            lines: if run.ended.is_some() || is_request(key) {
+            lines: if run.ended.is_some() && !must_wait(key) || is_request(key) {
                 change::with_revert_command(held)
             } else {
                 vec![change::describe(held)]
             },
         };
         let mut all: Vec<Self> = run.held.iter().map(of).collect();
-        all.sort_by_key(|it| (stopped_vm(&it.key).is_none(), is_request(&it.key)));
+        all.sort_by_key(|it| (is_request(&it.key), it.fate));
         all
     }
 
@@ -92,8 +113,14 @@ impl Leftover {
     fn who_reverts(&self) -> String {
         if is_request(&self.key) {
             "requests that the cluster may carry out without the run:".to_owned()
+        } else if self.fate == ChangeFate::MustBeFinished {
+            "must be finished:".to_owned()
+        } else if self.fate == ChangeFate::Stays {
+            "not finished, and not reverted by any end of the run:".to_owned()
         } else if let Some(journal) = &self.other_journal {
-            format!("reverted by the run, which is in another journal ({journal}):")
+            format!("in place until the run ends, which is in another journal ({journal}):")
+        } else if self.state.is_end() && self.must_wait {
+            "leave these until that is finished:".to_owned()
         } else if self.state.is_end() {
             "the run has ended, so revert these by hand, once no node is rebooting:".to_owned()
         } else {
@@ -185,6 +212,7 @@ mod tests {
         }
         let text = text(&Leftover::of_run(
             &run,
+            None,
             &Hints::default(),
             &ChangeSurvey::default(),
         ));

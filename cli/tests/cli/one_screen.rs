@@ -6,7 +6,7 @@ use windlass_engine::view::RunView;
 use windlass_engine::{Event, Record, Timestamp};
 use windlass_runner::report::forecast::{Forecast, TimeRemaining};
 use windlass_runner::report::schedule::RunSchedule;
-use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::run::model::RunModel;
 use windlass_runner::{JournalView, LATEST, plan_in};
 
 use crate::served::Served;
@@ -113,7 +113,7 @@ fn the_end_is_the_plans_date_at_first_and_always_counts_the_nights_to_come() {
     let ended = records.last().unwrap().at;
     let is_near = |at: Timestamp| at.since(ended).max(ended.since(at)).as_secs() < 3600;
     let week = Duration::from_secs(7 * 86_400);
-    let mut run = WatchedRun::new(RunView::begin(&records[0]).unwrap());
+    let mut run = RunModel::new(RunView::begin(&records[0]).unwrap());
     let mut waits = 0;
     for record in &records {
         run.apply(record);

@@ -8,13 +8,14 @@ use windlass_workflows::FLEET;
 use windlass_workflows::calendar::CALENDAR_SIGNAL;
 use windlass_workflows::fleet::{CALENDARS_SIGNAL, CLUSTER_SIGNAL};
 
-use super::{ApprovalRules, ApprovalSubject, FirstApproval, Quorum, holds_start};
-use crate::applied::FILE_CHANGED;
+use super::{ApprovalRules, ApprovalSubject, FirstApproval, Quorum};
+use crate::begin::applied::FILE_CHANGED;
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::journal::{FILE_SIGNAL, PLAN_SIGNAL};
 use crate::labels::REASON_SIGNAL;
 use crate::report::parent::fleet_of;
+use crate::run::recorded::PauseCause;
 use crate::runner::{Runner, RunnerFuture};
 
 /// The signals that let nothing begin. Any other needs an approval. A calendar with more time opens
@@ -92,7 +93,9 @@ impl Runner {
         if matches!(need, Need::NoOne) {
             return Ok(Admission::Whole(request));
         }
-        if matches!(request.what, Action::Unpause) && run.paused.as_ref().is_some_and(holds_start) {
+        if matches!(request.what, Action::Unpause)
+            && PauseCause::of_run(&run) == Some(PauseCause::PlanUnapproved)
+        {
             return Err(Failure::new(
                 FailureClass::Forbidden,
                 format!("{rule}, and a plan is approved where it is shown"),

@@ -8,7 +8,7 @@ use windlass_cluster::Connection;
 use windlass_engine::OpenRun;
 
 use super::{ApprovalRules, RuledCluster};
-use crate::contexts::{KnownContext, is_generated};
+use crate::connect::contexts::{KnownContext, is_generated};
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::labels;

@@ -10,6 +10,7 @@ use windlass_workflows::WINDOW_SIGNAL;
 use windlass_workflows::fleet::{CLUSTER_SIGNAL, ClusterAction, ClusterOverride};
 
 use crate::failure::{Failure, FailureClass};
+use crate::run::recorded::PauseCause;
 
 const SIGNAL: &str = "first-approval";
 
@@ -116,8 +117,10 @@ impl ApprovalSubject {
 
     /// `None` unless the run has a pause that only an approver lifts.
     pub fn pause(run: &OpenRun) -> Option<Self> {
-        let pause = run.paused.as_ref().filter(|it| super::needs_approver(it))?;
-        Some(Self::Pause { since: pause.since })
+        let since = run.paused.as_ref()?.since;
+        PauseCause::of_run(run)?
+            .needs_approver()
+            .then_some(Self::Pause { since })
     }
 
     pub fn is_open(&self, run: &OpenRun) -> bool {

@@ -3,39 +3,19 @@
 //! A start alone allows a first hop. So under a rule a new run is paused until its plan is approved.
 
 use windlass_engine::control::{Action, Request};
-use windlass_engine::{OpenRun, Pause, RunId};
+use windlass_engine::{OpenRun, RunId};
 
 use super::RuledCluster;
 use super::quorum::unverified;
-use crate::adopt;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
-use crate::identity::current_user;
+use crate::host::identity::current_user;
+use crate::run::recorded::{START_AUTHOR, START_HOLD};
 use crate::runner::Runner;
-
-/// Why a new run is paused. It is stored, and identifies that pause.
-pub const START_HOLD: &str = "its plan needs approval on the page of windlass serve";
-
-/// Begins the author of each pause that windlass makes, as in `windlass repair`.
-const OWN_PREFIX: &str = "windlass ";
 
 /// The variant bits of a UUID, and those that mark the id of a run that starts with a hold.
 const VARIANT: u8 = 0b1110_0000;
 const HELD: u8 = 0b1100_0000;
-
-/// Whether the run has done nothing, because its plan is not approved yet.
-pub fn holds_start(pause: &Pause) -> bool {
-    pause.reason.contains(START_HOLD)
-}
-
-/// Whether windlass made the pause to ask a person: about a new plan, or a history that may lack
-/// steps. Lifting it amounts to an approval.
-pub fn needs_approver(pause: &Pause) -> bool {
-    holds_start(pause)
-        || pause.by.starts_with(OWN_PREFIX)
-        || pause.reason.starts_with(adopt::PAUSE_REASON)
-        || pause.reason.starts_with(adopt::FORMER_PAUSE_REASON)
-}
 
 /// Whether the run starts with a hold. Its id says so, because its pause is a second request.
 pub fn starts_held(run: RunId) -> bool {
@@ -52,7 +32,7 @@ pub fn awaits_hold(run: &OpenRun) -> bool {
 pub(crate) fn hold_request(run: RunId) -> Option<Request> {
     starts_held(run).then(|| Request {
         run,
-        by: format!("{OWN_PREFIX}start"),
+        by: START_AUTHOR.to_owned(),
         reason: Some(START_HOLD.to_owned()),
         what: Action::Pause,
     })
@@ -112,30 +92,5 @@ impl Runner {
         }
         let run = self.view()?.run(request.run)?.view.state;
         Ok(awaits_hold(&run).then_some(hold))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use windlass_engine::Timestamp;
-
-    use super::*;
-
-    /// Catches: anyone may lift the pause of a run that an earlier release adopted.
-    #[test]
-    fn an_adoption_of_any_release_needs_an_approver() {
-        let check = |reason: &str| {
-            needs_approver(&Pause {
-                by: "ana".to_owned(),
-                reason: reason.to_owned(),
-                since: Timestamp::from_micros(0),
-            })
-        };
-        assert!(check(adopt::PAUSE_REASON));
-        assert!(check(
-            "adopted from a mirror that may lack the last steps: check the cluster for changes \
-             they made"
-        ));
-        assert!(!check("lunch"));
     }
 }

@@ -16,7 +16,7 @@ mod team;
 pub use ahead::{GatesAhead, PlannedGate, is_ahead, refuse_rejection_ahead};
 pub use first::{ApprovalSubject, FirstApproval, is_same_person};
 pub(crate) use hold::hold_request;
-pub use hold::{START_HOLD, awaits_hold, holds_start, needs_approver, starts_held};
+pub use hold::{awaits_hold, starts_held};
 pub(crate) use names::RuledCluster;
 pub use quorum::Quorum;
 pub use rules::{ApprovalRule, ApprovalRules};

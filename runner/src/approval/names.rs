@@ -5,10 +5,10 @@ use windlass_workflows::fleet::{FleetInput, FleetMember};
 use windlass_workflows::hosted::hosted_cluster;
 
 use super::rules::ID_PREFIX;
-use crate::contexts::{KnownContext, is_generated};
+use crate::connect::contexts::{KnownContext, is_generated};
 use crate::fleet::fleet_input;
 use crate::labels::name_in_fleet;
-use crate::recorded::cluster_left_out;
+use crate::run::recorded::cluster_left_out;
 use crate::runner::Runner;
 
 /// A cluster that a run works on.

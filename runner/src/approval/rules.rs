@@ -6,8 +6,8 @@ use std::io;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::documents::replace_file::replace_file;
 use crate::failure::{Failure, FailureClass};
-use crate::replace_file::replace_file;
 use crate::rollout::NamePattern;
 use crate::runner::Runner;
 

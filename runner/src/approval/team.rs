@@ -9,9 +9,9 @@ use windlass_engine::secrets::remember;
 use windlass_input::limits::LOGIN;
 
 use super::ApprovalRules;
-use crate::contexts::is_generated;
+use crate::connect::contexts::is_generated;
 use crate::failure::{Failure, FailureClass};
-use crate::identity::current_user;
+use crate::host::identity::current_user;
 use crate::rollout::NamePattern;
 use crate::runner::Runner;
 

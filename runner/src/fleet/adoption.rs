@@ -10,7 +10,8 @@ use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::plan::{Outline, digest_of_options};
 
 use super::input::fleet_input;
-use crate::access::ClusterAccess;
+use crate::begin::watch::is_watch;
+use crate::connect::access::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
 use crate::labels;
 use crate::plan::{BlockingRun, Planner, PreparedRun, WorkflowInput};
@@ -18,7 +19,6 @@ use crate::report::fleet::FleetTable;
 use crate::report::parent::fleet_of;
 use crate::rollout::WorkProfile;
 use crate::runner::{Runner, RunnerFuture};
-use crate::watch::is_watch;
 
 /// What a new fleet takes from those that had its name.
 pub struct EarlierFleet {

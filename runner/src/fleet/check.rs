@@ -13,7 +13,7 @@ use windlass_engine::{
     ActivityContext, ActivityError, Attempt, CommandId, FailureKind, OrFail as _, RunId,
 };
 
-use crate::locate::ReachedCluster;
+use crate::connect::locate::ReachedCluster;
 use crate::plan::WorkflowInput;
 
 /// A cluster that has soaked is steady, so a short flap is all that it may need to outlast.

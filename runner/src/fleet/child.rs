@@ -2,7 +2,7 @@
 
 use windlass_engine::OpenRun;
 
-use crate::identity::is_fleet_child;
+use crate::host::identity::is_fleet_child;
 
 /// Whether it is a child that has only its start and its approvals. No worker may drive it yet:
 /// after a crash, its fleet can make the missing plan only from an unchanged cluster.

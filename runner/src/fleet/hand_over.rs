@@ -5,13 +5,13 @@ use std::time::Duration;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::{Event, OpenRun, RunId};
 
+use crate::drive::session::Session;
+use crate::drive::worker::GatePolicy;
 use crate::failure::{Failure, FailureClass};
-use crate::recorded::{handed_over, is_hand_over};
 use crate::replica::ReplicaOptions;
-use crate::request::user_request;
+use crate::run::recorded::{handed_over, is_hand_over};
 use crate::runner::{Runner, RunnerFuture};
-use crate::session::Session;
-use crate::worker::GatePolicy;
+use crate::steer::request::user_request;
 
 /// The fleet waits for no cluster, so it ends as soon as a worker has it.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -20,18 +20,18 @@ use super::consent::MemberConsent;
 use super::open_fleets::OpenFleets;
 use super::turn::{self, MemberPlan, MemberTurn};
 use super::word::FleetWord;
+use crate::begin::start::plan_signal;
+use crate::connect::locate::{ReachedCluster, no_context};
+use crate::drive::ownership;
 use crate::failure::{Failure, FailureClass};
-use crate::identity::BUILD;
+use crate::host::identity::BUILD;
 use crate::journal::{PlanApproval, StartLock};
 use crate::labels::{self, RunLabels};
-use crate::locate::{ReachedCluster, no_context};
-use crate::ownership;
 use crate::plan::{BlockingRun, Planner, PreparedRun, WorkflowInput};
 use crate::report::parent::requester;
-use crate::reschedule::calendar_signal;
-use crate::run_calendar::calendar_of;
+use crate::run::calendar::calendar_of;
 use crate::runner::Runner;
-use crate::start::plan_signal;
+use crate::steer::reschedule::calendar_signal;
 
 pub(super) struct WorkerPort {
     pub(super) runner: Runner,

@@ -10,15 +10,15 @@ use windlass_engine::{Clock, Json, RunId};
 use windlass_workflows::fleet::{FLEET, FleetInput, REVISION};
 
 use crate::approval::{hold_request, starts_held};
+use crate::begin::start::{StartOptions, Started, mirror_is_taken};
+use crate::drive::session::Session;
 use crate::failure::{Failure, FailureClass};
-use crate::identity::BUILD;
+use crate::host::identity::BUILD;
 use crate::journal::StartLock;
 use crate::labels::reason_signal;
-use crate::request::{Delivery, user_request};
 use crate::runner::{Runner, RunnerFuture};
-use crate::session::Session;
 use crate::shared::{JournalMember, UnitClaim, unblocked};
-use crate::start::{StartOptions, Started, mirror_is_taken};
+use crate::steer::request::{Delivery, user_request};
 
 /// Leaves room for the other fields of the event.
 const INPUT_LIMIT: usize = MAX_PAYLOAD_BYTES - 4096;

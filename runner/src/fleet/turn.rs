@@ -9,8 +9,8 @@ use windlass_workflows::plan::PlanScope;
 
 use crate::failure::{Failure, FailureClass};
 use crate::plan::{Planner, PreparedRun, WorkflowInput};
-use crate::reschedule::{adds_time, describe};
-use crate::run_calendar::calendar_in;
+use crate::run::calendar::calendar_in;
+use crate::steer::reschedule::{adds_time, describe};
 
 /// The plan that a person has approved for a cluster: with the fleet, or later at its gate.
 #[derive(Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use windlass_workflows::fleet::{
 };
 
 use super::input::new_fleet_history;
-use crate::recorded::is_hand_over;
+use crate::run::recorded::is_hand_over;
 
 pub(crate) struct FleetWord {
     pub(crate) fleet: RunId,

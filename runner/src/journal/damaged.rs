@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use windlass_engine::RunId;
 use windlass_engine::journal::JournalError;
 use windlass_etcd::EtcdStore;
-pub use windlass_etcd::is_damage;
 
 use crate::failure::{Failure, etcd_cause};
 use crate::runner::Runner;

@@ -10,9 +10,11 @@ use windlass_engine::{OpenRun, RunEnd, RunId, Timestamp};
 use windlass_workflows::paused_pool;
 
 use super::view::JournalView;
+use crate::documents::replace_file::replace_file;
 use crate::failure::Failure;
-use crate::replace_file::replace_file;
 use crate::report::result::split_next_command;
+use crate::run::model::RunModel;
+use crate::run::unfinished::OUTAGE;
 
 const NAME: &str = "reverted.json";
 
@@ -35,6 +37,15 @@ impl RevertedChanges {
         {
             retain_leftovers(run, |key| !reverted.keys.contains(key));
         }
+    }
+
+    /// The same for a model, which also learns whether its outage is over.
+    pub fn apply_to_model(&self, model: &mut RunModel) {
+        let run = &mut model.view.state;
+        self.apply_to(run);
+        model.is_outage_over = self.0.get(&run.run).is_some_and(|reverted| {
+            reverted.ended_at == run.last_at && reverted.keys.contains(OUTAGE)
+        });
     }
 
     pub(crate) fn add(&mut self, run: &OpenRun, key: &str) {
@@ -119,6 +130,14 @@ impl JournalView {
             for run in runs {
                 reverted.apply_to(run);
             }
+        }
+    }
+
+    /// Removes what is no longer an ended run's to revert or finish.
+    pub(crate) fn drop_settled(&self, model: &mut RunModel) {
+        if has_leftovers(&model.view.state) {
+            self.reverted().apply_to_model(model);
+            self.drop_taken_over(&mut model.view.state);
         }
     }
 

@@ -6,8 +6,8 @@ use windlass_cluster::Connection;
 
 use super::scope::ContextScope;
 use super::view::JournalView;
-use crate::access::ClusterAccess;
-use crate::contexts::KnownContext;
+use crate::connect::access::ClusterAccess;
+use crate::connect::contexts::KnownContext;
 use crate::runner::{Runner, RunnerFuture};
 
 impl Runner {

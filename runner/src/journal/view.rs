@@ -20,19 +20,19 @@ use windlass_workflows::Plan;
 
 use super::damaged::damage_obstacles;
 use super::etcd_reader::{self, EtcdRecords};
-use super::moved::moved_to;
 use super::open::open_for_writing;
 use super::plan_signal::plan_in;
 use super::scope::ContextScope;
 use super::workers::JournalWorkers;
+use crate::begin::watch::is_watch;
 use crate::failure::{Failure, FailureClass};
-use crate::identity::is_fleet_child;
+use crate::host::identity::is_fleet_child;
+use crate::inspect::select::{is_named, or_by_name};
 use crate::labels;
 use crate::report::consent::PlanConsent;
+use crate::run::recorded::moved_to;
 use crate::runner::Runner;
-use crate::select::{is_named, or_by_name};
 use crate::shared::JournalBoard;
-use crate::watch::is_watch;
 
 /// A journal that exists, open for reading.
 pub struct JournalView {
@@ -283,6 +283,25 @@ impl JournalView {
         match &self.source {
             RecordSource::Folder(reader) => Box::new(reader.records_of(run)),
             RecordSource::Etcd(store) => Box::new(EtcdRecords::of(store, run)),
+        }
+    }
+
+    /// The records of these runs, each as far as it is readable.
+    pub(crate) fn records_of_each<'a>(
+        &'a self,
+        runs: &'a [RunId],
+    ) -> Box<dyn Iterator<Item = Record> + 'a> {
+        match &self.source {
+            // One pass through the log serves them all.
+            RecordSource::Folder(reader) if runs.len() > 1 => {
+                let wanted: BTreeSet<&RunId> = runs.iter().collect();
+                let records = reader.records().map_while(Result::ok);
+                Box::new(records.filter(move |record| wanted.contains(&record.run)))
+            }
+            RecordSource::Folder(_) | RecordSource::Etcd(_) => {
+                let of_run = |run: &RunId| self.records_of(*run).map_while(Result::ok);
+                Box::new(runs.iter().flat_map(of_run))
+            }
         }
     }
 

@@ -14,6 +14,12 @@ pub enum JournalWorkers {
     Claims(BTreeMap<String, LockOwner>, BTreeMap<RunId, String>),
 }
 
+impl Default for JournalWorkers {
+    fn default() -> Self {
+        Self::Single(None)
+    }
+}
+
 impl JournalWorkers {
     pub fn of(&self, run: &OpenRun) -> Option<&LockOwner> {
         match self {

@@ -17,11 +17,11 @@ use windlass_workflows::{
 use super::input::{WorkflowInput, refuse_bad_hooks, refuse_missing_programs};
 use super::planner::Planner;
 use super::survey::Survey;
+use crate::begin::watch::is_watch;
 use crate::failure::Failure;
 use crate::journal::{JournalView, left_behind};
-use crate::reschedule::calendar_standing;
 use crate::runner::{Runner, RunnerFuture};
-use crate::watch::is_watch;
+use crate::steer::reschedule::calendar_standing;
 
 pub struct Inheritance {
     pub from: RunId,

@@ -15,13 +15,14 @@ use windlass_workflows::{
 };
 
 use super::input::WorkflowInput;
-use crate::access::ClusterAccess;
+use crate::begin::watch::is_watch;
+use crate::connect::access::ClusterAccess;
+use crate::drive::ownership;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::left_paused;
+use crate::local_time;
 use crate::runner::Runner;
-use crate::watch::is_watch;
-use crate::{local_time, ownership};
 
 /// A run of this journal that is open on the cluster at hand.
 #[derive(Clone, Debug)]

@@ -22,7 +22,7 @@ use super::left_patches::left_patches;
 use super::open_run::BlockingRun;
 use super::prepared::PreparedRun;
 use super::survey::{Survey, draft_failure};
-use crate::access::ClusterAccess;
+use crate::connect::access::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::node_times;
 use crate::runbook::{self, Runbook};

@@ -5,9 +5,9 @@ use std::path::Path;
 use windlass_engine::control::{Action, Refusal};
 
 use super::saved::SavedReplica;
+use crate::drive::session::Session;
 use crate::failure::Failure;
-use crate::request::user_request;
-use crate::session::Session;
+use crate::steer::request::user_request;
 
 /// The way out, for every message about a required replica that does not work.
 pub const GIVE_UP_REPLICA: &str = "windlass resume --replica none --replica-lost '…'";

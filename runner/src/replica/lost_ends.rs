@@ -6,12 +6,12 @@ use std::sync::Arc;
 use windlass_engine::{Clock, Record, RunId};
 
 use super::ReplicaOptions;
-use crate::adopt::import_refused;
+use crate::begin::adopt::import_refused;
+use crate::drive::session::Session;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
 use crate::journal::{ImportMarker, JournalView};
 use crate::runner::Runner;
-use crate::session::Session;
 
 impl Runner {
     /// Copies those ends from a directory of replicas. Returns whether there were any. It needs no

@@ -16,7 +16,6 @@ use windlass_workflows::plan::reworded_from;
 use windlass_workflows::recorded::is_deadline_timer;
 use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WATCH, WINDOW_SIGNAL};
 
-use crate::approval::holds_start;
 use crate::report::format;
 
 /// A run's state at one moment.
@@ -260,27 +259,6 @@ impl<'a> Situation<'a> {
             }
         }
         rest
-    }
-
-    /// Why the run needs attention: a gate, parking, a persistent problem, or a step past its P90.
-    /// The text is stable while the cause lasts.
-    pub fn needs_person(&self) -> Option<String> {
-        let state = &self.view.state;
-        if state.ended.is_some() || state.paused.is_some() {
-            let start = state.paused.as_ref().filter(|pause| holds_start(pause));
-            let held = super::parked::hold(state).map(|why| format!("held: {why}"));
-            return held.or(start.map(|_| "waiting for approval of its plan".to_owned()));
-        }
-        if let Some(why) = &state.parked {
-            return Some(format!(
-                "parked: {}",
-                crate::report::logbook::park_reason(why)
-            ));
-        }
-        if let Some(gate) = self.view.open_gates().next() {
-            return Some(format!("waiting for approval at gate {}", gate.name));
-        }
-        self.trouble().map(|(_, trouble)| trouble.to_string())
     }
 
     /// The stuck step, and why.

@@ -1,11 +1,96 @@
 //! Describes a temporary change and how to revert it by hand.
 
+use std::collections::BTreeMap;
+
+use serde::Serialize;
 use windlass_engine::{OpenRun, PendingRevert};
+use windlass_workflows::fate::Fate;
 use windlass_workflows::{is_guard, paused_pool};
 
 use crate::local_time;
-
 use crate::report::format;
+use crate::run::model::RunModel;
+use crate::run::recorded::PauseCause;
+use crate::run::unfinished::Unfinished;
+
+/// What becomes of a change in one run. The JSON form is a public contract.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ChangeFate {
+    MustBeFinished,
+    Stays,
+    Reverted,
+}
+
+impl ChangeFate {
+    pub fn of(run: &RunModel, key: &str) -> Self {
+        if Unfinished::of(run).iter().any(|one| one.key == key) {
+            return Self::MustBeFinished;
+        }
+        Self::of_key(key)
+    }
+
+    /// The same without the run's steps, and so without the outage of a migration.
+    pub fn of_key(key: &str) -> Self {
+        match Fate::of(key) {
+            Fate::MustBeFinished(_) => Self::MustBeFinished,
+            Fate::Stays => Self::Stays,
+            Fate::Reverted => Self::Reverted,
+        }
+    }
+}
+
+/// A run's changes of one fate, under a title that is true in its state.
+pub struct ChangeGroup<'a> {
+    pub fate: ChangeFate,
+    pub title: &'static str,
+    /// Whether to show their commands. By hand, they would disturb an open run, or what must be
+    /// finished first.
+    pub is_for_hands: bool,
+    pub changes: Vec<&'a PendingRevert>,
+}
+
+/// What must be finished comes first.
+pub fn groups(run: &RunModel) -> Vec<ChangeGroup<'_>> {
+    group_by(&run.view.state, |key| ChangeFate::of(run, key))
+}
+
+/// The same for an ended run that has nothing [unfinished](Unfinished).
+pub fn groups_of_ended(run: &OpenRun) -> Vec<ChangeGroup<'_>> {
+    group_by(run, ChangeFate::of_key)
+}
+
+fn group_by(run: &OpenRun, fate_of: impl Fn(&str) -> ChangeFate) -> Vec<ChangeGroup<'_>> {
+    let mut by_fate = BTreeMap::<_, Vec<_>>::new();
+    for (key, change) in &run.held {
+        by_fate.entry(fate_of(key)).or_default().push(change);
+    }
+    let only_ends = PauseCause::of_run(run) == Some(PauseCause::Restored { only_ends: true });
+    let is_unfinished = by_fate.contains_key(&ChangeFate::MustBeFinished);
+    let group = |(fate, changes)| ChangeGroup {
+        fate,
+        is_for_hands: run.ended.is_some() && (fate == ChangeFate::MustBeFinished || !is_unfinished),
+        title: match fate {
+            ChangeFate::MustBeFinished => "must be finished",
+            ChangeFate::Stays => "changes that stay",
+            ChangeFate::Reverted if run.ended.is_some() => "temporary changes (not reverted)",
+            ChangeFate::Reverted if only_ends => "temporary changes (as last recorded)",
+            ChangeFate::Reverted => "temporary changes (will be reverted)",
+        },
+        changes,
+    };
+    by_fate.into_iter().map(group).collect()
+}
+
+/// The change without any advice.
+pub fn headline(change: &PendingRevert) -> &str {
+    without_command(&change.text)
+}
+
+/// The one command that reverts or finishes it by hand, if there is one.
+pub fn command(change: &PendingRevert) -> Option<&str> {
+    Some(split(&change.text).1?.1)
+}
 
 /// Describes the change: `pool infra is paused`.
 pub fn describe(change: &PendingRevert) -> String {
@@ -26,6 +111,23 @@ pub fn not_reverted(change: &PendingRevert) -> Vec<String> {
     let mut lines = with_revert_command(change);
     lines[0].insert_str(0, "not reverted: ");
     lines
+}
+
+/// What an ended run has left, with the commands for it.
+pub fn left_by(run: &RunModel) -> Vec<String> {
+    let mut lines = Vec::new();
+    for group in groups(run) {
+        for change in group.changes {
+            if group.fate == ChangeFate::MustBeFinished {
+                lines.push(format!("must be finished: {}", describe(change)));
+            } else if group.is_for_hands {
+                lines.extend(not_reverted(change));
+            } else {
+                lines.push(format!("leave until then: {}", headline(change)));
+            }
+        }
+    }
+    lines.iter().map(|line| run.hints.complete(line)).collect()
 }
 
 /// For a run with paused pools or a guard, which others can change at any time.
@@ -65,7 +167,9 @@ fn split(text: &str) -> (&str, Option<(&str, &str)>) {
     });
     // Some changes are not reverted by one command.
     let is_command = |(how, rest): &(&str, &str)| {
-        how.contains("by hand") || rest.starts_with("windlass adopt-procedure")
+        how.contains("by hand")
+            || rest.starts_with("windlass adopt-procedure")
+            || rest.starts_with("windlass start")
     };
     let way =
         way.and_then(|(describe, way)| Some((describe, way.split_once(": ").filter(is_command)?)));

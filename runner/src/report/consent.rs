@@ -2,12 +2,13 @@
 
 use serde::Deserialize;
 use windlass_engine::view::{Decision, RunView};
-use windlass_engine::{Event, Json, Pause, Record, Timestamp};
+use windlass_engine::{Event, Json, Record, Timestamp};
 use windlass_workflows::FLEET;
 
-use crate::approval::{ApprovalSubject, FirstApproval, holds_start, starts_held};
+use crate::approval::{ApprovalSubject, FirstApproval, starts_held};
 use crate::journal::approval_in;
 use crate::report::parent::fleet_of;
+use crate::run::recorded::PauseCause;
 
 /// Follows a run's history.
 #[derive(Clone, Debug, Default)]
@@ -93,11 +94,7 @@ impl PlanConsent {
             return start_approves.then_some((by, approval.reason));
         }
         if let Event::RunPaused { by, reason } = event {
-            self.is_held = holds_start(&Pause {
-                by: by.clone(),
-                reason: reason.clone(),
-                since: record.at,
-            });
+            self.is_held = PauseCause::of(by, reason) == PauseCause::PlanUnapproved;
         }
         if !self.is_held {
             return None;

@@ -3,10 +3,9 @@
 use serde_json::{Value, json};
 use windlass_activities::card::ClusterActivity as _;
 use windlass_cluster::shell::quote;
-use windlass_engine::view::{GateView, RunStatus, StepKind, StepState};
+use windlass_engine::view::{GateView, StepKind, StepState};
 use windlass_engine::{Effect, OpenCommand, OpenRun, RunEnd, Timestamp};
 
-use crate::approval::holds_start;
 use crate::labels;
 use crate::local_time;
 use crate::report::cause::rough;
@@ -21,12 +20,15 @@ use crate::report::status::decided;
 use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
 use crate::report::{change, options, parked};
-use crate::shared::JournalOutage;
-use crate::workers::SILENT_WORKER;
+use crate::run::recorded::{ObstacleKind, PauseCause};
+use crate::run::state::RunState;
+use crate::run::unfinished::Unfinished;
 
 /// The cause, the evidence and the options.
 pub struct Explanation {
+    /// What must be finished, if anything, and then `why`.
     pub headline: String,
+    pub why: String,
     pub evidence: Vec<String>,
     pub options: Vec<RunOption>,
 }
@@ -73,19 +75,23 @@ impl Explanation {
     }
 }
 
+/// What a state says for itself.
+struct Reasons {
+    headline: String,
+    evidence: Vec<String>,
+    options: Vec<RunOption>,
+}
+
 /// Explains a run. Order: waiting for a user, for a worker, then for time to pass.
 pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
     let mut explanation = explain_run(details, width);
-    if let Some(warning) = details.warning() {
-        explanation.headline.insert_str(0, &format!("{warning} "));
-    }
-    let state = &details.view.state;
+    let state = &details.run.view.state;
     let guard = state
         .held
         .iter()
         .find(|(key, _)| windlass_workflows::is_guard(key));
     // The cluster does not show why an open pool stands still.
-    let may_refuse = details.worker.is_none() || !details.interference.is_empty();
+    let may_refuse = !details.run.is_driven || !details.run.interference.is_empty();
     if state.ended.is_some() {
         explanation.evidence.extend(details.age_of_pauses());
     } else if let Some((_, guard)) = guard.filter(|_| may_refuse) {
@@ -100,44 +106,77 @@ pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
     if let Some(fleet) = &details.fleet {
         let table = fleet.lines(width.map(|width| width.saturating_sub(2)));
         explanation.evidence.extend(table);
-        if details.view.state.ended.is_none() && !details.view.state.awaits_recovery() {
+        if details.run.view.state.ended.is_none() && !details.run.view.state.awaits_recovery() {
             explanation.options.splice(..0, fleet.options());
         }
     }
     for option in &mut explanation.options {
-        option.add_hints(details.hints);
+        option.add_hints(&details.run.hints);
+    }
+    lead_with_alarms(details, explanation)
+}
+
+fn lead_with_alarms(details: &RunDetails<'_>, reasons: Reasons) -> Explanation {
+    let mut explanation = Explanation {
+        why: reasons.headline.clone(),
+        headline: reasons.headline,
+        evidence: reasons.evidence,
+        options: reasons.options,
+    };
+    for alarm in details.alarms().into_iter().rev() {
+        explanation.headline = format!("{} {}", alarm.text, explanation.headline);
+        if let Some(next) = alarm.next {
+            explanation.options.retain(|option| option.text != next);
+            let finish = option(&next, "gets it finished").with_purpose(OptionPurpose::Finish);
+            explanation.options.insert(0, finish);
+        }
     }
     explanation
 }
 
-fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
-    let view = details.view;
-    if let Some(end) = &view.state.ended {
-        return ended(details, end);
+fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
+    match details.state() {
+        RunState::Ended(_) => ended(details),
+        RunState::Damaged => damaged(details),
+        RunState::Paused(cause) => suspended(details, paused(details, cause)),
+        RunState::Parked => suspended(details, parked(details)),
+        RunState::AtGate { is_working: false } => at_gates(details),
+        RunState::AtGate { is_working: true }
+        | RunState::Blocked(_)
+        | RunState::Interrupted
+        | RunState::Watching(_)
+        | RunState::Stuck
+        | RunState::Overdue
+        | RunState::ClusterFailed
+        | RunState::Cancelling
+        | RunState::Retrying
+        | RunState::WaitingForWindow
+        | RunState::Waiting
+        | RunState::Working => match details.watch_status() {
+            Some(watch) => watching(details, &watch, width),
+            None => under_way(details, width),
+        },
     }
-    if let Some(why) = details.obstacle.filter(|why| crate::is_damage(why)) {
-        let (damage, remedy) = why.rsplit_once("; ").unwrap_or((why, "windlass verify"));
-        return Explanation {
-            headline: format!("Damaged: {damage}"),
-            evidence: vec!["only the events before the damage are shown".to_owned()],
-            options: vec![RunOption::plain(remedy.to_owned())],
-        };
+}
+
+fn damaged(details: &RunDetails<'_>) -> Reasons {
+    let why = details.run.obstacle().unwrap_or_default();
+    let (damage, remedy) = why.rsplit_once("; ").unwrap_or((why, "windlass verify"));
+    Reasons {
+        headline: format!("Damaged: {damage}"),
+        evidence: vec!["only the events before the damage are shown".to_owned()],
+        options: vec![RunOption::plain(remedy.to_owned())],
     }
-    if view.state.is_suspended() {
-        return suspended(details);
-    }
-    if let Some(watch) = details.watch_status() {
-        return watching(details, &watch, width);
-    }
-    if view.status() == RunStatus::Waiting && view.open_gates().next().is_some() {
-        return at_gates(details);
-    }
+}
+
+fn under_way(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
+    let view = &details.run.view;
     let mut evidence = Vec::new();
     if let Some(since) = details
         .situation()
         .cause()
         .and_then(|cause| cause.since)
-        .filter(|_| details.worker.is_some())
+        .filter(|_| details.run.is_driven)
     {
         evidence.push(format!("since {}", local_time::moment(since)));
     }
@@ -149,23 +188,19 @@ fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
             gate.name,
             lasted(details, gate.opened_at)
         ));
-        evidence.extend(quoted(&details.hints.complete(&gate.text)));
+        evidence.extend(quoted(&details.run.hints.complete(&gate.text)));
         options.insert(0, approve_command(details, gate));
     }
     // Earlier approvals would push a cause off the screen.
     evidence.extend(decisions(details).filter(|_| details.situation().cause().is_none()));
-    Explanation {
+    Reasons {
         headline: headline(details),
         evidence,
         options,
     }
 }
 
-fn watching(
-    details: &RunDetails<'_>,
-    watch: &WatchStatus<'_>,
-    width: Option<usize>,
-) -> Explanation {
+fn watching(details: &RunDetails<'_>, watch: &WatchStatus<'_>, width: Option<usize>) -> Reasons {
     let width = width.map(|width| width.saturating_sub(2));
     let headline = watch.headline();
     let mut evidence = watch.findings();
@@ -179,7 +214,7 @@ fn watching(
     for gap in latest_unseen(watch.log) {
         evidence.push(format!("not seen: {gap}"));
     }
-    Explanation {
+    Reasons {
         headline,
         evidence,
         options: options::of_run(details),
@@ -187,17 +222,14 @@ fn watching(
 }
 
 fn headline(details: &RunDetails<'_>) -> String {
-    let view = details.view;
+    let view = &details.run.view;
     let situation = details.situation();
-    let is_general = |why: &&str| {
-        details.worker.is_none()
-            || why.starts_with(SILENT_WORKER)
-            || JournalOutage::is_obstacle(why)
-    };
-    if let Some(why) = details.obstacle.filter(is_general) {
-        return format!("Held up: {why}");
+    if let Some(obstacle) = &details.run.obstacle
+        && (obstacle.kind != ObstacleKind::Cluster || !details.run.is_driven)
+    {
+        return format!("Held up: {}", obstacle.text);
     }
-    if details.worker.is_none() {
+    if !details.run.is_driven {
         let run = view.state.run;
         let last = local_time::moment(view.state.last_at);
         let schedule = RunSchedule::of(view);
@@ -216,12 +248,16 @@ fn headline(details: &RunDetails<'_>) -> String {
     if let Some(fleet) = details
         .fleet
         .as_ref()
-        .filter(|_| details.obstacle.is_none())
+        .filter(|_| details.run.obstacle().is_none())
     {
         return fleet.headline();
     }
     // An attempt that waits for the cluster says more.
-    if let Some(obstacle) = details.obstacle.filter(|_| details.progress.is_empty()) {
+    if let Some(obstacle) = details
+        .run
+        .obstacle()
+        .filter(|_| details.run.progress.is_empty())
+    {
         return format!("Waiting for its cluster: {obstacle}");
     }
     if let Some(hook) = options::hook_after_cancel(details) {
@@ -263,7 +299,7 @@ fn headline(details: &RunDetails<'_>) -> String {
         .iter()
         .find(|step| matches!(step.kind, StepKind::Activity { .. }));
     match (worked_on, steps.first()) {
-        (Some(step), _) if !details.interference.is_empty() => format!(
+        (Some(step), _) if !details.run.interference.is_empty() => format!(
             "In progress, after interference: {} ({}).",
             step.summary,
             situation.pace(step)
@@ -280,7 +316,7 @@ fn headline(details: &RunDetails<'_>) -> String {
             )
         }
         (Some(step), _)
-            if crate::network_outage_warning(view).is_some() && situation.doubt(step).is_none() =>
+            if !Unfinished::of(details.run).is_empty() && situation.doubt(step).is_none() =>
         {
             format!("In progress: {} ({}).", step.summary, situation.pace(step))
         }
@@ -302,38 +338,35 @@ fn headline(details: &RunDetails<'_>) -> String {
     }
 }
 
-fn suspended(details: &RunDetails<'_>) -> Explanation {
-    let state = &details.view.state;
-    let headline = match (&state.parked, &state.paused) {
-        (_, Some(pause)) if state.awaits_recovery() => {
-            let why = parked::hold(state).unwrap_or_default();
-            format!("Held{}: {why}", lasted(details, Some(pause.since)))
+fn paused(details: &RunDetails<'_>, cause: PauseCause) -> String {
+    let state = &details.run.view.state;
+    let pause = state.paused.as_ref();
+    let since = lasted(details, pause.map(|pause| pause.since));
+    match cause {
+        PauseCause::Restored { .. } => {
+            format!("Held{since}: {}", parked::hold(state).unwrap_or_default())
         }
-        (_, Some(pause)) if holds_start(pause) => {
-            format!(
-                "Waiting for approval{}: its plan",
-                lasted(details, Some(pause.since))
-            )
+        PauseCause::PlanUnapproved => format!("Waiting for approval{since}: its plan"),
+        PauseCause::HistoryInDoubt | PauseCause::Person => {
+            format!("Paused{since}: {}", pause.map_or("", |it| &it.reason))
         }
-        (Some(why), _) => {
-            let why = details.hints.complete(&park_reason(why));
-            format!(
-                "Parked{}: {}",
-                lasted(details, details.view.parked_at),
-                why.lines().next().unwrap_or_default()
-            )
-        }
-        (None, pause) => {
-            let (since, reason) = pause.as_ref().map_or((None, ""), |pause| {
-                (Some(pause.since), pause.reason.as_str())
-            });
-            format!("Paused{}: {reason}", lasted(details, since))
-        }
-    };
-    Explanation {
+    }
+}
+
+fn parked(details: &RunDetails<'_>) -> String {
+    let view = &details.run.view;
+    let why = view.state.parked.as_ref().map(park_reason);
+    let why = details.run.hints.complete(&why.unwrap_or_default());
+    let headline = why.lines().next().unwrap_or_default();
+    format!("Parked{}: {headline}", lasted(details, view.parked_at))
+}
+
+fn suspended(details: &RunDetails<'_>, headline: String) -> Reasons {
+    let state = &details.run.view.state;
+    Reasons {
         headline,
         evidence: [
-            parked::explain(state, details.hints),
+            parked::explain(state, &details.run.hints),
             details.approval_lines(),
         ]
         .concat(),
@@ -341,14 +374,14 @@ fn suspended(details: &RunDetails<'_>) -> Explanation {
     }
 }
 
-fn at_gates(details: &RunDetails<'_>) -> Explanation {
-    let run = details.view.state.run;
+fn at_gates(details: &RunDetails<'_>) -> Reasons {
+    let run = details.run.view.state.run;
     let mut evidence = Vec::new();
     let mut options = Vec::new();
     let mut names = Vec::new();
-    for gate in details.view.open_gates() {
+    for gate in details.run.view.open_gates() {
         names.push(gate.name.clone());
-        evidence.push(details.hints.complete(&gate.text));
+        evidence.push(details.run.hints.complete(&gate.text));
         evidence.push(format!(
             "gate {} opened at {}",
             gate.name,
@@ -361,7 +394,7 @@ fn at_gates(details: &RunDetails<'_>) -> Explanation {
     }
     evidence.extend(details.approval_lines());
     evidence.extend(decisions(details));
-    if details.worker.is_none() {
+    if !details.run.is_driven {
         options.push(
             option(
                 &format!("windlass resume {run:#}"),
@@ -371,6 +404,7 @@ fn at_gates(details: &RunDetails<'_>) -> Explanation {
         );
     }
     let since = details
+        .run
         .view
         .open_gates()
         .filter_map(|gate| gate.opened_at)
@@ -380,7 +414,7 @@ fn at_gates(details: &RunDetails<'_>) -> Explanation {
         lasted(details, since),
         names.join(", ")
     );
-    Explanation {
+    Reasons {
         headline,
         evidence,
         options,
@@ -390,7 +424,7 @@ fn at_gates(details: &RunDetails<'_>) -> Explanation {
 fn approve_command(details: &RunDetails<'_>, gate: &GateView) -> RunOption {
     let command = format!(
         "windlass approve {:#} {} --digest {} --reason '…'",
-        details.view.state.run,
+        details.run.view.state.run,
         quote(&gate.name),
         gate.digest()
     );
@@ -404,44 +438,39 @@ fn decisions(details: &RunDetails<'_>) -> impl Iterator<Item = String> {
             .as_ref()
             .map(|decision| format!("gate {}", decided(gate, decision)))
     };
-    details.view.gates.iter().filter_map(decision)
+    details.run.view.gates.iter().filter_map(decision)
 }
 
-fn ended(details: &RunDetails<'_>, end: &RunEnd) -> Explanation {
+fn ended(details: &RunDetails<'_>) -> Reasons {
+    let end = details.run.view.state.ended.as_ref();
     let at = details
+        .run
         .view
         .ended_at
         .map(local_time::moment)
         .unwrap_or_default();
     let (error, again) = match end {
-        RunEnd::Completed(_) => (String::new(), None),
-        RunEnd::Failed(error) | RunEnd::Cancelled(error) => split_next_command(error),
+        Some(RunEnd::Failed(error) | RunEnd::Cancelled(error)) => split_next_command(error),
+        Some(RunEnd::Completed(_)) | None => (String::new(), None),
     };
-    let error = details.hints.complete(&error);
+    let error = details.run.hints.complete(&error);
     let headline = match end {
-        RunEnd::Completed(_) => format!("Completed at {at}."),
-        RunEnd::Failed(_) => format!("Failed at {at}: {error}"),
-        RunEnd::Cancelled(_) if error == "cancelled" => format!("Cancelled at {at}."),
-        RunEnd::Cancelled(_) => format!("Cancelled at {at}: {error}"),
+        Some(RunEnd::Completed(_)) | None => format!("Completed at {at}."),
+        Some(RunEnd::Failed(_)) => format!("Failed at {at}: {error}"),
+        Some(RunEnd::Cancelled(_)) if error == "cancelled" => format!("Cancelled at {at}."),
+        Some(RunEnd::Cancelled(_)) => format!("Cancelled at {at}: {error}"),
     };
-    let evidence = details
-        .view
-        .state
-        .held
-        .values()
-        .flat_map(change::not_reverted)
-        .map(|line| details.hints.complete(&line))
-        .collect();
+    let evidence = change::left_by(details.run);
     let again =
         again.map(|command| option(command, "continues with the pools that are still paused"));
-    let look = crate::has_leftovers(&details.view.state)
+    let look = crate::has_leftovers(&details.run.view.state)
         .then(|| option("windlass leftovers", "drops what was reverted by hand"));
     let options = again
         .into_iter()
         .chain(look)
         .chain([options::history(details)])
         .collect();
-    Explanation {
+    Reasons {
         headline,
         evidence,
         options,
@@ -466,7 +495,7 @@ mod tests {
     use windlass_engine::{Event, Record, Registry, RunId};
 
     use super::*;
-    use crate::report::hints::Hints;
+    use crate::run::model::RunModel;
 
     const EVENTS: &str = r#"[
         {"RunStarted": {"workflow": "w", "revision": 1, "build": "b", "input": {}, "by": "ana"}},
@@ -486,24 +515,9 @@ mod tests {
             event,
         };
         let records: Vec<Record> = (1..).zip(events).map(record).collect();
-        let details = RunDetails {
-            view: &RunView::fold(&records).unwrap(),
-            worker: None,
-            obstacle: None,
-            progress: &[],
-            planned: &[],
-            placements: &[],
-            interference: &[],
-            alerts: &[],
-            first_approvals: &[],
-            registry: &Registry::default(),
-            replica: None,
-            fleet: None,
-            watch: &windlass_activities::update::watch::WatchLog::default(),
-            last_look: None,
-            hints: &Hints::default(),
-            now: Timestamp::default(),
-        };
+        let run = RunModel::new(RunView::fold(&records).unwrap());
+        let registry = Registry::default();
+        let details = RunDetails::new(&run, &registry, Timestamp::default());
         let text = explain(&details, None).text(None);
         for part in ["#0 wait", "Late.", "approve 01010101 overrun-pool-a"] {
             assert!(text.contains(part), "{text}");

@@ -16,7 +16,7 @@ use windlass_workflows::{PlannedStep, options_of};
 use crate::local_time;
 use crate::report::cause::{Situation, is_watch, matches_planned, released_summary};
 use crate::report::schedule::RunSchedule;
-use crate::run_calendar::changed_calendar;
+use crate::run::calendar::changed_calendar;
 use rolling::RollingPool;
 
 /// A step that begins this close to its planned time is on schedule.

@@ -1,16 +1,22 @@
 //! All runs, one line each.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenCommand, OpenRun, ParkReason, RunId, Timestamp};
+use windlass_workflows::WINDOW_SIGNAL;
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
 use windlass_workflows::hosted::hosted_cluster;
-use windlass_workflows::{WATCH, WINDOW_SIGNAL};
 
 use crate::report::columns::columns;
 use crate::report::format;
-use crate::{JournalWorkers, is_interrupted, labels, local_time, short_ids};
+use crate::report::unfinished::Alarm;
+use crate::run::model::RunModel;
+use crate::run::recorded::PauseCause;
+use crate::run::state::{Need, RunState, WatchState};
+use crate::{is_interrupted, labels, local_time, short_ids};
 
 /// The JSON form of a run; a public contract.
 #[derive(Serialize)]
@@ -52,6 +58,23 @@ impl ListedRun {
     }
 }
 
+/// Whether a run needs a person, as JSON; a public contract.
+#[derive(Default, Serialize)]
+pub struct Attention {
+    needs_person: Option<&'static str>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unfinished: Vec<Alarm>,
+}
+
+impl Attention {
+    pub fn of(run: &RunModel, now: Timestamp) -> Self {
+        Self {
+            needs_person: run.need_at(now).map(Need::as_str),
+            unfinished: Alarm::of(run, now),
+        }
+    }
+}
+
 /// A run in a list. Its `state` is that of its history, which does not know whether a worker drives
 /// the run.
 #[derive(Serialize)]
@@ -63,26 +86,48 @@ pub struct Item {
     /// Why its history can't be read to the end.
     #[serde(skip_serializing_if = "Option::is_none")]
     damage: Option<String>,
+    #[serde(flatten)]
+    attention: Attention,
+}
+
+/// A run to be listed. One that has ended needs no model, unless it has left something unfinished.
+#[derive(Clone, Copy)]
+pub struct ListEntry<'a> {
+    pub run: &'a OpenRun,
+    pub model: Option<&'a RunModel>,
+    pub now: Timestamp,
+}
+
+impl ListEntry<'_> {
+    pub fn state(&self) -> RunState {
+        let state = self.model.map(|model| model.state_at(self.now));
+        // An open run lacks its model only if its history can't be read.
+        state
+            .or_else(|| RunState::of_ended(self.run))
+            .unwrap_or(RunState::Damaged)
+    }
+
+    pub fn item(&self, worker: Option<&LockOwner>) -> Item {
+        let obstacle = self.model.and_then(RunModel::obstacle);
+        let is_damaged = self.state() == RunState::Damaged;
+        Item {
+            row: ListedRun::of(self.run),
+            interrupted: is_interrupted(self.run, worker),
+            damage: obstacle.filter(|_| is_damaged).map(str::to_owned),
+            attention: self
+                .model
+                .map(|model| Attention::of(model, self.now))
+                .unwrap_or_default(),
+        }
+    }
 }
 
 impl Item {
-    /// Summarizes a run, given the journal's current worker.
-    pub fn of(run: &OpenRun, worker: Option<&LockOwner>) -> Self {
-        Self {
-            row: ListedRun::of(run),
-            interrupted: is_interrupted(run, worker),
-            damage: None,
-        }
-    }
-
-    /// Adds an obstacle, if that is damage.
+    /// Adds the damage that a server has found by itself.
     #[must_use]
-    pub fn behind(self, obstacle: Option<&str>) -> Self {
-        let damage = obstacle.filter(|why| crate::is_damage(why));
-        Self {
-            damage: damage.map(str::to_owned),
-            ..self
-        }
+    pub fn with_damage(mut self, damage: Option<&str>) -> Self {
+        self.damage = damage.map(str::to_owned).or(self.damage);
+        self
     }
 }
 
@@ -96,12 +141,8 @@ pub fn subject(run: &OpenRun) -> String {
 
 /// Describes the run's current step.
 pub fn step(run: &OpenRun) -> Option<String> {
-    if run.awaits_recovery() {
-        let how = if crate::can_only_end(run) {
-            "ends"
-        } else {
-            "continues"
-        };
+    if let Some(PauseCause::Restored { only_ends }) = PauseCause::of_run(run) {
+        let how = if only_ends { "ends" } else { "continues" };
         return Some(format!("journal restored; `windlass recover` {how} it"));
     }
     if let Some(
@@ -131,35 +172,71 @@ pub fn step(run: &OpenRun) -> Option<String> {
     })
 }
 
-/// A one-word status that also reflects whether a worker drives the run.
-pub fn state(run: &OpenRun, worker: Option<&LockOwner>) -> &'static str {
-    let status = RunStatus::of(run);
-    let special = [
-        (run.awaits_recovery(), "held"),
-        (run.parked.is_none() && run.paused.is_some(), "paused"),
-        (is_interrupted(run, worker), "interrupted"),
-        (run.cancelling, "cancelling"),
-        (run.workflow == WATCH && run.parked.is_none(), "watching"),
-    ];
-    special
-        .into_iter()
-        .find(|(applies, _)| *applies && !status.is_end())
-        .map_or(status.as_str(), |(_, word)| word)
+/// The state in one word, so that a script can cut the table into columns.
+fn word(state: RunState) -> &'static str {
+    let label = state.label();
+    match state {
+        RunState::Paused(PauseCause::PlanUnapproved)
+        | RunState::AtGate { .. }
+        | RunState::WaitingForWindow => "waiting",
+        RunState::Watching(WatchState::NoView { .. }) => "blind",
+        RunState::ClusterFailed => "failing",
+        RunState::Ended(_)
+        | RunState::Damaged
+        | RunState::Paused(_)
+        | RunState::Parked
+        | RunState::Blocked(_)
+        | RunState::Interrupted
+        | RunState::Watching(_)
+        | RunState::Stuck
+        | RunState::Overdue
+        | RunState::Cancelling
+        | RunState::Retrying
+        | RunState::Waiting
+        | RunState::Working => label,
+    }
 }
 
-/// The word for a run that an obstacle keeps from going on.
-pub fn held_up(run: &OpenRun, obstacle: Option<&str>) -> Option<&'static str> {
-    if crate::is_damage(obstacle?) {
-        return Some("damaged");
+/// The lines above the table: what must be finished.
+pub fn alarms(entries: &[ListEntry<'_>]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for ListEntry { run, model, now } in entries {
+        for alarm in model.iter().flat_map(|model| Alarm::of(model, *now)) {
+            let cluster = labels::cell(run);
+            lines.push(format!("{cluster}, run {:#}: {}", run.run, alarm.line()));
+        }
     }
-    (run.ended.is_none() && !run.needs_input()).then_some("blocked")
+    lines
 }
+
+/// The lines below the table: which runs need a person, and for what.
+pub fn needs(entries: &[ListEntry<'_>]) -> Vec<String> {
+    let mut by_task = BTreeMap::<&str, Vec<String>>::new();
+    for ListEntry { run, model, now } in entries {
+        if let Some(need) = model.and_then(|model| model.need_at(*now)) {
+            let ids = by_task.entry(need.task()).or_default();
+            ids.push(format!("{:#}", run.run));
+        }
+    }
+    let line = |(task, mut ids): (&str, Vec<String>)| {
+        if ids.len() > NAMED {
+            let more = ids.split_off(NAMED).len();
+            ids.push(format!("and {more} more"));
+        }
+        format!("needs a person to {task}: {}", ids.join(", "))
+    };
+    by_task.into_iter().map(line).collect()
+}
+
+/// More runs with the same need are counted.
+const NAMED: usize = 5;
 
 /// A wider step column makes lines unreadable.
 const STEP_WIDTH: usize = 60;
 
 /// The runs as a table, newest last. Lines never exceed the terminal width.
-pub fn table(runs: &[OpenRun], workers: &JournalWorkers, width: Option<usize>) -> String {
+pub fn table(entries: &[ListEntry<'_>], width: Option<usize>) -> String {
+    let runs: Vec<&OpenRun> = entries.iter().map(|entry| entry.run).collect();
     let ids: Vec<RunId> = runs.iter().map(|run| run.run).collect();
     let zones: Vec<String> = runs
         .iter()
@@ -178,7 +255,8 @@ pub fn table(runs: &[OpenRun], workers: &JournalWorkers, width: Option<usize>) -
         started,
         "STEP".to_owned(),
     ];
-    let row = |(run, name): (&OpenRun, String)| {
+    let row = |(entry, name): (&ListEntry<'_>, String)| {
+        let run = entry.run;
         let started = if zone.is_some() {
             local_time::minute(run.started_at)
         } else {
@@ -191,16 +269,14 @@ pub fn table(runs: &[OpenRun], workers: &JournalWorkers, width: Option<usize>) -
         [
             name,
             subject(run),
-            held_up(run, workers.obstacle(run.run))
-                .unwrap_or_else(|| state(run, workers.of(run)))
-                .to_owned(),
+            word(entry.state()).to_owned(),
             labels::cell(run),
             started,
             step,
         ]
     };
     let rows: Vec<[String; 6]> = std::iter::once(header)
-        .chain(runs.iter().zip(short_ids(&ids)).map(row))
+        .chain(entries.iter().zip(short_ids(&ids)).map(row))
         .collect();
     columns(&rows, width)
 }

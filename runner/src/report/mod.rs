@@ -1,5 +1,6 @@
 //! Runs as text and JSON. The command line, the page and the API all describe a run with these.
 
+pub mod aftermath;
 pub mod calendar;
 pub mod cause;
 pub mod change;
@@ -22,6 +23,7 @@ mod observation;
 pub mod options;
 pub mod parent;
 pub mod parked;
+pub mod person;
 pub mod plan;
 pub mod printable;
 pub mod replica;
@@ -35,6 +37,6 @@ pub mod schedule;
 pub mod short_history;
 pub mod status;
 pub mod step_lines;
+pub mod unfinished;
 pub mod watch;
-pub mod watched;
 pub mod wrap;

@@ -7,12 +7,13 @@ use windlass_engine::control::{Action, DecisionContext, Refusal, Request, decide
 use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, ParkReason};
 
-use crate::approval::holds_start;
 use crate::replica::GIVE_UP_REPLICA;
+use crate::report::aftermath::{Aftermath, Stop};
 use crate::report::run_details::RunDetails;
 use crate::report::run_option::{OptionPurpose, RunOption, option};
 use crate::report::schedule::RunSchedule;
 use crate::report::watch::WatchStatus;
+use crate::run::recorded::PauseCause;
 
 /// Ways to inspect and fix the cause.
 fn remedies(details: &RunDetails<'_>) -> Vec<RunOption> {
@@ -31,10 +32,11 @@ fn remedies(details: &RunDetails<'_>) -> Vec<RunOption> {
 
 /// All options for an open run, in order: fix the cause, continue, override a step, cancel.
 pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
-    let state = &details.view.state;
+    let state = &details.run.view.state;
     let run = state.run;
-    if state.awaits_recovery() {
-        let effect = if crate::can_only_end(state) {
+    let pause = PauseCause::of_run(state);
+    if let Some(PauseCause::Restored { only_ends }) = pause {
+        let effect = if only_ends {
             "ends the run, and reverts nothing; then start or apply it again"
         } else {
             "asks the cluster again, then continues the run; --end ends it"
@@ -45,7 +47,7 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
         return of_watch(details, &watch);
     }
     let mut options = remedies(details);
-    if state.paused.as_ref().is_some_and(|it| !holds_start(it)) {
+    if pause.is_some_and(|cause| cause != PauseCause::PlanUnapproved) {
         options.push(option(
             &format!("windlass unpause {run:#}"),
             "lets new steps start again",
@@ -61,7 +63,7 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
         let command = format!("windlass set-timeout {run:#} {step} 1s --reason '…'");
         options.push(option(&command, "stops the hook now, if it hangs"));
     }
-    if RunSchedule::of(details.view).awaited_step().is_some() {
+    if RunSchedule::of(&details.run.view).awaited_step().is_some() {
         let command = format!("windlass resume {run:#} --now --reason '…'");
         options.push(
             option(&command, "starts now, outside of the window")
@@ -87,11 +89,15 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
         );
     }
     if !state.cancelling {
-        options.push(option(
-            &format!("windlass cancel {run:#}"),
-            "ends the run and reverts what it safely can; a rollout goes on",
-        ));
-    } else if details.fleet.is_none() && (details.worker.is_none() || details.obstacle.is_some()) {
+        let effect = if Aftermath::of(details.run, Stop::End).warnings.is_empty() {
+            "ends the run and reverts what it safely can; a rollout goes on"
+        } else {
+            "is no way back: it ends the run, and leaves the work unfinished"
+        };
+        options.push(option(&format!("windlass cancel {run:#}"), effect));
+    } else if details.fleet.is_none()
+        && (!details.run.is_driven || details.run.obstacle().is_some())
+    {
         options.push(option(
             &format!("windlass cancel {run:#} --abandon --reason '…'"),
             "if its cluster is gone: ends the run without reverting anything",
@@ -102,7 +108,7 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
 
 /// A watch has no step to override. It advises no change to a cluster that it does not see.
 fn of_watch(details: &RunDetails<'_>, watch: &WatchStatus<'_>) -> Vec<RunOption> {
-    let state = &details.view.state;
+    let state = &details.run.view.state;
     let run = state.run;
     let mut options = Vec::new();
     if watch.cause().is_some() {
@@ -127,7 +133,8 @@ fn of_watch(details: &RunDetails<'_>, watch: &WatchStatus<'_>) -> Vec<RunOption>
             &format!("windlass unpause {run:#}"),
             "watches again",
         ));
-    } else if state.parked.is_some() || (details.worker.is_none() && details.obstacle.is_none()) {
+    } else if state.parked.is_some() || (!details.run.is_driven && details.run.obstacle().is_none())
+    {
         options.push(
             option(&format!("windlass resume {run:#}"), "watches again")
                 .with_purpose(OptionPurpose::Resume),
@@ -143,8 +150,8 @@ fn of_watch(details: &RunDetails<'_>, watch: &WatchStatus<'_>) -> Vec<RunOption>
 
 /// The command that shows what has happened.
 pub(super) fn history(details: &RunDetails<'_>) -> RunOption {
-    let command = format!("windlass history {:#}", details.view.state.run);
-    match details.watch.stage {
+    let command = format!("windlass history {:#}", details.run.view.state.run);
+    match details.run.watch.stage {
         Some(_) => option(
             &format!("{command} --nodes"),
             "shows the times of each node",
@@ -155,10 +162,10 @@ pub(super) fn history(details: &RunDetails<'_>) -> RunOption {
 
 /// The hook that a cancelled run waits for.
 pub(super) fn hook_after_cancel<'a>(details: &RunDetails<'a>) -> Option<&'a StepView> {
-    if !details.view.state.cancelling || details.worker.is_none() {
+    if !details.run.view.state.cancelling || !details.run.is_driven {
         return None;
     }
-    details.view.current().find(|step| {
+    details.run.view.current().find(|step| {
         let is_hook =
             matches!(&step.kind, StepKind::Activity { input, .. } if input.to::<HookStep>().is_ok());
         is_hook && step.state == StepState::Running
@@ -170,8 +177,8 @@ fn goes_well(details: &RunDetails<'_>, step: &StepView) -> bool {
     let situation = details.situation();
     step.state == StepState::Running
         && step.error.is_none()
-        && details.worker.is_some()
-        && details.obstacle.is_none()
+        && details.run.is_driven
+        && details.run.obstacle().is_none()
         && situation.cause().is_none()
         && situation.overdue(step).is_none()
         && situation.doubt(step).is_none()
@@ -179,14 +186,14 @@ fn goes_well(details: &RunDetails<'_>, step: &StepView) -> bool {
 
 /// The command that continues the run from its current state.
 fn moving(details: &RunDetails<'_>) -> Option<RunOption> {
-    let run = details.view.state.run;
+    let run = details.run.view.state.run;
     let command = format!("windlass resume {run:#}");
-    if details.view.state.paused.is_some() {
+    if details.run.view.state.paused.is_some() {
         return None;
     }
     // A worker that reports an obstacle keeps trying.
-    if details.worker.is_some() || details.obstacle.is_some() {
-        let waits = details.view.state.parked.is_none();
+    if details.run.is_driven || details.run.obstacle().is_some() {
+        let waits = details.run.view.state.parked.is_none();
         return waits.then(|| {
             option(
                 &format!("windlass history {run:#} --follow"),
@@ -194,7 +201,7 @@ fn moving(details: &RunDetails<'_>) -> Option<RunOption> {
             )
         });
     }
-    let effect = match &details.view.state.parked {
+    let effect = match &details.run.view.state.parked {
         Some(ParkReason::RetriesExhausted { .. }) => {
             "once the cause is fixed; tries this step again"
         }
@@ -212,14 +219,14 @@ fn moving(details: &RunDetails<'_>) -> Option<RunOption> {
 
 /// The overrides valid in a step's current state.
 fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<RunOption> {
-    let run = details.view.state.run;
+    let run = details.run.view.state.run;
     let number = step.command.0;
     let named =
         |verb: &str, rest: &str| format!("windlass {verb} {run:#} {number}{rest} --reason '…'");
     let name = || step.command.to_string();
     let mut options = Vec::new();
     // An interrupted wait restarts with the next worker.
-    let cut_off = step.state == StepState::Running && details.worker.is_none();
+    let cut_off = step.state == StepState::Running && !details.run.is_driven;
     if !cut_off && fits(details, Action::Retry { step: name() }).is_ok() {
         let effect = match step.state {
             StepState::InDoubt => "checks again now whether it took effect",
@@ -283,7 +290,8 @@ fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<RunOption> {
 
 /// A timer alongside another step is its deadline: skipping it would end the wait, not the work.
 fn may_be_skipped(details: &RunDetails<'_>, step: &StepView) -> bool {
-    let beside = matches!(step.kind, StepKind::Timer { .. }) && details.view.current().count() > 1;
+    let beside =
+        matches!(step.kind, StepKind::Timer { .. }) && details.run.view.current().count() > 1;
     !beside
         && fits(
             details,
@@ -296,10 +304,11 @@ fn may_be_skipped(details: &RunDetails<'_>, step: &StepView) -> bool {
 
 /// Validates the action with the engine, as the command would.
 fn fits(details: &RunDetails<'_>, what: Action) -> Result<Vec<Event>, Refusal> {
-    let state = &details.view.state;
-    let driven = details.worker.is_some();
+    let state = &details.run.view.state;
+    let driven = details.run.is_driven;
     let began = |command: CommandId| {
         details
+            .run
             .view
             .step(command)
             .is_some_and(|step| step.state == StepState::Running)

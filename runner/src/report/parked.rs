@@ -2,9 +2,9 @@
 
 use windlass_engine::{OpenRun, ParkReason};
 
-use crate::approval::{START_HOLD, holds_start};
 use crate::local_time;
 use crate::report::hints::Hints;
+use crate::run::recorded::{PauseCause, START_HOLD};
 
 /// One line on why a run is held after a restore of its journal. [`explain`] has the rest.
 pub fn hold(run: &OpenRun) -> Option<&str> {
@@ -18,7 +18,7 @@ pub fn explain(run: &OpenRun, hints: &Hints) -> Vec<String> {
     if let Some(hold) = run.paused.as_ref().filter(|_| run.awaits_recovery()) {
         return hold.reason.lines().skip(1).map(str::to_owned).collect();
     }
-    if run.paused.as_ref().is_some_and(holds_start) {
+    if PauseCause::of_run(run) == Some(PauseCause::PlanUnapproved) {
         lines.push(format!("The run has done nothing yet; {START_HOLD}."));
     } else if let Some(pause) = &run.paused {
         lines.push(format!(

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use windlass_engine::Timestamp;
 
 use crate::ReplicaStatus;
-use crate::recorded::replica_in;
 use crate::report::format;
+use crate::run::recorded::replica_in;
 
 /// A one-line summary.
 pub fn text(status: &ReplicaStatus, now: Timestamp) -> String {

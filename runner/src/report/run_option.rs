@@ -21,6 +21,8 @@ pub struct RunOption {
 pub enum OptionPurpose {
     Approve,
     Resume,
+    /// It ends an outage or the like.
+    Finish,
     RetryStep(CommandId),
     RetryCluster,
     Other,

@@ -13,7 +13,7 @@ use windlass_workflows::{WINDOW_SIGNAL, paused_pool};
 use crate::local_time;
 use crate::report::calendar;
 use crate::report::format;
-use crate::run_calendar::{calendar_of, changed_calendar};
+use crate::run::calendar::{calendar_of, changed_calendar};
 
 /// How many deadlines are shown, the nearest first.
 const DEADLINES_SHOWN: usize = 3;

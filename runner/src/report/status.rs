@@ -4,18 +4,19 @@ mod object;
 
 use console::Style;
 use windlass_cluster::shell::quote;
-use windlass_engine::RunEnd;
-use windlass_engine::view::{Decision, GateView, RunStatus, StepKind, StepState, StepView};
-use windlass_workflows::UNFINISHED;
+use windlass_engine::view::{Decision, GateView, StepKind, StepState, StepView};
+use windlass_engine::{Pause, RunEnd};
 
 use super::forecast::TimeRemaining;
 use crate::approval::is_ahead;
 use crate::labels;
 use crate::local_time;
-use crate::report::cause::{Situation, rough};
+use crate::report::cause::rough;
+use crate::report::change::{ChangeFate, ChangeGroup};
 use crate::report::forecast::ends_about;
 use crate::report::format::{self, PushLine as _};
 use crate::report::list::ago;
+use crate::report::person::{self, GateToCome};
 use crate::report::printable::{Printable, TextStyle, quoted};
 use crate::report::result::{follow_up, result};
 use crate::report::run_details::RunDetails;
@@ -23,34 +24,36 @@ use crate::report::schedule::RunSchedule;
 use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
 use crate::report::{change, logbook, options, parked, replica, rollout};
+use crate::run::recorded::PauseCause;
+use crate::run::state::RunState;
 
 pub use object::Object;
 
 /// The column where header values start.
 const HEAD: usize = 13;
 
-impl RunDetails<'_> {
-    pub fn situation(&self) -> Situation<'_> {
-        Situation {
-            view: self.view,
-            progress: self.progress,
-            planned: self.planned,
-            placements: self.placements,
-            now: self.now,
-        }
-    }
+/// The plan lists all.
+const GATES_TO_COME: usize = 5;
 
+impl RunDetails<'_> {
     /// The status as text, within the terminal width.
     pub fn text(&self, style: TextStyle) -> Printable {
         let bold = Style::new().bold().force_styling(style.coloured);
         let width = style.width.unwrap_or(usize::MAX);
-        let warning = self.warning().map(|it| it + "\n");
-        let head = (warning.unwrap_or_default() + &self.head())
+        let red = bold.clone().red();
+        let mut text = Printable::default();
+        for alarm in self.alarms() {
+            for line in wrap(&alarm.line(), width, 2) {
+                text = text.styled(&line, &red).plain("\n");
+            }
+        }
+        let head = self
+            .head()
             .lines()
             .flat_map(|line| wrap(line, width, HEAD))
             .map(|line| line + "\n")
             .collect::<String>();
-        let mut text = Printable::of(&head);
+        text = text.plain(&head);
         let mut section = |title: &str, lines: Vec<String>| {
             let lines: String = lines
                 .iter()
@@ -65,53 +68,42 @@ impl RunDetails<'_> {
                     .plain(&lines);
             }
         };
-        let interference = self.interference.iter();
+        let interference = self.run.interference.iter();
         section(
             "interference",
-            interference.map(|one| one.line(&self.view.state)).collect(),
+            interference
+                .map(|one| one.line(&self.run.view.state))
+                .collect(),
         );
         for (title, lines) in self.present(width) {
             section(title, lines);
         }
-        section("not seen", latest_unseen(self.watch));
+        section("not seen", latest_unseen(&self.run.watch));
         if let Some(fleet) = &self.fleet {
             section("clusters", fleet.lines(Some(width.saturating_sub(2))));
         }
         section("gates", self.gates());
+        section("gates to come", self.gates_to_come());
         section("approvals", self.approval_lines());
-        let alerts = self.alerts.iter().map(|note| note.0.replace('\n', " "));
+        let alerts = self.run.alerts.iter().map(|note| note.0.replace('\n', " "));
         section("alerts", alerts.collect());
-        let schedule = RunSchedule::of(self.view);
+        let schedule = RunSchedule::of(&self.run.view);
         section("windows", schedule.windows(self.now));
         let mut deadlines = schedule.deadlines(self.now, style.verbose);
         deadlines.extend(self.situation().next_check().filter(|_| style.verbose));
         section("deadlines", deadlines);
-        let changes = match self.view.state.ended {
-            Some(_) => "temporary changes (not reverted)",
-            None if crate::can_only_end(&self.view.state) => "temporary changes (as last recorded)",
-            None => "temporary changes (will be reverted)",
-        };
-        section(
-            changes,
-            self.held(false)
-                .into_iter()
-                .chain(self.age_of_pauses())
-                .collect(),
-        );
-        section("unfinished", self.held(true));
-        if self.view.state.is_suspended() {
-            section(
-                if self.view.state.awaits_recovery() {
-                    "held"
-                } else if self.view.state.parked.is_some() {
-                    "parked"
-                } else {
-                    "paused"
-                },
-                parked::explain(&self.view.state, self.hints),
-            );
+        for group in change::groups(self.run) {
+            section(group.title, self.changes(&group));
+        }
+        if self.run.view.state.is_suspended() {
+            let halt = match PauseCause::of_run(&self.run.view.state) {
+                Some(PauseCause::Restored { .. }) => "held",
+                Some(_) if self.run.view.state.parked.is_none() => "paused",
+                Some(_) | None => "parked",
+            };
+            section(halt, parked::explain(&self.run.view.state, &self.run.hints));
             let lines = options::of_run(self).into_iter().flat_map(|mut option| {
-                option.add_hints(self.hints);
+                option.add_hints(&self.run.hints);
                 option.lines(width.saturating_sub(2))
             });
             section("next", lines.collect());
@@ -120,8 +112,7 @@ impl RunDetails<'_> {
     }
 
     fn head(&self) -> String {
-        let state = &self.view.state;
-        let status = self.view.status();
+        let state = &self.run.view.state;
         let mut rows = vec![
             ("run", state.run.to_string()),
             (
@@ -130,22 +121,19 @@ impl RunDetails<'_> {
                     "{} (revision {}, windlass {})",
                     super::list::subject(state),
                     state.revision,
-                    self.view.build
+                    self.run.view.build
                 ),
             ),
             self.target(),
-            ("state", self.describe_state(status)),
-            (
-                "started",
-                format!(
-                    "{} by {}",
-                    local_time::moment(state.started_at),
-                    self.view.by
-                ),
-            ),
+            ("state", self.describe_state()),
         ];
+        if let Some(when) = person::next_needed(self.run, self.now) {
+            rows.push(("needs you", self.run.hints.complete(&when)));
+        }
+        let started = local_time::moment(state.started_at);
+        rows.push(("started", format!("{started} by {}", self.run.view.by)));
         rows.extend(labels::reason(state).map(|reason| ("reason", reason.to_owned())));
-        if let Some(ended) = self.view.ended_at {
+        if let Some(ended) = self.run.view.ended_at {
             rows.push((
                 "ended",
                 format!(
@@ -159,16 +147,17 @@ impl RunDetails<'_> {
                 "running for",
                 format::duration(self.now.since(state.started_at)),
             ));
-            rows.push(("driven by", self.hints.complete(&self.driver())));
+            rows.push(("driven by", self.run.hints.complete(&self.driver())));
             rows.extend(
-                self.obstacle
-                    .map(|why| ("held up by", self.hints.complete(why))),
+                self.run
+                    .obstacle()
+                    .map(|why| ("held up by", self.run.hints.complete(why))),
             );
         }
         if let Some(status) = self.replica {
             rows.push(("replica", replica::text(status, self.now)));
         }
-        if self.watch.stage.is_none() {
+        if self.run.watch.stage.is_none() {
             rows.push(("steps", self.step_progress()));
         }
         if let Some(end) = &state.ended {
@@ -177,14 +166,14 @@ impl RunDetails<'_> {
                     rows.extend(result(output).map(|result| ("result", result)));
                 }
                 RunEnd::Failed(error) | RunEnd::Cancelled(error) => {
-                    rows.push(("error", self.hints.complete(error)));
+                    rows.push(("error", self.run.hints.complete(error)));
                 }
             }
         }
         rows.extend(
             follow_up(state)
                 .iter()
-                .map(|line| ("", self.hints.complete(line))),
+                .map(|line| ("", self.run.hints.complete(line))),
         );
         let mut text = String::new();
         for (name, value) in rows {
@@ -194,27 +183,28 @@ impl RunDetails<'_> {
     }
 
     fn target(&self) -> (&'static str, String) {
-        match (&self.fleet, &self.view.state.cluster) {
+        match (&self.fleet, &self.run.view.state.cluster) {
             (Some(fleet), _) => {
                 let text = format!("{}: {}, {}", fleet.name, fleet.workflow, fleet.summary());
                 ("fleet", text)
             }
             (None, cluster) => {
                 let id = cluster.as_deref().unwrap_or("none");
-                let named = labels::cluster(&self.view.state).map(|name| format!("{name} ({id})"));
+                let named =
+                    labels::cluster(&self.run.view.state).map(|name| format!("{name} ({id})"));
                 ("cluster", named.unwrap_or_else(|| id.to_owned()))
             }
         }
     }
 
     fn step_progress(&self) -> String {
-        let done = self.view.steps_done();
+        let done = self.run.view.steps_done();
         let open = self.situation().steps().len();
         let time_remaining = match self.situation().time_remaining() {
             // Time without a worker does not count as delay.
-            TimeRemaining::Overdue(_) if self.worker.is_none() => String::new(),
+            TimeRemaining::Overdue(_) if !self.run.is_driven => String::new(),
             TimeRemaining::Unknown => String::new(),
-            TimeRemaining::Ends(at) if self.worker.is_none() => {
+            TimeRemaining::Ends(at) if !self.run.is_driven => {
                 format!("; {} if resumed in time", ends_about(at))
             }
             TimeRemaining::Ends(at) => format!("; {}", ends_about(at)),
@@ -226,56 +216,56 @@ impl RunDetails<'_> {
         }
     }
 
-    fn describe_state(&self, status: RunStatus) -> String {
-        if let Some(why) = parked::hold(&self.view.state) {
+    fn describe_state(&self) -> String {
+        let view = &self.run.view;
+        if let Some(why) = parked::hold(&view.state) {
             return format!("held: {why}");
         }
-        let paused = self
-            .view
-            .state
-            .paused
-            .as_ref()
-            .map(|pause| format!(", paused by {}: {}", pause.by, pause.reason));
-        let word = match status {
-            RunStatus::Running if self.worker.is_none() => "interrupted",
-            RunStatus::Running if self.watch.stage.is_some() => "watching",
-            RunStatus::Waiting if self.view.open_gates().next().is_some() => "waiting for approval",
-            RunStatus::Running
-            | RunStatus::Waiting
-            | RunStatus::Parked
-            | RunStatus::Completed
-            | RunStatus::Failed
-            | RunStatus::Cancelled => status.as_str(),
+        let state = self.state();
+        let mut text = state.label().to_owned();
+        if let RunState::Ended(_) = state {
+            return text;
+        }
+        if let Some(Pause { by, reason, .. }) = &view.state.paused {
+            text = if state == RunState::Paused(PauseCause::PlanUnapproved) {
+                format!("{text} of its plan")
+            } else if matches!(state, RunState::Paused(_)) {
+                format!("{text} by {by}: {reason}")
+            } else {
+                format!("{text}, paused by {by}: {reason}")
+            };
+        }
+        let Some(cancel) = &view.cancel else {
+            return text;
         };
-        let word = super::list::held_up(&self.view.state, self.obstacle).unwrap_or(word);
-        let status_text = format!("{word}{}", paused.unwrap_or_default());
-        match &self.view.cancel {
-            Some(cancel) if !status.is_end() => {
-                let why = cancel
-                    .reason
-                    .as_ref()
-                    .map(|reason| format!(": {reason}"))
-                    .unwrap_or_default();
-                format!("{status_text}, being cancelled by {}{why}", cancel.by)
-            }
-            Some(_) | None => status_text,
+        let why = cancel.reason.as_ref().map(|reason| format!(": {reason}"));
+        let cancelled = format!(
+            "being cancelled by {}{}",
+            cancel.by,
+            why.unwrap_or_default()
+        );
+        if state == RunState::Cancelling {
+            cancelled
+        } else {
+            format!("{text}, {cancelled}")
         }
     }
 
     fn driver(&self) -> String {
-        if let (None, Some(warning)) = (self.worker, crate::open_pool_warning(&self.view.state)) {
+        if let (None, Some(warning)) = (self.worker, crate::open_pool_warning(&self.run.view.state))
+        {
             return format!("not running; {warning}");
         }
         match self.worker {
             Some(owner) => format!("pid {} on {}", owner.pid, owner.host),
-            None if self.view.state.paused.is_some() || self.obstacle.is_some() => {
+            None if self.run.view.state.paused.is_some() || self.run.obstacle().is_some() => {
                 "not running".to_owned()
             }
             None => {
-                let before = RunSchedule::of(self.view).needed_before(self.now);
+                let before = RunSchedule::of(&self.run.view).needed_before(self.now);
                 format!(
                     "not running; continue with `windlass resume {:#}`{}",
-                    self.view.state.run,
+                    self.run.view.state.run,
                     before.map(|it| format!(" {it}")).unwrap_or_default()
                 )
             }
@@ -290,7 +280,7 @@ impl RunDetails<'_> {
         let width = Some(width.saturating_sub(2));
         let mut now = vec![watch.summary()];
         if let Some(look) = watch.cause().and_then(|cause| cause.look) {
-            now.push(format!("  {}", self.hints.complete(&look)));
+            now.push(format!("  {}", self.run.hints.complete(&look)));
         }
         now.extend(watch.findings());
         vec![
@@ -303,10 +293,10 @@ impl RunDetails<'_> {
 
     fn warnings(&self, watch: &WatchStatus<'_>) -> Vec<String> {
         let mut lines = Vec::new();
-        for warning in &self.watch.warnings {
+        for warning in &self.run.watch.warnings {
             lines.push(watch.warning(warning));
             if watch.sees_cluster() {
-                lines.push(format!("  {}", self.hints.complete(&warning.remedy)));
+                lines.push(format!("  {}", self.run.hints.complete(&warning.remedy)));
             }
         }
         lines
@@ -320,7 +310,7 @@ impl RunDetails<'_> {
             situation
                 .cause()
                 .and_then(|cause| cause.look)
-                .map(|look| format!("  {}", self.hints.complete(&look))),
+                .map(|look| format!("  {}", self.run.hints.complete(&look))),
         );
         lines.extend(self.evidence(width));
         lines
@@ -378,7 +368,7 @@ impl RunDetails<'_> {
             }
         }];
         match step.state {
-            StepState::RetryDue { due_at } if !self.view.state.is_suspended() => {
+            StepState::RetryDue { due_at } if !self.run.view.state.is_suspended() => {
                 lines.push(format!("  next attempt at {}", local_time::moment(due_at)));
             }
             StepState::InDoubt => {
@@ -399,15 +389,15 @@ impl RunDetails<'_> {
             ));
         }
         if let Some(error) = &step.error {
-            lines.push(self.hints.complete(&format!("  last error: {error}")));
+            lines.push(self.run.hints.complete(&format!("  last error: {error}")));
         }
         lines
     }
 
     fn gates(&self) -> Vec<String> {
-        let run = self.view.state.run;
+        let run = self.run.view.state.run;
         let mut lines = Vec::new();
-        for gate in &self.view.gates {
+        for gate in &self.run.view.gates {
             match (&gate.decision, gate.opened_at) {
                 (None, Some(opened)) => {
                     lines.push(format!(
@@ -416,9 +406,9 @@ impl RunDetails<'_> {
                         local_time::moment(opened),
                         ago(opened, self.now)
                     ));
-                    let text = self.hints.complete(&gate.text);
+                    let text = self.run.hints.complete(&gate.text);
                     lines.extend(quoted(&text).iter().map(|line| format!("  {line}")));
-                    lines.push(self.hints.complete(&format!(
+                    lines.push(self.run.hints.complete(&format!(
                         "  windlass approve {run:#} {} --digest {} --reason '…'",
                         quote(&gate.name),
                         gate.digest()
@@ -431,28 +421,31 @@ impl RunDetails<'_> {
         lines
     }
 
-    fn held(&self, unfinished: bool) -> Vec<String> {
-        let is_over = self.view.state.ended.is_some();
-        let lines = |held: &windlass_engine::PendingRevert| {
-            let since = format!(
-                "{}, since {}",
-                change::describe(held),
-                local_time::moment(held.since)
-            );
-            // An open run reverts it; a manual revert would interfere.
-            let way_back = change::with_revert_command(held)
-                .into_iter()
-                .skip(1)
-                .filter(move |_| is_over);
-            std::iter::once(since).chain(way_back).collect::<Vec<_>>()
-        };
-        let held = self.view.state.held.iter();
-        held.filter(|(key, _)| {
-            (key.starts_with(UNFINISHED) || windlass_workflows::is_request(key)) == unfinished
-        })
-        .flat_map(|(_, held)| lines(held))
-        .map(|line| self.hints.complete(&line))
-        .collect()
+    fn gates_to_come(&self) -> Vec<String> {
+        let gates = person::gates_to_come(self.run, self.now);
+        let line =
+            |next: &GateToCome<'_>| format!("{}: about {}", next.gate, local_time::moment(next.at));
+        let mut lines: Vec<String> = gates.iter().take(GATES_TO_COME).map(line).collect();
+        if gates.len() > GATES_TO_COME {
+            lines.push(format!("and {} more", gates.len() - GATES_TO_COME));
+        }
+        lines
+    }
+
+    fn changes(&self, group: &ChangeGroup<'_>) -> Vec<String> {
+        let mut lines = Vec::new();
+        for held in &group.changes {
+            let since = local_time::moment(held.since);
+            lines.push(format!("{}, since {since}", change::describe(held)));
+            if group.is_for_hands {
+                lines.extend(change::with_revert_command(held).into_iter().skip(1));
+            }
+        }
+        if group.fate == ChangeFate::Reverted {
+            lines.extend(self.age_of_pauses());
+        }
+        let hints = &self.run.hints;
+        lines.iter().map(|line| hints.complete(line)).collect()
     }
 }
 

@@ -3,7 +3,7 @@
 //! Only events that must not be lost count: a step that writes, a person's decision against
 //! something, and the end. To lose any other is no worse than a crash.
 
-use crate::recorded::replica_in;
+use crate::run::recorded::replica_in;
 use std::collections::BTreeSet;
 use std::fmt;
 

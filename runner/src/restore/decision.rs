@@ -12,8 +12,8 @@ use super::course::{RunCourse, RunPosition};
 use super::witness::{read_positions, unanswered, within, witnesses_of};
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
-use crate::request::{Delivery, SentRequest};
 use crate::runner::{Runner, RunnerFuture};
+use crate::steer::request::{Delivery, SentRequest};
 
 /// A worker that was just leaving the cluster has to release the lease and take it again.
 const WORKER_LIMIT: Duration = Duration::from_secs(5);

@@ -21,7 +21,7 @@ use crate::shared::on_own_thread;
 
 pub(crate) use course::lacked_position;
 pub(crate) use review::ends_for_lost_stop;
-pub use review::{RunFate, RunReview, can_only_end};
+pub use review::{RunFate, RunReview};
 pub use stops::LeaseStop;
 pub(crate) use stops::{cancelled_on_lease, stopped_on_lease};
 pub(crate) use witness::WitnessedJournal;

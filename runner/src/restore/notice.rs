@@ -10,11 +10,11 @@ use windlass_engine::{OpenRun, RunId, WorkerHandle};
 use windlass_etcd::{EtcdError, EtcdStore};
 
 use super::{NEXT, restored, sign_in};
+use crate::begin::watch::is_watch;
+use crate::documents::replace_file::replace_file;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
-use crate::replace_file::replace_file;
 use crate::runner::{Runner, RunnerFuture};
-use crate::watch::is_watch;
 
 const FILE: &str = "restored.json";
 

@@ -9,7 +9,7 @@ use windlass_cluster::views::{
     ClusterVersion, Conditions as _, MachineConfigPool, Node, View as _,
 };
 use windlass_cluster::{Cluster, Query};
-use windlass_engine::control::{Action, RECOVERY_SIGNAL, Recovery};
+use windlass_engine::control::{Action, RECOVERY_SIGNAL, RESTORE_CHECK, Recovery};
 use windlass_engine::secrets::scrub;
 use windlass_engine::{Event, Json, OpenRun, Pause, Record, RunId};
 use windlass_workflows::fleet::{FleetHistory, MemberProgress, child_id};
@@ -19,9 +19,10 @@ use super::course::{LostEvents, RunCourse, RunPosition, last_event};
 use super::witness::{answered, read_positions, unanswered, witnesses_of};
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
-use crate::journal::abandoned_error;
-use crate::recorded;
 use crate::report::{format, list};
+use crate::run::recorded;
+use crate::run::recorded::abandoned_error;
+use crate::run::recorded::{ONLY_ENDS, PauseCause};
 use crate::runner::{Runner, RunnerFuture};
 
 /// How many clusters are asked at once.
@@ -32,8 +33,6 @@ const MOST_TURNS: u32 = 32;
 
 /// Characters of a line that lists clusters or pools.
 const LINE: usize = 600;
-
-const ONLY_ENDS: &str = "so it can only be ended";
 
 const LOST_STOP: &str = ", and has lost a person's decision against this run";
 
@@ -81,11 +80,6 @@ struct ClusterReport {
 
 type ClusterReports = BTreeMap<String, ClusterReport>;
 
-/// Whether a held run was known to be stale when it was held.
-pub fn can_only_end(run: &OpenRun) -> bool {
-    hold_of(run).is_some_and(|reason| fate_at_hold(reason) == RunFate::End)
-}
-
 fn hold_of(run: &OpenRun) -> Option<&str> {
     let hold = run.paused.as_ref().filter(|_| run.awaits_recovery());
     hold.map(|hold| hold.reason.as_str())
@@ -93,11 +87,7 @@ fn hold_of(run: &OpenRun) -> Option<&str> {
 
 /// The verdict in a hold's reason. A later one is never milder.
 fn fate_at_hold(reason: &str) -> RunFate {
-    if reason
-        .lines()
-        .next()
-        .is_some_and(|it| it.ends_with(ONLY_ENDS))
-    {
+    if PauseCause::of(RESTORE_CHECK, reason) == (PauseCause::Restored { only_ends: true }) {
         RunFate::End
     } else if tells_of_stop(reason) {
         RunFate::Pause

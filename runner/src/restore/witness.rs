@@ -18,13 +18,13 @@ use windlass_engine::journal::{
 use windlass_engine::{Clock as _, Event, NewEvent, OpenRun, Record, RunId, SystemClock};
 
 use super::course::{RunCourse, RunPosition};
+use crate::begin::watch::is_watch;
+use crate::connect::locate::{ReachedCluster, no_context};
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
-use crate::identity::hostname;
+use crate::host::identity::hostname;
 use crate::journal::is_of_one_run;
-use crate::locate::{ReachedCluster, no_context};
 use crate::runner::{Runner, RunnerFuture};
-use crate::watch::is_watch;
 
 /// How long a cluster that is not being driven gets to answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);

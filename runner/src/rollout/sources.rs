@@ -7,8 +7,8 @@ use windlass_cluster::{Connection, HubEntry, HubInventory, Query};
 use windlass_input::files_in;
 
 use super::selection::{LabelQuery, Labels, NamePattern};
-use crate::access::{ClusterAccess, ClusterEndpoint};
-use crate::contexts::KnownContext;
+use crate::connect::access::{ClusterAccess, ClusterEndpoint};
+use crate::connect::contexts::KnownContext;
 use crate::failure::Failure;
 use crate::runner::Runner;
 

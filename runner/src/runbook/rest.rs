@@ -21,11 +21,11 @@ use super::known::KnownSoFar;
 use super::steps::{assemble, gate};
 use super::text::{sh, shown};
 use super::{network, update};
+use crate::drive::ownership::existing_holder;
 use crate::failure::{Failure, FailureClass};
-use crate::ownership::existing_holder;
+use crate::inspect::workers::offline_registry;
 use crate::plan::draft_failure;
 use crate::runner::{Runner, RunnerFuture};
-use crate::workers::offline_registry;
 
 impl Runner {
     /// The remaining steps of an open run. Reads its cluster, and changes nothing.

@@ -8,7 +8,8 @@ use windlass_engine::{OpenRun, Progress, Record, RunId};
 use windlass_etcd::{EtcdError, EtcdStore, claim_unit};
 
 use super::outage::JournalOutage;
-use crate::journal::{damage_obstacles, is_damage};
+use crate::journal::damage_obstacles;
+use crate::run::recorded::ObstacleKind;
 
 /// The prefix of the values that hold a [`WorkerNotice`].
 pub(super) const NOTICES: &str = "worker/";
@@ -146,7 +147,9 @@ impl JournalBoard {
             }
             let obstacle = notices.find_map(|notice| notice.undriven.get(&run)?.clone());
             match self.driver_of(state) {
-                _ if obstacle.as_deref().is_some_and(is_damage) => Some((run, obstacle)),
+                _ if obstacle.as_deref().map(ObstacleKind::of) == Some(ObstacleKind::Damage) => {
+                    Some((run, obstacle))
+                }
                 None if obstacle.is_none() || state.is_suspended() => Some((run, None)),
                 None | Some(_) => Some((run, Some(obstacle?))),
             }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use windlass_etcd::{EtcdError, EtcdStore};
 
 use super::member::lock;
-use crate::contexts::{DIRECTORY, KnownContext};
+use crate::connect::contexts::{DIRECTORY, KnownContext};
 
 /// A command may ask for each cluster's name many times.
 const LONGEST_AGE: Duration = Duration::from_secs(30);

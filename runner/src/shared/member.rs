@@ -13,7 +13,7 @@ use super::blocking::unblocked;
 use super::board::{JournalBoard, NOTICES, Reachability, unit_of};
 use super::outage::JournalHealth;
 use crate::failure::Failure;
-use crate::identity::hostname;
+use crate::host::identity::hostname;
 
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 

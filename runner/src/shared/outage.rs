@@ -5,6 +5,7 @@ use std::time::Instant;
 use windlass_etcd::{EtcdAddress, ServerReport};
 
 use crate::failure::{Failure, FailureClass};
+use crate::run::recorded::JOURNAL_AT;
 
 /// Why no event can be recorded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -36,13 +37,6 @@ impl JournalHealth {
 }
 
 impl JournalOutage {
-    const SUBJECT: &str = "the journal at ";
-
-    /// Whether a run's obstacle is an outage, and so that of all runs.
-    pub fn is_obstacle(obstacle: &str) -> bool {
-        obstacle.starts_with(Self::SUBJECT)
-    }
-
     pub fn failure(self, address: &EtcdAddress) -> Failure {
         let (state, next) = match self {
             Self::Away => ("does not answer", "check it with `etcdctl endpoint health`"),
@@ -52,7 +46,7 @@ impl JournalOutage {
                  alarm disarm`",
             ),
         };
-        let message = format!("{}{address} {state}, so no step begins", Self::SUBJECT);
+        let message = format!("{JOURNAL_AT}{address} {state}, so no step begins");
         Failure::new(FailureClass::Unavailable, message, next)
     }
 }

@@ -14,16 +14,16 @@ use windlass_engine::{Clock, Event, NewEvent, OpenRun, Record, RunId};
 use windlass_workflows::FLEET;
 
 use super::target::CopyTarget;
+use crate::begin::watch::is_watch;
 use crate::failure::{Failure, FailureClass};
-use crate::identity::{current_user, hostname};
+use crate::host::identity::{current_user, hostname};
 use crate::journal::{
-    JournalView, ReadRuns, moved_event, moved_to, no_such_run, open_for_writing,
-    refuse_unfinished_import,
+    JournalView, ReadRuns, no_such_run, open_for_writing, refuse_unfinished_import,
 };
-use crate::recorded::replica_in;
 use crate::replica::has_replica;
+use crate::run::recorded::replica_in;
+use crate::run::recorded::{moved_event, moved_to};
 use crate::runner::Runner;
-use crate::watch::is_watch;
 
 /// What became of one run.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]

@@ -1,6 +1,7 @@
 //! Copying runs to another journal, and removing old ones.
 
 mod copy;
+mod import;
 mod prune;
 mod set_aside;
 mod target;

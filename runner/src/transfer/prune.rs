@@ -9,8 +9,9 @@ use windlass_workflows::FLEET;
 use super::copy::all_runs;
 use super::target::arrival_key;
 use crate::failure::Failure;
-use crate::journal::{JournalView, moved_to, open_for_writing};
+use crate::journal::{JournalView, open_for_writing};
 use crate::replica::has_replica;
+use crate::run::recorded::moved_to;
 use crate::runner::Runner;
 
 /// Returns only once a verified export of the run is on disk.

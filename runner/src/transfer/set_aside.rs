@@ -6,7 +6,7 @@ use windlass_engine::RunId;
 use windlass_etcd::DamagedRun;
 
 use crate::failure::Failure;
-use crate::identity::{current_user, hostname};
+use crate::host::identity::{current_user, hostname};
 use crate::journal::no_such_run;
 use crate::runner::Runner;
 

@@ -14,7 +14,6 @@ use windlass_runner::report::consent::PlanConsent;
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet_plan;
 use windlass_runner::report::history::Flattener;
-use windlass_runner::report::list::Item;
 use windlass_runner::report::plan;
 use windlass_runner::{
     Failure, FailureClass, ReplicaStatus, is_named, labels, no_such_run, plan_in,
@@ -119,8 +118,8 @@ fn list(tracker: &Tracker, query: &Params) -> ApiResult {
     runs.sort_by_key(|run| (run.started_at, run.run));
     let damaged: BTreeMap<RunId, String> = tracker.damaged().into_iter().collect();
     let items = runs.iter().map(|run| {
-        let item = Item::of(run, tracker.drivers.of(run).as_ref());
-        item.behind(damaged.get(&run.run).map(String::as_str))
+        let item = tracker.item(run);
+        item.with_damage(damaged.get(&run.run).map(String::as_str))
     });
     json(&items.collect::<Vec<_>>())
 }

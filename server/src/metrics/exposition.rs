@@ -12,7 +12,7 @@ pub(super) type MetricLabels<'a> = [(&'a str, &'a str)];
 
 /// Writes metric families, one after the other.
 #[derive(Default)]
-pub(super) struct Exposition {
+pub(crate) struct Exposition {
     text: String,
     family: &'static str,
     series: BTreeSet<String>,
@@ -53,7 +53,7 @@ impl Exposition {
         self.line("_count", labels, histogram.count);
     }
 
-    pub(super) fn finish(self) -> String {
+    pub(crate) fn finish(self) -> String {
         self.text
     }
 

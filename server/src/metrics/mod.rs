@@ -10,3 +10,5 @@ mod worker;
 pub(crate) use scrape::{CONTENT_TYPE, render};
 pub(crate) use worker::SendOutcome;
 pub use worker::WorkerMetrics;
+#[cfg(test)]
+pub(crate) use {exposition::Exposition, runs::gauges};

@@ -1,17 +1,18 @@
 //! Gauges of the open runs and their clusters. A run's series end with the run, unless it leaves a
-//! pool paused.
+//! pool paused or something unfinished.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use windlass_engine::Timestamp;
-use windlass_engine::view::{RunStatus, StepKind, StepView};
-use windlass_runner::approval::holds_start;
+use windlass_engine::view::{StepKind, StepView};
+use windlass_engine::{OpenRun, Timestamp};
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::watch::WatchStatus;
+use windlass_runner::run::recorded::PauseCause;
+use windlass_runner::run::state::RunState;
 use windlass_runner::{Failure, ReplicaStatus, is_watch};
 
 use super::exposition::Exposition;
-use crate::drivers::RunDrivers;
 use crate::tracker::{TrackedRun, Tracker};
 
 const WORKING: &str = "working";
@@ -38,18 +39,14 @@ struct MeasuredRun<'a> {
 
 pub(super) fn write(out: &mut Exposition, tracker: &Tracker) {
     let open = tracker.open();
-    let runs: Vec<_> = open.iter().map(|run| MeasuredRun::of(run)).collect();
-    states(out, &runs);
-    steps(out, &runs);
-    times(out, &runs);
-    changes(out, &runs, tracker);
-    claims(out, &runs, &tracker.drivers);
-    watches(out, &runs);
+    gauges(out, &open, &tracker.left(), |run| {
+        tracker.drivers.is_own(run)
+    });
     out.gauge(
         "windlass_mirror_behind_events",
         "Events that the replica does not have yet.",
     );
-    if let Err(failure) = replicas(out, tracker, &runs) {
+    if let Err(failure) = replicas(out, tracker, &open) {
         tracing::warn!(
             cause = failure.message,
             "could not measure the replica's lag"
@@ -57,30 +54,58 @@ pub(super) fn write(out: &mut Exposition, tracker: &Tracker) {
     }
 }
 
+/// `left` are the ended runs that still matter.
+pub(crate) fn gauges(
+    out: &mut Exposition,
+    open: &[Arc<TrackedRun>],
+    left: &[Arc<TrackedRun>],
+    is_own: impl Fn(&OpenRun) -> bool,
+) {
+    let runs: Vec<_> = open.iter().map(|run| MeasuredRun::of(run)).collect();
+    let left: Vec<_> = left.iter().map(|run| MeasuredRun::of(run)).collect();
+    let all: Vec<_> = runs.iter().chain(&left).collect();
+    states(out, &runs);
+    needs(out, &all);
+    steps(out, &runs);
+    times(out, &runs);
+    changes(out, &all);
+    claims(out, &runs, is_own);
+    watches(out, &runs);
+}
+
+/// The values of the label `state` are released, and fewer than the states.
+fn state_label(state: RunState) -> &'static str {
+    match state {
+        RunState::Parked => PARKED,
+        RunState::Paused(PauseCause::PlanUnapproved) | RunState::AtGate { is_working: false } => {
+            WAITING_FOR_PERSON
+        }
+        RunState::Paused(
+            PauseCause::Restored { .. } | PauseCause::HistoryInDoubt | PauseCause::Person,
+        )
+        | RunState::Ended(_) => PAUSED,
+        RunState::Damaged | RunState::Blocked(_) | RunState::Interrupted => BLOCKED,
+        RunState::WaitingForWindow => WAITING_FOR_WINDOW,
+        RunState::AtGate { is_working: true }
+        | RunState::Watching(_)
+        | RunState::Stuck
+        | RunState::Overdue
+        | RunState::ClusterFailed
+        | RunState::Cancelling
+        | RunState::Retrying
+        | RunState::Waiting
+        | RunState::Working => WORKING,
+    }
+}
+
 impl<'a> MeasuredRun<'a> {
     fn of(tracked: &'a TrackedRun) -> Self {
         let view = &tracked.watched.view;
-        let schedule = RunSchedule::of(view);
-        let state = if view.state.parked.is_some() {
-            PARKED
-        } else if view.state.paused.as_ref().is_some_and(holds_start) {
-            WAITING_FOR_PERSON
-        } else if view.state.paused.is_some() {
-            PAUSED
-        } else if tracked.obstacle().is_some() {
-            BLOCKED
-        } else if view.status() == RunStatus::Waiting && view.open_gates().next().is_some() {
-            WAITING_FOR_PERSON
-        } else if schedule.awaited_step().is_some() {
-            WAITING_FOR_WINDOW
-        } else {
-            WORKING
-        };
         Self {
             tracked,
             id: view.state.run.to_string(),
-            schedule,
-            state,
+            schedule: RunSchedule::of(view),
+            state: state_label(tracked.watched.state_at(tracked.now())),
         }
     }
 
@@ -145,6 +170,18 @@ fn states(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
     }
 }
 
+fn needs(out: &mut Exposition, runs: &[&MeasuredRun<'_>]) {
+    out.gauge(
+        "windlass_run_needs_person",
+        "1 while a run needs a person; the label says for what.",
+    );
+    for run in runs {
+        if let Some(need) = run.tracked.need() {
+            out.sample(&run.labels(&[("need", need.as_str())]), 1);
+        }
+    }
+}
+
 fn steps(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
     out.gauge(
         "windlass_step_started_timestamp_seconds",
@@ -199,12 +236,7 @@ fn times(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
     }
 }
 
-fn changes(out: &mut Exposition, runs: &[MeasuredRun<'_>], tracker: &Tracker) {
-    let left = tracker.left_paused();
-    let left: Vec<_> = left
-        .iter()
-        .map(|(run, held)| (MeasuredRun::of(run), *held))
-        .collect();
+fn changes(out: &mut Exposition, runs: &[&MeasuredRun<'_>]) {
     out.gauge(
         "windlass_held_changes",
         "Temporary changes that have not been reverted.",
@@ -212,14 +244,11 @@ fn changes(out: &mut Exposition, runs: &[MeasuredRun<'_>], tracker: &Tracker) {
     for run in runs {
         out.sample(&run.labels(&[]), run.tracked.state().held.len());
     }
-    for (run, held) in &left {
-        out.sample(&run.labels(&[]), *held);
-    }
     out.gauge(
         "windlass_deadline_timestamp_seconds",
         "The cluster's nearest deadline.",
     );
-    for run in runs.iter().chain(left.iter().map(|(run, _)| run)) {
+    for run in runs {
         // A person may have unpaused the pools of an ended run, so its alert must end by itself.
         let is_open = run.tracked.state().ended.is_none();
         let mut deadlines = run.schedule.known_deadlines().iter();
@@ -261,7 +290,7 @@ fn watches(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
 }
 
 /// A cluster whose runs are all parked or paused has none that could continue, so it has no series.
-fn claims(out: &mut Exposition, runs: &[MeasuredRun<'_>], drivers: &RunDrivers) {
+fn claims(out: &mut Exposition, runs: &[MeasuredRun<'_>], is_own: impl Fn(&OpenRun) -> bool) {
     out.gauge(
         "windlass_cluster_claimed",
         "0 if a run could continue, but this server drives none.",
@@ -271,7 +300,7 @@ fn claims(out: &mut Exposition, runs: &[MeasuredRun<'_>], drivers: &RunDrivers) 
         .iter()
         .filter(|run| !run.tracked.state().is_suspended() && !is_watch(run.tracked.state()))
     {
-        let is_driven = run.state != BLOCKED && drivers.is_own(run.tracked.state());
+        let is_driven = run.tracked.obstacle().is_none() && is_own(run.tracked.state());
         *claimed.entry(&run.tracked.cluster).or_default() |= is_driven;
     }
     for (cluster, is_claimed) in claimed {
@@ -282,7 +311,7 @@ fn claims(out: &mut Exposition, runs: &[MeasuredRun<'_>], drivers: &RunDrivers) 
 fn replicas(
     out: &mut Exposition,
     tracker: &Tracker,
-    runs: &[MeasuredRun<'_>],
+    runs: &[Arc<TrackedRun>],
 ) -> Result<(), Failure> {
     if tracker.runner().is_shared() {
         return Ok(());
@@ -290,8 +319,8 @@ fn replicas(
     let journal = tracker.runner().view()?;
     let clusters: BTreeMap<_, _> = runs
         .iter()
-        .filter(|run| !is_watch(run.tracked.state()))
-        .map(|run| (&run.tracked.cluster, run.tracked.state().cluster.as_deref()))
+        .filter(|run| !is_watch(run.state()))
+        .map(|run| (&run.cluster, run.state().cluster.as_deref()))
         .collect();
     let ids: Vec<_> = clusters.values().copied().collect();
     for (cluster, status) in clusters

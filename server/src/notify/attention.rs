@@ -8,7 +8,7 @@ use windlass_engine::Timestamp;
 use windlass_engine::view::{RunView, StepKind};
 use windlass_runner::report::format;
 use windlass_runner::report::schedule::RunSchedule;
-use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::run::model::RunModel;
 
 use super::notice::{Need, Notice, NotifyEvent, explain_command, is_of_open_step, needs};
 
@@ -26,7 +26,7 @@ const REMINDERS: [Duration; 2] = [Duration::from_secs(12 * 3600), Duration::from
 const MISSED: &str = "/missed/";
 
 pub(super) struct Attention<'a> {
-    watched: &'a WatchedRun,
+    watched: &'a RunModel,
     schedule: RunSchedule,
     now: Timestamp,
     pub(super) needs: Vec<Need>,
@@ -35,7 +35,7 @@ pub(super) struct Attention<'a> {
 }
 
 impl<'a> Attention<'a> {
-    pub(super) fn of(watched: &'a WatchedRun, now: Timestamp) -> Self {
+    pub(super) fn of(watched: &'a RunModel, now: Timestamp) -> Self {
         let mut attention = Self {
             watched,
             schedule: RunSchedule::of(&watched.view),
@@ -108,7 +108,8 @@ impl<'a> Attention<'a> {
             self.now.since(since.max(moved_at.unwrap_or(since))) >= LASTING_OBSTACLE
         };
         match &self.watched.obstacle {
-            Some((why, since)) if lasts(*since) && !view.state.is_suspended() => {
+            Some(obstacle) if lasts(obstacle.since) && !view.state.is_suspended() => {
+                let why = &obstacle.text;
                 let text = match self.schedule.needed_before(self.now) {
                     Some(before) => format!("can't continue unless this is fixed {before}: {why}"),
                     None if self.watched.watch.stage.is_some() => {
@@ -180,4 +181,15 @@ fn rolls_in_rounds(view: &RunView) -> bool {
     view.steps.iter().any(|step| {
         matches!(&step.kind, StepKind::Activity { name, .. } if name == FindRollout::NAME.as_str())
     })
+}
+
+/// The events and texts that are due, also from a worker that has just stopped.
+#[cfg(test)]
+pub(crate) fn notices(run: &RunModel, now: Timestamp) -> Vec<(NotifyEvent, String)> {
+    let mut attention = Attention::of(run, now);
+    if !run.is_driven {
+        attention = attention.without_worker();
+    }
+    let needs = attention.needs.into_iter();
+    needs.map(|it| (it.notice.event, it.notice.text)).collect()
 }

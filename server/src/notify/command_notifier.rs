@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use tokio::task::{JoinError, JoinSet};
 use windlass_engine::Timestamp;
 use windlass_engine::journal::private;
-use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::run::model::RunModel;
 
 use super::attention::Attention;
 use super::command;
@@ -42,18 +42,18 @@ impl CommandNotifier {
     }
 
     /// Starts the command for each new event of a run, and returns those with their texts.
-    pub fn poll(&mut self, watched: &WatchedRun, now: Timestamp) -> Vec<(NotifyEvent, String)> {
+    pub fn poll(&mut self, watched: &RunModel, now: Timestamp) -> Vec<(NotifyEvent, String)> {
         self.attend(watched, &Attention::of(watched, now))
     }
 
     /// The last poll of a worker that stops while the run could go on.
-    pub fn poll_stopped(&mut self, watched: &WatchedRun, now: Timestamp) {
+    pub fn poll_stopped(&mut self, watched: &RunModel, now: Timestamp) {
         self.attend(watched, &Attention::of(watched, now).without_worker());
     }
 
     pub(super) fn attend(
         &mut self,
-        watched: &WatchedRun,
+        watched: &RunModel,
         attention: &Attention<'_>,
     ) -> Vec<(NotifyEvent, String)> {
         let run = watched.view.state.run.to_string();

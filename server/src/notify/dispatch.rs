@@ -15,7 +15,8 @@ use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::time::MissedTickBehavior;
 use windlass_engine::{Clock as _, Record, RunId, SystemClock};
-use windlass_runner::{Failure, FailureClass, JournalOutage};
+use windlass_runner::run::recorded::ObstacleKind;
+use windlass_runner::{Failure, FailureClass};
 
 use super::attention::Attention;
 use super::command_notifier::CommandNotifier;
@@ -379,8 +380,8 @@ impl NotifyDispatcher {
     fn queue_conditions(&mut self) {
         let open = self.tracker.open();
         // An outage that has just ended had one message, and needs none for each run.
-        let mut obstacles = open.iter().filter_map(|run| run.obstacle());
-        if obstacles.any(JournalOutage::is_obstacle) {
+        let mut obstacles = open.iter().filter_map(|run| run.watched.obstacle.as_ref());
+        if obstacles.any(|obstacle| obstacle.kind == ObstacleKind::JournalOutage) {
             return;
         }
         let mut by_run = BTreeMap::new();

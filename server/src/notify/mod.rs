@@ -14,6 +14,8 @@ mod sender;
 mod sign;
 mod target;
 
+#[cfg(test)]
+pub(crate) use attention::notices;
 pub use command_notifier::CommandNotifier;
 pub(crate) use dispatch::run;
 pub use notice::NotifyEvent;

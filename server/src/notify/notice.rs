@@ -6,12 +6,14 @@ use windlass_cluster::shell::quote;
 use windlass_engine::secrets::scrub;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{CommandId, OpenRun, RunEnd, RunId, Timestamp};
-use windlass_runner::approval::{START_HOLD, holds_start};
 use windlass_runner::labels;
-use windlass_runner::recorded::is_journal_line;
 use windlass_runner::report::printable::visible;
-use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::report::{format, logbook, result};
+use windlass_runner::run::model::RunModel;
+use windlass_runner::run::recorded::is_journal_line;
+use windlass_runner::run::recorded::{PauseCause, START_HOLD};
+use windlass_runner::run::state::RunState;
 
 /// Messages are read on a phone.
 const LONGEST_TEXT: usize = 300;
@@ -107,11 +109,18 @@ pub(super) struct Notice {
 }
 
 impl Notice {
-    pub(super) fn new(event: NotifyEvent, watched: &WatchedRun, text: &str, next: &str) -> Self {
+    pub(super) fn new(event: NotifyEvent, watched: &RunModel, text: &str, next: &str) -> Self {
         let state = &watched.view.state;
-        let text = &match windlass_runner::stopped_vm_warning(state, true) {
-            Some(warning) => format!("{warning} {text}"),
+        let alarm = Alarm::of(watched, state.last_at).into_iter().next();
+        let text = &match &alarm {
+            Some(alarm) => format!("{} {text}", alarm.text),
             None => text.to_owned(),
+        };
+        // At a gate, the message's own command is the one that finishes it.
+        let finish = alarm.and_then(|alarm| alarm.next);
+        let next = match &finish {
+            Some(finish) if event != NotifyEvent::Gate => finish,
+            Some(_) | None => next,
         };
         Self {
             event,
@@ -179,24 +188,40 @@ pub(super) fn explain_command(state: &OpenRun) -> String {
 }
 
 /// Notices for anything that needs attention now, and for the run's end.
-pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
+pub(super) fn needs(watched: &RunModel, now: Timestamp) -> Vec<Need> {
     let state = &watched.view.state;
     let run = state.run;
-    if let Some(end) = &state.ended {
-        return vec![ended(watched, end)];
-    }
-    if let Some(hold) = state.paused.as_ref().filter(|_| state.awaits_recovery()) {
-        // The line about the journal would push the lease's out of a short message.
-        let mut lines: Vec<&str> = hold.reason.lines().take(4).collect();
-        lines.sort_by_key(|line| is_journal_line(line));
-        let text = format!("held: {}", lines.join("; "));
-        let next = format!("windlass recover {run:#}");
-        return vec![Need {
-            key: format!("{run}/held/{}", hold.since.as_micros()),
-            notice: Notice::new(NotifyEvent::Parked, watched, &text, &next),
-        }];
-    }
     let mut needs = Vec::new();
+    match watched.state_at(now) {
+        RunState::Ended(_) => return Vec::from_iter(ended(watched)),
+        RunState::Paused(PauseCause::Restored { .. }) => return Vec::from_iter(held(watched)),
+        RunState::Paused(PauseCause::PlanUnapproved) => {
+            let next = explain_command(state);
+            needs.push(Need {
+                key: format!("{run}/gate/start"),
+                notice: Notice::new(NotifyEvent::Gate, watched, START_HOLD, &next),
+            });
+        }
+        RunState::Paused(PauseCause::HistoryInDoubt | PauseCause::Person) => {
+            needs.extend(paused(watched, now));
+        }
+        // These can last beside another state, so each has its own message, here or in `Attention`.
+        RunState::Damaged
+        | RunState::Parked
+        | RunState::AtGate { .. }
+        | RunState::Blocked(_)
+        | RunState::Interrupted
+        | RunState::Watching(_)
+        | RunState::Stuck
+        | RunState::Overdue
+        | RunState::ClusterFailed
+        // These are no news.
+        | RunState::Cancelling
+        | RunState::Retrying
+        | RunState::WaitingForWindow
+        | RunState::Waiting
+        | RunState::Working => {}
+    }
     if let Some(why) = &state.parked {
         let text = format!("parked: {}", logbook::park_reason(why));
         // A run that parks again gets a new message.
@@ -204,17 +229,6 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
         needs.push(Need {
             key: format!("{run}/parked/{}", at.as_micros()),
             notice: Notice::new(NotifyEvent::Parked, watched, &text, &explain_command(state)),
-        });
-    }
-    if state.paused.as_ref().is_some_and(holds_start) {
-        needs.push(Need {
-            key: format!("{run}/gate/start"),
-            notice: Notice::new(
-                NotifyEvent::Gate,
-                watched,
-                START_HOLD,
-                &explain_command(state),
-            ),
         });
     }
     for gate in watched.view.open_gates() {
@@ -257,7 +271,33 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
     needs
 }
 
-fn stuck(watched: &WatchedRun, now: Timestamp) -> Option<Need> {
+fn held(watched: &RunModel) -> Option<Need> {
+    let run = watched.view.state.run;
+    let hold = watched.view.state.paused.as_ref()?;
+    // The line about the journal would push the lease's out of a short message.
+    let mut lines: Vec<&str> = hold.reason.lines().take(4).collect();
+    lines.sort_by_key(|line| is_journal_line(line));
+    let text = format!("held: {}", lines.join("; "));
+    let next = format!("windlass recover {run:#}");
+    Some(Need {
+        key: format!("{run}/held/{}", hold.since.as_micros()),
+        notice: Notice::new(NotifyEvent::Parked, watched, &text, &next),
+    })
+}
+
+/// A pause is news only if the run needs a person in it.
+fn paused(watched: &RunModel, now: Timestamp) -> Option<Need> {
+    let state = &watched.view.state;
+    let pause = state.paused.as_ref()?;
+    watched.need_at(now)?;
+    let text = format!("paused by {}: {}", pause.by, pause.reason);
+    Some(Need {
+        key: format!("{}/paused/{}", state.run, pause.since.as_micros()),
+        notice: Notice::new(NotifyEvent::Parked, watched, &text, &explain_command(state)),
+    })
+}
+
+fn stuck(watched: &RunModel, now: Timestamp) -> Option<Need> {
     let state = &watched.view.state;
     let (step, trouble) = watched.at(now).trouble()?;
     let why = trouble.to_string();
@@ -292,7 +332,7 @@ fn stuck(watched: &WatchedRun, now: Timestamp) -> Option<Need> {
 
 /// Whether `key` reports a stuck step that is still open. A wait's reasons can flap, so such a step
 /// counts as notified until it ends.
-pub(super) fn is_of_open_step(watched: &WatchedRun, key: &str) -> bool {
+pub(super) fn is_of_open_step(watched: &RunModel, key: &str) -> bool {
     if let Some(stage) = &watched.watch.stage {
         return key.starts_with(&stuck_key_of_watch(watched.view.state.run, stage));
     }
@@ -300,10 +340,10 @@ pub(super) fn is_of_open_step(watched: &WatchedRun, key: &str) -> bool {
     steps.any(|step| key.starts_with(&stuck_key(watched, step.command)))
 }
 
-fn ended(watched: &WatchedRun, end: &RunEnd) -> Need {
+fn ended(watched: &RunModel) -> Option<Need> {
     let state = &watched.view.state;
     let took = format::duration(state.last_at.since(state.started_at));
-    let (why, next) = match end {
+    let (why, next) = match state.ended.as_ref()? {
         RunEnd::Completed(output) if watched.watch.stage.is_some() => (
             format!(": {}", result::result(output).unwrap_or_default()),
             format!("windlass history {:#} --nodes", state.run),
@@ -323,13 +363,13 @@ fn ended(watched: &WatchedRun, end: &RunEnd) -> Need {
         state.workflow,
         RunStatus::of(state)
     );
-    Need {
+    Some(Need {
         key: format!("{}/ended", state.run),
         notice: Notice::new(NotifyEvent::Ended, watched, &text, &next),
-    }
+    })
 }
 
-fn stuck_key(watched: &WatchedRun, step: CommandId) -> String {
+fn stuck_key(watched: &RunModel, step: CommandId) -> String {
     let run = watched.view.state.run;
     match &watched.watch.stage {
         Some(stage) => stuck_key_of_watch(run, stage),
@@ -378,7 +418,7 @@ mod tests {
             at: Timestamp::default(),
             event: serde_json::from_str(&start.to_string()).unwrap(),
         };
-        let mut watched = WatchedRun::new(RunView::begin(&record).unwrap());
+        let mut watched = RunModel::new(RunView::begin(&record).unwrap());
         watched.watch.stage = Some(Stage::ControlPlane {
             version: "4.17.11".to_owned(),
         });

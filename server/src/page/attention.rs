@@ -1,11 +1,12 @@
 //! The card of a run that needs a person: why, and what that person can do.
 
 use maud::{Markup, html};
-use windlass_runner::approval::holds_start;
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::format;
 use windlass_runner::report::run_option::{OptionPurpose, RunOption};
+use windlass_runner::run::recorded::PauseCause;
 
+use super::changes;
 use super::controls::RunForms;
 use super::glance::StateLabel;
 use super::proposal;
@@ -39,6 +40,7 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Markup {
     html! {
         article id={ "need-" (id) } class={ "card need " (state.colour) } {
             header { (widgets::identity(&run.cluster, run.state())) (state) }
+            (changes::alarms(run))
             @if !at_gate || run.state().parked.is_some() {
                 (trouble(tracker, &forms))
             } @else if let Some(obstacle) = run.obstacle() {
@@ -51,7 +53,7 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Markup {
                     p { a href={ "/runs/" (id) } { "Read the long text of this gate" } }
                 }
             }
-            (widgets::outlook(run, &time))
+            @if run.state().ended.is_none() { (widgets::outlook(run, &time)) }
         }
     }
 }
@@ -64,10 +66,9 @@ fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Markup {
         .iter()
         .filter(|option| is_first_aid(option))
         .take(COMMANDS);
-    let is_proposal =
-        run.state().paused.as_ref().is_some_and(holds_start) && !run.state().awaits_recovery();
+    let is_proposal = PauseCause::of_run(run.state()) == Some(PauseCause::PlanUnapproved);
     html! {
-        p.headline { (text::line(&explanation.headline, EVIDENCE_WIDTH)) }
+        p.headline { (text::line(&explanation.why, EVIDENCE_WIDTH)) }
         @if is_proposal {
             (proposal::summary(run))
         } @else if run.state().is_suspended() {
@@ -90,8 +91,12 @@ fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Markup {
                 (widgets::observations(run, EVIDENCE_LINES))
             }
         }
-        (forms.commands(options))
-        div.controls id={ "controls-" (run.state().run) } { (forms.remedies(&explanation.options)) }
+        @if run.state().ended.is_none() {
+            (forms.commands(options))
+            div.controls id={ "controls-" (run.state().run) } {
+                (forms.remedies(&explanation.options))
+            }
+        }
     }
 }
 
@@ -99,6 +104,8 @@ fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Markup {
 fn is_first_aid(option: &RunOption) -> bool {
     match option.purpose {
         OptionPurpose::Resume | OptionPurpose::RetryStep(_) | OptionPurpose::RetryCluster => true,
+        // The alarm shows it.
+        OptionPurpose::Finish => false,
         OptionPurpose::Approve | OptionPurpose::Other => !option.runs_windlass(),
     }
 }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use maud::{Markup, html};
-use windlass_engine::{RunId, RunStatus};
+use windlass_engine::RunId;
 use windlass_runner::report::{format, list};
 use windlass_runner::{Failure, is_watch};
 
@@ -156,7 +156,7 @@ fn section(tracker: &Tracker, group: &[&KnownCluster]) -> Markup {
 fn row(tracker: &Tracker, cluster: &KnownCluster) -> Markup {
     let idle = || ClusterTime::at(cluster.now());
     let time = cluster.active().map_or_else(idle, ClusterTime::of);
-    let (run, state, doing) = activity(cluster);
+    let (run, state, doing) = activity(tracker, cluster);
     html! {
         li.member {
             a href=[run.map(|run| format!("/runs/{run}"))] data-nav {
@@ -177,7 +177,7 @@ fn row(tracker: &Tracker, cluster: &KnownCluster) -> Markup {
 }
 
 /// The run to look at, its state, and what it is about.
-fn activity(cluster: &KnownCluster) -> (Option<RunId>, Markup, String) {
+fn activity(tracker: &Tracker, cluster: &KnownCluster) -> (Option<RunId>, Markup, String) {
     let to = cluster
         .target
         .as_ref()
@@ -201,7 +201,7 @@ fn activity(cluster: &KnownCluster) -> (Option<RunId>, Markup, String) {
         ),
         (None, None, Some(last)) => (
             Some(last.run),
-            html! { (StateLabel::of_status(RunStatus::of(last))) },
+            html! { (StateLabel::of_any(tracker, last)) },
             format!("last run: {}{to}", last.workflow),
         ),
         (None, None, None) => (None, html! { span {} }, "no run yet".to_owned()),

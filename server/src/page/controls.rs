@@ -7,12 +7,15 @@ use windlass_cluster::own_secrets::TOKEN_VARIABLE;
 use windlass_cluster::shell::quote;
 use windlass_engine::view::GateView;
 use windlass_engine::{CommandId, RunId};
-use windlass_runner::approval::{ApprovalSubject, holds_start};
+use windlass_runner::approval::ApprovalSubject;
+use windlass_runner::report::aftermath::Stop;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::run_option::{OptionPurpose, RunOption};
-use windlass_runner::{Failure, can_only_end, is_watch};
+use windlass_runner::run::recorded::PauseCause;
+use windlass_runner::{Failure, is_watch};
 use windlass_workflows::fleet::ClusterAction;
 
+use super::changes;
 use super::text;
 use super::times::ClusterTime;
 use super::widgets;
@@ -165,7 +168,7 @@ impl RunForms<'_> {
                 (self.tally(subject.as_ref()))
                 (denial(&approval))
                 @if self.rights.require(Role::Approver).is_ok() {
-                    (answer(run, typed, approval.is_ok()))
+                    (answer(self.run, typed, approval.is_ok()))
                 }
                 @if !self.rights.rule.applies() {
                     code.command { (text::verbatim(&hints.complete(&command))) }
@@ -212,10 +215,10 @@ impl RunForms<'_> {
         let state = self.run.state();
         let subject = ApprovalSubject::pause(state);
         let allowed = self.rights.unpause();
-        let spec = match &state.paused {
-            Some(pause) if holds_start(pause) => &APPROVE_PLAN,
-            _ if state.awaits_recovery() => &CONTINUE_HELD,
-            _ => &UNPAUSE,
+        let spec = match PauseCause::of_run(state) {
+            Some(PauseCause::PlanUnapproved) => &APPROVE_PLAN,
+            Some(PauseCause::Restored { .. }) => &CONTINUE_HELD,
+            Some(PauseCause::HistoryInDoubt | PauseCause::Person) | None => &UNPAUSE,
         };
         html! {
             (self.tally(subject.as_ref()))
@@ -240,9 +243,9 @@ impl RunForms<'_> {
             Some((step.command, effect))
         });
         let operating = self.rights.require(Role::Operator);
-        if state.awaits_recovery() {
+        if let Some(PauseCause::Restored { only_ends }) = PauseCause::of_run(state) {
             return html! {
-                @if !can_only_end(state) { (self.unpause()) }
+                @if !only_ends { (self.unpause()) }
                 @if operating.is_ok() { (self.control(&END_HELD, None)) } @else { (operator_denial(&operating)) }
             };
         }
@@ -346,6 +349,9 @@ impl RunForms<'_> {
                 form.panel method="post" action={ "/runs/" (run) "/" (spec.action) }
                     autocomplete="off" data-guard="state" data-digest=[&digest] {
                     p { (text::shown(effect.as_deref().unwrap_or(spec.effect))) }
+                    @if let Some(stop) = changes::stop_of(spec.action) {
+                        (changes::aftermath(self.run, stop))
+                    }
                     (stale_notice("The run has moved on since you started typing."))
                     @if let Some(number) = number {
                         input type="hidden" name="step" value=(number);
@@ -393,7 +399,8 @@ fn operator_denial(allowed: &Result<(), Failure>) -> Markup {
     }
 }
 
-fn answer(run: RunId, typed: Option<&str>, may_approve: bool) -> Markup {
+fn answer(tracked: &TrackedRun, typed: Option<&str>, may_approve: bool) -> Markup {
+    let run = tracked.state().run;
     html! {
         div.answer {
             (text_field("Reason", "reason", typed, false))
@@ -405,6 +412,7 @@ fn answer(run: RunId, typed: Option<&str>, may_approve: bool) -> Markup {
                         "At most gates, rejecting ends the run. "
                         "For “not tonight”, leave the gate open."
                     }
+                    (changes::aftermath(tracked, Stop::End))
                     button.danger formaction={ "/runs/" (run) "/reject" } { "Confirm rejection" }
                 }
             }

@@ -5,19 +5,21 @@ use http::{HeaderValue, StatusCode};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use windlass_engine::view::RunView;
 use windlass_engine::{Record, RunId};
+use windlass_runner::report::change;
 use windlass_runner::report::format;
 use windlass_runner::report::list::subject;
 use windlass_runner::report::requests::{requests_in, table};
-use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::run::model::RunModel;
 use windlass_runner::{Failure, labels, no_such_run};
 
 use super::assets::STYLE;
+use super::changes;
 use super::glance::StateLabel;
 use super::layout::HTML;
 use super::report::report;
 use super::text;
 use super::times::ClusterTime;
-use super::{logbook, timeline, widgets};
+use super::{logbook, timeline};
 use crate::call::{HttpReply, reply};
 use crate::tracker::Tracker;
 
@@ -28,7 +30,7 @@ const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";
 ///
 /// The records and the name of the cluster are shown as they are, so redact them first.
 pub fn html_export(cluster: &str, records: &[Record]) -> Option<String> {
-    let mut run = WatchedRun::new(RunView::begin(records.first()?)?);
+    let mut run = RunModel::new(RunView::begin(records.first()?)?);
     for record in records {
         run.apply(record);
     }
@@ -54,12 +56,12 @@ pub fn html_export(cluster: &str, records: &[Record]) -> Option<String> {
             body { main.export {
                 header.heading { div.title {
                     h1 { (title) }
-                    (StateLabel::in_situation(&run.at(time.now), false))
+                    (StateLabel::of_model(&run, time.now))
                 } }
                 @if !state.held.is_empty() {
                     section {
-                        h2 { "Not reverted" }
-                        div.card { (widgets::temporary_changes(state, &run.hints, usize::MAX)) }
+                        h2 { "Changes in place" }
+                        div.card { (changes::groups(&change::groups(&run), &run.hints, usize::MAX)) }
                     }
                 }
                 (report(cluster, &run.view, records, time.now))

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::{Method, StatusCode};
 use maud::{Markup, html};
-use windlass_engine::{Clock as _, OpenRun, RunStatus, SystemClock};
+use windlass_engine::{Clock as _, OpenRun, SystemClock};
 use windlass_runner::Failure;
 use windlass_runner::report::format;
 use windlass_runner::report::plan::{IRREVERSIBLE, WARNING};
@@ -110,11 +110,7 @@ fn explanation(failure: &Failure) -> Markup {
 }
 
 fn list(tracker: &Tracker, files: &[FileView]) -> PageContent {
-    let open = tracker.open();
-    let label = |run: &OpenRun| match open.iter().find(|one| one.state().run == run.run) {
-        Some(found) => StateLabel::of(found),
-        None => StateLabel::of_status(RunStatus::of(run)),
-    };
+    let label = |run: &OpenRun| StateLabel::of_any(tracker, run);
     let body = html! {
         header.heading { h1 { "Files" } }
         @if files.is_empty() {

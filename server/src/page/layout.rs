@@ -6,7 +6,6 @@ use windlass_engine::RunId;
 use windlass_runner::Failure;
 
 use super::assets::{self, VERSION};
-use super::glance::needs_person;
 use super::text;
 use crate::call::{HttpCall, HttpReply, reply};
 use crate::tracker::Tracker;
@@ -48,8 +47,7 @@ pub(super) fn page(
     status: StatusCode,
     content: &PageContent,
 ) -> HttpReply {
-    let open = tracker.open();
-    let waiting = open.iter().filter(|run| needs_person(run)).count();
+    let waiting = tracker.needing_person().len();
     let (title, icon) = match waiting {
         0 => (content.title.clone(), "icon.svg"),
         _ => (format!("({waiting}) {}", content.title), "icon-alert.svg"),

@@ -3,6 +3,7 @@
 mod ahead;
 mod assets;
 mod attention;
+mod changes;
 mod clusters;
 mod controls;
 mod export;
@@ -28,6 +29,7 @@ mod watch;
 mod widgets;
 
 pub use export::html_export;
-pub(crate) use glance::needs_person;
+#[cfg(test)]
+pub(crate) use glance::StateLabel;
 pub(crate) use layout::login;
 pub(crate) use routes::respond;

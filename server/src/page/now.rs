@@ -5,6 +5,7 @@ use std::time::Duration;
 use maud::{Markup, html};
 use windlass_engine::{Effect, RunEnd};
 use windlass_runner::report::cause::rough;
+use windlass_runner::report::change;
 use windlass_runner::report::explain::Explanation;
 use windlass_runner::report::forecast::{ExpectedStep, Forecast};
 use windlass_runner::report::parked;
@@ -15,6 +16,7 @@ use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::status::decided;
 
 use super::ahead;
+use super::changes;
 use super::controls::RunForms;
 use super::fleet;
 use super::glance::StateLabel;
@@ -70,13 +72,14 @@ pub(super) fn tab(
 fn situation(forms: &RunForms<'_>, details: &RunDetails<'_>, explanation: &Explanation) -> Markup {
     let RunForms { run, time, .. } = forms;
     html! {
-        p.headline { (text::shown(&explanation.headline)) }
+        p.headline { (text::shown(&explanation.why)) }
         @for line in details.interference_lines().iter().take(LISTED) {
             p.obstacle { (text::shown(line)) }
         }
         @if run.state().ended.is_none() {
             (evidence(run, details, explanation))
-            @for gate in details.view.open_gates() { (forms.gate(gate)) }
+            @for gate in details.run.view.open_gates() { (forms.gate(gate)) }
+            (widgets::next_needed(run))
             (widgets::outlook(run, time))
         } @else {
             (outcome(run))
@@ -88,7 +91,7 @@ fn evidence(run: &TrackedRun, details: &RunDetails<'_>, explanation: &Explanatio
     // The evidence of `explain` would repeat gates, decisions and interference.
     let lines =
         if run.state().awaits_recovery() || run.state().is_suspended() && details.fleet.is_none() {
-            parked::explain(run.state(), details.hints)
+            parked::explain(run.state(), &details.run.hints)
         } else {
             details.evidence(usize::MAX)
         };
@@ -100,7 +103,7 @@ fn evidence(run: &TrackedRun, details: &RunDetails<'_>, explanation: &Explanatio
         .map(|line| text::shown(line))
         .collect();
     html! {
-        @if let Some(cancel) = &details.view.cancel {
+        @if let Some(cancel) = &details.run.view.cancel {
             p {
                 "Being cancelled by " (text::shown(&cancel.by))
                 @if let Some(reason) = &cancel.reason { ": " (text::shown(reason)) }
@@ -179,8 +182,8 @@ fn side_notes(run: &TrackedRun, time: &ClusterTime) -> Markup {
     html! {
         @if !view.state.held.is_empty() {
             section #reverts {
-                h2 { @if view.state.ended.is_some() { "Not reverted" } @else { "Still to revert" } }
-                (widgets::temporary_changes(&view.state, &run.watched.hints, LISTED))
+                h2 { "Changes in place" }
+                (changes::groups(&change::groups(&run.watched), &run.watched.hints, LISTED))
             }
         }
         (watch::latest_gaps(&run.watched.watch))
@@ -219,7 +222,7 @@ fn facts(run: &TrackedRun, time: &ClusterTime, details: &RunDetails<'_>) -> Mark
                     dt { "Cluster id" } dd { code { (text::shown(cluster)) } }
                 }
                 dt { "Workflow" }
-                dd { "revision " (state.revision) ", windlass " (text::shown(&details.view.build)) }
+                dd { "revision " (state.revision) ", windlass " (text::shown(&details.run.view.build)) }
                 @if let Some(worker) = worker {
                     dt { "Open for" } dd { (time.age(state.started_at)) }
                     dt { "Runner" } dd { "pid " (worker.pid) " on " (text::shown(&worker.host)) }

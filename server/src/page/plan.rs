@@ -7,7 +7,7 @@ use windlass_engine::{Effect, Record};
 use windlass_runner::report::cause::rough;
 use windlass_runner::report::forecast::Forecast;
 use windlass_runner::report::format;
-use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::run::model::RunModel;
 use windlass_runner::{Failure, plan_in};
 use windlass_workflows::{Plan, PlannedStep};
 
@@ -20,7 +20,7 @@ const PER_PAGE: usize = 200;
 
 pub(super) fn tab(
     time: &ClusterTime,
-    run: &WatchedRun,
+    run: &RunModel,
     records: &[Record],
     query: &Params,
 ) -> Result<Markup, Failure> {

@@ -34,7 +34,7 @@ pub(super) fn tab(
         ("Later", (end < records.len()).then(|| link(end))),
     ];
     let summary = format!("events {} to {end} of {}", first + 1, records.len());
-    let objects = objects(details.view, &records[..first], &records[first..end]);
+    let objects = objects(&details.run.view, &records[..first], &records[first..end]);
     Ok(html! {
         section #status {
             h2 { "Status" }

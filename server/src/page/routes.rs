@@ -7,6 +7,7 @@ use windlass_engine::RunId;
 use windlass_runner::approval::ApprovalSubject;
 use windlass_runner::{Failure, FailureClass};
 
+use super::changes;
 use super::controls::RefusedForm;
 use super::layout::{self, PageContent};
 use super::run::{self, RunTab};
@@ -80,7 +81,11 @@ async fn submit(
         .and_then(|steering| steering.check_reason(reason).map(|()| steering));
     let is_complete = steering.is_ok();
     let seen = form.get("digest");
-    let sent = async { steer::send(tracker, run, reason, seen, steering?).await };
+    let sent = async {
+        let steering = steering?;
+        changes::require_consent(&*tracker.run(run)?, action, &form)?;
+        steer::send(tracker, run, reason, seen, steering).await
+    };
     let sent = sent.await;
     let is_paused = || tracker.run(run).is_ok_and(|it| it.state().paused.is_some());
     let awaits_second = |cluster: &str| {

@@ -10,13 +10,13 @@ use windlass_runner::report::run_option::RunOption;
 use windlass_runner::{is_watch, labels};
 
 use super::controls::{RefusedForm, RunForms};
-use super::glance::{StateLabel, needs_person};
+use super::glance::StateLabel;
 use super::layout::PageContent;
 use super::report::report;
 use super::text;
 use super::times::{ClusterTime, moment};
 use super::widgets::NAME_WIDTH;
-use super::{logbook, now, plan, raw, timeline};
+use super::{changes, logbook, now, plan, raw, timeline};
 use crate::access::RunRights;
 use crate::call::HttpCall;
 use crate::tracker::{TrackedRun, Tracker};
@@ -87,6 +87,7 @@ pub(super) fn content(
         .filter(|(tab, ..)| has_plan || *tab != RunTab::Plan);
     let body = html! {
         (heading(&forms, &explanation.options, details.fleet.as_ref()))
+        div #alarms { (changes::alarms(run)) }
         nav #tabs.tabs aria-label="Views of the run" {
             @for (other, path, label) in tabs {
                 a href={ "/runs/" (id) (path) } aria-current=[(other == tab).then_some("page")] {
@@ -94,8 +95,8 @@ pub(super) fn content(
                 }
             }
         }
-        @if tab != RunTab::Now && needs_person(run) {
-            a #call.call href={ "/runs/" (id) } { (text::line(&explanation.headline, 200)) }
+        @if tab != RunTab::Now && run.need().is_some() {
+            a #call.call href={ "/runs/" (id) } { (text::line(&explanation.why, 200)) }
         }
         div #tab { (inner) }
     };

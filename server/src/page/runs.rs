@@ -9,7 +9,6 @@ use windlass_runner::report::format::{self, parse_duration};
 use windlass_runner::report::list;
 use windlass_runner::{Failure, is_named, labels};
 
-use super::glance::needs_person;
 use super::layout::PageContent;
 use super::text;
 use super::widgets;
@@ -145,7 +144,7 @@ impl<'a> RunsQuery<'a> {
             let all = all.to_lowercase();
             words.split_whitespace().all(|word| all.contains(word))
         };
-        self.state.is_none_or(|wanted| run.is_in(wanted))
+        self.state.is_none_or(|wanted| run.is_in(tracker, wanted))
             && self
                 .cluster
                 .is_none_or(|cluster| cluster == run.cluster || is_named(state, cluster))
@@ -156,11 +155,13 @@ impl<'a> RunsQuery<'a> {
 }
 
 impl RunEntry<'_> {
-    fn is_in(&self, wanted: &str) -> bool {
+    fn is_in(&self, tracker: &Tracker, wanted: &str) -> bool {
         let is_open = self.tracked.is_some();
         match wanted {
             "open" => is_open,
-            "needs-person" => self.tracked.is_some_and(needs_person),
+            "needs-person" => tracker
+                .followed(self.state.run)
+                .is_some_and(|run| run.need().is_some()),
             "unreverted" => !self.state.held.is_empty(),
             "paused" => is_open && self.state.paused.is_some(),
             "parked" => is_open && self.state.parked.is_some(),

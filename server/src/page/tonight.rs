@@ -1,18 +1,20 @@
-//! The first screen: what needs a person, what each cluster is doing, and what is left to revert.
+//! The first screen: what needs a person, what each cluster is doing, and what is changed.
 
 use std::sync::Arc;
 
 use maud::{Markup, html};
 use windlass_engine::OpenRun;
 use windlass_runner::report::explain::explain;
-use windlass_runner::report::format;
+use windlass_runner::report::unfinished::Alarm;
+use windlass_runner::report::{change, format};
+use windlass_runner::run::unfinished::Unfinished;
 
-use super::glance::{StateLabel, needs_person};
+use super::glance::StateLabel;
 use super::layout::PageContent;
 use super::text;
 use super::times::{ClusterTime, clock};
 use super::widgets::{self, NAME_WIDTH};
-use super::{attention, logbook};
+use super::{attention, changes, logbook};
 use crate::tracker::{TrackedRun, Tracker};
 
 // These limits keep the page below 100 KB, however many runs are open.
@@ -31,14 +33,19 @@ pub(super) fn content(tracker: &Tracker) -> PageContent {
     open.sort_by(|a, b| a.cluster.cmp(&b.cluster));
     let mut ended = tracker.ended();
     ended.sort_by_key(|state| std::cmp::Reverse(state.last_at));
-    let (mut waiting, others): (Vec<_>, Vec<_>) =
-        open.iter().cloned().partition(|run| needs_person(run));
-    // An unanswered gate uses up the window.
-    waiting.sort_by_key(|run| run.watched.view.open_gates().next().is_none());
+    let (waiting, mut others): (Vec<_>, Vec<_>) =
+        open.iter().cloned().partition(|run| run.need().is_some());
+    let mut waiting = [tracker.unfinished(), waiting].concat();
+    // An outage comes first. An unanswered gate uses up the window.
+    let is_calm = |run: &TrackedRun| Unfinished::of(&run.watched).is_empty();
+    waiting.sort_by_key(|run| (is_calm(run), run.state().open_gates().next().is_none()));
+    others.sort_by_key(|run| is_calm(run));
+    let mut under_way = others.iter().map(|run| Alarm::of(&run.watched, run.now()));
+    let under_way = under_way.find_map(|alarms| alarms.into_iter().next());
     let ranked = [waiting.as_slice(), &others].concat();
     let (cards, rest) = ranked.split_at(waiting.len().min(CARDS));
     let body = html! {
-        (heading(waiting.len(), open.len(), &ended))
+        (heading(waiting.len(), open.len(), &ended, under_way.as_ref()))
         div #columns.columns {
             div #primary {
                 section #needs aria-label="Needs a person" {
@@ -49,7 +56,7 @@ pub(super) fn content(tracker: &Tracker) -> PageContent {
                         } }
                     }
                 }
-                @if open.is_empty() {
+                @if ranked.is_empty() {
                     (empty_state(tracker.files.is_some()))
                 } @else if !rest.is_empty() {
                     section #clusters {
@@ -74,20 +81,21 @@ pub(super) fn content(tracker: &Tracker) -> PageContent {
     PageContent::new("Tonight", body)
 }
 
-fn heading(waiting: usize, open: usize, ended: &[OpenRun]) -> Markup {
+fn heading(waiting: usize, open: usize, ended: &[OpenRun], under_way: Option<&Alarm>) -> Markup {
     let left: usize = ended.iter().map(|run| run.held.len()).sum();
     html! {
         header #heading.heading {
             h1 {
-                @match waiting {
-                    0 => "Nothing needs a person",
-                    1 => "1 run needs a person",
+                @match (waiting, under_way) {
+                    (0, Some(alarm)) => (text::shown(&alarm.text)),
+                    (0, None) => "Nothing needs a person",
+                    (1, _) => "1 run needs a person",
                     _ => { (waiting) " runs need a person" }
                 }
             }
             @if open > 0 { p.muted { (format::count(open, "open run")) } }
             @if left > 0 {
-                a.state.red href="#reverts" { (format::count(left, "change")) " to revert by hand" }
+                a.state.red href="#reverts" { (format::count(left, "change")) " left by ended runs" }
             }
         }
     }
@@ -124,7 +132,7 @@ fn clusters(tracker: &Tracker, runs: &[Arc<TrackedRun>]) -> Markup {
 fn cluster(tracker: &Tracker, run: &TrackedRun) -> Markup {
     let time = ClusterTime::of(run);
     let step = widgets::main_step(run);
-    let mut why = explain(&tracker.details(run), None).headline;
+    let mut why = explain(&tracker.details(run), None).why;
     if let Some(step) = step {
         // The step stands on the line above.
         why = why.replacen(&format!(": {}", step.summary), "", 1);
@@ -133,6 +141,7 @@ fn cluster(tracker: &Tracker, run: &TrackedRun) -> Markup {
         li.cluster id={ "cluster-" (run.state().run) } {
             header { (widgets::identity(&run.cluster, run.state())) (StateLabel::of(run)) }
             div.doing {
+                (changes::alarms(run))
                 @if let Some(step) = step {
                     p.step {
                         span { (text::line(&step.summary, TEXT_WIDTH)) }
@@ -141,6 +150,7 @@ fn cluster(tracker: &Tracker, run: &TrackedRun) -> Markup {
                 }
                 p.muted { (text::line(&why, TEXT_WIDTH)) }
                 (widgets::observations(run, 1))
+                (widgets::next_needed(run))
                 (widgets::outlook(run, &time))
             }
         }
@@ -153,21 +163,22 @@ fn reverts(tracker: &Tracker, open: &[Arc<TrackedRun>], ended: &[OpenRun]) -> Ma
     let runs: Vec<&OpenRun> = all.filter(|state| !state.held.is_empty()).collect();
     html! {
         section #reverts {
-            h2 { "Still to revert" }
+            h2 { "Changes in place" }
             @if runs.is_empty() { p.muted { "No temporary changes are in place." } }
             @for state in runs.iter().take(RUNS_WITH_CHANGES) {
                 @let cluster = tracker.runner().run_label(state);
                 div.held id={ "held-" (state.run) } {
                     p {
                         a href={ "/runs/" (state.run) } { (text::line(&cluster, NAME_WIDTH)) } " "
-                        @if state.ended.is_some() {
-                            span.state.red { "ended: revert by hand" }
-                        } @else {
-                            small { "the run reverts these" }
-                        }
+                        @if state.ended.is_some() { span.state.red { "ended" } }
                     }
                     @let hints = tracker.runner().hints(state);
-                    (widgets::temporary_changes(state, &hints, CHANGES_PER_RUN))
+                    @let followed = tracker.followed(state.run);
+                    @let groups = match &followed {
+                        Some(run) => change::groups(&run.watched),
+                        None => change::groups_of_ended(state),
+                    };
+                    (changes::groups(&groups, &hints, CHANGES_PER_RUN))
                 }
             }
             @if runs.len() > RUNS_WITH_CHANGES {

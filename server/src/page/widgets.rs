@@ -4,16 +4,15 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 use windlass_engine::view::{StepKind, StepView};
-use windlass_engine::{OpenRun, RunStatus, Timestamp};
+use windlass_engine::{OpenRun, Timestamp};
 use windlass_runner::report::cause::rough;
-use windlass_runner::report::explain::explain;
+use windlass_runner::report::explain::{Explanation, explain};
 use windlass_runner::report::forecast::{Forecast, TimeRemaining, WindowOutlook, ends_about};
-use windlass_runner::report::hints::Hints;
 use windlass_runner::report::list::subject;
+use windlass_runner::report::person;
 use windlass_runner::report::run_option::RunOption;
-use windlass_runner::report::{change, format, rollout};
-use windlass_runner::{Failure, labels, local_time};
-use windlass_workflows::UNFINISHED;
+use windlass_runner::report::{format, rollout};
+use windlass_runner::{Failure, labels};
 
 use super::glance::StateLabel;
 use super::text;
@@ -60,9 +59,12 @@ pub(super) fn main_step(run: &TrackedRun) -> Option<&StepView> {
 /// An open run on one line.
 pub(super) fn open_line(tracker: &Tracker, run: &TrackedRun) -> Markup {
     let time = ClusterTime::of(run);
-    let headline = explain(&tracker.details(run), None).headline;
+    let Explanation { headline, why, .. } = explain(&tracker.details(run), None);
     // What comes before the colon repeats the state beside it.
-    let why = headline.split_once(": ").map_or(&*headline, |(_, why)| why);
+    let why = match why.split_once(": ") {
+        Some((_, cause)) if headline == why => cause,
+        Some(_) | None => &headline,
+    };
     let (done, all) = Forecast::of(run.watched.at(time.now)).work();
     html! {
         li.line id={ "run-" (run.state().run) } {
@@ -80,13 +82,24 @@ pub(super) fn ended_line(tracker: &Tracker, state: &OpenRun) -> Markup {
     html! {
         li.line id={ "run-" (state.run) } {
             (identity(&cluster, state))
-            (StateLabel::of_status(RunStatus::of(state)))
+            (StateLabel::of_any(tracker, state))
             p {
                 @if let Some(reason) = labels::reason(state) { (text::line(reason, REASON_WIDTH)) " · " }
                 (moment(state.last_at)) ", after " (rough(state.last_at.since(state.started_at)))
                 @if !state.held.is_empty() {
                     "; " (format::count(state.held.len(), "change")) " not reverted"
                 }
+            }
+        }
+    }
+}
+
+/// When a person is next needed, unless that is now.
+pub(super) fn next_needed(run: &TrackedRun) -> Markup {
+    html! {
+        @if run.need().is_none() && !run.state().is_suspended() {
+            @if let Some(when) = person::next_needed(&run.watched, run.now()) {
+                p.muted { "Needs a person " (text::line(&when, 2 * LINE_WIDTH)) "." }
             }
         }
     }
@@ -179,30 +192,6 @@ pub(super) fn observations(run: &TrackedRun, limit: usize) -> Markup {
     });
     let lines: Vec<String> = titles.chain(situation.others()).take(limit).collect();
     html! { ul.evidence { @for line in lines { li { (text::line(&line, 2 * LINE_WIDTH)) } } } }
-}
-
-/// Up to `limit` of the run's temporary changes.
-pub(super) fn temporary_changes(state: &OpenRun, hints: &Hints, limit: usize) -> Markup {
-    html! {
-        ul.changes {
-            @for (key, held) in state.held.iter().take(limit) {
-                li {
-                    span title={ "since " (local_time::moment(held.since)) } {
-                        @if key.starts_with(UNFINISHED) { "unfinished: " }
-                        (text::line(&hints.complete(&change::describe(held)), 4 * LINE_WIDTH))
-                    }
-                    // An open run reverts it; a manual revert would interfere.
-                    @if state.ended.is_some() {
-                        @if let [_, how, typed] = change::with_revert_command(held).as_slice() {
-                            small { (text::shown(how.trim())) }
-                            code.command { (text::verbatim(&hints.complete(typed.trim()))) }
-                        }
-                    }
-                }
-            }
-            @if state.held.len() > limit { li.muted { "and " (state.held.len() - limit) " more" } }
-        }
-    }
 }
 
 /// The options of `explain`: commands to type with their effects, and advice.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use windlass_engine::{OpenRun, RunId};
+use windlass_runner::run::unfinished::Unfinished;
 use windlass_runner::{Failure, JournalMember, JournalOutage, Runner, unblocked};
 
 use super::Tracker;
@@ -45,7 +46,18 @@ impl Tracker {
     }
 
     fn add_ended(&self, ended: Vec<OpenRun>) {
+        let mut unfinished = Vec::new();
+        for state in ended.iter().filter(|state| Unfinished::is_possible(state)) {
+            match self.refold(state.run, state.next_seq) {
+                Ok(tracked) => unfinished.extend(tracked),
+                Err(failure) => self.log(&format!("can't read run {:#}: {failure}", state.run)),
+            }
+        }
         let runs = &mut *self.lock();
+        for tracked in unfinished {
+            let run = tracked.state().run;
+            runs.left.entry(run).or_insert_with(|| Arc::new(tracked));
+        }
         for mut state in ended {
             // The end of a run that is still followed is on its way.
             if !runs.open.contains_key(&state.run) {

@@ -2,7 +2,9 @@
 
 use windlass_engine::RunId;
 use windlass_engine::journal::RunHead;
-use windlass_runner::{Failure, FailureClass, is_damage, is_of_one_run};
+use windlass_runner::run::model::Obstacle;
+use windlass_runner::run::recorded::ObstacleKind;
+use windlass_runner::{Failure, FailureClass, is_of_one_run};
 
 use super::{TrackedRun, Tracker};
 use crate::redact::RunRedactor;
@@ -61,10 +63,14 @@ impl Tracker {
 
     /// A worker that had the run before the damage still takes requests for it.
     pub(crate) fn refuse_damaged(&self, run: &TrackedRun) -> Result<(), Failure> {
-        match run.obstacle() {
-            Some(why) if is_damage(why) && !self.drivers.is_own(run.state()) => {
+        match &run.watched.obstacle {
+            Some(Obstacle {
+                kind: ObstacleKind::Damage,
+                text,
+                ..
+            }) if !self.drivers.is_own(run.state()) => {
                 let kind = FailureClass::NeedsPerson;
-                Err(Failure::with_advice(kind, why, "windlass verify"))
+                Err(Failure::with_advice(kind, text, "windlass verify"))
             }
             Some(_) | None => Ok(()),
         }

@@ -1,7 +1,9 @@
 //! Follows what `windlass leftovers` has found reverted by hand. No event announces that.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use windlass_runner::run::unfinished::Unfinished;
 use windlass_runner::{has_leftovers, unblocked};
 
 use super::Tracker;
@@ -18,8 +20,14 @@ impl Tracker {
         let runner = self.runner.clone();
         // The worker reports a journal that is away, and the next look tries again.
         if let Ok(reverted) = unblocked(move || runner.view().map(|it| it.reverted())).await {
-            for run in self.lock().ended.values_mut() {
+            let runs = &mut *self.lock();
+            for run in runs.ended.values_mut() {
                 reverted.apply_to(run);
+            }
+            for tracked in runs.left.values_mut() {
+                if Unfinished::is_possible(tracked.state()) {
+                    reverted.apply_to_model(&mut Arc::make_mut(tracked).watched);
+                }
             }
         }
     }

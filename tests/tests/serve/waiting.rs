@@ -15,7 +15,7 @@ use windlass_cluster::replica::read_cluster;
 use windlass_cluster::{Cluster, Connection, PlainHttp, Settings};
 use windlass_engine::view::{RunView, StepKind};
 use windlass_engine::{Event, RunId, SystemClock};
-use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::run::model::RunModel;
 use windlass_runner::{
     ActiveWorker, ClusterAccess, ClusterEndpoint, ReplicaOptions, Runner, ServeOptions,
 };
@@ -203,7 +203,7 @@ async fn a_watched_run_keeps_every_output_but_the_report_of_a_preflight() {
     let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
     cluster.run(&input, &[]).await;
     let history = cluster.history();
-    let mut watched = WatchedRun::new(RunView::begin(&history[0]).unwrap());
+    let mut watched = RunModel::new(RunView::begin(&history[0]).unwrap());
     for record in &history {
         watched.apply(record);
     }

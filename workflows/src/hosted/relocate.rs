@@ -83,7 +83,7 @@ pub(crate) const HOSTED_MOVE: Declaration = Declaration {
 };
 
 /// The copy on the target, until it is started or deleted.
-const COPY: &str = "unfinished/hosted-move-copy";
+pub(crate) const COPY: &str = "unfinished/hosted-move-copy";
 /// The stopped source, once the target may have started.
 const SOURCE: &str = "unfinished/hosted-move-source";
 const COPY_MAY_RUN: &str = "copy-may-run";

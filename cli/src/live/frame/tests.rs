@@ -7,6 +7,7 @@ use windlass_engine::{
     ActivityError, CommandId, Effect, Event, Json, ParkReason, Progress, Record, RunId,
 };
 use windlass_runner::PLAN_SIGNAL;
+use windlass_runner::report::person;
 use windlass_workflows::{Plan, PlannedStep};
 
 use super::*;
@@ -29,7 +30,7 @@ fn seconds(at: i64) -> Timestamp {
 }
 
 /// A board of a run; each event comes ten seconds after the one before.
-fn board(events: Vec<Event>) -> WatchedRun {
+fn board(events: Vec<Event>) -> RunModel {
     let run = RunId::from_bytes([0xab; 16]);
     let started = Event::RunStarted {
         workflow: "eus-update".to_owned(),
@@ -52,7 +53,7 @@ fn board(events: Vec<Event>) -> WatchedRun {
             }
         });
     let first = records.next().expect("a run has a first event");
-    let mut board = WatchedRun::new(RunView::begin(&first).expect("it is RunStarted"));
+    let mut board = RunModel::new(RunView::begin(&first).expect("it is RunStarted"));
     records.for_each(|record| assert!(board.apply(&record)));
     board
 }
@@ -168,7 +169,7 @@ fn blocked_drain(nodes: usize, since: i64) -> WaitReport {
     }
 }
 
-fn report(board: &mut WatchedRun, command: u32, text: &str, at: i64, details: Option<&WaitReport>) {
+fn report(board: &mut RunModel, command: u32, text: &str, at: i64, details: Option<&WaitReport>) {
     let details = details.map(|details| Json::of(details).expect("it is JSON"));
     let run = board.view.state.run;
     board.on_progress(&Progress {
@@ -181,7 +182,7 @@ fn report(board: &mut WatchedRun, command: u32, text: &str, at: i64, details: Op
 }
 
 /// `expect` pairs each line with its right-aligned text.
-fn check(board: &WatchedRun, now: i64, size: (usize, usize), expect: &[(&str, &str)]) {
+fn check(board: &RunModel, now: i64, size: (usize, usize), expect: &[(&str, &str)]) {
     let spread = |(left, right): &(&str, &str)| {
         let gap = if right.is_empty() {
             0
@@ -196,7 +197,7 @@ fn check(board: &WatchedRun, now: i64, size: (usize, usize), expect: &[(&str, &s
     );
 }
 
-fn lines(board: &WatchedRun, now: i64, size: (usize, usize)) -> Vec<String> {
+fn lines(board: &RunModel, now: i64, size: (usize, usize)) -> Vec<String> {
     let lines = frame(board, seconds(now), &plain(size.0, size.1));
     for line in &lines {
         assert!(
@@ -361,9 +362,9 @@ fn trouble_is_marked_and_explained() {
 
 #[test]
 fn gates_parking_lasting_problems_and_late_steps_need_attention() {
-    let check = |board: &WatchedRun, now: i64, expect: Option<&str>| {
+    let check = |board: &RunModel, now: i64, expect: Option<&str>| {
         let expect = expect.map(|why| format!("eus-update abababab: {why}"));
-        assert_eq!(board.needs_person(seconds(now)), expect);
+        assert_eq!(person::call(board, seconds(now)), expect);
     };
     check(
         &board(vec![gate("go")]),
@@ -376,11 +377,7 @@ fn gates_parking_lasting_problems_and_late_steps_need_attention() {
         evidence: "no leader".to_owned(),
     };
     let parked = board(vec![begin(0, "kick"), Event::RunParked { why: parked }]);
-    assert!(
-        parked
-            .needs_person(seconds(40))
-            .is_some_and(|why| why.contains("parked: "))
-    );
+    assert!(person::call(&parked, seconds(40)).is_some_and(|why| why.contains("parked: ")));
     let mut rolling = board(vec![plan(), begin(1, WAIT)]);
     check(&rolling, 4000, None);
     check(&rolling, 9000, None);
@@ -391,9 +388,7 @@ fn gates_parking_lasting_problems_and_late_steps_need_attention() {
     );
     report(&mut rolling, 1, "…", 100, Some(&blocked_drain(4, 100)));
     check(&rolling, 400, None);
-    let why = rolling
-        .needs_person(seconds(800))
-        .expect("the drain is blocked");
+    let why = person::call(&rolling, seconds(800)).expect("the drain is blocked");
     assert!(
         why.starts_with(
             "eus-update abababab: stuck: node worker-0 does not drain: PDB legacy/till"
@@ -401,7 +396,7 @@ fn gates_parking_lasting_problems_and_late_steps_need_attention() {
         "{why}"
     );
     assert_eq!(
-        rolling.needs_person(seconds(5000)),
+        person::call(&rolling, seconds(5000)),
         Some(why),
         "the words stay the same"
     );
@@ -412,12 +407,12 @@ fn a_problem_lasts_from_the_start_of_its_step_or_from_its_first_report() {
     let mut rolling = board(vec![plan(), begin(1, WAIT)]);
     let mut old = blocked_drain(4, -9000);
     report(&mut rolling, 1, "…", 21, Some(&old));
-    assert_eq!(rolling.needs_person(seconds(22)), None);
-    assert!(rolling.needs_person(seconds(620)).is_some());
+    assert_eq!(person::call(&rolling, seconds(22)), None);
+    assert!(person::call(&rolling, seconds(620)).is_some());
     old.findings.iter_mut().for_each(|it| it.since = None);
     report(&mut rolling, 1, "undated", 1000, Some(&old));
-    assert_eq!(rolling.needs_person(seconds(1599)), None);
-    assert!(rolling.needs_person(seconds(1600)).is_some());
+    assert_eq!(person::call(&rolling, seconds(1599)), None);
+    assert!(person::call(&rolling, seconds(1600)).is_some());
 }
 
 #[test]

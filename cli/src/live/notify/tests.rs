@@ -13,7 +13,7 @@ use crate::output::ui::{Detail, Format};
 
 /// A growing run and its notifier.
 struct Harness {
-    board: WatchedRun,
+    board: RunModel,
     dir: tempfile::TempDir,
     notifier: Notifier,
 }
@@ -60,7 +60,7 @@ impl Harness {
         let dir = tempfile::tempdir().unwrap();
         let notifier = notifier(dir.path(), &write_to(dir.path()));
         Self {
-            board: WatchedRun::new(RunView::begin(&record(1, started)).unwrap()),
+            board: RunModel::new(RunView::begin(&record(1, started)).unwrap()),
             dir,
             notifier,
         }

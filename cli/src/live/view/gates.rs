@@ -1,9 +1,10 @@
 //! Gate prompts in the live view.
 
 use windlass_engine::control::Action;
+use windlass_runner::report::aftermath::{Aftermath, Stop};
 use windlass_runner::report::printable::quoted;
-use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::report::wrap::wrap;
+use windlass_runner::run::model::RunModel;
 use windlass_runner::{Failure, user_request};
 
 use super::{LiveView, Rejection};
@@ -24,7 +25,7 @@ impl LiveView<'_> {
     pub(super) fn ask_if_needed(&mut self) {
         if let Some((run, shown)) = self.prompt.question() {
             // A gate that has opened again under its name is another question.
-            let is_open = |board: &WatchedRun| board.view.open_gates().any(|open| open == shown);
+            let is_open = |board: &RunModel| board.view.open_gates().any(|open| open == shown);
             if self.boards.get(run).is_some_and(is_open) {
                 return;
             }
@@ -82,6 +83,11 @@ impl LiveView<'_> {
                  nodes still have to reboot stay paused. `windlass explain {run:#}` then says \
                  how to continue. To decide later, answer l."
             )));
+            let board = self.boards.get(run);
+            let aftermath = board.map(|board| Aftermath::of(board, Stop::End));
+            for warning in aftermath.unwrap_or_default().warnings {
+                self.info_wrapped(&format!("warning: {warning}"));
+            }
             self.info_wrapped(
                 "End the run? [y]es, [n]o (back to the question), [l]ater (exit; resume asks \
                  again)",

@@ -7,7 +7,7 @@ use super::{Tone, because};
 use crate::approval::FirstApproval;
 use crate::labels::{REASON_SIGNAL, reason_in};
 use crate::report::interference::{sentence, undone_in};
-use crate::reschedule::change_in;
+use crate::steer::reschedule::change_in;
 
 pub(super) fn signal_line(
     record: &Record,

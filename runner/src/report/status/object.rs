@@ -6,10 +6,12 @@ use windlass_engine::view::{GateView, StepKind, StepState, StepView};
 use windlass_engine::{RunEnd, RunId};
 
 use crate::approval::{FirstApproval, is_ahead};
+use crate::report::change::ChangeFate;
 use crate::report::fleet::FleetTable;
 use crate::report::interference::Interference;
-use crate::report::list::ListedRun;
+use crate::report::list::{Attention, ListedRun};
 use crate::report::parent::fleet_of;
+use crate::report::person::gates_to_come;
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
 use crate::report::watch::WatchStatus;
@@ -45,9 +47,19 @@ pub struct Object {
     /// The fleet that started it.
     #[serde(skip_serializing_if = "Option::is_none")]
     parent: Option<RunId>,
+    #[serde(flatten)]
+    attention: Attention,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    gates_to_come: Vec<GateToComeObject>,
     parked: Option<String>,
     error: Option<String>,
     output: Option<Value>,
+}
+
+#[derive(Serialize)]
+struct GateToComeObject {
+    gate: String,
+    at: String,
 }
 
 #[derive(Serialize)]
@@ -59,7 +71,7 @@ struct LockOwnerObject {
 
 impl RunDetails<'_> {
     pub fn object(&self) -> Object {
-        let view = self.view;
+        let view = &self.run.view;
         let (output, error) = match &view.state.ended {
             Some(RunEnd::Completed(output)) => (Some(output.to_value()), None),
             Some(RunEnd::Failed(error) | RunEnd::Cancelled(error)) => (None, Some(error.clone())),
@@ -69,6 +81,7 @@ impl RunDetails<'_> {
         let held = |(key, change): (&String, &windlass_engine::PendingRevert)| {
             json!({
                 "key": key,
+                "fate": ChangeFate::of(self.run, key),
                 "text": change.text,
                 "prior": change.prior.to_value(),
                 "since": format::rfc3339(change.since),
@@ -86,19 +99,32 @@ impl RunDetails<'_> {
                     host: owner.host.clone(),
                     since: format::rfc3339(owner.since),
                 }),
-            obstacle: self.obstacle.map(str::to_owned),
+            obstacle: self.run.obstacle().map(str::to_owned),
             waiting_on: view.current().map(|step| self.wait_object(step)).collect(),
             gates: view.gates.iter().map(gate_object).collect(),
-            first_approvals: self.first_approvals.to_vec(),
+            first_approvals: self.run.first_approvals.clone(),
             windows: schedule.window_objects(self.now),
             deadlines: schedule.deadline_objects(self.now),
             held: view.state.held.iter().map(held).collect(),
-            interference: self.interference.iter().map(interference_object).collect(),
-            alerts: self.alerts.iter().map(|note| note.0.clone()).collect(),
+            interference: self
+                .run
+                .interference
+                .iter()
+                .map(interference_object)
+                .collect(),
+            alerts: self.run.alerts.iter().map(|note| note.0.clone()).collect(),
             mirror: self.replica.map(replica::object),
             fleet: self.fleet.clone(),
-            watch: WatchStatus::object(self.watch, self.watch_status().as_ref()),
+            watch: WatchStatus::object(&self.run.watch, self.watch_status().as_ref()),
             parent: fleet_of(&view.by),
+            attention: Attention::of(self.run, self.now),
+            gates_to_come: gates_to_come(self.run, self.now)
+                .iter()
+                .map(|next| GateToComeObject {
+                    gate: next.gate.to_owned(),
+                    at: format::rfc3339(next.at),
+                })
+                .collect(),
             parked: logbook::suspension_reason(&view.state),
             error,
             output,

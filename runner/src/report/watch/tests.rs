@@ -11,7 +11,7 @@ use crate::report::cluster_history::ClusterHistory;
 use crate::report::explain::explain;
 use crate::report::logbook::Logbook;
 use crate::report::run_details::RunDetails;
-use crate::report::watched::WatchedRun;
+use crate::run::model::RunModel;
 
 fn at(minute: i64) -> Timestamp {
     Timestamp::from_micros(minute * 60_000_000)
@@ -68,7 +68,7 @@ fn check(problem: Option<&str>, shown: &[&str], absent: &[&str]) {
     let warnings = json!([{"kind": "not_paused", "pool": "worker", "text": "pool worker is not paused",
         "remedy": "oc patch mcp worker"}]);
     let records = records(&[(Warning::KIND, warnings)]);
-    let mut run = WatchedRun::new(RunView::begin(&records[0]).unwrap());
+    let mut run = RunModel::new(RunView::begin(&records[0]).unwrap());
     for record in &records {
         run.apply(record);
     }
@@ -88,23 +88,12 @@ fn check(problem: Option<&str>, shown: &[&str], absent: &[&str]) {
         host: "bastion".to_owned(),
         since: at(20),
     };
+    run.is_driven = problem.is_some();
+    let registry = Registry::default();
     let details = RunDetails {
-        view: &run.view,
         worker: problem.and(Some(&owner)),
-        obstacle: None,
-        progress: &run.progress,
-        planned: &[],
-        placements: &[],
-        interference: &[],
-        alerts: &[],
-        first_approvals: &[],
-        registry: &Registry::default(),
-        replica: None,
-        fleet: None,
-        watch: &run.watch,
         last_look: Some(at(30)),
-        hints: &run.hints,
-        now: at(55),
+        ..RunDetails::new(&run, &registry, at(55))
     };
     let text = explain(&details, None).text(None);
     let words = text.split_whitespace().collect::<Vec<_>>().join(" ");

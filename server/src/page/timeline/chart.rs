@@ -7,7 +7,7 @@ use windlass_engine::{Record, Timestamp};
 use windlass_runner::Failure;
 use windlass_runner::report::cause::rough;
 use windlass_runner::report::format;
-use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::run::model::RunModel;
 
 use super::rows::{self, RowKind, TimelineRow};
 use crate::call::Params;
@@ -48,7 +48,7 @@ struct TimelineChart<'a> {
 /// The latest rows and those to come, or an earlier page.
 pub(in crate::page) fn tab(
     time: &ClusterTime,
-    run: &WatchedRun,
+    run: &RunModel,
     records: &[Record],
     query: &Params,
 ) -> Result<Markup, Failure> {
@@ -82,7 +82,7 @@ pub(in crate::page) fn tab(
 }
 
 /// Every row up to the run's last event.
-pub(in crate::page) fn whole(time: &ClusterTime, run: &WatchedRun, records: &[Record]) -> Markup {
+pub(in crate::page) fn whole(time: &ClusterTime, run: &RunModel, records: &[Record]) -> Markup {
     let past = rows::past(run, records, time.now);
     let shown: Vec<&TimelineRow> = past.iter().collect();
     let chart = TimelineChart {

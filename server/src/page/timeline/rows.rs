@@ -10,7 +10,7 @@ use windlass_runner::report::cluster_history::finished_unseen;
 use windlass_runner::report::forecast::{ExpectedStep, Forecast};
 use windlass_runner::report::logbook::park_reason;
 use windlass_runner::report::rounds::Rounds;
-use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::run::model::RunModel;
 use windlass_workflows::fleet::{StepOutcome, step_outcome};
 
 use crate::page::scale::TimeSpan;
@@ -68,7 +68,7 @@ impl TimelineRow {
 }
 
 /// What has happened up to `now`, in order.
-pub(super) fn past(run: &WatchedRun, records: &[Record], now: Timestamp) -> Vec<TimelineRow> {
+pub(super) fn past(run: &RunModel, records: &[Record], now: Timestamp) -> Vec<TimelineRow> {
     let planned = run.planned.iter().rev();
     let medians: HashMap<&str, u64> = planned
         .map(|step| (step.released_summary(), step.p50_seconds))
@@ -107,7 +107,7 @@ pub(super) fn past(run: &WatchedRun, records: &[Record], now: Timestamp) -> Vec<
 }
 
 /// What the plan expects after `now`.
-pub(super) fn future(run: &WatchedRun, now: Timestamp) -> Vec<TimelineRow> {
+pub(super) fn future(run: &RunModel, now: Timestamp) -> Vec<TimelineRow> {
     let forecast = Forecast::of(run.at(now));
     let steps = (forecast.reached()..).zip(forecast.steps());
     fold(
@@ -117,7 +117,7 @@ pub(super) fn future(run: &WatchedRun, now: Timestamp) -> Vec<TimelineRow> {
     )
 }
 
-fn of_expected(number: usize, step: &ExpectedStep<'_>, run: &WatchedRun) -> TimelineRow {
+fn of_expected(number: usize, step: &ExpectedStep<'_>, run: &RunModel) -> TimelineRow {
     let planned = step.planned;
     let median = step.takes;
     let (kind, state) = match &planned.gate {

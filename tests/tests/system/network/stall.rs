@@ -5,7 +5,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
 use windlass_engine::view::RunView;
-use windlass_runner::network_outage_warning;
+use windlass_runner::run::model::RunModel;
+use windlass_runner::run::unfinished::Unfinished;
 use windlass_sim::api::Verb;
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultScript, FaultTrigger, Match};
 use windlass_sim::store::resources::EGRESSFIREWALLS;
@@ -144,7 +145,8 @@ async fn after_the_switch_the_nodes_reboot_without_a_status() {
 }
 
 fn reports_outage(cluster: &TestCluster) -> bool {
-    network_outage_warning(&RunView::fold(&cluster.history()).unwrap()).is_some()
+    let run = RunModel::new(RunView::fold(&cluster.history()).unwrap());
+    !Unfinished::of(&run).is_empty()
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,483 @@
+//! Taking over the open runs of a lost machine from the replica of its journal.
+
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use windlass_activities::backup::BackupSettings;
+use windlass_cluster::Cluster;
+use windlass_cluster::lease::AcquireMode;
+use windlass_cluster::shell::quote;
+use windlass_engine::archive::ImportError;
+use windlass_engine::journal::Journal;
+use windlass_engine::replica::Adoptable;
+use windlass_engine::secrets::scrub;
+use windlass_engine::{Clock, Event, NewEvent, OpenRun, Pause, Record, RunId};
+use windlass_workflows::{local_use_of, options_of};
+
+use crate::connect::access::ClusterAccess;
+use crate::connect::cluster::wrong_cluster;
+use crate::drive::open_pool::OpenPool;
+use crate::drive::ownership::{self, Ownership};
+use crate::drive::session::Session;
+use crate::event::RunnerEvent;
+use crate::failure::{Failure, FailureClass};
+use crate::host::identity::{current_user, hostname};
+use crate::inspect::select::is_named;
+use crate::journal::{ImportMarker, matches_id, short_ids};
+use crate::labels;
+use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource};
+use crate::restore::lacked_position;
+use crate::run::recorded::ADOPTED;
+use crate::run::recorded::adopted_from;
+use crate::runner::{Runner, RunnerFuture};
+
+#[derive(Clone, Debug)]
+pub struct AdoptOptions {
+    /// The replica to read: a directory, or [`IN_CLUSTER`].
+    pub from: String,
+    /// An id, or a unique prefix or suffix of one; all open runs if absent.
+    pub run: Option<String>,
+    /// Take the lease even if its holder is alive.
+    pub force: bool,
+    pub reason: Option<String>,
+    /// Where the runs' etcd backups go from now on; an absolute path.
+    pub backup_dir: Option<PathBuf>,
+    /// The replica of this journal from now on.
+    pub replica: ReplicaOptions,
+}
+
+impl AdoptOptions {
+    fn reason(&self) -> Option<String> {
+        self.reason
+            .as_deref()
+            .map(|reason| scrub(reason).into_owned())
+    }
+}
+
+/// Decides whether a run from elsewhere may run programs, read files and contact hosts from this
+/// machine.
+pub trait LocalUseApprover: Sync {
+    /// Succeeds only if the user allows all of `uses`, which may be empty.
+    fn approve<'a>(&'a self, source: &'a str, uses: &'a [String]) -> RunnerFuture<'a, ()>;
+}
+
+/// Runs that now belong to this journal. Drive the session, or close it.
+#[must_use]
+pub struct Adopted {
+    pub session: Session,
+    pub runs: Vec<RunId>,
+    /// How many are paused. Adoption pauses a run if the replica may lack its last steps.
+    pub paused: usize,
+}
+
+impl Runner {
+    /// Takes over the cluster's lease, then copies its open runs from a replica into the journal.
+    pub fn adopt<'a>(
+        &'a self,
+        access: &'a ClusterAccess,
+        options: &'a AdoptOptions,
+        approver: &'a dyn LocalUseApprover,
+    ) -> RunnerFuture<'a, Adopted> {
+        Box::pin(async move {
+            self.require_folder(
+                "`windlass adopt`",
+                "`windlass resume` continues the runs of a lost runner from any machine",
+            )?;
+            let source = if options.from == IN_CLUSTER {
+                ReplicaSource::Cluster(self.connect(access).await?)
+            } else {
+                ReplicaSource::Directory(PathBuf::from(&options.from))
+            };
+            RunAdoption {
+                runner: self,
+                access,
+                options,
+                source,
+            }
+            .run(approver)
+            .await
+        })
+    }
+}
+
+struct RunAdoption<'a> {
+    runner: &'a Runner,
+    access: &'a ClusterAccess,
+    options: &'a AdoptOptions,
+    source: ReplicaSource,
+}
+
+impl RunAdoption<'_> {
+    async fn run(&self, approver: &dyn LocalUseApprover) -> Result<Adopted, Failure> {
+        let replica = &self.options.from;
+        let open = self.source.open_runs().await?;
+        if self.copy_lost_ends().await? && open.is_empty() {
+            let clock = &self.access.settings.clock;
+            return Ok(Adopted {
+                session: Session::open(self.runner, clock, None, &ReplicaOptions::default())?,
+                runs: Vec::new(),
+                paused: 0,
+            });
+        }
+        let found = select_runs(self.options, &self.source, open)?;
+        let now = self.access.settings.clock.now();
+        for found in &found {
+            self.runner.report(RunnerEvent::RunFound {
+                replica,
+                found,
+                now,
+            });
+        }
+        let cluster = match &self.source {
+            ReplicaSource::Cluster(cluster) => cluster.clone(),
+            ReplicaSource::Directory(_) => self.runner.connect(self.access).await?,
+        };
+        let runs = self.runs_of(&cluster, &found)?;
+        for found in found.iter().filter(|found| runs.contains(&found.run)) {
+            self.refuse_other_history(found)?;
+        }
+        // Replicas are not signed: anyone with write access decides what a run does.
+        let allowed = local_uses(&found, &runs);
+        approver
+            .approve(&format!("A run from replica {replica}"), &allowed)
+            .await?;
+        let pools = open_pools(&found, &runs);
+        self.take_over(cluster, runs, &allowed, &pools).await
+    }
+
+    /// For a replica in a cluster, the lease knows how its runs have ended.
+    async fn copy_lost_ends(&self) -> Result<bool, Failure> {
+        let ReplicaSource::Directory(replicas) = &self.source else {
+            return Ok(false);
+        };
+        let command = format!("windlass adopt --from {}", quote(self.source.name()));
+        let clock = &self.access.settings.clock;
+        self.runner.copy_lost_ends(replicas, clock, &command).await
+    }
+
+    /// The import would refuse it too, but only after the lease has stopped the run's own worker.
+    fn refuse_other_history(&self, found: &Adoptable) -> Result<(), Failure> {
+        let Some(journal) = self.runner.view_if_present()? else {
+            return Ok(());
+        };
+        let run = found.run;
+        for (ours, theirs) in journal.records_of(run).zip(&found.records) {
+            let ours = ours?;
+            if (ours.at, &ours.event) != (theirs.at, &theirs.event) {
+                let seq = ours.seq;
+                let mut refused = import_refused(run, &ImportError::Differs { run, seq });
+                refused.next += "; to go on with this one: `windlass resume --replica none`";
+                return Err(refused);
+            }
+        }
+        Ok(())
+    }
+
+    fn runs_of(&self, cluster: &Cluster, found: &[Adoptable]) -> Result<Vec<RunId>, Failure> {
+        let mut runs = Vec::new();
+        for found in found {
+            let bound_to = OpenRun::fold(&found.records).and_then(|state| state.cluster);
+            if self.runner.belongs_to(
+                cluster,
+                found.run,
+                bound_to.as_deref(),
+                self.options.run.is_some(),
+            )? {
+                runs.push(found.run);
+            }
+        }
+        if runs.is_empty() {
+            return Err(wrong_cluster(format!(
+                "no open run in replica {} belongs to cluster {}",
+                self.options.from,
+                cluster.id()
+            )));
+        }
+        Ok(runs)
+    }
+
+    async fn take_over(
+        &self,
+        cluster: Arc<Cluster>,
+        runs: Vec<RunId>,
+        allowed: &[String],
+        pools: &[OpenPool],
+    ) -> Result<Adopted, Failure> {
+        let from = &self.options.from;
+        let only = if let [run] = runs.as_slice() {
+            Some(*run)
+        } else {
+            None
+        };
+        let clock = &self.access.settings.clock;
+        let mut session = Session::open(self.runner, clock, only, &self.options.replica)?;
+        self.runner.remember(&cluster, self.access, true)?;
+        // The lease comes first, so that no write of the old worker can still take effect.
+        let reason = self
+            .options
+            .reason()
+            .unwrap_or_else(|| format!("adopted from replica {from}"));
+        let mode = AcquireMode::TakeOver {
+            reason,
+            force: self.options.force,
+        };
+        let id = session.id;
+        let ownership = ownership::acquire(self.runner, &cluster, id, &mode, &runs, pools).await?;
+        // The replica may have grown since it was first read.
+        let found = self.source.open_runs().await?;
+        if local_uses(&found, &runs)
+            .iter()
+            .any(|line| !allowed.contains(line))
+        {
+            ownership.release(self.runner).await;
+            let message = format!(
+                "a run in replica {from} was rewritten while it was being adopted; nothing was run"
+            );
+            return Err(Failure::new(
+                FailureClass::Damaged,
+                message,
+                "find out who can write to the replica",
+            ));
+        }
+        for pool in open_pools(&found, &runs) {
+            if !pools.contains(&pool) {
+                pool.close(self.runner, &cluster).await;
+            }
+        }
+        let adopted: Vec<OpenRun> = states(&found, &runs).collect();
+        let mut paused = 0;
+        for found in found.into_iter().filter(|found| runs.contains(&found.run)) {
+            let is_superseded = self.is_superseded(&ownership, &found);
+            let on_lease = ownership.positions().on_lease(found.run);
+            let is_paused = self.import(&mut session, found, is_superseded, on_lease.as_deref())?;
+            paused += usize::from(is_paused);
+        }
+        for run in &adopted {
+            self.runner.start_left_vms(run, &cluster).await;
+            self.place_backups(&cluster, run).await?;
+        }
+        // Only now: until the import, this journal's own replica may be ahead of it.
+        session.attach_replica(&cluster, Some(ownership)).await?;
+        session.runs.clone_from(&runs);
+        Ok(Adopted {
+            session,
+            runs,
+            paused,
+        })
+    }
+
+    /// A run's directory for etcd backups is a path on the lost machine. One that can't be used
+    /// here stops no takeover, since the next backup may be days away.
+    async fn place_backups(&self, cluster: &Cluster, state: &OpenRun) -> Result<(), Failure> {
+        let run = state.run;
+        let options = options_of(&state.workflow, &state.input);
+        let Some(mut settings) = options.and_then(|options| options.backup) else {
+            return Ok(());
+        };
+        if let Some(dir) = &self.options.backup_dir {
+            let moved = BackupSettings::relocate(cluster, run, dir).await;
+            moved.map_err(|error| {
+                Failure::with_advice(FailureClass::Failed, &error.message, "repeat the command")
+            })?;
+        }
+        if let Some(dir) = BackupSettings::relocated(cluster, run) {
+            settings.dir = Some(dir.display().to_string());
+        }
+        match (settings.check(), &settings.dir) {
+            (Err(cause), _) => self.runner.report(RunnerEvent::BackupsUnusable {
+                run,
+                replica: &self.options.from,
+                cause: &cause,
+            }),
+            (Ok(()), Some(dir)) => self.runner.report(RunnerEvent::BackupsGoTo { run, dir }),
+            (Ok(()), None) => {}
+        }
+        Ok(())
+    }
+
+    /// Whether another journal has adopted the run since, and may have continued it.
+    fn is_superseded(&self, ownership: &Ownership, found: &Adoptable) -> bool {
+        let adopter = ownership
+            .adopted_after(found.run)
+            .filter(|journal| *journal != found.journal);
+        if let Some(journal) = adopter {
+            self.runner.report(RunnerEvent::ReplicaSuperseded {
+                run: found.run,
+                journal,
+            });
+        }
+        adopter.is_some()
+    }
+
+    /// Imports a run and records its adoption. Returns whether the run is paused.
+    fn import(
+        &self,
+        session: &mut Session,
+        found: Adoptable,
+        is_superseded: bool,
+        on_lease: Option<&str>,
+    ) -> Result<bool, Failure> {
+        let Adoptable {
+            run,
+            journal: origin,
+            required,
+            records,
+        } = found;
+        let replicated = records.len() as u64;
+        let retry = format!("windlass adopt --from {} {run}", quote(self.source.name()));
+        let marker = ImportMarker::begin(self.runner.journal_dir()?, run, retry)?;
+        let new = marker.import(session.journal.as_mut(), records, &|error| {
+            import_refused(run, error)
+        })?;
+        let history = history(session.journal.as_mut(), run)?;
+
+        let started_here = new == 0 && origin == session.id.to_string();
+        let is_adoption = |record: &Record| {
+            record.seq > replicated && matches!(record.event, Event::RunAdopted { .. })
+        };
+        let already_ours = started_here || history.iter().any(is_adoption);
+        // Even a required replica is behind if it comes from a backup.
+        let lacked = on_lease.and_then(|position| lacked_position(&history, position, required));
+        let is_complete = (required || already_ours) && !is_superseded && lacked.is_none();
+        let earlier_pause = OpenRun::fold(&history).and_then(|state| state.paused);
+        let was_paused = earlier_pause.is_some();
+
+        let mut events = Vec::new();
+        if !already_ours {
+            let from = adopted_from(&self.options.from, &origin);
+            events.push(Event::RunAdopted {
+                from,
+                host: hostname(),
+                by: current_user(),
+                reason: self.options.reason(),
+            });
+        }
+        // The person who lifts an earlier pause must learn of a loss too.
+        if lacked.is_some() || (!is_complete && !was_paused) {
+            events.push(Event::RunPaused {
+                by: current_user(),
+                reason: pause_reason(lacked.as_deref(), earlier_pause.as_ref()),
+            });
+        }
+        if !events.is_empty() {
+            // One commit, so that a crash can't leave the run adopted but not paused.
+            append(session.journal.as_mut(), &history, events, &session.clock)?;
+        }
+        marker.end()?;
+        self.runner.report(if already_ours {
+            RunnerEvent::RunAlreadyAdopted(run)
+        } else {
+            RunnerEvent::RunAdopted {
+                run,
+                events: history.len(),
+                journal: &origin,
+            }
+        });
+        if let Some(position) = &lacked {
+            (self.runner).report(RunnerEvent::ReplicaLacks { run, position });
+        }
+        Ok(was_paused || !is_complete)
+    }
+}
+
+fn pause_reason(lacked: Option<&str>, earlier: Option<&Pause>) -> String {
+    let lacked = lacked.map(|it| format!("; the cluster's lease says that the run {it}"));
+    let earlier = earlier.map(|it| format!("; before, it was paused by {}: {}", it.by, it.reason));
+    let parts = [lacked, earlier].into_iter().flatten();
+    format!("{ADOPTED}{}", parts.collect::<String>())
+}
+
+/// The requested runs.
+fn select_runs(
+    options: &AdoptOptions,
+    from: &ReplicaSource,
+    mut found: Vec<Adoptable>,
+) -> Result<Vec<Adoptable>, Failure> {
+    if found.is_empty() {
+        return Err(from.no_open_run());
+    }
+    let from = quote(&options.from);
+    let Some(text) = &options.run else {
+        return Ok(found);
+    };
+    let available = short_ids(&found.iter().map(|found| found.run).collect::<Vec<_>>());
+    let has_name =
+        |found: &Adoptable| labels::begin(&found.records).is_some_and(|run| is_named(&run, text));
+    found.retain(|found| matches_id(found.run, text) || has_name(found));
+    match found.len() {
+        1 => Ok(found),
+        0 => {
+            let message = format!(
+                "replica {from} has no open run {text}; its open runs: {}",
+                available.join(", ")
+            );
+            Err(Failure::not_found(
+                message,
+                format!("windlass adopt --from {from}"),
+            ))
+        }
+        _ => Err(Failure::usage(
+            format!("{text} matches several runs: {}", available.join(", ")),
+            "use one of these ids",
+        )),
+    }
+}
+
+fn states(found: &[Adoptable], runs: &[RunId]) -> impl Iterator<Item = OpenRun> {
+    found
+        .iter()
+        .filter(|found| runs.contains(&found.run))
+        .filter_map(|found| OpenRun::fold(&found.records))
+}
+
+fn open_pools(found: &[Adoptable], runs: &[RunId]) -> Vec<OpenPool> {
+    let adopted = found.iter().filter(|found| runs.contains(&found.run));
+    adopted
+        .flat_map(|found| OpenPool::of_replica(&found.records))
+        .collect()
+}
+
+/// The runs' actions on this machine. Inputs suffice: a step that does not follow from the input
+/// fails replay.
+fn local_uses(found: &[Adoptable], runs: &[RunId]) -> Vec<String> {
+    states(found, runs)
+        .flat_map(|run| local_use_of(&run.workflow, &run.input).lines())
+        .collect()
+}
+
+/// Appends events to a run's history.
+fn append(
+    journal: &mut dyn Journal,
+    history: &[Record],
+    events: Vec<Event>,
+    clock: &Arc<dyn Clock>,
+) -> Result<(), Failure> {
+    let Some(last) = history.last() else {
+        return Ok(());
+    };
+    let events = (last.seq + 1..).zip(events).map(|(seq, event)| NewEvent {
+        run: last.run,
+        seq,
+        at: clock.now(),
+        event,
+    });
+    Ok(journal.append(&events.collect::<Vec<_>>())?)
+}
+
+fn history(journal: &mut dyn Journal, run: RunId) -> Result<Vec<Record>, Failure> {
+    let mut history = Vec::new();
+    journal.replay(run, &mut |record| {
+        history.push(record);
+        ControlFlow::Continue(())
+    })?;
+    Ok(history)
+}
+
+pub(crate) fn import_refused(run: RunId, error: &ImportError) -> Failure {
+    let next = format!(
+        "`windlass history {run:#}` shows what this journal has; to adopt into an empty one, use \
+         --journal DIR"
+    );
+    Failure::new(FailureClass::Failed, error.to_string(), next)
+}

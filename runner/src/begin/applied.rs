@@ -1,0 +1,215 @@
+//! What the journal knows of the runs that were started from files.
+
+mod kept;
+mod stops;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use windlass_engine::{OpenRun, RunEnd, RunId};
+use windlass_workflows::fleet::AppliedFile;
+
+use crate::begin::start::StartOptions;
+use crate::failure::{Failure, FailureClass};
+use crate::fleet::fleet_input;
+use crate::journal::{JournalView, file_in};
+use crate::labels;
+use crate::report::fleet::{FleetRow, FleetRowState};
+use crate::runner::Runner;
+
+/// A fleet, or a run that was started from a file without clusters.
+#[derive(Clone, Debug)]
+pub struct FileRun {
+    pub state: OpenRun,
+    /// As last applied. Without lines, if its build recorded none.
+    pub file: AppliedFile,
+    /// The names of its clusters, by id.
+    pub clusters: BTreeMap<String, String>,
+}
+
+/// The reason with which a run is ended for a new one. That is no stop.
+pub const FILE_CHANGED: &str = "replaced by apply, since its file has changed";
+
+/// The runs of the files with one name, and the open fleets of others.
+pub struct FileRuns {
+    runner: Runner,
+    name: String,
+    /// Newest first.
+    own: Vec<FileRun>,
+    others: Vec<FileRun>,
+}
+
+impl Runner {
+    pub fn file_runs(&self, name: &str) -> Result<FileRuns, Failure> {
+        let all = self.all_file_runs()?.into_iter();
+        let (own, mut others): (Vec<_>, Vec<_>) = all.partition(|run| run.file.name == name);
+        others.retain(|run| run.state.ended.is_none());
+        Ok(FileRuns {
+            runner: self.clone(),
+            name: name.to_owned(),
+            own,
+            others,
+        })
+    }
+
+    /// Newest first.
+    fn all_file_runs(&self) -> Result<Vec<FileRun>, Failure> {
+        let Some(journal) = self.view_if_present()? else {
+            return Ok(Vec::new());
+        };
+        let read = journal.runs();
+        if let Some(damage) = read.damage {
+            return Err(damage.into());
+        }
+        let newest_first = read.runs.into_iter().rev();
+        Ok(newest_first
+            .filter_map(|state| self.file_run(&journal, state))
+            .collect())
+    }
+
+    fn file_run(&self, journal: &JournalView, state: OpenRun) -> Option<FileRun> {
+        let (mut file, clusters) = if let Some(input) = fleet_input(&state) {
+            let members = input.members();
+            let clusters = members.map(|(_, one)| (one.id.clone(), one.name.clone()));
+            let clusters = clusters.collect();
+            let unrecorded = AppliedFile {
+                name: input.name.clone(),
+                lines: Vec::new(),
+            };
+            (input.file.clone().unwrap_or(unrecorded), clusters)
+        } else {
+            labels::file(&state)?;
+            let cluster = (state.cluster.clone()?, self.run_label(&state));
+            (files_of(journal, state.run).next()?, [cluster].into())
+        };
+        if labels::is_applied_again(&state) {
+            file = files_of(journal, state.run).last().unwrap_or(file);
+        }
+        Some(FileRun {
+            state,
+            file,
+            clusters,
+        })
+    }
+
+    /// Fails if the file has had another run on one of these clusters since its plan was made,
+    /// also if that has ended: the plan knows neither its work nor how it ended.
+    pub(crate) fn refuse_overtaken(
+        &self,
+        options: &StartOptions,
+        clusters: &BTreeSet<&str>,
+    ) -> Result<(), Failure> {
+        let Some((file, known)) = options.file.as_ref().zip(options.known_runs.as_ref()) else {
+            return Ok(());
+        };
+        let is_news = |run: &&FileRun| {
+            !known.contains(&run.state.run)
+                && run.clusters.keys().any(|id| clusters.contains(id.as_str()))
+        };
+        let runs = self.file_runs(&file.name)?;
+        let Some(other) = runs.own.iter().find(is_news) else {
+            return Ok(());
+        };
+        Err(Failure::new(
+            FailureClass::Busy,
+            format!(
+                "no run was started: run {:#} of this file has started since the plan was made",
+                other.state.run
+            ),
+            "apply the file again, to see what is left",
+        ))
+    }
+}
+
+/// The file that a run was started from, unless it is a fleet, and then those applied to it.
+fn files_of(journal: &JournalView, run: RunId) -> impl Iterator<Item = AppliedFile> {
+    let records = journal.records_of(run).map_while(Result::ok);
+    records.filter_map(|record| file_in(&record.event))
+}
+
+impl FileRuns {
+    /// For [`StartOptions::known_runs`].
+    pub fn ids(&self) -> BTreeSet<RunId> {
+        self.own.iter().map(|run| run.state.run).collect()
+    }
+
+    /// The open runs with the file's name.
+    pub fn open(&self) -> impl Iterator<Item = &FileRun> {
+        self.own.iter().filter(|run| run.state.ended.is_none())
+    }
+
+    /// By cluster id, the last run of the file that has completed there, and the file as it was
+    /// when that run started.
+    pub fn completed(&self) -> Result<BTreeMap<String, (RunId, &AppliedFile)>, Failure> {
+        let mut completed = BTreeMap::new();
+        let mut seen = BTreeSet::new();
+        for run in self.own.iter().rev() {
+            for (id, own) in self.runs_by_cluster(run)? {
+                // A later fleet may have adopted it.
+                if seen.insert(own) && self.state(own)?.is_some_and(|it| has_completed(&it)) {
+                    completed.insert(id, (own, &run.file));
+                }
+            }
+        }
+        Ok(completed)
+    }
+
+    fn runs_by_cluster(&self, run: &FileRun) -> Result<BTreeMap<String, RunId>, Failure> {
+        let id = run.state.run;
+        Ok(match self.runner.fleet_table(id)? {
+            Some(table) => {
+                let rows = table.clusters.into_iter();
+                rows.filter_map(|row| Some((row.cluster_id, row.run?)))
+                    .collect()
+            }
+            None => run.clusters.keys().map(|one| (one.clone(), id)).collect(),
+        })
+    }
+
+    /// `None` if the run never started, or was pruned.
+    fn state(&self, run: RunId) -> Result<Option<OpenRun>, Failure> {
+        match self.runner.view()?.run(run) {
+            Err(failure) if failure.kind == FailureClass::NotFound => Ok(None),
+            read => Ok(Some(read?.view.state)),
+        }
+    }
+
+    /// A sentence for each pause that a person has put on an open run, or on its clusters' runs.
+    pub fn pauses(&self, run: &FileRun) -> Result<Vec<String>, Failure> {
+        let mut runs: BTreeSet<RunId> = self.runs_by_cluster(run)?.into_values().collect();
+        runs.insert(run.state.run);
+        let mut pauses = Vec::new();
+        for id in runs {
+            let Some(state) = self.state(id)?.filter(|state| state.ended.is_none()) else {
+                continue;
+            };
+            let label = self.runner.run_label(&state);
+            let pause = state.paused.filter(|pause| pause.reason != FILE_CHANGED);
+            pauses.extend(pause.map(|pause| {
+                format!(
+                    "{label}, run {id:#}, is paused by {}: {}",
+                    pause.by, pause.reason
+                )
+            }));
+        }
+        Ok(pauses)
+    }
+
+    /// An open fleet of another file that has not finished one of `clusters`, with its name.
+    pub fn rival(&self, clusters: &BTreeSet<&str>) -> Result<Option<(&FileRun, String)>, Failure> {
+        use FleetRowState::{Done, Failed, Skipped};
+        let is_shared = |id: &String| clusters.contains(id.as_str());
+        for run in (self.others.iter()).filter(|run| run.clusters.keys().any(is_shared)) {
+            let table = self.runner.fleet_table(run.state.run)?;
+            let mut rows = table.into_iter().flat_map(|table| table.clusters);
+            let is_ahead = |row: &FleetRow| ![Done, Failed, Skipped].contains(&row.state);
+            if let Some(row) = rows.find(|row| is_shared(&row.cluster_id) && is_ahead(row)) {
+                return Ok(Some((run, row.cluster)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn has_completed(run: &OpenRun) -> bool {
+    matches!(run.ended, Some(RunEnd::Completed(_)))
+}

@@ -1,0 +1,9 @@
+//! Finding a cluster and connecting to it.
+
+pub(crate) mod access;
+pub(crate) mod cluster;
+pub(crate) mod contexts;
+pub(crate) mod locate;
+pub(crate) mod own_cluster;
+pub(crate) mod own_etcd;
+pub(crate) mod reconnect;

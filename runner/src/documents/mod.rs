@@ -1,0 +1,3 @@
+//! The values beside the log.
+
+pub(crate) mod replace_file;

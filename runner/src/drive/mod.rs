@@ -1,0 +1,12 @@
+//! A worker: what it holds, and how it drives the runs of each cluster.
+
+pub(crate) mod claim;
+pub(crate) mod front;
+pub(crate) mod leave_window;
+pub(crate) mod open_pool;
+pub(crate) mod ownership;
+pub(crate) mod permit;
+pub(crate) mod session;
+pub(crate) mod stopped_vm;
+pub(crate) mod supervisor;
+pub(crate) mod worker;

@@ -1,0 +1,267 @@
+//! Cluster ownership: a worker acquires the lease before driving anything and releases it when
+//! done.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use windlass_cluster::Cluster;
+use windlass_cluster::lease::{
+    self, AcquireMode, Claim, Holder, LeaseError, LeaseGuard, Lost, ReleaseOutcome, RunPositions,
+};
+use windlass_engine::journal::JournalId;
+use windlass_engine::{Clock as _, RunId, SystemClock, WorkerHandle};
+
+use crate::drive::open_pool::OpenPool;
+use crate::event::RunnerEvent;
+use crate::failure::{Failure, FailureClass};
+use crate::host::identity::{current_user, hostname, machine_id};
+use crate::runner::Runner;
+use crate::shared::UnitClaim;
+
+/// A cluster that this process drives.
+pub(crate) struct Ownership {
+    held: LeaseGuard,
+}
+
+/// Bounds shutdown when the API server does not respond.
+const RELEASE_LIMIT: Duration = Duration::from_secs(5);
+
+/// Acquires the lease for this journal and claims adopted runs in the same write. Waits until no
+/// other worker can be acting on the cluster, and then closes the `open` pools.
+pub(crate) async fn acquire(
+    runner: &Runner,
+    cluster: &Arc<Cluster>,
+    journal: JournalId,
+    taking: &AcquireMode,
+    adopting: &[RunId],
+    open: &[OpenPool],
+) -> Result<Ownership, Failure> {
+    let holder = holder(runner.journal_dir()?, journal)?;
+    take(runner, cluster, holder, taking, adopting, open).await
+}
+
+/// Acquires the lease if it is free. Under a claim in a shared journal, it is also taken at once
+/// from a worker with an earlier claim. That worker's writes are waited out all the same.
+/// Without a cluster there is no lease.
+pub(crate) async fn acquire_under(
+    runner: &Runner,
+    cluster: &Arc<Cluster>,
+    journal: JournalId,
+    claim: Option<&UnitClaim>,
+    open: &[OpenPool],
+) -> Result<Option<Ownership>, Failure> {
+    if cluster.is_none() {
+        return Ok(None);
+    }
+    let Some(claim) = claim else {
+        let acquired = acquire(runner, cluster, journal, &AcquireMode::IfFree, &[], open).await;
+        return acquired.map(Some);
+    };
+    // Each claim is a holder of its own: an earlier one may have ended before its wait was over.
+    let home = format!("{}.{}.{}", hostname(), std::process::id(), claim.revision());
+    let id = cluster.id().as_str();
+    let holder = Holder::with_claim(home, journal.to_string(), id, claim.revision());
+    tokio::select! {
+        biased;
+        () = claim.lost() => Err(claim_lost()),
+        taken = take(runner, cluster, holder, &AcquireMode::IfFree, &[], open) => taken.map(Some),
+    }
+}
+
+async fn take(
+    runner: &Runner,
+    cluster: &Arc<Cluster>,
+    holder: Holder,
+    taking: &AcquireMode,
+    adopting: &[RunId],
+    open: &[OpenPool],
+) -> Result<Ownership, Failure> {
+    runner.refuse_own_cluster(cluster).await?;
+    let claim = Claim {
+        holder,
+        who: current_user(),
+        pid: std::process::id(),
+        held: runner.leases.clone(),
+    };
+    let held = lease::take(cluster, &claim, taking, adopting, &|text| {
+        runner.report(RunnerEvent::LeaseProgress(text));
+    })
+    .await?;
+    for pool in open {
+        // This journal's history of such a run is out of date.
+        if held.adopted_elsewhere(pool.run).is_none() {
+            pool.close(runner, cluster).await;
+        }
+    }
+    Ok(Ownership { held })
+}
+
+/// Fails before any prompt if another worker drives the cluster.
+pub(crate) async fn refuse_if_held(runner: &Runner, cluster: &Cluster) -> Result<(), Failure> {
+    if cluster.is_none() {
+        return Ok(());
+    }
+    let us = existing_holder(runner)?;
+    Ok(lease::check_available(cluster, us.as_ref(), &|text| {
+        runner.report(RunnerEvent::LeaseProgress(text));
+    })
+    .await?)
+}
+
+/// Our lease holder identity, if the journal was ever written.
+pub(crate) fn existing_holder(runner: &Runner) -> Result<Option<Holder>, Failure> {
+    if runner.is_shared() {
+        let store = match runner.etcd() {
+            Err(failure) if failure.kind == FailureClass::NotFound => None,
+            store => store?,
+        };
+        let id = store.map(|store| store.journal_id()).transpose()?.flatten();
+        // It only tells this journal's workers from others, and never holds the lease.
+        return Ok(id.map(|id| Holder::with_claim(hostname(), id.to_string(), "", 0)));
+    }
+    let dir = runner.journal_dir()?;
+    let id = JournalId::read(dir)?;
+    id.map(|id| holder(dir, id)).transpose()
+}
+
+fn holder(dir: &Path, id: JournalId) -> Result<Holder, Failure> {
+    static START: OnceLock<String> = OnceLock::new();
+    let start = START
+        .get_or_init(|| RunId::generate(SystemClock.now()).to_string())
+        .clone();
+    // A copy of the journal is another file, on another machine or on this one.
+    let file = dir.join("journal.id");
+    let place = std::fs::metadata(&file)
+        .map_err(|e| Failure::io("looking at", &file, &e))?
+        .ino();
+    // The machine id is confidential.
+    let place = blake3::hash(format!("{}/{place}", machine_id()).as_bytes());
+    let home = format!("{}.{}", hostname(), &place.to_hex()[..10]);
+    Ok(Holder {
+        home,
+        journal: id.to_string(),
+        start,
+    })
+}
+
+impl Ownership {
+    /// The number of times the lease was acquired.
+    pub(crate) fn epoch(&self) -> u64 {
+        self.held.epoch()
+    }
+
+    pub(crate) fn positions(&self) -> RunPositions {
+        self.held.positions()
+    }
+
+    /// The journal that had adopted a run before ours did.
+    pub(crate) fn adopted_after(&self, run: RunId) -> Option<&str> {
+        self.held.adopted_after(run)
+    }
+
+    /// The error for a run adopted by another journal; `None` if it is ours to drive.
+    pub(crate) fn refusal_to_drive(&self, run: RunId) -> Option<Failure> {
+        let adopter = self.held.adopted_elsewhere(run)?;
+        if adopter.is_runbook() {
+            return Some(Failure::new(
+                FailureClass::Busy,
+                format!("run {run:#} was taken over by hand, with its runbook"),
+                format!("finish that, then: windlass cancel {run:#} --abandon --reason by-hand"),
+            ));
+        }
+        let message = format!(
+            "run {run:#} was adopted by {} into journal {} and continues there",
+            adopter.who, adopter.journal
+        );
+        let next = format!(
+            "if that machine is lost, take the run back with `windlass adopt --from cluster`, or \
+             from the directory given to --replica; to end only this journal's copy: `windlass \
+             cancel {run:#} --abandon --reason '…'`"
+        );
+        Some(Failure::new(FailureClass::Busy, message, next))
+    }
+
+    /// Tells whether renewals are failing: the cluster is away, or the login has ended.
+    pub(crate) fn is_cut_off(&self) -> impl Fn() -> bool + Send + Sync + use<> {
+        let trouble = self.held.trouble();
+        move || trouble.borrow().is_some()
+    }
+
+    /// Stops the worker as soon as the lease is lost, even if it is idle. Until then it reports
+    /// when renewals begin to fail, and when they succeed again.
+    pub(crate) fn watch(
+        &self,
+        worker: WorkerHandle,
+        on_trouble: Box<dyn Fn(Option<String>) + Send>,
+    ) -> impl Future<Output = ()> + Send + use<> {
+        let mut lost = self.held.lost();
+        let mut trouble = self.held.trouble();
+        async move {
+            while lost.borrow_and_update().is_none() {
+                tokio::select! {
+                    Ok(()) = lost.changed() => {}
+                    Ok(()) = trouble.changed() => on_trouble(trouble.borrow_and_update().clone()),
+                    else => return,
+                }
+            }
+            worker.stop();
+        }
+    }
+
+    /// Releases the lease. If it was lost, returns who took it.
+    pub(crate) async fn release(self, runner: &Runner) -> Option<Lost> {
+        match tokio::time::timeout(RELEASE_LIMIT, self.held.release()).await {
+            Ok(Ok(ReleaseOutcome::Released)) => {}
+            Ok(Ok(ReleaseOutcome::Lost(lost))) => return Some(lost),
+            Ok(Ok(ReleaseOutcome::LeftToExpire)) => runner.report(RunnerEvent::LeaseKept),
+            Ok(Err(error)) => runner.report(RunnerEvent::LeaseNotReleased {
+                cause: &error.to_string(),
+            }),
+            Err(_) => runner.report(RunnerEvent::LeaseNotReleased { cause: "no answer" }),
+        }
+        None
+    }
+}
+
+pub(crate) fn claim_lost() -> Failure {
+    Failure::new(
+        FailureClass::Busy,
+        "this runner has lost its claim in etcd; it has stopped and changed nothing since",
+        "`windlass list` shows whether another runner has taken over; if not, `windlass resume`",
+    )
+}
+
+/// The error for losing the lease to another worker.
+pub(crate) fn lease_lost(lost: &Lost) -> Failure {
+    let message = format!("{lost}; this runner has stopped and changed nothing since");
+    Failure::new(
+        FailureClass::Busy,
+        message,
+        "wait until that runner is done, then `windlass resume`; runs that continued elsewhere \
+         are skipped",
+    )
+}
+
+impl From<LeaseError> for Failure {
+    fn from(error: LeaseError) -> Self {
+        let (kind, next) = match &error {
+            LeaseError::Driven { .. } => (
+                FailureClass::Busy,
+                "wait until that runner is done; if its machine is lost, take over its runs with \
+                 `windlass adopt --from cluster`, or from the directory given to --replica",
+            ),
+            LeaseError::Lost(lost) => return lease_lost(lost),
+            LeaseError::Forbidden { .. } => (
+                FailureClass::Failed,
+                "`windlass rbac` prints the permissions that this login needs",
+            ),
+            LeaseError::Call { .. } => (
+                FailureClass::Unavailable,
+                "fix this and retry; nothing was changed",
+            ),
+        };
+        Self::new(kind, error.to_string(), next)
+    }
+}

@@ -1,0 +1,175 @@
+//! Exclusive access to a journal, and the runs to drive.
+
+use std::sync::Arc;
+
+use windlass_cluster::Cluster;
+use windlass_cluster::lease::AcquireMode;
+use windlass_engine::control::{Request, record_offline};
+use windlass_engine::journal::{Journal, JournalId, LockOwner};
+use windlass_engine::{Clock, RunId};
+
+use crate::connect::reconnect::Reconnect;
+use crate::drive::claim::{ClusterClaim, claimed_by};
+use crate::drive::open_pool::OpenPool;
+use crate::drive::ownership::{self, Ownership};
+use crate::event::RunnerEvent;
+use crate::failure::Failure;
+use crate::journal::open_on;
+use crate::replica::{ReplicaOptions, Replicas};
+use crate::runner::{Runner, RunnerFuture};
+use crate::shared::{JournalMember, UnitClaim};
+
+/// A locked journal, ready to [`drive`](Self::drive). If its runs are on one cluster, it holds
+/// that cluster's lease; other clusters are claimed as their runs need them.
+#[must_use = "a dropped session keeps the lease until it expires"]
+pub struct Session {
+    pub(crate) runner: Runner,
+    pub(crate) journal: Box<dyn Journal>,
+    pub(crate) id: JournalId,
+    /// With a journal in etcd, which has claims instead of a lock.
+    pub(crate) member: Option<JournalMember>,
+    /// A cluster's claim, until its lease is acquired.
+    reserved: Option<UnitClaim>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) replicas: Arc<Replicas>,
+    pub(crate) claim: Option<ClusterClaim>,
+    pub(crate) runs: Vec<RunId>,
+    only: Option<RunId>,
+}
+
+impl Session {
+    /// The run that the user named or started, if it is just one.
+    pub fn only_run(&self) -> Option<RunId> {
+        self.only
+    }
+
+    pub fn clock(&self) -> &Arc<dyn Clock> {
+        &self.clock
+    }
+
+    /// Releases everything without driving. The runs stay resumable.
+    pub fn close(self) -> RunnerFuture<'static, ()> {
+        Box::pin(async move {
+            self.journal.close()?;
+            if let Some(claim) = self.claim {
+                claim.release(&self.runner).await;
+            }
+            self.replicas.finish().await;
+            Ok(())
+        })
+    }
+
+    pub(crate) fn open(
+        runner: &Runner,
+        clock: &Arc<dyn Clock>,
+        only: Option<RunId>,
+        replica: &ReplicaOptions,
+    ) -> Result<Self, Failure> {
+        let store = runner.etcd_or_create()?;
+        let member = store.as_ref().map(JournalMember::join).transpose()?;
+        let (journal, id, tail): (Box<dyn Journal>, _, _) = if let Some(member) = &member {
+            let session = member.session();
+            for warning in session.server().warnings() {
+                runner.report(RunnerEvent::JournalWarning(&warning));
+            }
+            (Box::new(session.journal()), session.journal_id(), None)
+        } else {
+            let mut journal = open_on(runner.media.clone(), runner.unchecked_dir()?, clock)?;
+            let id = journal.id();
+            let tail = journal.tail();
+            (Box::new(journal), id, Some(tail))
+        };
+        let mut session = Self {
+            runner: runner.clone(),
+            replicas: Arc::new(Replicas::new(runner, id, tail, replica)),
+            journal,
+            id,
+            member,
+            reserved: None,
+            clock: clock.clone(),
+            claim: None,
+            runs: only.into_iter().collect(),
+            only,
+        };
+        // A journal in etcd has no replica.
+        if let (Some(reason), None) = (&replica.lost, &session.member) {
+            session.record_lost_replica(reason)?;
+        }
+        Ok(session)
+    }
+
+    /// Claims a cluster in a shared journal, or returns the worker that has it. The lock of a folder
+    /// covers all clusters.
+    pub(crate) async fn reserving(
+        mut self,
+        unit: &str,
+    ) -> Result<Result<Self, LockOwner>, Failure> {
+        Ok(self.reserve(unit).await?.map(|()| self))
+    }
+
+    async fn reserve(&mut self, unit: &str) -> Result<Result<(), LockOwner>, Failure> {
+        let Some(member) = self.member.as_ref().filter(|_| self.reserved.is_none()) else {
+            return Ok(Ok(()));
+        };
+        let claim = member.claim(unit).await?;
+        Ok(claim.map(|claim| self.reserved = Some(claim)))
+    }
+
+    /// As [`claim`](Self::claim), and waits out an outage unless another worker could try instead.
+    pub(crate) async fn claim_in_outage(
+        &mut self,
+        cluster: &Arc<Cluster>,
+        reconnect: &Reconnect<'_>,
+    ) -> Result<(), Failure> {
+        if self.member.is_some() || cluster.is_none() {
+            return self.claim(cluster).await;
+        }
+        let Self { runner, id, .. } = &*self;
+        let mode = AcquireMode::IfFree;
+        let pools = OpenPool::of_runs(cluster, reconnect.open);
+        let ownership = reconnect
+            .retry(|| Box::pin(ownership::acquire(runner, cluster, *id, &mode, &[], &pools)))
+            .await?;
+        self.attach_replica(cluster, Some(ownership)).await
+    }
+
+    /// Acquires the lease if it is free, then attaches the replica.
+    pub(crate) async fn claim(&mut self, cluster: &Arc<Cluster>) -> Result<(), Failure> {
+        let unit = cluster.id().as_str();
+        let reserved = self.reserve(unit).await?;
+        reserved.map_err(|holder| claimed_by(unit, &holder))?;
+        let pools = OpenPool::of_runs(cluster, &self.runner.view()?.runs_on(unit).runs);
+        let reserved = self.reserved.as_ref();
+        let ownership =
+            ownership::acquire_under(&self.runner, cluster, self.id, reserved, &pools).await?;
+        self.attach_replica(cluster, ownership).await
+    }
+
+    /// The session keeps the lease, or releases it if the replica can't be attached.
+    pub(crate) async fn attach_replica(
+        &mut self,
+        cluster: &Arc<Cluster>,
+        ownership: Option<Ownership>,
+    ) -> Result<(), Failure> {
+        let Self {
+            runner,
+            replicas,
+            clock,
+            ..
+        } = self;
+        let claim =
+            ClusterClaim::replicated(runner, replicas, cluster.clone(), clock.clone(), ownership);
+        self.claim = Some(claim.await?.under(self.reserved.take()));
+        Ok(())
+    }
+
+    pub(crate) fn refusal_to_drive(&self, run: RunId) -> Option<Failure> {
+        self.claim.as_ref()?.refusal_to_drive(run)
+    }
+
+    pub(crate) fn record(&mut self, request: &Request) -> Result<(), Failure> {
+        let request = self.runner.admitted(request.clone())?;
+        record_offline(self.journal.as_mut(), &request, self.clock.now())??;
+        Ok(())
+    }
+}

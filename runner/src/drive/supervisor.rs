@@ -1,0 +1,401 @@
+//! Drives the runs of many clusters in one process.
+//!
+//! A cluster with a run that can continue is claimed and gets an engine worker. When that worker
+//! returns, the cluster is released. Everything that waits for a cluster is a task of its own, so
+//! a cluster that is away delays only its own runs.
+
+mod alarms;
+mod fleets;
+mod holding;
+mod lingering;
+mod obstacles;
+mod restored;
+mod watches;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::panic::resume_unwind;
+use std::sync::Arc;
+
+use tokio::sync::mpsc;
+use tokio::task::{AbortHandle, JoinSet};
+use windlass_engine::journal::{JournalError, JournalId, LockOwner};
+use windlass_engine::{
+    GroupEvent, Metric, OpenRun, RunId, Timestamp, Until, WorkerError, WorkerGroup, WorkerHandle,
+};
+use windlass_workflows::{paused_pool, stopped_vm};
+
+use crate::approval::awaits_hold;
+use crate::begin::watch::is_watch;
+use crate::drive::claim::ClusterClaim;
+use crate::failure::Failure;
+use crate::fleet::{OpenFleets, awaits_plan, fleet_key};
+use crate::replica::Replicas;
+use crate::runner::Runner;
+use crate::shared::JournalMember;
+
+/// Receives the engine's measurements, on the worker's thread. It must not block.
+pub type MetricSink = Arc<dyn Fn(Metric<'_>) + Send + Sync>;
+
+/// A run's last state, and why the worker gave it up, if it did.
+#[derive(Clone, Debug)]
+pub struct DrivenRun {
+    pub state: OpenRun,
+    pub failure: Option<Failure>,
+}
+
+pub(crate) struct SupervisorSetup {
+    pub(crate) runner: Runner,
+    pub(crate) journal: JournalId,
+    pub(crate) member: Option<JournalMember>,
+    /// Runs everything that talks to a claimed cluster. It never waits for etcd, as the supervisor's
+    /// own thread does, so no write stays queued behind its check of the lease.
+    pub(crate) clusters: tokio::runtime::Handle,
+    /// Reaches all runs of the journal.
+    pub(crate) handle: WorkerHandle,
+    pub(crate) replicas: Arc<Replicas>,
+    /// `Stopped` makes it a server, which takes every run and never gives up on a cluster.
+    pub(crate) until: Until,
+    pub(crate) metrics: Option<MetricSink>,
+}
+
+pub(crate) struct Supervisor {
+    setup: SupervisorSetup,
+    group: WorkerGroup,
+    fleets: OpenFleets,
+    runs: BTreeMap<RunId, WantedRun>,
+    clusters: BTreeMap<String, ClusterPhase>,
+    /// What keeps a cluster's runs from being driven.
+    obstacles: BTreeMap<String, String>,
+    /// The clusters with a run that was offered since their claim was last asked for.
+    offered: BTreeSet<String>,
+    /// The next event of each run that was skipped.
+    skipped: BTreeMap<RunId, u64>,
+    tasks: JoinSet<Option<(String, ClusterNews)>>,
+    alarms: JoinSet<(RunId, Timestamp)>,
+    waits: mpsc::UnboundedReceiver<(String, Option<String>)>,
+    report_wait: mpsc::UnboundedSender<(String, Option<String>)>,
+    lingering: lingering::Lingering,
+    is_stopping: bool,
+    /// Whether this process is a server, or began with a watch.
+    stays_for_watches: bool,
+}
+
+struct WantedRun {
+    run: DrivenRun,
+    cluster: String,
+    /// Whether it has changed since a worker last had it.
+    is_due: bool,
+}
+
+enum ClusterPhase {
+    Claiming(AbortHandle),
+    /// With the tasks that end with its worker.
+    Driving(Box<ClusterClaim>, Vec<AbortHandle>),
+    Releasing,
+    Resting(AbortHandle),
+    /// Another worker of a shared journal has it. The end of that claim is an offer.
+    StandingBy(AbortHandle),
+}
+
+enum ClusterNews {
+    Claimed(Result<Box<ClusterClaim>, Failure>),
+    Taken(LockOwner),
+    /// With a failure if the lease had been lost.
+    Released(Option<Failure>),
+    Rested,
+}
+
+impl ClusterNews {
+    fn of(claim: Result<Result<ClusterClaim, LockOwner>, Failure>) -> Self {
+        match claim {
+            Ok(Ok(claim)) => Self::Claimed(Ok(Box::new(claim))),
+            Ok(Err(holder)) => Self::Taken(holder),
+            Err(failure) => Self::Claimed(Err(failure)),
+        }
+    }
+}
+
+impl Supervisor {
+    pub(crate) fn new(setup: SupervisorSetup, group: WorkerGroup) -> Self {
+        let (report_wait, waits) = mpsc::unbounded_channel();
+        Self {
+            fleets: OpenFleets::of(&setup.runner),
+            stays_for_watches: setup.until == Until::Stopped,
+            setup,
+            group,
+            runs: BTreeMap::new(),
+            clusters: BTreeMap::new(),
+            obstacles: BTreeMap::new(),
+            offered: BTreeSet::new(),
+            skipped: BTreeMap::new(),
+            tasks: JoinSet::new(),
+            alarms: JoinSet::new(),
+            waits,
+            report_wait,
+            lingering: lingering::Lingering::default(),
+            is_stopping: false,
+        }
+    }
+
+    /// Takes on the first runs. Those bound to no cluster go with the one that is claimed already.
+    pub(crate) fn begin(
+        &mut self,
+        runs: &[RunId],
+        claim: Option<ClusterClaim>,
+    ) -> Result<(), Failure> {
+        let claimed = claim.as_ref().map(|claim| claim.cluster.id().to_string());
+        let mut clusters = Vec::new();
+        for run in runs {
+            if let Some(state) = self.group.state(*run)? {
+                self.stays_for_watches |= is_watch(&state);
+                clusters.push(self.want(state, claimed.as_deref()));
+            }
+        }
+        if let Some((cluster, claim)) = claimed.zip(claim) {
+            self.drive(&cluster, Box::new(claim));
+        }
+        for cluster in clusters {
+            self.reconcile(&cluster);
+        }
+        Ok(())
+    }
+
+    /// Returns when no run can continue, or when it is stopped. The journal is closed then.
+    pub(crate) async fn run(mut self) -> Result<Vec<DrivenRun>, Failure> {
+        while !self.is_done() {
+            self.stop_waiting_fleets();
+            self.dismiss_if_all_linger();
+            self.stop_if_only_watches();
+            tokio::select! {
+                biased;
+                Some(ended) = self.tasks.join_next() => match ended {
+                    Ok(Some((cluster, news))) => if let Err(error) = self.on_news(&cluster, news) {
+                        return Err(self.abandon(error.into()).await);
+                    },
+                    Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+                    Ok(None) | Err(_) => {}
+                },
+                Some((cluster, why)) = self.waits.recv() => self.on_wait(&cluster, why),
+                Some(Ok((run, due_at))) = self.alarms.join_next() => self.on_alarm(run, due_at),
+                () = self.lingering.changed() => {}
+                event = self.group.next() => match event {
+                    Ok(Some(event)) => self.on_event(event),
+                    Ok(None) => {}
+                    Err(WorkerError::Journal(error)) => return Err(self.abandon(error.into()).await),
+                },
+            }
+        }
+        self.group.close()?;
+        if !self.stays_for_watches {
+            self.runs.retain(|_, wanted| !is_watch(&wanted.run.state));
+        }
+        Ok(self.runs.into_values().map(|wanted| wanted.run).collect())
+    }
+
+    fn is_server(&self) -> bool {
+        self.setup.until == Until::Stopped
+    }
+
+    fn is_done(&self) -> bool {
+        (self.is_stopping || !self.is_server()) && self.tasks.is_empty() && self.group.is_idle()
+    }
+
+    /// Without a journal nothing may go on: ends all workers. A write may be under way, so the
+    /// leases are left to expire; this journal can take them back at once.
+    async fn abandon(self, failure: Failure) -> Failure {
+        drop((self.group, self.tasks));
+        for phase in self.clusters.into_values() {
+            if let ClusterPhase::Driving(claim, _) = phase {
+                claim.replication.finish(&self.setup.runner).await;
+            }
+        }
+        failure
+    }
+
+    fn on_event(&mut self, event: GroupEvent) {
+        match event {
+            GroupEvent::Changed(state)
+                if !self.is_server() && !self.runs.contains_key(&state.run) => {}
+            GroupEvent::Offered(state) | GroupEvent::Changed(state) => {
+                self.on_offer(*state);
+            }
+            GroupEvent::WorkerEnded { name, report } => self.on_worker_ended(&name, report.runs),
+            GroupEvent::WorkerFenced { name } => self.on_worker_ended(&name, Vec::new()),
+            GroupEvent::Stopping => {
+                self.is_stopping = true;
+                for phase in self.clusters.values() {
+                    if let ClusterPhase::Claiming(task)
+                    | ClusterPhase::Resting(task)
+                    | ClusterPhase::StandingBy(task) = phase
+                    {
+                        task.abort();
+                    }
+                }
+            }
+        }
+    }
+
+    fn on_offer(&mut self, state: OpenRun) {
+        if self.setup.member.is_some() && self.skipped.get(&state.run) == Some(&state.next_seq) {
+            return;
+        }
+        // A person has acted, and may have removed the obstacle. In a shared journal an offer of an
+        // unchanged run may only mean that another worker has failed too.
+        let known = self.runs.get(&state.run);
+        let has_changed = known.is_none_or(|known| known.run.state.next_seq != state.next_seq);
+        let ends_rest = has_changed || self.setup.member.is_none();
+        let cluster = self.want(state, None);
+        let pause = match self.clusters.get(&cluster) {
+            Some(ClusterPhase::Resting(pause)) if ends_rest => Some(pause),
+            Some(ClusterPhase::StandingBy(pause)) => Some(pause),
+            Some(ClusterPhase::Claiming(_)) => {
+                self.offered.insert(cluster.clone());
+                None
+            }
+            Some(_) | None => None,
+        };
+        if let Some(pause) = pause {
+            pause.abort();
+            self.clusters.remove(&cluster);
+        }
+        self.reconcile(&cluster);
+    }
+
+    fn on_worker_ended(&mut self, cluster: &str, runs: Vec<OpenRun>) {
+        let until = self.setup.until;
+        // Nothing else makes a worker return early.
+        let was_fenced = !self.is_stopping && !runs.iter().all(|run| is_settled(run, until));
+        for state in runs {
+            self.set_alarm(cluster, &state);
+            if self.is_server() && state.ended.is_some() {
+                self.runs.remove(&state.run);
+            } else if let Some(wanted) = self.runs.get_mut(&state.run) {
+                wanted.is_due = !is_settled(&state, until);
+                wanted.run.state = state;
+            }
+        }
+        if let Some(ClusterPhase::Driving(claim, watch)) = self.clusters.remove(cluster) {
+            watch.iter().for_each(AbortHandle::abort);
+            self.release(cluster, claim, was_fenced);
+        }
+        self.reconcile(cluster);
+    }
+
+    fn on_news(&mut self, cluster: &str, news: ClusterNews) -> Result<(), JournalError> {
+        let is_pausing = matches!(
+            self.clusters.get(cluster),
+            Some(ClusterPhase::Resting(_) | ClusterPhase::StandingBy(_))
+        );
+        if matches!(news, ClusterNews::Rested) && !is_pausing {
+            return Ok(());
+        }
+        self.clusters.remove(cluster);
+        let was_offered = self.offered.remove(cluster);
+        self.read_again(cluster)?;
+        match news {
+            ClusterNews::Claimed(Ok(claim)) if self.is_stopping => {
+                self.release(cluster, claim, false);
+            }
+            ClusterNews::Claimed(Ok(claim)) => self.drive(cluster, claim),
+            ClusterNews::Claimed(Err(failure)) | ClusterNews::Released(Some(failure)) => {
+                self.on_failure(cluster, &failure);
+            }
+            ClusterNews::Taken(holder) if !was_offered => self.stand_by(cluster, &holder),
+            ClusterNews::Taken(_) | ClusterNews::Released(None) | ClusterNews::Rested => {}
+        }
+        self.reconcile(cluster);
+        self.leave_children()
+    }
+
+    /// In a shared journal the cluster's runs may have moved or ended elsewhere.
+    fn read_again(&mut self, cluster: &str) -> Result<(), JournalError> {
+        if self.setup.member.is_none() || self.is_stopping {
+            return Ok(());
+        }
+        for run in self.open_ids(cluster) {
+            let state = self.group.state(run)?;
+            let state = state.filter(|state| state.ended.is_none() || !self.is_server());
+            match state.zip(self.runs.get_mut(&run)) {
+                Some((state, wanted)) => {
+                    wanted.is_due |= state.next_seq != wanted.run.state.next_seq;
+                    wanted.run.state = state;
+                }
+                None => drop(self.runs.remove(&run)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the run's cluster.
+    fn want(&mut self, state: OpenRun, unbound_to: Option<&str>) -> String {
+        let known = self
+            .runs
+            .get(&state.run)
+            .map(|wanted| wanted.cluster.as_str());
+        let cluster = state.cluster.as_deref().or(known).or(unbound_to);
+        let cluster = fleet_key(&state)
+            .or_else(|| watches::watch_key(&state))
+            .unwrap_or_else(|| cluster.unwrap_or_default().to_owned());
+        let wanted = WantedRun {
+            cluster: cluster.clone(),
+            is_due: true,
+            run: DrivenRun {
+                state,
+                failure: None,
+            },
+        };
+        self.runs.insert(wanted.run.state.run, wanted);
+        cluster
+    }
+
+    /// The cluster's open runs that were not given up.
+    fn open_on<'a>(&'a self, cluster: &'a str) -> impl Iterator<Item = &'a WantedRun> {
+        self.runs.values().filter(move |wanted| {
+            wanted.cluster == cluster
+                && wanted.run.state.ended.is_none()
+                && wanted.run.failure.is_none()
+                && !awaits_plan(&wanted.run.state)
+                && !wanted.run.state.awaits_recovery()
+                && !awaits_hold(&wanted.run.state)
+        })
+    }
+
+    fn open_ids(&self, cluster: &str) -> Vec<RunId> {
+        self.open_on(cluster)
+            .map(|wanted| wanted.run.state.run)
+            .collect()
+    }
+
+    /// Takes the next step that the cluster's runs call for.
+    fn reconcile(&mut self, cluster: &str) {
+        // A server guards the pools and the machines of a paused or parked run too.
+        let needs_guard = |key: &String| paused_pool(key).or(stopped_vm(key)).is_some();
+        let needs_claim = |wanted: &WantedRun| {
+            let run = &wanted.run.state;
+            let is_guarded = self.is_server() && run.held.keys().any(needs_guard);
+            wanted.is_due && (!run.is_suspended() || is_guarded)
+        };
+        match self.clusters.get(cluster) {
+            _ if self.is_stopping => {}
+            None if self.open_on(cluster).any(needs_claim) => self.claim(cluster),
+            None => drop(self.obstacles.remove(cluster)),
+            Some(ClusterPhase::Driving(claim, _)) => {
+                let refusals = self.refusals(cluster, claim);
+                self.skip(refusals);
+                for run in self.open_ids(cluster) {
+                    self.group.add(cluster, run);
+                }
+            }
+            Some(_) => {}
+        }
+        self.publish_obstacle(cluster);
+    }
+}
+
+/// Whether a worker had nothing more to do for the run.
+fn is_settled(state: &OpenRun, until: Until) -> bool {
+    match until {
+        Until::Settled => state.needs_input(),
+        Until::Ended | Until::Stopped => state.ended.is_some() || state.is_suspended(),
+    }
+}

@@ -1,0 +1,305 @@
+//! What a run records about itself for people: its cluster's name and version, and its reason.
+//!
+//! Labels are part of the history. So they are the same on every machine, and go along with an
+//! export or a replica.
+
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+
+use serde::{Deserialize, Serialize, Serializer};
+use windlass_engine::control::Action;
+use windlass_engine::secrets::scrub;
+use windlass_engine::{Json, LABELS_FIELD, OpenRun, Record};
+use windlass_workflows::FLEET;
+
+use crate::connect::access::ClusterEndpoint;
+use crate::connect::contexts::KnownContext;
+use crate::failure::Failure;
+use crate::host::identity::is_fleet_child;
+use crate::plan::PreparedRun;
+use crate::report::format::one_line;
+use crate::runner::Runner;
+
+const CLUSTER: &str = "cluster";
+/// A digest of the API server's address, which a rebuilt cluster shares with its predecessor.
+const ADDRESS: &str = "address";
+const VERSION: &str = "version";
+const TARGET: &str = "target";
+const REASON: &str = "reason";
+const FILE: &str = "file";
+/// Marks a run to which a changed file was applied.
+const APPLIED_AGAIN: &str = "applied-again";
+
+/// Labels are part of the summary that etcd rewrites at each step.
+const LONGEST: usize = 200;
+
+const NAME_WIDTH: usize = 63;
+const ID_WIDTH: usize = 9;
+
+/// Only approvals in advance and a worker's first steps can come before a run's labels.
+const LABELLED_WITHIN: usize = 100;
+
+/// Carries the reason of a run that gets no plan.
+pub(crate) const REASON_SIGNAL: &str = "reason";
+
+/// The labels of a new run, as fields of a signal's payload.
+#[derive(Default)]
+pub(crate) struct RunLabels(BTreeMap<&'static str, String>);
+
+impl RunLabels {
+    pub(crate) fn of(prepared: &PreparedRun, reason: Option<&str>) -> Self {
+        let outline = &prepared.outline;
+        Self::default()
+            .with(CLUSTER, outline.cluster_name.as_deref())
+            .with(VERSION, outline.from.as_deref())
+            .with(TARGET, outline.updates.last().map(String::as_str))
+            .with(REASON, reason)
+    }
+
+    pub(crate) fn of_watch(
+        cluster: Option<&str>,
+        version: Option<&str>,
+        reason: Option<&str>,
+    ) -> Self {
+        Self::default()
+            .with(CLUSTER, cluster)
+            .with(VERSION, version)
+            .with(REASON, reason)
+    }
+
+    /// Gives them to a run that gets no plan.
+    pub(crate) fn signal(&self) -> Action {
+        Action::Signal {
+            signal: REASON_SIGNAL.to_owned(),
+            payload: Json::of(self).expect("texts can be written as JSON"),
+        }
+    }
+
+    /// A cluster that is reached without a kubeconfig has no name from people.
+    pub(crate) fn reached_by(mut self, known: Option<&KnownContext>) -> Self {
+        let Some(known) = known else {
+            self.0.remove(CLUSTER);
+            return self;
+        };
+        let digest = blake3::hash(known.server.as_bytes()).to_hex();
+        self.with(ADDRESS, Some(&digest[..8]))
+    }
+
+    pub(crate) fn in_fleet(self, name: &str, known: Option<&KnownContext>) -> Self {
+        self.reached_by(known)
+            .with(CLUSTER, Some(&name_in_fleet(name, known)))
+    }
+
+    pub(crate) fn for_file(self, name: Option<&str>) -> Self {
+        self.with(FILE, name)
+    }
+
+    pub(crate) fn applied_again() -> Self {
+        Self::default().with(APPLIED_AGAIN, Some("true"))
+    }
+
+    fn with(mut self, key: &'static str, text: Option<&str>) -> Self {
+        let short = text.map(|text| one_line(&scrub(text), LONGEST));
+        let label = short.filter(|text| !text.is_empty());
+        self.0.extend(label.map(|text| (key, text)));
+        self
+    }
+}
+
+impl Serialize for RunLabels {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map((!self.0.is_empty()).then_some((LABELS_FIELD, &self.0)))
+    }
+}
+
+/// A fleet that lists the contexts of `oc login` has not named its clusters.
+pub(crate) fn name_in_fleet(name: &str, known: Option<&KnownContext>) -> String {
+    let unnamed = known.filter(|known| known.context == name && known.given_name().is_none());
+    unnamed
+        .and_then(server_name)
+        .unwrap_or_else(|| name.to_owned())
+}
+
+pub(crate) fn reason_signal(reason: &str) -> Action {
+    RunLabels::default().with(REASON, Some(reason)).signal()
+}
+
+pub(crate) fn reason_in(payload: &Json) -> Option<String> {
+    Some(
+        payload.to_value()[LABELS_FIELD][REASON]
+            .as_str()?
+            .to_owned(),
+    )
+}
+
+fn label<'a>(run: &'a OpenRun, key: &str) -> Option<&'a str> {
+    run.labels.get(key).map(String::as_str)
+}
+
+/// The name of a run's cluster. A run of an earlier build has one only after
+/// [`Runner::add_names`].
+pub fn cluster(run: &OpenRun) -> Option<&str> {
+    label(run, CLUSTER)
+}
+
+/// The name of a run's cluster, or of a fleet.
+pub fn name(run: &OpenRun) -> Option<String> {
+    #[derive(Deserialize)]
+    struct FleetName {
+        name: String,
+    }
+    if run.workflow == FLEET {
+        return run.input.to().ok().map(|FleetName { name }| name);
+    }
+    cluster(run).map(str::to_owned)
+}
+
+/// For a table: the name, or else the start of the cluster's id.
+pub fn cell(run: &OpenRun) -> String {
+    let id = || Some(one_line(run.cluster.as_deref()?, ID_WIDTH));
+    let name = name(run).map(|name| one_line(&name, NAME_WIDTH));
+    name.or_else(id).unwrap_or_else(|| "-".to_owned())
+}
+
+/// The name in the file that a run was started from.
+pub fn file(run: &OpenRun) -> Option<String> {
+    if run.workflow == FLEET {
+        return name(run);
+    }
+    label(run, FILE).map(str::to_owned)
+}
+
+pub(crate) fn is_applied_again(run: &OpenRun) -> bool {
+    label(run, APPLIED_AGAIN).is_some()
+}
+
+/// `cluster east` or `fleet spring`.
+pub fn title(run: &OpenRun) -> Option<String> {
+    let kind = if run.workflow == FLEET {
+        FLEET
+    } else {
+        CLUSTER
+    };
+    Some(format!("{kind} {}", name(run)?))
+}
+
+/// The reason that was given at the start of the run, or of its fleet.
+pub fn reason(run: &OpenRun) -> Option<&str> {
+    label(run, REASON)
+}
+
+/// The cluster's release when the run was planned.
+pub fn version(run: &OpenRun) -> Option<&str> {
+    label(run, VERSION)
+}
+
+/// The release that the run updates the cluster to.
+pub fn target(run: &OpenRun) -> Option<&str> {
+    label(run, TARGET)
+}
+
+/// A run as it started, with the labels that followed at once.
+pub fn begin<R: Borrow<Record>>(records: impl IntoIterator<Item = R>) -> Option<OpenRun> {
+    let mut records = records.into_iter();
+    let mut first = OpenRun::begin(records.next()?.borrow())?;
+    let mut later = first.clone();
+    // A fleet has its name in its input, and may never get a label.
+    let within = if first.workflow == FLEET {
+        0
+    } else {
+        LABELLED_WITHIN
+    };
+    for record in records.take(within) {
+        later.apply(record.borrow());
+        if !later.labels.is_empty() {
+            first.labels = later.labels;
+            break;
+        }
+    }
+    Some(first)
+}
+
+/// The name of the cluster that a history records.
+pub fn cluster_in(records: &[Record]) -> Option<String> {
+    begin(records)?.labels.remove(CLUSTER)
+}
+
+/// Whether a run's cluster was rebuilt as that of a later run: a new id, with the same name and
+/// address.
+pub fn is_rebuilt_as(old: &OpenRun, new: &OpenRun) -> bool {
+    let is_same = |key| label(old, key).is_some_and(|text| label(new, key) == Some(text));
+    old.cluster != new.cluster
+        && old.ended.is_some()
+        && old.last_at <= new.started_at
+        && is_same(ADDRESS)
+        && is_same(CLUSTER)
+}
+
+impl Runner {
+    /// Gives the runs of earlier builds the name of their cluster's context.
+    pub fn add_names<'a>(&self, runs: impl IntoIterator<Item = &'a mut OpenRun>) {
+        let mut names: BTreeMap<String, Option<String>> = BTreeMap::new();
+        let look_up = |id: &String| self.known_context(id).map(|known| known.label());
+        let unnamed = runs.into_iter().filter(|run| cluster(run).is_none());
+        let unnamed: Vec<_> = unnamed.collect();
+        self.read_contexts_ahead(unnamed.iter().filter_map(|run| run.cluster.as_deref()));
+        for run in unnamed {
+            if let Some(id) = run.cluster.clone()
+                && let Some(name) = names.entry(id).or_insert_with_key(look_up)
+            {
+                run.labels.insert(CLUSTER.to_owned(), name.clone());
+            }
+        }
+    }
+
+    /// The name for a cluster's next run.
+    pub(crate) fn cluster_name(
+        &self,
+        id: &str,
+        endpoint: &ClusterEndpoint,
+    ) -> Result<Option<String>, Failure> {
+        let Some(known) = KnownContext::of(id, endpoint) else {
+            return Ok(None);
+        };
+        // No journal means no earlier name. Damage is reported when it is opened for writing.
+        let Ok(runs) = self.view().map(|journal| journal.runs_on(id).runs) else {
+            return Ok(next_name(&[], &known, self.is_shared()));
+        };
+        let name = next_name(&runs, &known, self.is_shared());
+        self.name_under_rules(name, &known, &runs)
+    }
+}
+
+/// A fleet's name comes first, and the server's last. In a shared journal an earlier name stays, so
+/// that a colleague's kubeconfig does not rename the cluster. `runs` are its own, oldest first.
+fn next_name(runs: &[OpenRun], known: &KnownContext, is_shared: bool) -> Option<String> {
+    let host = known.host();
+    let named = || {
+        let names = runs
+            .iter()
+            .rev()
+            .filter_map(|run| Some((run.run, cluster(run)?)));
+        names.filter(|(_, name)| *name != host)
+    };
+    let by_fleet = named().find(|(run, _)| is_fleet_child(*run));
+    let earlier = by_fleet.or_else(|| named().next()).map(|(_, name)| name);
+    let name = if is_shared || by_fleet.is_some() {
+        earlier.or(known.given_name())
+    } else {
+        known.given_name().or(earlier)
+    };
+    name.map(str::to_owned).or_else(|| server_name(known))
+}
+
+/// An address, such as that of a tunnel, is no name.
+pub(crate) fn server_name(known: &KnownContext) -> Option<String> {
+    let host = known.host();
+    let is_address = host.parse::<SocketAddr>().is_ok()
+        || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+        || host.split(':').next() == Some("localhost");
+    (!is_address).then_some(host)
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

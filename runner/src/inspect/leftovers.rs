@@ -1,0 +1,181 @@
+//! Compares the temporary changes of runs with their clusters. It only reads them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tokio::task::JoinSet;
+use windlass_activities::hooks::{HookAction, HookPatch};
+use windlass_activities::in_force::is_in_force;
+use windlass_activities::network::NetworkPlugin;
+use windlass_activities::network::infer::{InferStep, MigrationStep};
+use windlass_cluster::Cluster;
+use windlass_engine::{ActivityError, Json, OpenRun, RunId};
+use windlass_workflows::fate::MIGRATION;
+use windlass_workflows::hook_and_stage;
+
+use crate::connect::locate::no_context;
+use crate::failure::Failure;
+use crate::inspect::elsewhere::within_limit;
+use crate::journal::{JournalView, retain_leftovers};
+use crate::plan::{Survey, WorkflowInput};
+use crate::run::model::RunModel;
+use crate::run::unfinished::{OUTAGE, Unfinished};
+use crate::runner::Runner;
+
+/// What the clusters show of some runs' temporary changes.
+#[derive(Default)]
+pub struct ChangeSurvey {
+    in_force: BTreeMap<(RunId, String), bool>,
+    /// The name of a cluster, and why it could not be read.
+    pub failures: Vec<(String, String)>,
+}
+
+impl ChangeSurvey {
+    /// `None` if it was not checked.
+    pub fn is_in_force(&self, run: RunId, key: &str) -> Option<bool> {
+        self.in_force.get(&(run, key.to_owned())).copied()
+    }
+
+    /// Only an ended run's change is gone permanently. An open run may make it again.
+    pub fn is_reverted(&self, run: &OpenRun, key: &str) -> bool {
+        run.ended.is_some() && self.is_in_force(run.run, key) == Some(false)
+    }
+
+    /// Notes the reverted changes for every other reader of the journal.
+    pub fn record(&self, journal: &JournalView, runs: &[OpenRun]) -> Result<(), Failure> {
+        let mut reverted = None;
+        for run in runs {
+            let keys = run.held.keys().map(String::as_str).chain([OUTAGE]);
+            for key in keys.filter(|key| self.is_reverted(run, key)) {
+                let all = reverted.get_or_insert_with(|| journal.reverted());
+                all.add(run, key);
+            }
+        }
+        reverted.map_or(Ok(()), |all| journal.save_reverted(&all))
+    }
+
+    /// A refused read costs one change. Silence ends the look at this cluster.
+    async fn read(&mut self, runner: &Runner, id: &str, runs: &[OpenRun]) -> Result<(), Failure> {
+        let reach = runner.reach(Some(id), runner.candidates(id));
+        let cluster = within_limit(reach).await?.cluster;
+        if cluster.id().as_str() != id {
+            return Err(no_context(id));
+        }
+        for run in runs {
+            for (key, change) in &run.held {
+                let read = Box::pin(look_up(&cluster, run, key, &change.prior));
+                match within_limit(async { Ok(read.await) }).await? {
+                    Ok(Some(found)) => _ = self.in_force.insert((run.run, key.clone()), found),
+                    Ok(None) => {}
+                    Err(error) => self.failures.push((runner.run_label(run), error.message)),
+                }
+            }
+            match within_limit(Box::pin(is_outage_on(runner, &cluster, run))).await {
+                Ok(Some(is_on)) => _ = self.in_force.insert((run.run, OUTAGE.to_owned()), is_on),
+                Ok(None) => {}
+                Err(failure) => self.failures.push((runner.run_label(run), failure.message)),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// For a run that has ended in the middle of an offline migration. The outage is over once every
+/// node has booted since the switch.
+async fn is_outage_on(
+    runner: &Runner,
+    cluster: &Arc<Cluster>,
+    run: &OpenRun,
+) -> Result<Option<bool>, Failure> {
+    let migration = run.held.get(MIGRATION).filter(|_| run.ended.is_some());
+    let Some(from) = migration.and_then(|it| it.prior.to::<NetworkPlugin>().ok()) else {
+        return Ok(None);
+    };
+    let to = match from {
+        NetworkPlugin::OvnKubernetes => NetworkPlugin::OpenShiftSdn,
+        NetworkPlugin::OpenShiftSdn | NetworkPlugin::Kuryr => NetworkPlugin::OvnKubernetes,
+    };
+    let clock = &runner.clock_of_run(run);
+    let found = Survey { cluster, clock }
+        .read(InferStep { from, to })
+        .await?;
+    Ok(found.step.map(|step| step < MigrationStep::Rebooted))
+}
+
+impl Runner {
+    /// Asks all clusters at once, so that those which are away cost one time limit together.
+    pub async fn survey_changes(&self, runs: &[OpenRun]) -> ChangeSurvey {
+        let mut by_cluster: BTreeMap<String, Vec<OpenRun>> = BTreeMap::new();
+        for run in runs.iter().filter(|run| !run.held.is_empty()) {
+            if let Some(id) = run.cluster.clone().filter(|id| id != Cluster::NONE) {
+                by_cluster.entry(id).or_default().push(run.clone());
+            }
+        }
+        let mut tasks = JoinSet::new();
+        for (id, runs) in by_cluster {
+            tasks.spawn(self.clone().survey_cluster(id, runs));
+        }
+        let mut all = ChangeSurvey::default();
+        for one in tasks.join_all().await {
+            all.in_force.extend(one.in_force);
+            all.failures.extend(one.failures);
+        }
+        all.failures.sort();
+        all.failures.dedup();
+        all
+    }
+
+    /// Asks the clusters whether what these runs have left unfinished is over, and notes that for
+    /// every other reader. Where a cluster does not answer, it stays unfinished.
+    pub async fn look_at_unfinished(&self, journal: &JournalView, mut runs: Vec<&mut RunModel>) {
+        runs.retain(|run| run.view.state.ended.is_some() && !Unfinished::of(run).is_empty());
+        if runs.is_empty() {
+            return;
+        }
+        let states: Vec<OpenRun> = runs.iter().map(|run| run.view.state.clone()).collect();
+        let survey = self.survey_changes(&states).await;
+        // A colleague may read a journal, but not write to it.
+        if let Err(failure) = survey.record(journal, &states) {
+            tracing::debug!(cause = failure.message, "could not note what is over");
+        }
+        for (run, state) in runs.into_iter().zip(&states) {
+            run.is_outage_over |= survey.is_reverted(state, OUTAGE);
+            retain_leftovers(&mut run.view.state, |key| !survey.is_reverted(state, key));
+        }
+    }
+
+    async fn survey_cluster(self, id: String, runs: Vec<OpenRun>) -> ChangeSurvey {
+        let mut survey = ChangeSurvey::default();
+        if let Err(failure) = survey.read(&self, &id, &runs).await {
+            let name = self.cluster_label(Some(&id));
+            survey.failures.push((name, failure.message));
+        }
+        survey
+    }
+}
+
+async fn look_up(
+    cluster: &Cluster,
+    run: &OpenRun,
+    key: &str,
+    prior: &Json,
+) -> Result<Option<bool>, ActivityError> {
+    match patch_of(run, key).zip(prior.to().ok()) {
+        Some((patch, prior)) => patch.is_in_force(cluster, &prior).await.map(Some),
+        None => is_in_force(cluster, key, prior).await,
+    }
+}
+
+/// The patch of a hook, if that is all there is to undo for this key.
+fn patch_of(run: &OpenRun, key: &str) -> Option<HookPatch> {
+    let (name, _) = hook_and_stage(key)?;
+    let mut input = WorkflowInput::parse(&run.workflow, &run.input).ok()?;
+    let hooks = &input.extras_mut().hooks.all;
+    let hook = hooks
+        .iter()
+        .find(|it| it.name == name && it.undo.is_none())?;
+    let HookAction::Patch(patch) = &hook.work.action else {
+        return None;
+    };
+    Some(HookPatch::clone(patch))
+}

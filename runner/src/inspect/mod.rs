@@ -1,0 +1,9 @@
+//! Looking up runs, their workers and what they have left, without the journal's lock.
+
+pub(crate) mod elsewhere;
+pub(crate) mod hints;
+pub mod labels;
+pub(crate) mod leftovers;
+pub(crate) mod models;
+pub(crate) mod select;
+pub(crate) mod workers;

@@ -1,0 +1,120 @@
+//! Reads the models of runs for a command, which has no worker of its own.
+
+use std::collections::BTreeMap;
+
+use windlass_engine::journal::{JournalError, LockOwner};
+use windlass_engine::view::RunView;
+use windlass_engine::{OpenRun, Record, RunId};
+
+use crate::failure::Failure;
+use crate::journal::{JournalView, JournalWorkers, ReadRun, no_such_run};
+use crate::run::model::RunModel;
+use crate::run::unfinished::Unfinished;
+use crate::runner::Runner;
+
+/// The models of some runs, and who drives them.
+#[derive(Default)]
+pub struct RunModels {
+    models: BTreeMap<RunId, RunModel>,
+    pub workers: JournalWorkers,
+}
+
+/// One run, as far as it could be read.
+pub struct ReadModel {
+    pub model: RunModel,
+    /// The runner that has it, or tries to.
+    pub worker: Option<LockOwner>,
+    pub damage: Option<JournalError>,
+}
+
+impl Runner {
+    /// Reads a run, and asks its runner.
+    pub async fn model(&self, run: RunId) -> Result<ReadModel, Failure> {
+        let journal = self.view()?;
+        let ReadRun { view, damage } = journal.run(run)?;
+        let mut all = RunModels::default();
+        all.refresh(self, &journal, &[view.state]).await?;
+        let model = all.models.remove(&run);
+        let mut model = model.ok_or_else(|| no_such_run(&format!("{run:#}")))?;
+        model.hints = self.hints(&model.view.state);
+        let worker = all.workers.of(&model.view.state).cloned();
+        Ok(ReadModel {
+            worker: if model.is_driven { worker } else { None },
+            model,
+            damage,
+        })
+    }
+}
+
+impl RunModels {
+    pub fn get(&self, run: RunId) -> Option<&RunModel> {
+        self.models.get(&run)
+    }
+
+    /// Brings the models of these runs up to date, and drops the others. It reads only the histories
+    /// that have grown, and those as far as they are readable.
+    pub async fn refresh(
+        &mut self,
+        runner: &Runner,
+        journal: &JournalView,
+        runs: &[OpenRun],
+    ) -> Result<(), Failure> {
+        self.fold(runner, journal, runs);
+        let (undriven, progress) = tokio::join!(runner.undriven(), runner.progress());
+        self.workers = journal.workers_of(runs).await?;
+        for (id, model) in &mut self.models {
+            let run = &model.view.state;
+            let is_left_alone = undriven.get(id) == Some(&None);
+            let obstacle = undriven.get(id).cloned().flatten();
+            let obstacle = obstacle.or_else(|| self.workers.obstacle(*id).map(str::to_owned));
+            let now = runner.clock_of_run(run).now();
+            model.is_driven = self.workers.of(run).is_some() && !is_left_alone;
+            model.on_obstacle(obstacle, now);
+            model.progress.clear();
+        }
+        for progress in &progress {
+            if let Some(model) = self.models.get_mut(&progress.run)
+                && model.is_driven
+            {
+                model.on_progress(progress);
+            }
+        }
+        let ended = self.models.values_mut();
+        runner.look_at_unfinished(journal, ended.collect()).await;
+        Ok(())
+    }
+
+    fn fold(&mut self, runner: &Runner, journal: &JournalView, runs: &[OpenRun]) {
+        let mut known = std::mem::take(&mut self.models);
+        let mut stale = BTreeMap::new();
+        for run in runs {
+            match known.remove(&run.run) {
+                Some(model) if model.view.state.next_seq >= run.next_seq => {
+                    self.models.insert(run.run, model);
+                }
+                Some(_) | None => _ = stale.insert(run.run, run),
+            }
+        }
+        let ids: Vec<RunId> = stale.keys().copied().collect();
+        for record in journal.records_of_each(&ids) {
+            self.apply(&record);
+        }
+        for (id, run) in stale {
+            if let Some(model) = self.models.get_mut(&id) {
+                model.view.state.labels.extend(run.labels.clone());
+                journal.drop_settled(model);
+                if Unfinished::is_possible(&model.view.state) {
+                    model.hints = runner.hints(&model.view.state);
+                }
+            }
+        }
+    }
+
+    fn apply(&mut self, record: &Record) {
+        if let Some(model) = self.models.get_mut(&record.run) {
+            model.apply(record);
+        } else if let Some(view) = RunView::begin(record) {
+            self.models.insert(record.run, RunModel::new(view));
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! What a cancel, a rejection or a pause leaves on the cluster.
+
+use windlass_workflows::fate::{Fate, Harm};
+use windlass_workflows::{is_guard, paused_pool};
+
+use crate::report::change;
+use crate::report::format::count;
+use crate::report::unfinished::{after_the_end, describe};
+use crate::run::model::RunModel;
+use crate::run::unfinished::Unfinished;
+
+/// More changes than this are counted.
+const LISTED: usize = 4;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Stop {
+    /// A cancel or a rejection.
+    End,
+    Pause,
+}
+
+#[derive(Default)]
+pub struct Aftermath {
+    /// What must be finished and would not be. A person is asked first.
+    pub warnings: Vec<String>,
+    /// What else stays.
+    pub notes: Vec<String>,
+}
+
+impl Aftermath {
+    pub fn of(run: &RunModel, stop: Stop) -> Self {
+        if run.view.state.ended.is_some() {
+            return Self::default();
+        }
+        let unfinished = Unfinished::of(run).into_iter();
+        let warnings = unfinished.filter_map(|one| warning(run, one, stop));
+        let notes = match stop {
+            Stop::End => left_at_the_end(run),
+            Stop::Pause => left_in_a_pause(run),
+        };
+        Self {
+            warnings: warnings.map(|it| run.hints.complete(&it)).collect(),
+            notes: notes.iter().map(|it| run.hints.complete(it)).collect(),
+        }
+    }
+}
+
+fn warning(run: &RunModel, one: Unfinished<'_>, stop: Stop) -> Option<String> {
+    let id = run.view.state.run;
+    let what = describe(one);
+    let runner_finishes = one.is_ending || stop == Stop::End && one.is_undone_at_the_end();
+    if runner_finishes {
+        let needs_runner = !run.is_driven && one.harm != Harm::NetworkOutage;
+        return needs_runner.then(|| format!("{what} It stays so until: windlass resume {id:#}"));
+    }
+    Some(match stop {
+        Stop::End => format!(
+            "{what} Ending the run neither undoes nor finishes that. It stays so until: {}",
+            after_the_end(run, one)
+        ),
+        Stop::Pause => format!("{what} A pause prolongs that, until: windlass unpause {id:#}"),
+    })
+}
+
+fn left_at_the_end(run: &RunModel) -> Vec<String> {
+    let mut notes = Vec::new();
+    let mut pools = Vec::new();
+    let mut has_guard = false;
+    for (key, held) in &run.view.state.held {
+        if Fate::of(key) == Fate::Stays {
+            notes.push(format!("not reverted: {}", change::headline(held)));
+        }
+        pools.extend(paused_pool(key));
+        has_guard |= is_guard(key);
+    }
+    if !pools.is_empty() {
+        let guard = if has_guard {
+            ", behind the admission policy,"
+        } else {
+            ""
+        };
+        notes.push(format!(
+            "left paused{guard} if their nodes would reboot: {} ({})",
+            count(pools.len(), "pool"),
+            some_of(&pools)
+        ));
+    }
+    notes
+}
+
+fn left_in_a_pause(run: &RunModel) -> Vec<String> {
+    let held = &run.view.state.held;
+    let mut notes = Vec::new();
+    for (key, change) in held {
+        match Fate::of(key) {
+            Fate::Reverted | Fate::Stays if notes.len() < LISTED => {
+                notes.push(format!("left in place: {}", change::headline(change)));
+            }
+            Fate::Reverted | Fate::Stays | Fate::MustBeFinished(_) => {}
+        }
+    }
+    if held.len() > notes.len() && notes.len() == LISTED {
+        let id = run.view.state.run;
+        notes.push(format!(
+            "`windlass status {id:#}` lists all {}",
+            count(held.len(), "change")
+        ));
+    }
+    notes
+}
+
+fn some_of(names: &[&str]) -> String {
+    if names.len() > LISTED {
+        format!("{}, …", names[..LISTED].join(", "))
+    } else {
+        names.join(", ")
+    }
+}

@@ -1,0 +1,92 @@
+//! When a run needs a person, and for what.
+
+use windlass_engine::Timestamp;
+
+use crate::report::forecast::Forecast;
+use crate::report::logbook::park_reason;
+use crate::report::parked;
+use crate::report::unfinished::Alarm;
+use crate::run::model::RunModel;
+use crate::run::state::{Need, RunState};
+use crate::{labels, local_time};
+
+/// A planned gate that has no approval yet.
+pub struct GateToCome<'a> {
+    pub gate: &'a str,
+    /// If the steps take their median time, and earlier gates are answered at once.
+    pub at: Timestamp,
+}
+
+pub fn gates_to_come(run: &RunModel, now: Timestamp) -> Vec<GateToCome<'_>> {
+    let mut gates = Vec::new();
+    for step in Forecast::of(run.at(now)).steps() {
+        if let Some(gate) = step.planned.gate.as_ref()
+            && step.planned.is_gate()
+            && !run.view.state.approved.contains(gate)
+        {
+            gates.push(GateToCome { gate, at: step.at });
+        }
+    }
+    gates
+}
+
+/// The answer to "can I go to bed?"; `None` for a run that is over, and for a watch without news.
+pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
+    let id = run.view.state.run;
+    let gates = gates_to_come(run, now);
+    let then = gates.first().map(|next| {
+        format!(
+            "about {}, at gate {}",
+            local_time::moment(next.at),
+            next.gate
+        )
+    });
+    if let Some(need) = run.need_at(now) {
+        return Some(match (need, then) {
+            (Need::Runner, Some(then)) => format!("now, to resume it; then {then}"),
+            (_, _) => format!("now, to {}", need.task()),
+        });
+    }
+    let text = match (run.state_at(now), then) {
+        (RunState::Ended(_) | RunState::Watching(_), _) => return None,
+        (RunState::Paused(_), _) => format!("when it should go on: windlass unpause {id:#}"),
+        (RunState::Cancelling, _) => "only if a revert fails".to_owned(),
+        (_, Some(then)) => format!("{then}; sooner if something goes wrong"),
+        (_, None) if run.fleet.is_some() => "when one of its clusters needs one".to_owned(),
+        (_, None) if Forecast::of(run.at(now)).ends().is_none() => {
+            "not now; there is no forecast".to_owned()
+        }
+        (_, None) => "only if something goes wrong: no planned gate is left to answer".to_owned(),
+    };
+    Some(text)
+}
+
+/// The run's name and why it needs a person, if it does. The text is stable while the cause lasts.
+pub fn call(run: &RunModel, now: Timestamp) -> Option<String> {
+    let state = &run.view.state;
+    let why = reason(run, now)?;
+    let name = labels::name(state).map(|name| name + " ");
+    let name = name.unwrap_or_default();
+    Some(format!("{name}{} {:#}: {why}", state.workflow, state.run))
+}
+
+fn reason(run: &RunModel, now: Timestamp) -> Option<String> {
+    let state = &run.view.state;
+    let trouble = || Some(run.at(now).trouble()?.1.to_string());
+    Some(match run.need_at(now)? {
+        Need::Unfinished => Alarm::of(run, now).first()?.line(),
+        Need::Recovery => format!("held: {}", parked::hold(state)?),
+        Need::PlanApproval => "waiting for approval of its plan".to_owned(),
+        Need::HistoryCheck => format!("paused: {}", state.paused.as_ref()?.reason),
+        Need::Parked => format!("parked: {}", park_reason(state.parked.as_ref()?)),
+        Need::Gate => format!(
+            "waiting for approval at gate {}",
+            state.open_gates().next()?
+        ),
+        Need::Damage | Need::Blocked => run.obstacle().map(str::to_owned).or_else(trouble)?,
+        Need::Runner => "no runner drives it".to_owned(),
+        Need::Stuck | Need::Overdue => trouble()?,
+        Need::ClusterFailed => format!("{} has failed", run.failed_clusters().next()?.0.name),
+        Need::Warning => run.watch.warnings.first()?.text.clone(),
+    })
+}

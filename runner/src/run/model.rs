@@ -1,0 +1,179 @@
+//! The one fold of a run's history, for the commands, the page, the metrics and the notifications.
+
+use windlass_activities::alerts::AlertNote;
+use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::preflight::Preflight;
+use windlass_activities::update::watch::WatchLog;
+use windlass_engine::view::{RunView, StepKind, StepState, StepView};
+use windlass_engine::{CommandId, Event, Progress, Record, Timestamp};
+use windlass_workflows::fleet::{FleetHistory, MemberProgress};
+use windlass_workflows::{PlacedStep, PlannedStep};
+
+use crate::approval::FirstApproval;
+use crate::fleet::new_fleet_history;
+use crate::plan_in;
+use crate::report::cause::Situation;
+use crate::report::consent::PlanConsent;
+use crate::report::hints::Hints;
+use crate::report::interference::Interference;
+use crate::report::watch::WatchStatus;
+use crate::run::recorded::ObstacleKind;
+
+/// One run, with its latest progress and its planned steps.
+#[derive(Clone)]
+pub struct RunModel {
+    /// Without the reports of its preflights.
+    pub view: RunView,
+    /// The workflow's status line.
+    pub status: Option<String>,
+    pub progress: Vec<Progress>,
+    /// Without their requests.
+    pub planned: Vec<PlannedStep>,
+    /// The planned steps that wait for a window.
+    pub placements: Vec<PlacedStep>,
+    /// The latest first.
+    pub interference: Vec<Interference>,
+    pub alerts: Vec<AlertNote>,
+    /// Those that still wait for a second one.
+    pub first_approvals: Vec<FirstApproval>,
+    pub consent: PlanConsent,
+    /// If it is a fleet.
+    pub fleet: Option<FleetHistory>,
+    /// Empty unless it is a watch.
+    pub watch: WatchLog,
+    pub hints: Hints,
+    /// Whether a runner has it, or tries to. Its history does not show that.
+    pub is_driven: bool,
+    pub obstacle: Option<Obstacle>,
+    /// Whether the cluster has shown that, after the run had ended in an outage.
+    pub is_outage_over: bool,
+}
+
+/// Why a runner can't drive a run.
+#[derive(Clone)]
+pub struct Obstacle {
+    pub kind: ObstacleKind,
+    pub text: String,
+    /// When that became known.
+    pub since: Timestamp,
+}
+
+impl RunModel {
+    pub fn new(view: RunView) -> Self {
+        Self::with_hints(view, Hints::default())
+    }
+
+    pub fn with_hints(view: RunView, hints: Hints) -> Self {
+        Self {
+            fleet: new_fleet_history(&view.state),
+            consent: PlanConsent::of_new(&view),
+            view,
+            status: None,
+            watch: WatchLog::default(),
+            progress: Vec::new(),
+            planned: Vec::new(),
+            placements: Vec::new(),
+            interference: Vec::new(),
+            alerts: Vec::new(),
+            first_approvals: Vec::new(),
+            hints,
+            is_driven: true,
+            obstacle: None,
+            is_outage_over: false,
+        }
+    }
+
+    /// Applies the next record; ignores duplicates.
+    pub fn apply(&mut self, record: &Record) -> bool {
+        if record.seq < self.view.state.next_seq {
+            return false;
+        }
+        self.view.apply(record);
+        if let Event::ActivityCompleted { command, .. } = record.event {
+            self.forget_report(command);
+        }
+        if let Some(fleet) = &mut self.fleet {
+            fleet.apply(record);
+        }
+        self.consent.apply(record);
+        self.watch.apply(record);
+        Interference::collect(&mut self.interference, record);
+        AlertNote::collect(&mut self.alerts, &record.event);
+        FirstApproval::collect(&mut self.first_approvals, &record.event, &self.view.state);
+        if let Some(mut plan) = plan_in(&record.event) {
+            for step in &mut plan.steps {
+                step.requests = Vec::new();
+            }
+            // A copy has no spare room. The allocator would not shrink the list by less than half.
+            self.planned = plan.steps.as_slice().into();
+            self.placements = plan.placements;
+        }
+        let Self { view, progress, .. } = self;
+        // A failed or interrupted attempt is no longer waiting.
+        let runs = |step: &StepView| matches!(step.state, StepState::Running | StepState::InDoubt);
+        progress.retain(|progress| view.step(progress.command).is_some_and(runs));
+        true
+    }
+
+    /// A preflight's report is most of a waiting run's history, and only the journal's readers show it.
+    fn forget_report(&mut self, command: CommandId) {
+        let mut steps = self.view.steps.iter_mut();
+        if let Some(step) = steps.rfind(|step| step.command == command)
+            && matches!(&step.kind, StepKind::Activity { name, .. } if name == Preflight::NAME.as_str())
+        {
+            step.output = None;
+        }
+    }
+
+    pub fn on_progress(&mut self, progress: &Progress) {
+        self.progress
+            .retain(|known| known.command != progress.command);
+        self.progress.push(progress.clone());
+    }
+
+    /// An obstacle whose text changes is still the same one.
+    pub fn on_obstacle(&mut self, why: Option<String>, now: Timestamp) {
+        let since = self.obstacle.take().map_or(now, |known| known.since);
+        self.obstacle = why.map(|text| Obstacle {
+            kind: ObstacleKind::of(&text),
+            text,
+            since,
+        });
+    }
+
+    pub fn obstacle(&self) -> Option<&str> {
+        Some(&self.obstacle.as_ref()?.text)
+    }
+
+    pub fn at(&self, now: Timestamp) -> Situation<'_> {
+        Situation {
+            view: &self.view,
+            progress: &self.progress,
+            planned: &self.planned,
+            placements: &self.placements,
+            now,
+        }
+    }
+
+    /// `None` unless it is an open watch.
+    pub fn watch_status(&self, now: Timestamp) -> Option<WatchStatus<'_>> {
+        if self.view.state.ended.is_some() {
+            return None;
+        }
+        Some(WatchStatus {
+            situation: self.at(now),
+            log: &self.watch,
+            stage: self.watch.stage.as_ref()?,
+            is_driven: self.is_driven,
+            obstacle: self.obstacle(),
+            last_look: None,
+        })
+    }
+
+    /// The failed clusters of a fleet that goes on, until a person has dealt with them.
+    pub fn failed_clusters(&self) -> impl Iterator<Item = (&MemberProgress, &str)> {
+        let state = &self.view.state;
+        let open = (self.fleet.iter()).filter(|_| state.ended.is_none() && !state.cancelling);
+        open.flat_map(|fleet| fleet.progress.failures())
+    }
+}

@@ -1,0 +1,107 @@
+//! Why a run is paused. A journal has only the pause's author and reason.
+
+use windlass_engine::control::RESTORE_CHECK;
+use windlass_engine::{OpenRun, Pause};
+
+/// Begins the author of each pause that windlass makes, as in `windlass repair`.
+const OWN_AUTHOR: &str = "windlass ";
+
+/// The author of the pause that a new run gets under a rule.
+pub(crate) const START_AUTHOR: &str = "windlass start";
+
+/// Its reason.
+pub const START_HOLD: &str = "its plan needs approval on the page of windlass serve";
+
+/// Begins the reason for pausing a run that may be ahead of its replica.
+pub(crate) const ADOPTED: &str =
+    "adopted from a replica that may lack the last steps: check the cluster for changes they made";
+
+/// How release 0.2 and earlier began that.
+const FORMERLY_ADOPTED: &str = "adopted from a mirror that may lack the last steps";
+
+/// Ends the first line of the reason for holding a run that a restored journal is behind.
+pub(crate) const ONLY_ENDS: &str = "so it can only be ended";
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum PauseCause {
+    /// The journal was restored from a backup.
+    Restored {
+        /// Whether the journal is known to lack steps of this run.
+        only_ends: bool,
+    },
+    /// The run has done nothing, because its plan is not approved yet.
+    PlanUnapproved,
+    /// It was adopted or repaired, so its history may lack steps.
+    HistoryInDoubt,
+    Person,
+}
+
+impl PauseCause {
+    /// `None` unless the run is paused.
+    pub fn of_run(run: &OpenRun) -> Option<Self> {
+        let Pause { by, reason, .. } = run.paused.as_ref()?;
+        Some(Self::of(by, reason))
+    }
+
+    pub fn of(by: &str, reason: &str) -> Self {
+        let is_adopted = reason.starts_with(ADOPTED) || reason.starts_with(FORMERLY_ADOPTED);
+        if by == RESTORE_CHECK {
+            let headline = reason.lines().next().unwrap_or_default();
+            Self::Restored {
+                only_ends: headline.ends_with(ONLY_ENDS),
+            }
+        } else if (by == START_AUTHOR || is_adopted) && reason.contains(START_HOLD) {
+            // An adoption quotes the pause that the run had before.
+            Self::PlanUnapproved
+        } else if is_adopted || by.starts_with(OWN_AUTHOR) {
+            Self::HistoryInDoubt
+        } else {
+            Self::Person
+        }
+    }
+
+    /// Whether windlass made the pause to ask a person. Lifting it amounts to an approval.
+    pub const fn needs_approver(self) -> bool {
+        match self {
+            Self::Restored { .. } | Self::PlanUnapproved | Self::HistoryInDoubt => true,
+            Self::Person => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pauses_are_read_as_released() {
+        let plan = "its plan needs approval on the page of windlass serve";
+        let adopted = "adopted from a replica that may lack the last steps: check the cluster for \
+                       changes they made";
+        let behind = "the journal was restored from a backup and is behind this run, so it can \
+                      only be ended\nlease: further";
+        let restored = |only_ends| PauseCause::Restored { only_ends };
+        for (by, reason, cause) in [
+            ("windlass start", plan, PauseCause::PlanUnapproved),
+            (
+                "ana",
+                &format!("{adopted}; before, it was paused by windlass start: {plan}"),
+                PauseCause::PlanUnapproved,
+            ),
+            ("ana", adopted, PauseCause::HistoryInDoubt),
+            (
+                "ana",
+                "adopted from a mirror that may lack the last steps: check the cluster",
+                PauseCause::HistoryInDoubt,
+            ),
+            ("windlass repair", "cut", PauseCause::HistoryInDoubt),
+            ("windlass restore check", behind, restored(true)),
+            ("windlass restore check", "restored", restored(false)),
+            ("ana", "lunch", PauseCause::Person),
+            // A person's words decide nothing.
+            ("ana", plan, PauseCause::Person),
+        ] {
+            assert_eq!(PauseCause::of(by, reason), cause, "{by}: {reason}");
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Single words and phrases.
+
+use std::fmt::Display;
+
+/// A replica's former name. It tells an adoption from a move between journals.
+const REPLICA: &str = "mirror ";
+
+/// The origin of a run that is adopted from a replica.
+pub(crate) fn adopted_from(replica: impl Display, journal: impl Display) -> String {
+    format!("{REPLICA}{replica} of journal {journal}")
+}
+
+/// The replica and its journal; `None` for the origin of a run that has moved.
+pub(crate) fn replica_in(origin: &str) -> Option<&str> {
+    origin.strip_prefix(REPLICA)
+}
+
+const HANDED_OVER: &str = "handed over to a new fleet: ";
+
+/// The reason for cancelling a fleet that a new one replaces. Cancellation and hand-over are one
+/// event, so that they can't be torn apart.
+pub(crate) fn handed_over(why: &str) -> String {
+    format!("{HANDED_OVER}{why}")
+}
+
+pub(crate) fn is_hand_over(reason: &str) -> bool {
+    reason.starts_with(HANDED_OVER)
+}
+
+const LEFT_OUT: &str = " is left out: ";
+
+/// A fleet's warning, which is all that the fleet records of the cluster.
+pub fn left_out(cluster: &str, why: impl Display) -> String {
+    format!("{cluster}{LEFT_OUT}{why}")
+}
+
+pub(crate) fn cluster_left_out(warning: &str) -> Option<&str> {
+    Some(warning.split_once(LEFT_OUT)?.0)
+}
+
+const JOURNAL: &str = "journal: ";
+
+/// The line about the journal, in the reason for holding a run after a restore.
+pub(crate) fn journal_line(state: &str) -> String {
+    format!("{JOURNAL}{state}")
+}
+
+pub fn is_journal_line(line: &str) -> bool {
+    line.starts_with(JOURNAL)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn texts_are_read_as_released() {
+        assert_eq!(adopted_from("/a", 1), "mirror /a of journal 1");
+        assert_eq!(replica_in(&adopted_from("/a", 1)), Some("/a of journal 1"));
+        assert_eq!(handed_over("why"), "handed over to a new fleet: why");
+        assert!(is_hand_over(&handed_over("why")) && !is_hand_over("why"));
+        assert_eq!(left_out("a", "why"), "a is left out: why");
+        assert_eq!(cluster_left_out(&left_out("a", "why")), Some("a"));
+        assert_eq!(journal_line("a"), "journal: a");
+        assert!(is_journal_line(&journal_line("a")));
+    }
+
+    #[test]
+    fn the_reason_for_replacing_a_run_stays_as_released() {
+        assert_eq!(
+            crate::FILE_CHANGED,
+            "replaced by apply, since its file has changed"
+        );
+    }
+}

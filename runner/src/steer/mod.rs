@@ -1,0 +1,6 @@
+//! What people ask of an open run.
+
+pub(crate) mod abandon;
+pub(crate) mod lost_reply;
+pub(crate) mod request;
+pub(crate) mod reschedule;

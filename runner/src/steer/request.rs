@@ -1,0 +1,241 @@
+//! Sends a request to a run through its worker, or writes it under the journal lock if there is
+//! none.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use windlass_engine::control::{
+    Action, RECOVERY_SIGNAL, RESTORE_CHECK, Refusal, Request, record_offline_with,
+};
+use windlass_engine::journal::{Journal, JournalError};
+use windlass_engine::remote::{Remote, RemoteError};
+use windlass_engine::secrets::{scrub, scrub_json};
+use windlass_engine::{Clock, RunId};
+use windlass_workflows::calendar::CALENDAR_SIGNAL;
+use windlass_workflows::fleet::{CALENDARS_SIGNAL, CLUSTER_SIGNAL};
+
+use crate::failure::{Failure, FailureClass};
+use crate::host::identity::current_user;
+use crate::inspect::workers::{connect_if_awake, offline_registry};
+use crate::journal::open_for_writing;
+use crate::runner::{Runner, RunnerFuture};
+use crate::shared;
+use crate::steer::lost_reply::UnansweredRequest;
+
+/// How the request was delivered.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Delivery {
+    /// The worker that drives the run; it acts at once.
+    Worker,
+    /// No worker drives the run; the next one acts on it.
+    Offline,
+}
+
+/// A request that is in the journal.
+#[derive(Clone, Copy, Debug)]
+#[must_use = "pass it to `confirm_decisions`"]
+pub struct SentRequest {
+    pub(crate) run: RunId,
+    pub(crate) is_decision: bool,
+    pub delivery: Delivery,
+}
+
+/// A request from the current user, with any pasted secrets removed.
+pub fn user_request(run: RunId, reason: Option<String>, mut what: Action) -> Request {
+    if let Action::Note { text } | Action::MarkDone { evidence: text, .. } = &mut what {
+        *text = scrub(text).into_owned();
+    }
+    if let Action::Signal { payload: json, .. }
+    | Action::MarkDone {
+        output: Some(json), ..
+    } = &mut what
+    {
+        *json = scrub_json(json.clone());
+    }
+    Request {
+        run,
+        by: current_user(),
+        reason: reason.map(|reason| scrub(&reason).into_owned()),
+        what,
+    }
+}
+
+/// The signals that a restore of the journal must not lose.
+const DECISIONS: [&str; 4] = [
+    CALENDAR_SIGNAL,
+    CALENDARS_SIGNAL,
+    CLUSTER_SIGNAL,
+    RECOVERY_SIGNAL,
+];
+
+/// Retries for a worker that holds the lock but is not listening yet.
+const CONNECT_ATTEMPTS: u32 = 20;
+const CONNECT_INTERVAL: Duration = Duration::from_millis(100);
+
+impl Runner {
+    /// Sends a request to the journal's worker, or records it if none runs. Returns once it is
+    /// durable, and a decision is [confirmed](Self::confirm_decisions).
+    pub fn send<'a>(
+        &'a self,
+        request: Request,
+        clock: &'a Arc<dyn Clock>,
+    ) -> RunnerFuture<'a, Delivery> {
+        Box::pin(async move {
+            let sent = self.send_unconfirmed(request, clock).await?;
+            self.confirm_decisions(&[sent]).await;
+            Ok(sent.delivery)
+        })
+    }
+
+    /// For requests to several runs: a cluster that is slow to confirm must not delay the next stop.
+    pub fn send_unconfirmed<'a>(
+        &'a self,
+        request: Request,
+        clock: &'a Arc<dyn Clock>,
+    ) -> RunnerFuture<'a, SentRequest> {
+        Box::pin(async move {
+            if let Some(hold) = self.missing_hold(&request)? {
+                self.record_request(hold, clock).await?;
+            }
+            let request = self.admit(request).await?;
+            Ok(SentRequest {
+                run: request.run,
+                is_decision: is_decision(&request),
+                delivery: self.record_request(request, clock).await?,
+            })
+        })
+    }
+
+    pub(crate) fn record_request<'a>(
+        &'a self,
+        request: Request,
+        clock: &'a Arc<dyn Clock>,
+    ) -> RunnerFuture<'a, Delivery> {
+        Box::pin(async move {
+            let Some(store) = self.etcd()? else {
+                return deliver(self.journal_dir()?, clock, request).await;
+            };
+            let mut rules = self.request_rules();
+            let clock = clock.clone();
+            rules.clock_of = Arc::new(move |_| clock.clone());
+            shared::deliver(&store, &rules, None, &request).await??;
+            let is_left_alone = self.undriven().await.get(&request.run) == Some(&None);
+            Ok(if is_left_alone {
+                Delivery::Offline
+            } else {
+                Delivery::Worker
+            })
+        })
+    }
+}
+
+fn is_decision(request: &Request) -> bool {
+    match &request.what {
+        Action::Signal { signal, .. } => DECISIONS.contains(&signal.as_str()),
+        Action::Pause => request.by != RESTORE_CHECK,
+        Action::Cancel | Action::Reject { .. } | Action::Skip { .. } | Action::MarkDone { .. } => {
+            true
+        }
+        Action::Start { .. }
+        | Action::Approve { .. }
+        | Action::Note { .. }
+        | Action::Unpark
+        | Action::Unpause
+        | Action::Retry { .. }
+        | Action::SetTimeout { .. } => false,
+    }
+}
+
+async fn deliver(
+    dir: &Path,
+    clock: &Arc<dyn Clock>,
+    request: Request,
+) -> Result<Delivery, Failure> {
+    let mut unanswered = None;
+    let delivered = try_writers(dir, clock, &request, &mut unanswered).await;
+    delivered.map_err(|failure| match unanswered {
+        Some(_) => in_doubt(failure),
+        None => failure,
+    })
+}
+
+/// Leaves in `unanswered` a request that was sent, and neither answered nor looked up.
+async fn try_writers<'a>(
+    dir: &'a Path,
+    clock: &Arc<dyn Clock>,
+    request: &'a Request,
+    unanswered: &mut Option<UnansweredRequest<'a>>,
+) -> Result<Delivery, Failure> {
+    for _ in 0..CONNECT_ATTEMPTS {
+        match connect_if_awake(dir).await? {
+            Ok(mut remote) => {
+                if is_recorded(unanswered.take())? {
+                    return Ok(delivery_by(&mut remote, request.run).await);
+                }
+                let sent = UnansweredRequest::before_sending(dir, request);
+                if is_answered(remote.send(request.clone()).await)? {
+                    return Ok(delivery_by(&mut remote, request.run).await);
+                }
+                *unanswered = Some(sent);
+            }
+            Err(RemoteError::NoWorker) => {}
+            Err(error) => return Err(error.into()),
+        }
+        match open_for_writing(dir, clock) {
+            Ok(mut journal) => {
+                let answer = if is_recorded(unanswered.take())? {
+                    Ok(())
+                } else {
+                    record_offline_with(&mut journal, &offline_registry(), request, clock.now())?
+                };
+                Box::new(journal).close()?;
+                answer?;
+                return Ok(Delivery::Offline);
+            }
+            Err(JournalError::Locked { .. }) => tokio::time::sleep(CONNECT_INTERVAL).await,
+            Err(error) => return Err(error.into()),
+        }
+    }
+    open_for_writing(dir, clock).map_or_else(|error| Err(error.into()), |_| Err(no_answer()))
+}
+
+fn is_answered(reply: Result<Result<(), Refusal>, RemoteError>) -> Result<bool, Failure> {
+    match reply {
+        Ok(Ok(())) => Ok(true),
+        // The command found the run in the journal, so the worker is exiting.
+        Ok(Err(Refusal::NoSuchRun { .. })) | Err(RemoteError::NoWorker | RemoteError::Io(_)) => {
+            Ok(false)
+        }
+        Ok(Err(refusal)) => Err(refusal.into()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn is_recorded(unanswered: Option<UnansweredRequest<'_>>) -> Result<bool, Failure> {
+    let found = unanswered.map_or(Ok(false), UnansweredRequest::look_up);
+    found.map_err(|error| in_doubt(error.into()))
+}
+
+async fn delivery_by(worker: &mut Remote, run: RunId) -> Delivery {
+    let undriven = worker.undriven().await.unwrap_or_default();
+    if undriven.get(&run) == Some(&None) {
+        Delivery::Offline
+    } else {
+        Delivery::Worker
+    }
+}
+
+fn in_doubt(mut failure: Failure) -> Failure {
+    let check = "the request may be recorded, so check `windlass history` first";
+    failure.next = format!("{check}; {}", failure.next);
+    failure
+}
+
+fn no_answer() -> Failure {
+    Failure::new(
+        FailureClass::Busy,
+        "the runner on this journal has just stopped",
+        "retry",
+    )
+}

@@ -1,0 +1,165 @@
+//! The calendar that a run has now, and the work that no calendar can stop.
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::hosted::pools::AwaitNodePool;
+use windlass_activities::hosted::restart::AwaitRestart;
+use windlass_activities::hosted::update::AwaitHostedControlPlane;
+use windlass_activities::network::live::AwaitLivePhase;
+use windlass_activities::network::reboot::AwaitReboots;
+use windlass_activities::openshift::pool::AwaitPool;
+use windlass_activities::openshift::round::AwaitRound;
+use windlass_activities::update::control_plane::AwaitControlPlane;
+use windlass_activities::update::rhel::AwaitPlaybook;
+use windlass_activities::windows::Calendar;
+use windlass_engine::control::Action;
+use windlass_engine::{
+    ActivityName, Event, Json, LABELS_FIELD, OpenCommand, OpenRun, Record, Timestamp,
+};
+use windlass_workflows::calendar::{self, CALENDAR_SIGNAL, CalendarChange};
+
+use crate::failure::{Failure, FailureClass};
+use crate::run::calendar::CALENDAR_LABEL;
+
+/// While one of these waits is open, the cluster works by itself.
+const UNSTOPPABLE: [ActivityName; 9] = [
+    AwaitControlPlane::NAME,
+    AwaitHostedControlPlane::NAME,
+    AwaitLivePhase::NAME,
+    AwaitNodePool::NAME,
+    AwaitPlaybook::NAME,
+    AwaitPool::NAME,
+    AwaitReboots::NAME,
+    AwaitRestart::NAME,
+    AwaitRound::NAME,
+];
+
+/// Whether `calendar` allows work, from `now` on, at a time at which `other` does not.
+pub(crate) fn adds_time(calendar: &Calendar, other: Option<&Calendar>, now: Timestamp) -> bool {
+    other.is_some_and(|other| calendar.first_time_beyond(other, now).is_some())
+}
+
+/// Where the changes of a run's calendar stand.
+pub(crate) struct CalendarStanding {
+    /// The newest that needed no approval, or has it.
+    accepted: Option<Calendar>,
+    /// The last change and its gate, if it adds time and lacks approval.
+    pub(super) awaited: Option<(Calendar, String)>,
+}
+
+impl CalendarStanding {
+    /// For a run that continues this one: no time that lacks approval, and every new blackout.
+    pub(crate) fn inherited(self) -> Option<Calendar> {
+        let mut calendar = self.accepted?;
+        for blackout in self
+            .awaited
+            .into_iter()
+            .flat_map(|(wanted, _)| wanted.blackouts)
+        {
+            if !calendar.blackouts.contains(&blackout) {
+                calendar.blackouts.push(blackout);
+            }
+        }
+        Some(calendar)
+    }
+}
+
+/// `accepted` is the calendar of the run's input.
+pub(crate) fn calendar_standing(
+    history: &[Record],
+    mut accepted: Option<Calendar>,
+) -> CalendarStanding {
+    let is_approved = |name: &str| {
+        let mut events = history.iter().map(|record| &record.event);
+        events.any(|event| matches!(event, Event::GateApproved { gate, .. } if gate == name))
+    };
+    let mut awaited = None;
+    for (number, (at, wanted)) in (1..).zip(calendar::changes(history)) {
+        let gate = calendar::gate(number);
+        if adds_time(&wanted, accepted.as_ref(), at) && !is_approved(&gate) {
+            awaited = Some((wanted, gate));
+        } else {
+            accepted = Some(wanted);
+            awaited = None;
+        }
+    }
+    CalendarStanding { accepted, awaited }
+}
+
+/// The steps of a run whose disruption has begun, and goes on whatever happens to the run.
+pub fn under_way(run: &OpenRun) -> Vec<String> {
+    let summary = |open: &OpenCommand| {
+        let OpenCommand::Activity(step) = open else {
+            return None;
+        };
+        let is_unstoppable = UNSTOPPABLE.iter().any(|name| name.as_str() == step.name);
+        is_unstoppable.then(|| step.summary.clone())
+    };
+    run.open.values().filter_map(summary).collect()
+}
+
+/// The request that gives a run a new calendar.
+pub(crate) fn calendar_signal(windows: &Calendar, reason: Option<&str>) -> Result<Action, Failure> {
+    let change = CalendarChange {
+        windows: windows.clone(),
+        reason: reason.map(str::to_owned),
+    };
+    let label = serde_json::to_string(windows).map_err(|error| unwritable(&error))?;
+    let mut payload = serde_json::to_value(change).map_err(|error| unwritable(&error))?;
+    payload[LABELS_FIELD] = json!(BTreeMap::from([(CALENDAR_LABEL, label)]));
+    signal(CALENDAR_SIGNAL, &payload)
+}
+
+pub(super) fn signal(name: &str, payload: &impl serde::Serialize) -> Result<Action, Failure> {
+    Ok(Action::Signal {
+        signal: name.to_owned(),
+        payload: Json::of(payload).map_err(|error| unwritable(&error))?,
+    })
+}
+
+fn unwritable(error: &serde_json::Error) -> Failure {
+    let message = format!("the change can't be written as JSON: {error}");
+    Failure::new(FailureClass::Failed, message, "retry")
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_engine::RunId;
+
+    use super::*;
+
+    fn calendar(window: &str, blackouts: &[&str]) -> Calendar {
+        let blackouts: Vec<String> = blackouts.iter().map(ToString::to_string).collect();
+        Calendar::from_flags(&[format!("{window} UTC")], &blackouts, "UTC")
+            .unwrap()
+            .unwrap()
+    }
+
+    #[test]
+    fn a_later_run_inherits_the_blackouts_of_an_unapproved_change_and_not_its_time() {
+        let at = Timestamp::from_micros(1_800_000_000_000_000);
+        let own = calendar("daily 01:00-05:00", &["2027-02-01"]);
+        let wanted = calendar("daily 01:00-23:00", &["2027-03-01"]);
+        let Action::Signal { signal, payload } = calendar_signal(&wanted, None).unwrap() else {
+            panic!("it is a signal");
+        };
+        let change = Record {
+            global: 2,
+            run: RunId::new(at, [1; 10]),
+            seq: 2,
+            at,
+            event: Event::SignalReceived {
+                signal,
+                payload,
+                by: "ana".to_owned(),
+            },
+        };
+        let expected = calendar("daily 01:00-05:00", &["2027-02-01", "2027-03-01"]);
+        assert_eq!(
+            calendar_standing(&[change], Some(own)).inherited(),
+            Some(expected)
+        );
+    }
+}

@@ -1,0 +1,4 @@
+//! Every view of a run, in every state.
+
+mod scenes;
+mod views;

@@ -1,0 +1,237 @@
+//! A run in each state. All its events are at time zero, and it is looked at three hours later.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use windlass_activities::update::watch::Warning;
+use windlass_activities::windows::Calendar;
+use windlass_engine::view::RunView;
+use windlass_engine::{
+    ActivityError, CommandId, Effect, OBSERVED_SIGNAL, Progress, Record, RunId, Timestamp,
+};
+use windlass_runner::run::model::RunModel;
+use windlass_runner::run::recorded::START_HOLD;
+use windlass_workflows::fleet::{FleetInput, MemberState};
+use windlass_workflows::{PlannedStep, WINDOW_SIGNAL};
+
+pub(super) const LATER: Duration = Duration::from_secs(3 * 3600);
+
+pub(super) fn now() -> Timestamp {
+    Timestamp::default().plus(LATER)
+}
+
+fn run_of(workflow: &str, input: &Value, events: &[Value]) -> RunModel {
+    let start = json!({"RunStarted":
+        {"workflow": workflow, "revision": 1, "build": "b", "input": input, "by": "ana"}});
+    let record = |(seq, event): (u64, &Value)| Record {
+        global: seq,
+        run: RunId::from_bytes([1; 16]),
+        seq,
+        at: Timestamp::default(),
+        event: serde_json::from_str(&event.to_string()).expect("an event"),
+    };
+    let mut run = RunModel::new(RunView::begin(&record((1, &start))).expect("a start"));
+    for record in (2..).zip(events).map(record) {
+        run.apply(&record);
+    }
+    run
+}
+
+fn run(events: &[Value]) -> RunModel {
+    run_of("eus-update", &json!({}), events)
+}
+
+fn step_with(command: u32, activity: &str, input: &Value) -> Value {
+    json!({"ActivityScheduled": {"command": command, "activity": activity, "class": "observe",
+        "input": input, "summary": activity, "site": "a.rs:1"}})
+}
+
+fn step(command: u32, activity: &str) -> Value {
+    step_with(command, activity, &json!({}))
+}
+
+fn done(command: u32, output: &Value) -> Value {
+    json!({"ActivityCompleted": {"command": command, "attempt": 1, "output": output}})
+}
+
+fn gate(command: u32) -> Value {
+    json!({"GateOpened": {"command": command, "gate": "go", "text": "Go?", "site": "a.rs:2"}})
+}
+
+fn pause(by: &str, reason: &str) -> Value {
+    json!({"RunPaused": {"by": by, "reason": reason}})
+}
+
+fn parked() -> Value {
+    json!({"RunParked": {"why": {"Unsupported": {"message": "no such step"}}}})
+}
+
+fn cancelled(error: &str) -> Value {
+    json!({"RunCancelled": {"error": error}})
+}
+
+fn held(command: u32, key: &str, text: &str) -> Value {
+    json!({"ChangeHeld": {"command": command, "key": key, "text": text, "prior": null}})
+}
+
+fn reporting(mut run: RunModel, text: &str) -> RunModel {
+    run.on_progress(&Progress {
+        run: run.view.state.run,
+        command: CommandId(0),
+        text: text.to_owned(),
+        at: Timestamp::default(),
+        details: None,
+    });
+    run
+}
+
+fn behind(mut run: RunModel, obstacle: &str) -> RunModel {
+    run.on_obstacle(Some(obstacle.to_owned()), Timestamp::default());
+    run
+}
+
+pub(super) fn undriven(mut run: RunModel) -> RunModel {
+    run.is_driven = false;
+    run
+}
+
+pub(super) fn planning(mut run: RunModel, steps: &[(&str, Option<&str>, u64)]) -> RunModel {
+    for (summary, gate, seconds) in steps {
+        run.planned.push(PlannedStep {
+            summary: (*summary).to_owned(),
+            reworded_from: None,
+            class: Effect::Observe,
+            gate: gate.map(str::to_owned),
+            requests: Vec::new(),
+            expected_at: None,
+            p50_seconds: *seconds,
+            p90_seconds: 2 * seconds,
+        });
+    }
+    run
+}
+
+pub(super) fn working(more: &[Value]) -> RunModel {
+    run(&[&[step(0, "wait")], more].concat())
+}
+
+/// After the switch of an offline migration.
+pub(super) fn outage(more: &[Value]) -> RunModel {
+    let migration = "the migration of the network to OVN-Kubernetes is not finished. To continue: \
+                     windlass adopt-procedure sdn-to-ovn";
+    let check = "machine health check a is paused. To resume it by hand: oc annotate mhc/a";
+    let begun = [
+        held(0, "machine-health-check/a/paused", check),
+        held(1, "network-migration", migration),
+        step(2, "switch-network-plugin"),
+        done(2, &Value::Null),
+        step(3, "await-multus"),
+    ];
+    run_of("sdn-to-ovn", &json!({}), &[&begun, more].concat())
+}
+
+pub(super) fn cancelled_outage() -> RunModel {
+    outage(&[cancelled("cancelled")])
+}
+
+pub(super) fn rebooting() -> RunModel {
+    outage(&[done(3, &Value::Null), step(4, "await-reboots")])
+}
+
+pub(super) fn vm_off() -> RunModel {
+    let text = "the VM of node a may be off. To start it by hand: govc vm.power -on a";
+    working(&[held(1, "vsphere-vm/a/off", text)])
+}
+
+fn awaiting_window() -> RunModel {
+    let window = ["daily 22:00-23:00 UTC".to_owned()];
+    let calendar = Calendar::from_flags(&window, &[], "UTC")
+        .ok()
+        .flatten()
+        .expect("a calendar");
+    let placed = calendar.place(now(), Duration::from_secs(60));
+    let asked = json!({"calendar": calendar, "step": "reboot", "need_seconds": 60});
+    run(&[
+        step_with(0, "find-window", &asked),
+        done(0, &json!(placed.expect("it fits"))),
+        json!({"TimerStarted": {"command": 1, "due_at": now().plus(LATER), "site": "a"}}),
+        json!({"SignalAwaited": {"command": 2, "signal": WINDOW_SIGNAL, "site": "a.rs:3"}}),
+    ])
+}
+
+fn watch(warnings: &Value) -> RunModel {
+    let stage = json!({"kind": "control_plane", "version": "4.17.11"});
+    let last = json!({"last": {"stage": stage, "at": now()}});
+    let observed = json!({"SignalReceived": {"signal": OBSERVED_SIGNAL, "by": "",
+        "payload": {"kind": Warning::KIND, "what": warnings}}});
+    let events = [step_with(0, "follow-update", &last), observed];
+    run_of("watch", &json!({}), &events)
+}
+
+fn fleet_with_failure() -> RunModel {
+    let east = json!({"name": "east", "id": "e", "login": "east", "input": {}, "plan": "p",
+        "expected_seconds": 60});
+    let mut input = json!(FleetInput::default());
+    input["waves"] = json!([{"name": "all", "clusters": [east]}]);
+    let mut run = run_of("fleet", &input, &[]);
+    let fleet = run.fleet.as_mut().expect("a fleet");
+    fleet.progress.members[0].state = MemberState::Failed { is_accepted: false };
+    run
+}
+
+pub(super) fn all() -> Vec<(&'static str, RunModel)> {
+    let retry = json!({"ActivityRetryScheduled": {"command": 0, "attempt": 1,
+        "error": ActivityError::transient("busy", "busy"), "due_at": now().plus(LATER)}});
+    let timer = json!({"TimerStarted": {"command": 0, "due_at": now().plus(LATER), "site": "a"}});
+    let cancel = json!({"CancelRequested": {"by": "ana"}});
+    let completed = json!({"RunCompleted": {"output": null}});
+    let lunch = || pause("ana", "lunch");
+    let restored = pause("windlass restore check", "the journal was restored");
+    let damage = "event 3 is unreadable; `windlass journal set-aside 01010101` ends the run";
+    let warning = json!([{"kind": "not_paused", "pool": "a", "text": "pool a is not paused",
+        "remedy": "oc patch"}]);
+    let calm = || watch(&json!([]));
+    let half_changed = held(0, "ovn-central-members", "it is not finished");
+    let moved = "moved to journal 01900000-0000-7000-8000-000000000001 at /a by ana";
+    let mut outage_over = cancelled_outage();
+    outage_over.is_outage_over = true;
+    vec![
+        ("working", working(&[])),
+        ("timer", run(&[timer])),
+        ("window", awaiting_window()),
+        ("retry", working(&[retry])),
+        ("cancelling", working(&[cancel])),
+        ("gate", run(&[gate(0)])),
+        ("gate, no runner", undriven(run(&[gate(0)]))),
+        ("gate beside step", working(&[gate(1)])),
+        ("new plan", run(&[pause("windlass start", START_HOLD)])),
+        ("restored", working(&[restored])),
+        ("repaired", working(&[pause("windlass repair", "cut")])),
+        ("paused", working(&[lunch()])),
+        ("parked", working(&[parked()])),
+        ("parked, paused", working(&[parked(), lunch()])),
+        ("stuck", reporting(working(&[]), "!! node a does not drain")),
+        ("overdue", planning(working(&[]), &[("wait", None, 600)])),
+        ("cluster away", behind(working(&[]), "no answer")),
+        ("damaged", behind(working(&[]), damage)),
+        ("no runner", undriven(working(&[]))),
+        ("window, no runner", undriven(awaiting_window())),
+        ("cluster failed", fleet_with_failure()),
+        ("watch", calm()),
+        ("watch warns", watch(&warning)),
+        ("watch stuck", reporting(calm(), "!! node a does not drain")),
+        ("watch away", behind(calm(), "no answer")),
+        ("completed", run(&[completed])),
+        ("failed", run(&[json!({"RunFailed": {"error": "no"}})])),
+        ("cancelled", run(&[cancelled("cancelled")])),
+        ("outage", outage(&[])),
+        ("outage, paused", outage(&[lunch()])),
+        ("outage, parked", outage(&[parked()])),
+        ("outage, no runner", undriven(outage(&[]))),
+        ("outage, cancelled", cancelled_outage()),
+        ("outage, over", outage_over),
+        ("outage, moved", outage(&[cancelled(moved)])),
+        ("quorum, cancelled", run(&[half_changed, cancelled("no")])),
+        ("VM off, no runner", undriven(vm_off())),
+    ]
+}

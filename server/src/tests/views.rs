@@ -1,0 +1,294 @@
+//! What each view says in each scene.
+
+use std::io::Write as _;
+use std::pin::Pin;
+use std::process::Command;
+use std::sync::Arc;
+
+use maud::Render as _;
+use serde_json::{Value, json};
+use windlass_engine::{Clock, Registry, Timestamp};
+use windlass_runner::report::aftermath::{Aftermath, Stop};
+use windlass_runner::report::explain::explain;
+use windlass_runner::report::list::{self, ListEntry};
+use windlass_runner::report::person;
+use windlass_runner::report::printable::TextStyle;
+use windlass_runner::report::run_details::RunDetails;
+use windlass_runner::run::model::RunModel;
+use windlass_runner::run::state::Need;
+
+use super::scenes::{self, LATER, now};
+use crate::metrics::{Exposition, gauges};
+use crate::notify::{NotifyEvent, notices};
+use crate::page::StateLabel;
+use crate::tracker::TrackedRun;
+
+/// The word in `list`; that in `status` and on the page; the metric's state; what a person is needed
+/// for; the notifications; the alerts.
+const TABLE: &str = "
+working           | running     | running               | working            | -              | -       | -
+timer             | waiting     | waiting               | working            | -              | -       | -
+window            | waiting     | waiting for window    | waiting_for_window | -              | -       | -
+retry             | retrying    | retrying              | working            | -              | -       | -
+cancelling        | cancelling  | cancelling            | working            | -              | -       | -
+gate              | waiting     | waiting for approval  | waiting_for_person | gate           | gate    | NeedsAPerson
+gate, no runner   | waiting     | waiting for approval  | waiting_for_person | gate           | gate    | NeedsAPerson
+gate beside step  | waiting     | waiting for approval  | working            | gate           | gate    | NeedsAPerson
+new plan          | waiting     | waiting for approval  | waiting_for_person | plan-approval  | gate    | RunWaits
+restored          | held        | held                  | paused             | recovery       | parked  | RunWaits
+repaired          | paused      | paused                | paused             | history-check  | parked  | RunWaits
+paused            | paused      | paused                | paused             | -              | -       | -
+parked            | parked      | parked                | parked             | parked         | parked  | Parked
+parked, paused    | parked      | parked                | parked             | parked         | parked  | Parked
+stuck             | stuck       | stuck                 | working            | stuck          | stuck   | RunWaits
+overdue           | overdue     | overdue               | working            | overdue        | stuck   | StepTooLong
+cluster away      | blocked     | blocked               | blocked            | blocked        | blocked | NobodyDrives
+damaged           | damaged     | damaged               | blocked            | damage         | blocked | NobodyDrives RunWaits
+no runner         | interrupted | interrupted           | blocked            | runner         | stopped | RunWaits
+window, no runner | interrupted | interrupted           | blocked            | runner         | stopped | RunWaits
+cluster failed    | failing     | cluster failed        | working            | cluster-failed | cluster-failed | RunWaits
+watch             | watching    | watching              | working            | -              | -       | -
+watch warns       | warning     | warning               | working            | warning        | warning | WatchedUpdate
+watch stuck       | stuck       | stuck                 | working            | stuck          | stuck   | RunWaits WatchedUpdate
+watch away        | blocked     | blocked               | blocked            | blocked        | blocked | WatchSeesNothing
+completed         | completed   | completed             | -                  | -              | ended   | -
+failed            | failed      | failed                | -                  | -              | ended   | -
+cancelled         | cancelled   | cancelled             | -                  | -              | ended   | -
+outage            | running     | running               | working            | -              | -       | -
+outage, paused    | paused      | paused, unfinished    | paused             | unfinished     | parked  | MustBeFinished
+outage, parked    | parked      | parked, unfinished    | parked             | unfinished     | parked  | MustBeFinished Parked
+outage, no runner | interrupted | interrupted, unfinished | blocked          | unfinished     | stopped | MustBeFinished
+outage, cancelled | cancelled   | cancelled, unfinished | -                  | unfinished     | ended   | MustBeFinished
+outage, over      | cancelled   | cancelled             | -                  | -              | ended   | -
+outage, moved     | cancelled   | cancelled             | -                  | -              | ended   | -
+quorum, cancelled | cancelled   | cancelled, unfinished | -                  | unfinished     | ended   | MustBeFinished
+VM off, no runner | interrupted | interrupted, unfinished | blocked          | unfinished     | stopped | MustBeFinished
+";
+
+fn rows() -> Vec<Vec<&'static str>> {
+    let cells = |line: &'static str| line.split('|').map(str::trim).collect();
+    TABLE.trim().lines().map(cells).collect()
+}
+
+struct StoppedClock;
+
+impl Clock for StoppedClock {
+    fn now(&self) -> Timestamp {
+        now()
+    }
+
+    fn sleep_until(&self, _: Timestamp) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(std::future::pending())
+    }
+}
+
+fn tracked(run: &RunModel) -> Arc<TrackedRun> {
+    Arc::new(TrackedRun::new(run.clone(), Arc::new(StoppedClock)))
+}
+
+fn entry(run: &RunModel) -> ListEntry<'_> {
+    ListEntry {
+        run: &run.view.state,
+        model: Some(run),
+        now: now(),
+    }
+}
+
+fn status(run: &RunModel) -> String {
+    let registry = Registry::default();
+    let details = RunDetails::new(run, &registry, now());
+    details.text(TextStyle::default()).to_string()
+}
+
+fn scrape(run: &RunModel) -> String {
+    let mut out = Exposition::default();
+    match run.view.state.ended {
+        Some(_) => gauges(&mut out, &[], &[tracked(run)], |_| true),
+        None => gauges(&mut out, &[tracked(run)], &[], |_| true),
+    }
+    out.finish()
+}
+
+/// The value of a label of a metric, or `-`.
+fn label<'a>(scrape: &'a str, metric: &str, name: &str) -> &'a str {
+    let line = scrape.lines().find(|line| line.starts_with(metric));
+    let rest = line.and_then(|line| line.split_once(&format!("{name}=\"")));
+    rest.and_then(|(_, rest)| rest.split('"').next())
+        .unwrap_or("-")
+}
+
+#[test]
+fn every_view_has_its_word_for_every_state() {
+    let mut seen = Vec::new();
+    for (name, run) in scenes::all() {
+        let table = list::table(&[entry(&run)], None);
+        let listed = table.lines().nth(1).unwrap().split_whitespace().nth(2);
+        let page = StateLabel::of(&tracked(&run)).render().into_string();
+        let scrape = scrape(&run);
+        let events: Vec<_> = notices(&run, now())
+            .iter()
+            .map(|it| it.0.as_str())
+            .collect();
+        let cells = [
+            name,
+            listed.unwrap(),
+            page.split(['<', '>']).nth(2).unwrap(),
+            label(&scrape, "windlass_run_info", "state"),
+            run.need_at(now()).map_or("-", Need::as_str),
+            &events.join(" "),
+        ];
+        seen.push(
+            cells
+                .map(|it| if it.is_empty() { "-" } else { it })
+                .join(" | "),
+        );
+    }
+    let expected: Vec<String> = rows().iter().map(|row| row[..6].join(" | ")).collect();
+    let differing: Vec<_> = seen.iter().filter(|row| !expected.contains(row)).collect();
+    assert!(seen == expected, "{differing:#?}");
+}
+
+#[test]
+fn all_views_agree_on_whether_a_person_is_needed() {
+    let registry = Registry::default();
+    for (name, run) in scenes::all() {
+        let need = run.need_at(now()).map(Need::as_str);
+        let object = json!(RunDetails::new(&run, &registry, now()).object());
+        assert_eq!(object["needs_person"], json!(need), "status JSON: {name}");
+        let item = json!(entry(&run).item(None));
+        assert_eq!(item["needs_person"], json!(need), "list JSON: {name}");
+        let scrape = scrape(&run);
+        let measured = label(&scrape, "windlass_run_needs_person", "need");
+        assert_eq!(measured, need.unwrap_or("-"), "metric: {name}");
+        let is_call = |(event, text): &(NotifyEvent, String)| {
+            *event != NotifyEvent::Ended || !text.starts_with(&run.view.state.workflow)
+        };
+        for (view, says) in [
+            ("list", !list::needs(&[entry(&run)]).is_empty()),
+            ("status", status(&run).contains("\nneeds you    now, ")),
+            ("live view", person::call(&run, now()).is_some()),
+            ("page", tracked(&run).need().is_some()),
+            ("notification", notices(&run, now()).iter().any(is_call)),
+        ] {
+            assert_eq!(says, need.is_some(), "{view}: {name}");
+        }
+    }
+}
+
+#[test]
+fn promtool_sees_an_alert_exactly_where_a_person_is_needed() {
+    let minutes = LATER.as_secs() / 60;
+    let mut tests = Vec::new();
+    for ((name, run), row) in scenes::all().iter().zip(rows()) {
+        assert_eq!(row[4] == "-", row[6] == "-", "{name}");
+        let scrape = scrape(run) + "windlass_build_info 1\n";
+        let samples = scrape.lines().filter(|line| !line.starts_with('#'));
+        let series = samples.map(|line| {
+            let (series, value) = line.rsplit_once(' ').unwrap();
+            json!({"series": series, "values": format!("{value}x{minutes}")})
+        });
+        let alerts = row[6].split(' ').filter(|alert| *alert != "-");
+        let firing = alerts.map(
+            |alert| json!({"labels": format!("{{alertname=\"Windlass{alert}\"}}"), "value": 1}),
+        );
+        tests.push(json!({
+            "name": name,
+            "interval": "1m",
+            "input_series": series.collect::<Value>(),
+            "promql_expr_test": [{
+                "expr": "group by (alertname) (ALERTS{alertstate=\"firing\"})",
+                "eval_time": format!("{minutes}m"),
+                "exp_samples": firing.collect::<Value>(),
+            }],
+        }));
+    }
+    let rules = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../packaging/monitoring/alerts.yaml"
+    );
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    write!(file, "{}", json!({"rule_files": [rules], "tests": tests})).unwrap();
+    let mut promtool = Command::new("promtool");
+    match promtool.args(["test", "rules"]).arg(file.path()).output() {
+        Ok(output) => {
+            let said = [output.stdout, output.stderr].concat();
+            let said = String::from_utf8_lossy(&said);
+            assert!(output.status.success(), "{said}");
+        }
+        Err(error) => assert!(
+            std::env::var_os("WINDLASS_REAL_PROMTOOL").is_none(),
+            "can't run promtool: {error}"
+        ),
+    }
+}
+
+#[test]
+fn an_outage_leads_every_view_after_the_run_has_ended() {
+    let run = scenes::cancelled_outage();
+    let outage = "The outage is on: pods have no network until their nodes have rebooted.";
+    let finish = "windlass adopt-procedure sdn-to-ovn";
+    let line = format!("{outage} To finish it: {finish}");
+    let status = status(&run);
+    assert!(status.starts_with(&line), "{status}");
+    assert!(list::alarms(&[entry(&run)])[0].ends_with(&line));
+    assert!(notices(&run, now())[0].1.starts_with(outage));
+    let registry = Registry::default();
+    let explanation = explain(&RunDetails::new(&run, &registry, now()), None);
+    assert!(explanation.headline.starts_with(outage));
+    assert_eq!(explanation.options[0].text, finish);
+    // Resumed now, the health check would replace the nodes.
+    for text in [status, explanation.text(None)] {
+        assert!(text.contains("health check a"), "{text}");
+        assert!(!text.contains("oc annotate"), "{text}");
+    }
+}
+
+#[test]
+fn a_migration_is_never_promised_to_be_reverted() {
+    let status = status(&scenes::outage(&[]));
+    let (before, reverted) = status.split_once("(will be reverted)").unwrap();
+    assert!(before.contains("must be finished\n  the migration"));
+    assert!(reverted.contains("health check") && !reverted.contains("migration"));
+}
+
+#[test]
+fn a_stop_warns_only_if_it_leaves_the_harm() {
+    let warnings = |run: &RunModel, stop| Aftermath::of(run, stop).warnings.join("\n");
+    let outage = scenes::outage(&[]);
+    assert!(warnings(&outage, Stop::End).ends_with("windlass adopt-procedure sdn-to-ovn"));
+    assert!(warnings(&outage, Stop::Pause).ends_with("windlass unpause 01010101"));
+    for stop in [Stop::End, Stop::Pause] {
+        assert_eq!(warnings(&scenes::working(&[]), stop), "");
+        // Every node has its request.
+        assert_eq!(warnings(&scenes::rebooting(), stop), "");
+        assert_eq!(warnings(&scenes::vm_off(), stop), "");
+        let alone = scenes::undriven(scenes::vm_off());
+        assert!(warnings(&alone, stop).ends_with("windlass resume 01010101"));
+    }
+}
+
+#[test]
+fn status_names_the_next_gate_that_has_no_approval() {
+    let plan = [
+        ("wait", None, 4 * 3600),
+        ("gate first", Some("first"), 0),
+        ("roll", None, 3600),
+        ("gate second", Some("second"), 0),
+    ];
+    let approve = |gate| json!({"GateApproved": {"gate": gate, "by": "ana"}});
+    let next = |approvals: &[Value]| {
+        let run = scenes::planning(scenes::working(approvals), &plan);
+        let gates = person::gates_to_come(&run, now());
+        let hours = gates.first().map(|it| it.at.since(now()).as_secs() / 3600);
+        (hours, person::next_needed(&run, now()).unwrap())
+    };
+    let (hours, text) = next(&[]);
+    assert!(hours == Some(1) && text.contains("at gate first"), "{text}");
+    let (hours, text) = next(&[approve("first")]);
+    assert!(
+        hours == Some(2) && text.contains("at gate second"),
+        "{text}"
+    );
+    let (hours, text) = next(&[approve("first"), approve("second")]);
+    assert!(hours.is_none() && text.starts_with("only if"), "{text}");
+}

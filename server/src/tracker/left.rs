@@ -1,0 +1,90 @@
+//! The ended runs that still matter: a paused pool's certificates expire, and an outage goes on.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use windlass_engine::{OpenRun, RunId};
+use windlass_runner::Failure;
+use windlass_runner::run::model::RunModel;
+use windlass_runner::run::unfinished::Unfinished;
+use windlass_workflows::paused_pool;
+
+use super::{TrackedRun, TrackedRuns, Tracker};
+
+/// How often a cluster is asked whether what a run has left unfinished is over.
+const LOOK_EVERY: Duration = Duration::from_secs(30);
+
+pub(super) fn still_matters(run: &OpenRun) -> bool {
+    run.held.keys().any(|key| paused_pool(key).is_some()) || Unfinished::is_possible(run)
+}
+
+impl TrackedRuns {
+    /// Without the changes that were reverted by hand, or that a later run has taken over.
+    pub(super) fn left_run(&mut self, run: RunId) -> Option<Arc<TrackedRun>> {
+        let state = self.ended.get(&run)?;
+        if !still_matters(state) {
+            self.left.remove(&run);
+        }
+        let tracked = self.left.get_mut(&run)?;
+        if tracked.state().held.len() != state.held.len() {
+            Arc::make_mut(tracked).watched.view.state = state.clone();
+        }
+        Some(tracked.clone())
+    }
+}
+
+impl Tracker {
+    /// The ended runs that still matter.
+    pub(crate) fn left(&self) -> Vec<Arc<TrackedRun>> {
+        let mut runs = self.lock();
+        let ids: Vec<RunId> = runs.left.keys().copied().collect();
+        let mut left: Vec<_> = ids.iter().filter_map(|run| runs.left_run(*run)).collect();
+        drop(runs);
+        left.retain(|tracked| self.shows(tracked.state()));
+        left
+    }
+
+    /// Those that have left something unfinished.
+    pub(crate) fn unfinished(&self) -> Vec<Arc<TrackedRun>> {
+        let mut left = self.left();
+        left.retain(|run| !Unfinished::of(&run.watched).is_empty());
+        left
+    }
+
+    /// The runs that need a person, open or ended.
+    pub(crate) fn needing_person(&self) -> Vec<Arc<TrackedRun>> {
+        let mut runs = [self.unfinished(), self.open()].concat();
+        runs.retain(|run| run.need().is_some());
+        runs
+    }
+
+    /// Never returns. What it finds comes back with the changes that were reverted by hand.
+    pub(super) async fn keep_looking_at_unfinished(&self) {
+        loop {
+            tokio::time::sleep(LOOK_EVERY).await;
+            // An alert must not depend on someone opening the page.
+            self.read_ended().await;
+            if let Err(failure) = self.look_at_unfinished().await {
+                tracing::debug!(cause = failure.message, "could not look at what is left");
+            }
+        }
+    }
+
+    async fn look_at_unfinished(&self) -> Result<(), Failure> {
+        let unfinished = self.unfinished();
+        let mut runs: Vec<RunModel> = unfinished.iter().map(|run| run.watched.clone()).collect();
+        if runs.is_empty() {
+            return Ok(());
+        }
+        self.drivers.refuse_if_away()?;
+        let runner = self.runner.clone();
+        let look = async move {
+            let journal = runner.view()?;
+            runner
+                .look_at_unfinished(&journal, runs.iter_mut().collect())
+                .await;
+            Ok(())
+        };
+        self.drivers.aside("unfinished", look)?.await
+    }
+}

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use windlass_activities::update::watch::Warning;
+use windlass_activities::update::watch::{Overview, Warning};
 use windlass_activities::windows::Calendar;
 use windlass_engine::view::RunView;
 use windlass_engine::{
@@ -161,7 +161,7 @@ fn awaiting_window() -> RunModel {
 
 fn watch(warnings: &Value) -> RunModel {
     let stage = json!({"kind": "control_plane", "version": "4.17.11"});
-    let last = json!({"last": {"stage": stage, "at": now()}});
+    let last = json!({"last": {"stage": stage, "at": now(), "overview": Overview::default()}});
     let observed = json!({"SignalReceived": {"signal": OBSERVED_SIGNAL, "by": "",
         "payload": {"kind": Warning::KIND, "what": warnings}}});
     let events = [step_with(0, "follow-update", &last), observed];

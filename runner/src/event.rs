@@ -70,6 +70,12 @@ pub enum RunnerEvent<'a> {
     },
     /// The machine of this node was off, and its run is paused or parked.
     VmStarted(&'a str),
+    /// A pool was paused or a VM started, and the run's history does not show it.
+    SafeWriteNotRecorded {
+        run: RunId,
+        what: &'a str,
+        cause: &'a str,
+    },
 
     /// Why acquiring the lease takes time.
     LeaseProgress(&'a str),

@@ -23,6 +23,7 @@ pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
             | RunnerEvent::PoolClosed(_)
             | RunnerEvent::VmStarted(_)
             | RunnerEvent::PoolNotClosed { .. }
+            | RunnerEvent::SafeWriteNotRecorded { .. }
             | RunnerEvent::BackupsUnusable { .. }
             | RunnerEvent::DefaultReplicaKept { .. }
             | RunnerEvent::ClusterTakenAsGone { .. }
@@ -79,6 +80,7 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             format!("the VM of node {node} was off, and is started")
         }
         RunnerEvent::PoolNotClosed { pool, cause } => pool_not_closed(pool, cause),
+        RunnerEvent::SafeWriteNotRecorded { run, what, cause } => not_recorded(run, what, cause),
         RunnerEvent::BackupsUnusable {
             run,
             replica,
@@ -237,6 +239,10 @@ fn pool_not_closed(pool: &str, cause: &str) -> String {
          now: oc patch machineconfigpool {} --type merge -p '{{\"spec\":{{\"paused\":true}}}}'",
         quote(pool)
     )
+}
+
+fn not_recorded(run: RunId, what: &str, cause: &str) -> String {
+    format!("warning: windlass {what}. The history of run {run:#} does not show it: {cause}")
 }
 
 fn backups_unusable(run: RunId, replica: &str, cause: &str) -> String {

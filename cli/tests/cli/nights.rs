@@ -86,4 +86,7 @@ fn resume_closes_the_pool_of_an_interrupted_round_also_for_a_paused_run() {
         "was left open, and is paused again",
     );
     assert!(!run("resume latest").transcript().contains("was left open"));
+    let history = run("history latest").out;
+    let notes = history.matches("windlass noted: paused pool worker");
+    assert_eq!(notes.count(), 1, "{history}");
 }

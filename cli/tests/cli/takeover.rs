@@ -84,6 +84,8 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     let moved = other(&format!("{adopt} --etcd-backup {}", path("here")));
     expect(&moved, 3, "/here on this machine");
     assert!(!moved.err.contains("was left open"), "{}", moved.err);
+    let history = other("history latest");
+    expect(&history, 0, "windlass noted: paused pool worker");
 
     // An adoption that is refused leaves the run with the journal that has it.
     run("note latest diverged");

@@ -17,6 +17,7 @@ use windlass_workflows::{local_use_of, options_of};
 
 use crate::connect::access::ClusterAccess;
 use crate::connect::cluster::wrong_cluster;
+use crate::drive::make_safe::MakeSafe;
 use crate::drive::open_pool::OpenPool;
 use crate::drive::ownership::{self, Ownership};
 use crate::drive::session::Session;
@@ -223,7 +224,8 @@ impl RunAdoption<'_> {
             force: self.options.force,
         };
         let id = session.id;
-        let ownership = ownership::acquire(self.runner, &cluster, id, &mode, &runs, pools).await?;
+        let mut ownership =
+            ownership::acquire(self.runner, &cluster, id, &mode, &runs, pools).await?;
         // The replica may have grown since it was first read.
         let found = self.source.open_runs().await?;
         if local_uses(&found, &runs)
@@ -240,11 +242,11 @@ impl RunAdoption<'_> {
                 "find out who can write to the replica",
             ));
         }
-        for pool in open_pools(&found, &runs) {
-            if !pools.contains(&pool) {
-                pool.close(self.runner, &cluster).await;
-            }
-        }
+        let make_safe = MakeSafe::on(self.runner, &cluster);
+        let mut later_pools = open_pools(&found, &runs);
+        later_pools.retain(|pool| !pools.contains(pool));
+        let mut writes = ownership.take_safe_writes();
+        writes.extend(make_safe.pause_pools(&later_pools).await);
         let adopted: Vec<OpenRun> = states(&found, &runs).collect();
         let mut paused = 0;
         for found in found.into_iter().filter(|found| runs.contains(&found.run)) {
@@ -254,7 +256,10 @@ impl RunAdoption<'_> {
             paused += usize::from(is_paused);
         }
         for run in &adopted {
-            self.runner.start_left_vms(run, &cluster).await;
+            writes.extend(make_safe.start_left_vms(run).await);
+        }
+        session.record_safe_writes(writes);
+        for run in &adopted {
             self.place_backups(&cluster, run).await?;
         }
         // Only now: until the import, this journal's own replica may be ahead of it.

@@ -8,6 +8,7 @@ use windlass_engine::{Clock, Hibernation, OpenRun, Registry, RunId};
 
 use crate::connect::locate::{ReachedCluster, no_context};
 use crate::connect::reconnect::Reconnect;
+use crate::drive::make_safe::SafeWrite;
 use crate::drive::open_pool::OpenPool;
 use crate::drive::ownership::{self, Ownership};
 use crate::drive::permit::StopPermit;
@@ -159,6 +160,13 @@ impl ClusterClaim {
                 Err(failure)
             }
         }
+    }
+
+    pub(crate) fn take_safe_writes(&mut self) -> Vec<SafeWrite> {
+        let ownership = self.ownership.as_mut();
+        ownership
+            .map(Ownership::take_safe_writes)
+            .unwrap_or_default()
     }
 
     /// The error for a run that another journal has adopted.

@@ -1,8 +1,10 @@
 //! A worker: what it holds, and how it drives the runs of each cluster.
 
 pub(crate) mod claim;
+pub(crate) mod direct;
 pub(crate) mod front;
 pub(crate) mod leave_window;
+pub(crate) mod make_safe;
 pub(crate) mod open_pool;
 pub(crate) mod ownership;
 pub(crate) mod permit;

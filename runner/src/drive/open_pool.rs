@@ -1,18 +1,10 @@
 //! A pool that a worker left open when it died. The next holder of the lease closes it first.
 
-use std::sync::Arc;
-
 use windlass_activities::card::ClusterActivity as _;
-use windlass_activities::openshift::pool::{ListPools, PausePool};
 use windlass_activities::openshift::round::{FindRollout, OpenRound};
 use windlass_cluster::{Cluster, PoolName};
-use windlass_engine::{Clock, Event, OpenCommand, OpenRun, Record, RunId};
+use windlass_engine::{Event, OpenCommand, OpenRun, Record, RunId};
 use windlass_workflows::{is_guard, paused_pool};
-
-use crate::event::RunnerEvent;
-use crate::failure::Failure;
-use crate::plan::Survey;
-use crate::runner::Runner;
 
 /// A pool that a round of a run may have left open.
 #[derive(Clone, PartialEq, Eq)]
@@ -58,20 +50,6 @@ impl OpenPool {
         let of_run = |pool| Self { run: run.run, pool };
         pools.into_iter().map(of_run).collect()
     }
-
-    /// A failure is only reported: without the lease, nothing could try again.
-    pub(crate) async fn close(&self, runner: &Runner, cluster: &Arc<Cluster>) {
-        let clock = runner.clock_of(Some(cluster.id().as_str()));
-        let pool = self.pool.as_str();
-        match close(cluster, &clock, &self.pool).await {
-            Ok(false) => {}
-            Ok(true) => runner.report(RunnerEvent::PoolClosed(pool)),
-            Err(Failure { message, .. }) => runner.report(RunnerEvent::PoolNotClosed {
-                pool,
-                cause: &message,
-            }),
-        }
-    }
 }
 
 /// The pool of a round whose opening has not ended.
@@ -99,24 +77,4 @@ pub fn open_pool_warning(run: &OpenRun) -> Option<String> {
          paused",
         run.run
     ))
-}
-
-/// Pauses the pool. Returns whether it was rolling.
-pub(crate) async fn close(
-    cluster: &Arc<Cluster>,
-    clock: &Arc<dyn Clock>,
-    pool: &PoolName,
-) -> Result<bool, Failure> {
-    let survey = Survey { cluster, clock };
-    let pools = survey.read(ListPools {}).await?;
-    let is_rolling =
-        (pools.iter()).any(|it| it.name == *pool && !it.paused && it.target != it.rolled_out);
-    if is_rolling {
-        let pause = PausePool {
-            pool: pool.clone(),
-            even_required: false,
-        };
-        survey.read(pause).await?;
-    }
-    Ok(is_rolling)
 }

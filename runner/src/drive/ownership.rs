@@ -13,6 +13,7 @@ use windlass_cluster::lease::{
 use windlass_engine::journal::JournalId;
 use windlass_engine::{Clock as _, RunId, SystemClock, WorkerHandle};
 
+use crate::drive::make_safe::{MakeSafe, SafeWrite};
 use crate::drive::open_pool::OpenPool;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
@@ -23,6 +24,8 @@ use crate::shared::UnitClaim;
 /// A cluster that this process drives.
 pub(crate) struct Ownership {
     held: LeaseGuard,
+    /// The pools that it paused first, until they are recorded.
+    safe_writes: Vec<SafeWrite>,
 }
 
 /// Bounds shutdown when the API server does not respond.
@@ -89,13 +92,14 @@ async fn take(
         runner.report(RunnerEvent::LeaseProgress(text));
     })
     .await?;
-    for pool in open {
-        // This journal's history of such a run is out of date.
-        if held.adopted_elsewhere(pool.run).is_none() {
-            pool.close(runner, cluster).await;
-        }
+    let mut pools = open.to_vec();
+    // This journal's history of such a run is out of date.
+    pools.retain(|pool| held.adopted_elsewhere(pool.run).is_none());
+    let mut safe_writes = Vec::new();
+    if !pools.is_empty() {
+        safe_writes = MakeSafe::on(runner, cluster).pause_pools(&pools).await;
     }
-    Ok(Ownership { held })
+    Ok(Ownership { held, safe_writes })
 }
 
 /// Fails before any prompt if another worker drives the cluster.
@@ -150,6 +154,10 @@ impl Ownership {
     /// The number of times the lease was acquired.
     pub(crate) fn epoch(&self) -> u64 {
         self.held.epoch()
+    }
+
+    pub(crate) fn take_safe_writes(&mut self) -> Vec<SafeWrite> {
+        std::mem::take(&mut self.safe_writes)
     }
 
     pub(crate) fn positions(&self) -> RunPositions {

@@ -10,6 +10,7 @@ use windlass_engine::{Clock, RunId};
 
 use crate::connect::reconnect::Reconnect;
 use crate::drive::claim::{ClusterClaim, claimed_by};
+use crate::drive::make_safe::SafeWrite;
 use crate::drive::open_pool::OpenPool;
 use crate::drive::ownership::{self, Ownership};
 use crate::event::RunnerEvent;
@@ -159,8 +160,21 @@ impl Session {
         } = self;
         let claim =
             ClusterClaim::replicated(runner, replicas, cluster.clone(), clock.clone(), ownership);
-        self.claim = Some(claim.await?.under(self.reserved.take()));
+        let claim = claim.await?.under(self.reserved.take());
+        self.keep(claim);
         Ok(())
+    }
+
+    fn keep(&mut self, mut claim: ClusterClaim) {
+        self.record_safe_writes(claim.take_safe_writes());
+        self.claim = Some(claim);
+    }
+
+    pub(crate) fn record_safe_writes(&mut self, writes: Vec<SafeWrite>) {
+        for write in writes {
+            let outcome = self.record(&write.note());
+            write.conclude(outcome);
+        }
     }
 
     pub(crate) fn refusal_to_drive(&self, run: RunId) -> Option<Failure> {

@@ -22,5 +22,5 @@ pub use open_run::BlockingRun;
 pub use planner::Planner;
 pub use prepared::PreparedRun;
 pub use standing::ClusterStanding;
-pub(crate) use survey::{Survey, draft_failure};
+pub(crate) use survey::{Survey, draft_failure, survey_failure};
 pub use windlass_workflows::has_goal;

@@ -160,3 +160,48 @@ fn approved_gate<'a>(line: &StepLine<'a>) -> Option<&'a str> {
     };
     Some(gate)
 }
+
+#[cfg(test)]
+mod tests {
+    use windlass_engine::{Json, RunId, Timestamp};
+
+    use super::*;
+
+    #[test]
+    fn a_note_of_windlass_is_never_folded() {
+        let by = "windlass".to_owned();
+        let started = Event::RunStarted {
+            workflow: "cluster-update".to_owned(),
+            revision: 1,
+            build: String::new(),
+            input: Json::of(&()).unwrap(),
+            cluster: None,
+            by: by.clone(),
+        };
+        let wait = |command| Event::SignalAwaited {
+            command: CommandId(command),
+            signal: "window".to_owned(),
+        };
+        let text = "paused pool worker".to_owned();
+        let mut events = vec![started, Event::NoteAdded { by, text }];
+        events.extend((0..30).map(wait));
+        let record = |(seq, event)| Record {
+            global: seq,
+            run: RunId::from_bytes([1; 16]),
+            seq,
+            at: Timestamp::from_micros(0),
+            event,
+        };
+        let records: Vec<Record> = (1..).zip(events).map(record).collect();
+        let line = |record| StepLine {
+            record,
+            until: Some(Timestamp::from_micros(0)),
+            tone: Tone::Plain,
+            text: "a line".to_owned(),
+        };
+        let mut lines = records.iter().map(line).collect();
+        assert!(shorten(&mut lines, &records).is_some());
+        let kept: Vec<u64> = lines.iter().map(|line| line.record.seq).collect();
+        assert_eq!(kept, [1, 2]);
+    }
+}

@@ -6,6 +6,7 @@ use windlass_workflows::VSPHERE_HARDWARE;
 
 use super::course::RunCourse;
 use super::witness::answered;
+use crate::drive::make_safe::MakeSafe;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::runner::{Runner, RunnerFuture};
@@ -55,7 +56,10 @@ impl Runner {
                 .await?
                 .is_none()
             {
-                self.start_left_vms(run, &cluster).await;
+                let make_safe = MakeSafe::on(self, &cluster);
+                for write in make_safe.start_left_vms(run).await {
+                    make_safe.record(write).await;
+                }
             }
         }
         Ok(())

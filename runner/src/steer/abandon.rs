@@ -72,7 +72,11 @@ impl Runner {
         }
     }
 
-    async fn is_adopted_elsewhere(&self, cluster: &Cluster, run: RunId) -> Result<bool, Failure> {
+    pub(crate) async fn is_adopted_elsewhere(
+        &self,
+        cluster: &Cluster,
+        run: RunId,
+    ) -> Result<bool, Failure> {
         let adopter = lease::read_adopter(cluster, run).await.map_err(|error| {
             let message = format!("the cluster's lease can't be read: {error}");
             Failure::new(FailureClass::Unavailable, message, "retry")

@@ -633,7 +633,7 @@ impl PlayedCluster {
     }
 }
 
-/// What a command puts right before it drives a run has no record, so the script keeps the message.
+/// A story sees only the records of a worker, so the script keeps what a command puts right first.
 fn tells_of_repair(line: &str) -> bool {
     line.contains("VM of node") || line.contains("is paused again")
 }

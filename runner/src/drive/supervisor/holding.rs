@@ -36,9 +36,15 @@ impl Supervisor {
         let journal = self.setup.journal;
         let member = self.setup.member.clone();
         let replicas = self.setup.replicas.clone();
+        let handle = self.setup.handle.clone();
         let claiming = async move {
-            let claim =
+            let mut claim =
                 ClusterClaim::take(&runner, journal, member.as_ref(), &replicas, &id, &open).await;
+            if let Ok(Ok(claim)) = &mut claim {
+                for write in claim.take_safe_writes() {
+                    write.record_through(&handle).await;
+                }
+            }
             Some((id, ClusterNews::of(claim)))
         };
         let task = self.tasks.spawn_on(claiming, &self.setup.clusters);

@@ -6,11 +6,11 @@ use std::time::Duration;
 use serde_json::json;
 use windlass_activities::fleet::Withdrawal;
 use windlass_engine::{OpenRun, RunId};
+use windlass_runner::run::kind::RunKind;
 use windlass_runner::{
     ChangeAuthor, ClusterCalendar, FILE_CHANGED, Failure, FailureClass, FileRun, ResumeOptions,
     Resumed,
 };
-use windlass_workflows::FLEET;
 use windlass_workflows::fleet::AppliedFile;
 
 use super::calendars::{self, FileCalendar, NewCalendars, other_lines, stated_for};
@@ -51,7 +51,8 @@ impl FileChange {
         pauses: Vec<String>,
     ) -> Result<Self, Failure> {
         let run = open.state.clone();
-        let is_under_way = run.workflow != FLEET && app.runner.has_changed_cluster(run.run)?;
+        let is_under_way =
+            RunKind::of(&run) != RunKind::Fleet && app.runner.has_changed_cluster(run.run)?;
         let clusters = if run.cancelling {
             Vec::new()
         } else {
@@ -131,7 +132,7 @@ impl FileChange {
     async fn replace(&self, app: &App, author: ChangeAuthor<'_>) -> Result<(), Failure> {
         let run = self.run.run;
         let by = author.by;
-        if self.run.workflow == FLEET {
+        if RunKind::of(&self.run) == RunKind::Fleet {
             calendars::send_to_lasting(app, run, &self.stated, author).await?;
             return app.runner.hand_over_fleet(run, by, FILE_CHANGED).await;
         }

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 
 use windlass_engine::OpenRun;
 use windlass_runner::rollout::Labels;
+use windlass_runner::run::kind::RunKind;
 use windlass_runner::{ClusterStanding, Failure, FailureClass, FileRun, LeaseStop};
-use windlass_workflows::FLEET;
 
 pub(crate) use calendars::FileCalendar;
 pub(crate) use change::FileChange;
@@ -118,7 +118,8 @@ impl Application {
         // Files without a name of their own are told apart by their clusters.
         let is_named = file.name != file.procedure.name();
         let is_its_run = |run: &&FileRun| {
-            (is_named && run.state.workflow == FLEET) || run.clusters.iter().any(is_in_file)
+            (is_named && RunKind::of(&run.state) == RunKind::Fleet)
+                || run.clusters.iter().any(is_in_file)
         };
         if let Some(open) = past.runs.open().find(is_its_run) {
             let members = plan.input.members().map(|(_, member)| member);

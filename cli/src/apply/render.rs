@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 use windlass_runner::report::format::{self, PushLine as _};
+use windlass_runner::run::kind::RunKind;
 use windlass_runner::{Failure, FailureClass, local_time};
-use windlass_workflows::FLEET;
 
 use super::{Application, FileChange, Proposal, ProposedWork};
 use crate::app::App;
@@ -80,7 +80,7 @@ impl FileChange {
         text.line(if self.reschedules() {
             "Applying it gives that run the new calendar. Less time applies at once; more time \
              needs an approval."
-        } else if self.run.workflow == FLEET {
+        } else if RunKind::of(&self.run) == RunKind::Fleet {
             "Applying it ends that run; then a new plan is shown. Clusters that it has not changed \
              get the new terms. Those under way get only the new calendar, and must stay in the file."
         } else {

@@ -4,7 +4,6 @@
 use windlass_cluster::own_secrets::{TOKEN_FILE_VARIABLE, TOKEN_VARIABLE};
 use windlass_engine::control::{Action, RECOVERY_SIGNAL, Request};
 use windlass_engine::{Event, OpenRun, RunId};
-use windlass_workflows::FLEET;
 use windlass_workflows::calendar::CALENDAR_SIGNAL;
 use windlass_workflows::fleet::{CALENDARS_SIGNAL, CLUSTER_SIGNAL};
 
@@ -15,6 +14,7 @@ use crate::fleet::fleet_input;
 use crate::journal::{FILE_SIGNAL, PLAN_SIGNAL};
 use crate::labels::REASON_SIGNAL;
 use crate::report::parent::fleet_of;
+use crate::run::kind::RunKind;
 use crate::run::recorded::PauseCause;
 use crate::runner::{Runner, RunnerFuture};
 
@@ -159,7 +159,7 @@ impl Runner {
             return Some(rule);
         }
         let rule = rules.describe(&self.ruled_names(run))?;
-        Some(if run.workflow == FLEET {
+        Some(if RunKind::of(run) == RunKind::Fleet {
             format!("a fleet has the rules of all its clusters: {rule}")
         } else {
             rule

@@ -9,9 +9,7 @@ mod watches;
 use windlass_engine::control::Request;
 use windlass_engine::journal::JournalError;
 use windlass_engine::{OpenRun, RunId};
-use windlass_workflows::FLEET;
 
-use crate::begin::watch::is_watch;
 use crate::connect::access::ClusterAccess;
 use crate::connect::locate::ReachedCluster;
 use crate::drive::session::Session;
@@ -19,6 +17,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::journal::{JournalView, refuse_unfinished_import};
 use crate::replica::ReplicaOptions;
 use crate::restore::recovery_needed;
+use crate::run::kind::RunKind;
 use crate::runner::{Runner, RunnerFuture};
 use crate::steer::request::Delivery;
 
@@ -102,7 +101,9 @@ impl Resumption<'_> {
         refuse_unfinished_import(&self.journal.dir, self.only)?;
         let mut open = open_runs(&self.journal, self.only)?;
         // A fleet would go on to other clusters.
-        open.retain(|run| run.workflow != FLEET || self.access.named_context().is_none());
+        open.retain(|run| {
+            RunKind::of(run) != RunKind::Fleet || self.access.named_context().is_none()
+        });
         self.leave_watches(&mut open);
         let Some(first) = open.first() else {
             let last = self.journal.runs().runs.pop();
@@ -111,7 +112,7 @@ impl Resumption<'_> {
                 .map(|last| last.run);
             return Ok(Resumed::NothingOpen { unreverted });
         };
-        if self.only.is_some() && first.workflow == FLEET {
+        if self.only.is_some() && RunKind::of(first) == RunKind::Fleet {
             self.runner.secure_suspended(self.access, first).await?;
         }
         Box::pin(self.secure(&open)).await?;
@@ -166,14 +167,18 @@ impl Resumption<'_> {
         window_override: Option<Request>,
     ) -> Result<Resumed, Failure> {
         let mut clock = self.access.settings.clock.clone();
-        if is_watch(run) {
-            self.select_watches(std::slice::from_ref(run)).await?;
-        } else if run.workflow != FLEET {
-            let ReachedCluster { cluster, access } = self.reach(run.cluster.as_deref()).await?;
-            self.runs_of(&cluster, std::slice::from_ref(run))?;
-            self.runner
-                .remember(&cluster, &access, self.names_context())?;
-            clock = access.settings.clock;
+        match RunKind::of(run) {
+            RunKind::Cluster => {
+                let ReachedCluster { cluster, access } = self.reach(run.cluster.as_deref()).await?;
+                self.runs_of(&cluster, std::slice::from_ref(run))?;
+                self.runner
+                    .remember(&cluster, &access, self.names_context())?;
+                clock = access.settings.clock;
+            }
+            RunKind::Watch => {
+                self.select_watches(std::slice::from_ref(run)).await?;
+            }
+            RunKind::Fleet => {}
         }
         for request in window_override
             .into_iter()

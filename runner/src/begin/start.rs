@@ -299,7 +299,6 @@ impl Starter {
             unit: None,
             ownership: None,
             replication: ClusterReplication::default(),
-            fleet: None,
         });
         for request in &self.requests(run, prepared, options)? {
             session.record(request)?;

@@ -24,11 +24,12 @@ use crate::journal::{StartLock, refuse_unfinished_import};
 use crate::labels::RunLabels;
 use crate::plan::Survey;
 use crate::replica::{ClusterReplication, ReplicaOptions};
+use crate::run::kind::RunKind;
 use crate::runner::{Runner, RunnerFuture};
 use crate::steer::request::user_request;
 
 pub fn is_watch(run: &OpenRun) -> bool {
-    run.workflow == WATCH
+    RunKind::of(run) == RunKind::Watch
 }
 
 impl Runner {
@@ -161,7 +162,6 @@ impl Runner {
             unit: None,
             ownership: None,
             replication: ClusterReplication::default(),
-            fleet: None,
         })
     }
 }

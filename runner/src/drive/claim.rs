@@ -13,7 +13,7 @@ use crate::drive::open_pool::OpenPool;
 use crate::drive::ownership::{self, Ownership};
 use crate::drive::permit::StopPermit;
 use crate::failure::{Failure, FailureClass};
-use crate::fleet::{FleetDrive, OpenFleets};
+use crate::fleet::OpenFleets;
 use crate::replica::{ClusterReplication, Replicas};
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::{JournalMember, UnitClaim};
@@ -26,22 +26,35 @@ pub(crate) struct ClusterClaim {
     /// `None` in a rehearsal, without a cluster, and while only the replica is updated.
     pub(crate) ownership: Option<Ownership>,
     pub(crate) replication: ClusterReplication,
-    /// Set in place of a cluster, for a fleet's own run.
-    pub(crate) fleet: Option<FleetDrive>,
 }
 
-impl ClusterClaim {
-    /// Finds a cluster and takes its lease, waiting out an outage. `open` are its runs. The inner
-    /// error is the worker of a shared journal that has it.
-    pub(crate) async fn take(
-        runner: &Runner,
-        journal: JournalId,
-        member: Option<&JournalMember>,
-        replicas: &Replicas,
+/// The one way to a cluster: its claim in a shared journal, then its lease, then its replica.
+pub(crate) struct Claimant<'a> {
+    pub(crate) runner: &'a Runner,
+    pub(crate) journal: JournalId,
+    pub(crate) member: Option<&'a JournalMember>,
+    pub(crate) replicas: &'a Replicas,
+}
+
+pub(crate) enum ClaimAttempts<'a> {
+    /// Under this claim, if the cluster is reserved already.
+    One(Option<UnitClaim>),
+    /// An attempt that fails drops its claim, so that another worker may try.
+    ThroughOutage(&'a Reconnect<'a>),
+}
+
+/// The error is the worker of a shared journal that has it.
+pub(crate) type UnlessTaken<T> = Result<T, LockOwner>;
+
+impl Claimant<'_> {
+    /// Finds a cluster and takes it, waiting out an outage. `open` are its runs.
+    pub(crate) async fn find_and_take(
+        &self,
         id: &str,
         open: &[OpenRun],
-    ) -> Result<Result<Self, LockOwner>, Failure> {
-        if let Some(member) = member
+    ) -> Result<UnlessTaken<ClusterClaim>, Failure> {
+        let runner = self.runner;
+        if let Some(member) = self.member
             && let Some(holder) = member.holder_of(id).await
         {
             if member.is_holder_cut_off(id) {
@@ -69,53 +82,95 @@ impl ClusterClaim {
         cluster.check_identity(id).map_err(|_| no_context(id))?;
         runner.refuse_own_cluster(&cluster).await?;
         runner.refuse_own_etcd(&cluster, &access).await?;
-        let pools = OpenPool::of_runs(&cluster, open);
-        // An attempt that fails drops its claim, so that another worker may try.
-        let attempt = || -> RunnerFuture<'_, _> {
-            Box::pin(async {
-                let unit = match claim_unit(member, id).await? {
+        let attempts = ClaimAttempts::ThroughOutage(&reconnect);
+        self.take(&cluster, &access.settings.clock, open, attempts)
+            .await
+    }
+
+    /// Takes the cluster if its lease is free, and pauses the pools that `open` have left open.
+    pub(crate) async fn take(
+        &self,
+        cluster: &Arc<Cluster>,
+        clock: &Arc<dyn Clock>,
+        open: &[OpenRun],
+        attempts: ClaimAttempts<'_>,
+    ) -> Result<UnlessTaken<ClusterClaim>, Failure> {
+        let pools = OpenPool::of_runs(cluster, open);
+        let leased = match attempts {
+            ClaimAttempts::One(reserved) => self.lease(cluster, reserved, &pools).await?,
+            ClaimAttempts::ThroughOutage(reconnect) => {
+                reconnect
+                    .retry(|| self.lease(cluster, None, &pools))
+                    .await?
+            }
+        };
+        let (unit, ownership) = match leased {
+            Ok(leased) => leased,
+            Err(holder) => return Ok(Err(holder)),
+        };
+        let claim = self.replicate(cluster, clock, unit, ownership).await?;
+        Ok(Ok(claim))
+    }
+
+    fn lease<'a>(
+        &'a self,
+        cluster: &'a Arc<Cluster>,
+        reserved: Option<UnitClaim>,
+        pools: &'a [OpenPool],
+    ) -> RunnerFuture<'a, UnlessTaken<(Option<UnitClaim>, Option<Ownership>)>> {
+        Box::pin(async move {
+            let mut unit = reserved;
+            if unit.is_none() {
+                unit = match claim_unit(self.member, cluster.id().as_str()).await? {
                     Ok(unit) => unit,
                     Err(holder) => return Ok(Err(holder)),
                 };
-                let lease =
-                    ownership::acquire_under(runner, &cluster, journal, unit.as_ref(), &pools);
-                let ownership = lease.await?;
-                Ok(Ok((unit, ownership)))
-            })
-        };
-        let (unit, ownership) = match reconnect.retry(attempt).await? {
-            Ok(taken) => taken,
-            Err(holder) => return Ok(Err(holder)),
-        };
-        let clock = access.settings.clock;
-        let claim = Self::replicated(runner, replicas, cluster, clock, ownership).await?;
-        Ok(Ok(claim.under(unit)))
+            }
+            let Self {
+                runner, journal, ..
+            } = *self;
+            let lease = ownership::acquire_under(runner, cluster, journal, unit.as_ref(), pools);
+            let ownership = lease.await?;
+            Ok(Ok((unit, ownership)))
+        })
     }
 
-    #[must_use]
-    pub(crate) fn under(self, unit: Option<UnitClaim>) -> Self {
-        Self { unit, ..self }
-    }
-
-    /// A fleet's run needs neither a connection nor a lease.
-    pub(crate) fn of_fleet(fleet: FleetDrive) -> Self {
-        Self {
-            cluster: Arc::new(Cluster::absent()),
-            clock: fleet.clock.clone(),
-            unit: None,
-            ownership: None,
-            replication: ClusterReplication::default(),
-            fleet: Some(fleet),
+    /// Attaches the replica. If that fails, the lease is released.
+    pub(crate) async fn replicate(
+        &self,
+        cluster: &Arc<Cluster>,
+        clock: &Arc<dyn Clock>,
+        unit: Option<UnitClaim>,
+        ownership: Option<Ownership>,
+    ) -> Result<ClusterClaim, Failure> {
+        let replicas = self.replicas;
+        let attached = match &ownership {
+            Some(own) => {
+                replicas
+                    .attach_under(cluster, clock, &own.positions())
+                    .await
+            }
+            None => replicas.attach(cluster, clock, false).await,
+        };
+        match attached {
+            Ok(replication) => Ok(ClusterClaim {
+                cluster: cluster.clone(),
+                clock: clock.clone(),
+                unit,
+                ownership,
+                replication,
+            }),
+            Err(failure) => {
+                if let Some(ownership) = ownership {
+                    ownership.release(self.runner).await;
+                }
+                Err(failure)
+            }
         }
     }
+}
 
-    pub(crate) fn registry(&self, fleets: &OpenFleets) -> Registry {
-        match &self.fleet {
-            Some(fleet) => fleet.registry(),
-            None => self.steps(fleets).registry(),
-        }
-    }
-
+impl ClusterClaim {
     pub(crate) fn steps(&self, fleets: &OpenFleets) -> ClusterSteps {
         let positions = self.ownership.as_ref().map(Ownership::positions);
         ClusterSteps {
@@ -125,40 +180,6 @@ impl ClusterClaim {
                 cluster: self.cluster.id().to_string(),
                 positions: positions.unwrap_or_default(),
             },
-        }
-    }
-
-    /// Attaches the replica. If that fails, the lease is released.
-    pub(crate) async fn replicated(
-        runner: &Runner,
-        replicas: &Replicas,
-        cluster: Arc<Cluster>,
-        clock: Arc<dyn Clock>,
-        ownership: Option<Ownership>,
-    ) -> Result<Self, Failure> {
-        let attached = match &ownership {
-            Some(own) => {
-                replicas
-                    .attach_under(&cluster, &clock, &own.positions())
-                    .await
-            }
-            None => replicas.attach(&cluster, &clock, false).await,
-        };
-        match attached {
-            Ok(replication) => Ok(Self {
-                cluster,
-                clock,
-                unit: None,
-                ownership,
-                replication,
-                fleet: None,
-            }),
-            Err(failure) => {
-                if let Some(ownership) = ownership {
-                    ownership.release(runner).await;
-                }
-                Err(failure)
-            }
         }
     }
 
@@ -178,21 +199,13 @@ impl ClusterClaim {
     /// the lease had been lost.
     pub(crate) async fn release(self, runner: &Runner) -> Option<Failure> {
         self.replication.finish(runner).await;
-        if let Some(fleet) = &self.fleet {
-            runner.publish(fleet.run).await;
-        }
         let lost = match self.ownership {
             Some(ownership) => ownership.release(runner).await,
             None => None,
         };
-        if let Some(unit) = self.unit {
-            if unit.is_lost() {
-                return Some(ownership::claim_lost());
-            }
-            // Last, so that the next worker finds the lease free.
-            unit.release().await;
-        }
-        lost.as_ref().map(ownership::lease_lost)
+        // Last, so that the next worker finds the lease free.
+        let claim_lost = release_unit(self.unit).await;
+        claim_lost.or_else(|| lost.as_ref().map(ownership::lease_lost))
     }
 }
 
@@ -203,7 +216,7 @@ pub(crate) struct ClusterSteps {
 }
 
 impl ClusterSteps {
-    fn registry(&self) -> Registry {
+    pub(crate) fn registry(&self) -> Registry {
         let stops = Registry::new().permit(self.permit.clone());
         windlass_workflows::register(stops, &self.cluster)
     }
@@ -224,7 +237,7 @@ impl Hibernation for ClusterSteps {
 pub(crate) async fn claim_unit(
     member: Option<&JournalMember>,
     unit: &str,
-) -> Result<Result<Option<UnitClaim>, LockOwner>, Failure> {
+) -> Result<UnlessTaken<Option<UnitClaim>>, Failure> {
     let Some(member) = member else {
         return Ok(Ok(None));
     };
@@ -232,6 +245,16 @@ pub(crate) async fn claim_unit(
         Some(holder) => Ok(Err(holder)),
         None => Ok(member.claim(unit).await?.map(Some)),
     }
+}
+
+/// Returns a failure if the claim had been lost.
+pub(crate) async fn release_unit(unit: Option<UnitClaim>) -> Option<Failure> {
+    let unit = unit?;
+    if unit.is_lost() {
+        return Some(ownership::claim_lost());
+    }
+    unit.release().await;
+    None
 }
 
 pub(crate) fn claimed_by(unit: &str, holder: &LockOwner) -> Failure {

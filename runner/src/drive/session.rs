@@ -3,16 +3,14 @@
 use std::sync::Arc;
 
 use windlass_cluster::Cluster;
-use windlass_cluster::lease::AcquireMode;
 use windlass_engine::control::{Request, record_offline};
 use windlass_engine::journal::{Journal, JournalId, LockOwner};
-use windlass_engine::{Clock, RunId};
+use windlass_engine::{Clock, OpenRun, RunId};
 
 use crate::connect::reconnect::Reconnect;
-use crate::drive::claim::{ClusterClaim, claimed_by};
+use crate::drive::claim::{ClaimAttempts, Claimant, ClusterClaim, claimed_by};
 use crate::drive::make_safe::SafeWrite;
-use crate::drive::open_pool::OpenPool;
-use crate::drive::ownership::{self, Ownership};
+use crate::drive::ownership::Ownership;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
 use crate::journal::open_on;
@@ -122,16 +120,11 @@ impl Session {
         cluster: &Arc<Cluster>,
         reconnect: &Reconnect<'_>,
     ) -> Result<(), Failure> {
-        if self.member.is_some() || cluster.is_none() {
+        if self.member.is_some() {
             return self.claim(cluster).await;
         }
-        let Self { runner, id, .. } = &*self;
-        let mode = AcquireMode::IfFree;
-        let pools = OpenPool::of_runs(cluster, reconnect.open);
-        let ownership = reconnect
-            .retry(|| Box::pin(ownership::acquire(runner, cluster, *id, &mode, &[], &pools)))
-            .await?;
-        self.attach_replica(cluster, Some(ownership)).await
+        let attempts = ClaimAttempts::ThroughOutage(reconnect);
+        self.take(cluster, reconnect.open, attempts).await
     }
 
     /// Acquires the lease if it is free, then attaches the replica.
@@ -139,11 +132,21 @@ impl Session {
         let unit = cluster.id().as_str();
         let reserved = self.reserve(unit).await?;
         reserved.map_err(|holder| claimed_by(unit, &holder))?;
-        let pools = OpenPool::of_runs(cluster, &self.runner.view()?.runs_on(unit).runs);
-        let reserved = self.reserved.as_ref();
-        let ownership =
-            ownership::acquire_under(&self.runner, cluster, self.id, reserved, &pools).await?;
-        self.attach_replica(cluster, ownership).await
+        let open = self.runner.view()?.runs_on(unit).runs;
+        let attempts = ClaimAttempts::One(self.reserved.take());
+        self.take(cluster, &open, attempts).await
+    }
+
+    async fn take(
+        &mut self,
+        cluster: &Arc<Cluster>,
+        open: &[OpenRun],
+        attempts: ClaimAttempts<'_>,
+    ) -> Result<(), Failure> {
+        let claimant = self.claimant();
+        let taken = claimant.take(cluster, &self.clock, open, attempts).await?;
+        self.keep(taken.map_err(|holder| claimed_by(cluster.id().as_str(), &holder))?);
+        Ok(())
     }
 
     /// The session keeps the lease, or releases it if the replica can't be attached.
@@ -152,17 +155,21 @@ impl Session {
         cluster: &Arc<Cluster>,
         ownership: Option<Ownership>,
     ) -> Result<(), Failure> {
-        let Self {
-            runner,
-            replicas,
-            clock,
-            ..
-        } = self;
-        let claim =
-            ClusterClaim::replicated(runner, replicas, cluster.clone(), clock.clone(), ownership);
-        let claim = claim.await?.under(self.reserved.take());
+        let unit = self.reserved.take();
+        let claimant = self.claimant();
+        let claim = claimant.replicate(cluster, &self.clock, unit, ownership);
+        let claim = claim.await?;
         self.keep(claim);
         Ok(())
+    }
+
+    fn claimant(&self) -> Claimant<'_> {
+        Claimant {
+            runner: &self.runner,
+            journal: self.id,
+            member: self.member.as_ref(),
+            replicas: &self.replicas,
+        }
     }
 
     fn keep(&mut self, mut claim: ClusterClaim) {

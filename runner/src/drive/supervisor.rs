@@ -1,15 +1,17 @@
 //! Drives the runs of many clusters in one process.
 //!
-//! A cluster with a run that can continue is claimed and gets an engine worker. When that worker
-//! returns, the cluster is released. Everything that waits for a cluster is a task of its own, so
-//! a cluster that is away delays only its own runs.
+//! Each cluster, fleet or watch is a *unit*. One with a run that can continue is claimed and gets an
+//! engine worker. When that worker returns, the unit is released. Everything that waits for a cluster
+//! is a task of its own, so a cluster that is away delays only its own runs.
 
 mod alarms;
+mod clusters;
 mod fleets;
 mod holding;
 mod lingering;
 mod obstacles;
 mod restored;
+mod unit;
 mod watches;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,11 +26,12 @@ use windlass_engine::{
 };
 use windlass_workflows::{paused_pool, stopped_vm};
 
+use self::unit::{HeldUnit, WorkUnit};
 use crate::approval::awaits_hold;
 use crate::begin::watch::is_watch;
 use crate::drive::claim::ClusterClaim;
 use crate::failure::Failure;
-use crate::fleet::{OpenFleets, awaits_plan, fleet_key};
+use crate::fleet::{OpenFleets, awaits_plan};
 use crate::replica::Replicas;
 use crate::runner::Runner;
 use crate::shared::JournalMember;
@@ -63,17 +66,19 @@ pub(crate) struct Supervisor {
     group: WorkerGroup,
     fleets: OpenFleets,
     runs: BTreeMap<RunId, WantedRun>,
-    clusters: BTreeMap<String, ClusterPhase>,
-    /// What keeps a cluster's runs from being driven.
-    obstacles: BTreeMap<String, String>,
-    /// The clusters with a run that was offered since their claim was last asked for.
-    offered: BTreeSet<String>,
+    units: BTreeMap<WorkUnit, UnitPhase>,
+    /// By the names that the group knows them under.
+    workers: BTreeMap<String, WorkUnit>,
+    /// What keeps a unit's runs from being driven.
+    obstacles: BTreeMap<WorkUnit, String>,
+    /// The units with a run that was offered since their claim was last asked for.
+    offered: BTreeSet<WorkUnit>,
     /// The next event of each run that was skipped.
     skipped: BTreeMap<RunId, u64>,
-    tasks: JoinSet<Option<(String, ClusterNews)>>,
+    tasks: JoinSet<Option<(WorkUnit, UnitNews)>>,
     alarms: JoinSet<(RunId, Timestamp)>,
-    waits: mpsc::UnboundedReceiver<(String, Option<String>)>,
-    report_wait: mpsc::UnboundedSender<(String, Option<String>)>,
+    waits: mpsc::UnboundedReceiver<(WorkUnit, Option<String>)>,
+    report_wait: mpsc::UnboundedSender<(WorkUnit, Option<String>)>,
     lingering: lingering::Lingering,
     is_stopping: bool,
     /// Whether this process is a server, or began with a watch.
@@ -82,37 +87,27 @@ pub(crate) struct Supervisor {
 
 struct WantedRun {
     run: DrivenRun,
-    cluster: String,
+    unit: WorkUnit,
     /// Whether it has changed since a worker last had it.
     is_due: bool,
 }
 
-enum ClusterPhase {
+enum UnitPhase {
     Claiming(AbortHandle),
     /// With the tasks that end with its worker.
-    Driving(Box<ClusterClaim>, Vec<AbortHandle>),
+    Driving(HeldUnit, Vec<AbortHandle>),
     Releasing,
     Resting(AbortHandle),
     /// Another worker of a shared journal has it. The end of that claim is an offer.
     StandingBy(AbortHandle),
 }
 
-enum ClusterNews {
-    Claimed(Result<Box<ClusterClaim>, Failure>),
+enum UnitNews {
+    Claimed(Result<HeldUnit, Failure>),
     Taken(LockOwner),
     /// With a failure if the lease had been lost.
     Released(Option<Failure>),
     Rested,
-}
-
-impl ClusterNews {
-    fn of(claim: Result<Result<ClusterClaim, LockOwner>, Failure>) -> Self {
-        match claim {
-            Ok(Ok(claim)) => Self::Claimed(Ok(Box::new(claim))),
-            Ok(Err(holder)) => Self::Taken(holder),
-            Err(failure) => Self::Claimed(Err(failure)),
-        }
-    }
 }
 
 impl Supervisor {
@@ -124,7 +119,8 @@ impl Supervisor {
             setup,
             group,
             runs: BTreeMap::new(),
-            clusters: BTreeMap::new(),
+            units: BTreeMap::new(),
+            workers: BTreeMap::new(),
             obstacles: BTreeMap::new(),
             offered: BTreeSet::new(),
             skipped: BTreeMap::new(),
@@ -143,19 +139,21 @@ impl Supervisor {
         runs: &[RunId],
         claim: Option<ClusterClaim>,
     ) -> Result<(), Failure> {
-        let claimed = claim.as_ref().map(|claim| claim.cluster.id().to_string());
-        let mut clusters = Vec::new();
+        let claimed = claim
+            .as_ref()
+            .map(|claim| WorkUnit::Cluster(claim.cluster.id().to_string()));
+        let mut units = Vec::new();
         for run in runs {
             if let Some(state) = self.group.state(*run)? {
                 self.stays_for_watches |= is_watch(&state);
-                clusters.push(self.want(state, claimed.as_deref()));
+                units.push(self.want(state, claimed.as_ref()));
             }
         }
-        if let Some((cluster, claim)) = claimed.zip(claim) {
-            self.drive(&cluster, Box::new(claim));
+        if let Some((unit, claim)) = claimed.zip(claim) {
+            self.drive(&unit, HeldUnit::Cluster(Box::new(claim)));
         }
-        for cluster in clusters {
-            self.reconcile(&cluster);
+        for unit in units {
+            self.reconcile(&unit);
         }
         Ok(())
     }
@@ -169,13 +167,13 @@ impl Supervisor {
             tokio::select! {
                 biased;
                 Some(ended) = self.tasks.join_next() => match ended {
-                    Ok(Some((cluster, news))) => if let Err(error) = self.on_news(&cluster, news) {
+                    Ok(Some((unit, news))) => if let Err(error) = self.on_news(&unit, news) {
                         return Err(self.abandon(error.into()).await);
                     },
                     Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
                     Ok(None) | Err(_) => {}
                 },
-                Some((cluster, why)) = self.waits.recv() => self.on_wait(&cluster, why),
+                Some((unit, why)) = self.waits.recv() => self.on_wait(&unit, why),
                 Some(Ok((run, due_at))) = self.alarms.join_next() => self.on_alarm(run, due_at),
                 () = self.lingering.changed() => {}
                 event = self.group.next() => match event {
@@ -204,8 +202,8 @@ impl Supervisor {
     /// leases are left to expire; this journal can take them back at once.
     async fn abandon(self, failure: Failure) -> Failure {
         drop((self.group, self.tasks));
-        for phase in self.clusters.into_values() {
-            if let ClusterPhase::Driving(claim, _) = phase {
+        for phase in self.units.into_values() {
+            if let UnitPhase::Driving(HeldUnit::Cluster(claim), _) = phase {
                 claim.replication.finish(&self.setup.runner).await;
             }
         }
@@ -223,10 +221,10 @@ impl Supervisor {
             GroupEvent::WorkerFenced { name } => self.on_worker_ended(&name, Vec::new()),
             GroupEvent::Stopping => {
                 self.is_stopping = true;
-                for phase in self.clusters.values() {
-                    if let ClusterPhase::Claiming(task)
-                    | ClusterPhase::Resting(task)
-                    | ClusterPhase::StandingBy(task) = phase
+                for phase in self.units.values() {
+                    if let UnitPhase::Claiming(task)
+                    | UnitPhase::Resting(task)
+                    | UnitPhase::StandingBy(task) = phase
                     {
                         task.abort();
                     }
@@ -244,29 +242,33 @@ impl Supervisor {
         let known = self.runs.get(&state.run);
         let has_changed = known.is_none_or(|known| known.run.state.next_seq != state.next_seq);
         let ends_rest = has_changed || self.setup.member.is_none();
-        let cluster = self.want(state, None);
-        let pause = match self.clusters.get(&cluster) {
-            Some(ClusterPhase::Resting(pause)) if ends_rest => Some(pause),
-            Some(ClusterPhase::StandingBy(pause)) => Some(pause),
-            Some(ClusterPhase::Claiming(_)) => {
-                self.offered.insert(cluster.clone());
+        let unit = self.want(state, None);
+        let pause = match self.units.get(&unit) {
+            Some(UnitPhase::Resting(pause)) if ends_rest => Some(pause),
+            Some(UnitPhase::StandingBy(pause)) => Some(pause),
+            Some(UnitPhase::Claiming(_)) => {
+                self.offered.insert(unit.clone());
                 None
             }
             Some(_) | None => None,
         };
         if let Some(pause) = pause {
             pause.abort();
-            self.clusters.remove(&cluster);
+            self.units.remove(&unit);
         }
-        self.reconcile(&cluster);
+        self.reconcile(&unit);
     }
 
-    fn on_worker_ended(&mut self, cluster: &str, runs: Vec<OpenRun>) {
+    fn on_worker_ended(&mut self, name: &str, runs: Vec<OpenRun>) {
+        let unit = &self
+            .workers
+            .remove(name)
+            .expect("`drive` spawns each worker");
         let until = self.setup.until;
         // Nothing else makes a worker return early.
         let was_fenced = !self.is_stopping && !runs.iter().all(|run| is_settled(run, until));
         for state in runs {
-            self.set_alarm(cluster, &state);
+            self.set_alarm(unit, &state);
             if self.is_server() && state.ended.is_some() {
                 self.runs.remove(&state.run);
             } else if let Some(wanted) = self.runs.get_mut(&state.run) {
@@ -274,45 +276,45 @@ impl Supervisor {
                 wanted.run.state = state;
             }
         }
-        if let Some(ClusterPhase::Driving(claim, watch)) = self.clusters.remove(cluster) {
+        if let Some(UnitPhase::Driving(claim, watch)) = self.units.remove(unit) {
             watch.iter().for_each(AbortHandle::abort);
-            self.release(cluster, claim, was_fenced);
+            self.release(unit, claim, was_fenced);
         }
-        self.reconcile(cluster);
+        self.reconcile(unit);
     }
 
-    fn on_news(&mut self, cluster: &str, news: ClusterNews) -> Result<(), JournalError> {
+    fn on_news(&mut self, unit: &WorkUnit, news: UnitNews) -> Result<(), JournalError> {
         let is_pausing = matches!(
-            self.clusters.get(cluster),
-            Some(ClusterPhase::Resting(_) | ClusterPhase::StandingBy(_))
+            self.units.get(unit),
+            Some(UnitPhase::Resting(_) | UnitPhase::StandingBy(_))
         );
-        if matches!(news, ClusterNews::Rested) && !is_pausing {
+        if matches!(news, UnitNews::Rested) && !is_pausing {
             return Ok(());
         }
-        self.clusters.remove(cluster);
-        let was_offered = self.offered.remove(cluster);
-        self.read_again(cluster)?;
+        self.units.remove(unit);
+        let was_offered = self.offered.remove(unit);
+        self.read_again(unit)?;
         match news {
-            ClusterNews::Claimed(Ok(claim)) if self.is_stopping => {
-                self.release(cluster, claim, false);
+            UnitNews::Claimed(Ok(claim)) if self.is_stopping => {
+                self.release(unit, claim, false);
             }
-            ClusterNews::Claimed(Ok(claim)) => self.drive(cluster, claim),
-            ClusterNews::Claimed(Err(failure)) | ClusterNews::Released(Some(failure)) => {
-                self.on_failure(cluster, &failure);
+            UnitNews::Claimed(Ok(claim)) => self.drive(unit, claim),
+            UnitNews::Claimed(Err(failure)) | UnitNews::Released(Some(failure)) => {
+                self.on_failure(unit, &failure);
             }
-            ClusterNews::Taken(holder) if !was_offered => self.stand_by(cluster, &holder),
-            ClusterNews::Taken(_) | ClusterNews::Released(None) | ClusterNews::Rested => {}
+            UnitNews::Taken(holder) if !was_offered => self.stand_by(unit, &holder),
+            UnitNews::Taken(_) | UnitNews::Released(None) | UnitNews::Rested => {}
         }
-        self.reconcile(cluster);
+        self.reconcile(unit);
         self.leave_children()
     }
 
-    /// In a shared journal the cluster's runs may have moved or ended elsewhere.
-    fn read_again(&mut self, cluster: &str) -> Result<(), JournalError> {
+    /// In a shared journal the unit's runs may have moved or ended elsewhere.
+    fn read_again(&mut self, unit: &WorkUnit) -> Result<(), JournalError> {
         if self.setup.member.is_none() || self.is_stopping {
             return Ok(());
         }
-        for run in self.open_ids(cluster) {
+        for run in self.open_ids(unit) {
             let state = self.group.state(run)?;
             let state = state.filter(|state| state.ended.is_none() || !self.is_server());
             match state.zip(self.runs.get_mut(&run)) {
@@ -326,18 +328,12 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Returns the run's cluster.
-    fn want(&mut self, state: OpenRun, unbound_to: Option<&str>) -> String {
-        let known = self
-            .runs
-            .get(&state.run)
-            .map(|wanted| wanted.cluster.as_str());
-        let cluster = state.cluster.as_deref().or(known).or(unbound_to);
-        let cluster = fleet_key(&state)
-            .or_else(|| watches::watch_key(&state))
-            .unwrap_or_else(|| cluster.unwrap_or_default().to_owned());
+    /// Returns the run's unit. One that is bound to no cluster keeps the unit that it was given.
+    fn want(&mut self, state: OpenRun, unbound_to: Option<&WorkUnit>) -> WorkUnit {
+        let known = self.runs.get(&state.run).map(|wanted| &wanted.unit);
+        let unit = WorkUnit::of(&state, known.or(unbound_to));
         let wanted = WantedRun {
-            cluster: cluster.clone(),
+            unit: unit.clone(),
             is_due: true,
             run: DrivenRun {
                 state,
@@ -345,13 +341,13 @@ impl Supervisor {
             },
         };
         self.runs.insert(wanted.run.state.run, wanted);
-        cluster
+        unit
     }
 
-    /// The cluster's open runs that were not given up.
-    fn open_on<'a>(&'a self, cluster: &'a str) -> impl Iterator<Item = &'a WantedRun> {
+    /// The unit's open runs that were not given up.
+    fn open_on<'a>(&'a self, unit: &'a WorkUnit) -> impl Iterator<Item = &'a WantedRun> {
         self.runs.values().filter(move |wanted| {
-            wanted.cluster == cluster
+            wanted.unit == *unit
                 && wanted.run.state.ended.is_none()
                 && wanted.run.failure.is_none()
                 && !awaits_plan(&wanted.run.state)
@@ -360,14 +356,14 @@ impl Supervisor {
         })
     }
 
-    fn open_ids(&self, cluster: &str) -> Vec<RunId> {
-        self.open_on(cluster)
+    fn open_ids(&self, unit: &WorkUnit) -> Vec<RunId> {
+        self.open_on(unit)
             .map(|wanted| wanted.run.state.run)
             .collect()
     }
 
-    /// Takes the next step that the cluster's runs call for.
-    fn reconcile(&mut self, cluster: &str) {
+    /// Takes the next step that the unit's runs call for.
+    fn reconcile(&mut self, unit: &WorkUnit) {
         // A server guards the pools and the machines of a paused or parked run too.
         let needs_guard = |key: &String| paused_pool(key).or(stopped_vm(key)).is_some();
         let needs_claim = |wanted: &WantedRun| {
@@ -375,20 +371,20 @@ impl Supervisor {
             let is_guarded = self.is_server() && run.held.keys().any(needs_guard);
             wanted.is_due && (!run.is_suspended() || is_guarded)
         };
-        match self.clusters.get(cluster) {
+        match self.units.get(unit) {
             _ if self.is_stopping => {}
-            None if self.open_on(cluster).any(needs_claim) => self.claim(cluster),
-            None => drop(self.obstacles.remove(cluster)),
-            Some(ClusterPhase::Driving(claim, _)) => {
-                let refusals = self.refusals(cluster, claim);
+            None if self.open_on(unit).any(needs_claim) => self.claim(unit),
+            None => drop(self.obstacles.remove(unit)),
+            Some(UnitPhase::Driving(claim, _)) => {
+                let refusals = self.refusals(unit, claim);
                 self.skip(refusals);
-                for run in self.open_ids(cluster) {
-                    self.group.add(cluster, run);
+                for run in self.open_ids(unit) {
+                    self.group.add(&unit.name(), run);
                 }
             }
             Some(_) => {}
         }
-        self.publish_obstacle(cluster);
+        self.publish_obstacle(unit);
     }
 }
 

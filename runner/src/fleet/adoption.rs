@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use windlass_activities::fleet::Adoption;
 use windlass_engine::{Json, OpenRun, RunEnd, RunId};
-use windlass_workflows::fleet::{FLEET, FleetInput};
+use windlass_workflows::fleet::FleetInput;
 use windlass_workflows::has_goal;
 use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::plan::{Outline, digest_of_options};
@@ -18,6 +18,7 @@ use crate::plan::{BlockingRun, Planner, PreparedRun, WorkflowInput};
 use crate::report::fleet::FleetTable;
 use crate::report::parent::fleet_of;
 use crate::rollout::WorkProfile;
+use crate::run::kind::RunKind;
 use crate::runner::{Runner, RunnerFuture};
 
 /// What a new fleet takes from those that had its name.
@@ -283,5 +284,5 @@ impl Runner {
 }
 
 fn is_fleet_named(run: &OpenRun, name: &str) -> bool {
-    run.workflow == FLEET && labels::name(run).as_deref() == Some(name)
+    RunKind::of(run) == RunKind::Fleet && labels::name(run).as_deref() == Some(name)
 }

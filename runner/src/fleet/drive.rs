@@ -6,7 +6,7 @@ use tokio::sync::broadcast;
 use windlass_activities::fleet::AwaitChild;
 use windlass_engine::Activity as _;
 use windlass_engine::{Clock, OpenCommand, OpenRun, Phase, Registry, RunId, Update, WorkerHandle};
-use windlass_workflows::fleet::{self, FLEET};
+use windlass_workflows::fleet;
 
 use super::board::{BoardRuns, RunBoard};
 use super::board_run::BoardRun;
@@ -15,11 +15,6 @@ use super::open_fleets::OpenFleets;
 use super::port::WorkerPort;
 use crate::failure::Failure;
 use crate::runner::Runner;
-
-/// The name under which a fleet's run is claimed, in place of a cluster's id.
-pub(crate) fn fleet_key(run: &OpenRun) -> Option<String> {
-    (run.workflow == FLEET).then(|| format!("run/{}", run.run))
-}
 
 fn awaited_run(command: &OpenCommand) -> Option<RunId> {
     let OpenCommand::Activity(step) = command else {

@@ -1,9 +1,10 @@
 //! A fleet's input. It has each cluster's plan, so all that follow the fleet share one parsed copy.
 
+use crate::run::kind::RunKind;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use windlass_engine::{Json, OpenRun};
-use windlass_workflows::fleet::{FLEET, FleetHistory, FleetInput};
+use windlass_workflows::fleet::{FleetHistory, FleetInput};
 
 /// The inputs that are in use, by the hash of their text. A run's id would not do, since the server
 /// also has a redacted input under it.
@@ -11,7 +12,7 @@ static PARSED: Mutex<Vec<(blake3::Hash, Weak<FleetInput>)>> = Mutex::new(Vec::ne
 
 /// `None` unless the run is a fleet.
 pub(crate) fn fleet_input(run: &OpenRun) -> Option<Arc<FleetInput>> {
-    (run.workflow == FLEET).then(|| parse_shared(&run.input).ok())?
+    (RunKind::of(run) == RunKind::Fleet).then(|| parse_shared(&run.input).ok())?
 }
 
 /// For a run that has only its first record so far. `None` unless it is a fleet.

@@ -20,7 +20,7 @@ mod word;
 
 pub use adoption::{EarlierFleet, MemberStanding};
 pub(crate) use child::awaits_plan;
-pub(crate) use drive::{FleetDrive, fleet_key};
+pub(crate) use drive::FleetDrive;
 pub(crate) use input::{fleet_input, new_fleet_history};
 pub(crate) use open_fleets::OpenFleets;
 pub use start::FleetStart;

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use windlass_engine::journal::JournalError;
 use windlass_engine::{Record, RunId};
-use windlass_workflows::FLEET;
 
 use super::word::FleetWord;
 use crate::failure::Failure;
 use crate::journal::{JournalRecords, is_of_one_run};
+use crate::run::kind::RunKind;
 use crate::runner::Runner;
 
 /// In etcd, how long a fleet that has adopted a run may stay unknown.
@@ -107,7 +107,10 @@ impl KnownFleets {
         if let Some(error) = read.damage.filter(|error| !is_lasting(error)) {
             return Err(error.into());
         }
-        let fleets = read.runs.iter().filter(|run| run.workflow == FLEET);
+        let fleets = read
+            .runs
+            .iter()
+            .filter(|run| RunKind::of(run) == RunKind::Fleet);
         let open: BTreeSet<RunId> = fleets.map(|fleet| fleet.run).collect();
         self.words.retain(|fleet, _| open.contains(fleet));
         self.histories.retain(|fleet, _| open.contains(fleet));

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize, Serializer};
 use windlass_engine::control::Action;
 use windlass_engine::secrets::scrub;
 use windlass_engine::{Json, LABELS_FIELD, OpenRun, Record};
-use windlass_workflows::FLEET;
 
 use crate::connect::access::ClusterEndpoint;
 use crate::connect::contexts::KnownContext;
@@ -19,6 +18,7 @@ use crate::failure::Failure;
 use crate::host::identity::is_fleet_child;
 use crate::plan::PreparedRun;
 use crate::report::format::one_line;
+use crate::run::kind::RunKind;
 use crate::runner::Runner;
 
 const CLUSTER: &str = "cluster";
@@ -149,7 +149,7 @@ pub fn name(run: &OpenRun) -> Option<String> {
     struct FleetName {
         name: String,
     }
-    if run.workflow == FLEET {
+    if RunKind::of(run) == RunKind::Fleet {
         return run.input.to().ok().map(|FleetName { name }| name);
     }
     cluster(run).map(str::to_owned)
@@ -164,7 +164,7 @@ pub fn cell(run: &OpenRun) -> String {
 
 /// The name in the file that a run was started from.
 pub fn file(run: &OpenRun) -> Option<String> {
-    if run.workflow == FLEET {
+    if RunKind::of(run) == RunKind::Fleet {
         return name(run);
     }
     label(run, FILE).map(str::to_owned)
@@ -176,10 +176,9 @@ pub(crate) fn is_applied_again(run: &OpenRun) -> bool {
 
 /// `cluster east` or `fleet spring`.
 pub fn title(run: &OpenRun) -> Option<String> {
-    let kind = if run.workflow == FLEET {
-        FLEET
-    } else {
-        CLUSTER
+    let kind = match RunKind::of(run) {
+        RunKind::Fleet => "fleet",
+        RunKind::Cluster | RunKind::Watch => CLUSTER,
     };
     Some(format!("{kind} {}", name(run)?))
 }
@@ -205,7 +204,7 @@ pub fn begin<R: Borrow<Record>>(records: impl IntoIterator<Item = R>) -> Option<
     let mut first = OpenRun::begin(records.next()?.borrow())?;
     let mut later = first.clone();
     // A fleet has its name in its input, and may never get a label.
-    let within = if first.workflow == FLEET {
+    let within = if RunKind::of(&first) == RunKind::Fleet {
         0
     } else {
         LABELLED_WITHIN

@@ -12,7 +12,6 @@ use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::LockOwner;
 use windlass_engine::remote::{Remote, RemoteError, Watch};
 use windlass_engine::{OpenRun, Progress, Registry, RunId, WorkerHandle};
-use windlass_workflows::FLEET;
 
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
@@ -20,6 +19,7 @@ use crate::host::identity::hostname;
 use crate::host::processes::is_running;
 use crate::journal::{find_worker, lock_owner};
 use crate::plan::{BlockingRun, WorkflowInput};
+use crate::run::kind::RunKind;
 use crate::run::recorded::SILENT_RUNNER;
 use crate::runner::Runner;
 use crate::shared::{JournalBoard, JournalRelay, RequestRules, unblocked};
@@ -211,7 +211,8 @@ impl Runner {
 
     /// No claim on a cluster would fence such a run.
     fn unbound(&self, run: &OpenRun) -> Option<Failure> {
-        let is_unbound = self.is_shared() && run.cluster.is_none() && run.workflow != FLEET;
+        let is_unbound =
+            self.is_shared() && run.cluster.is_none() && RunKind::of(run) != RunKind::Fleet;
         is_unbound.then(|| {
             Failure::usage(
                 format!(

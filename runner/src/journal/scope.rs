@@ -1,9 +1,9 @@
 //! What `--context` selects: the runs of one cluster.
 
 use windlass_engine::OpenRun;
-use windlass_workflows::FLEET;
 
 use crate::failure::Failure;
+use crate::run::kind::RunKind;
 use crate::runner::Runner;
 
 /// The cluster that a view is limited to.
@@ -20,7 +20,7 @@ impl ContextScope {
 
     /// The error for a run that was named, and is not covered.
     pub(super) fn refusal(&self, run: &OpenRun) -> Failure {
-        let what = if run.workflow == FLEET {
+        let what = if RunKind::of(run) == RunKind::Fleet {
             "is a fleet".to_owned()
         } else {
             format!("belongs to cluster {}", self.runner.run_label(run))

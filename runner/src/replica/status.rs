@@ -5,11 +5,11 @@ use std::path::Path;
 
 use windlass_engine::replica::ReplicaState;
 use windlass_engine::{Event, RunId, Timestamp};
-use windlass_workflows::{FLEET, WATCH};
 
 use super::saved::{IN_CLUSTER, NONE, SavedReplica};
 use crate::failure::Failure;
 use crate::journal::JournalView;
+use crate::run::kind::RunKind;
 
 /// A run's replica and its lag.
 pub struct ReplicaStatus {
@@ -93,7 +93,8 @@ fn is_copied_to(replica: Option<&str>, first: &Event) -> bool {
     else {
         return true;
     };
-    workflow != FLEET && workflow != WATCH && (cluster.is_none() || cluster.as_deref() == replica)
+    RunKind::of_workflow(workflow) == RunKind::Cluster
+        && (cluster.is_none() || cluster.as_deref() == replica)
 }
 
 /// Whether a replica was named for the journal. The default one does not count.

@@ -3,11 +3,11 @@
 use serde::Deserialize;
 use windlass_engine::view::{Decision, RunView};
 use windlass_engine::{Event, Json, Record, Timestamp};
-use windlass_workflows::FLEET;
 
 use crate::approval::{ApprovalSubject, FirstApproval, starts_held};
 use crate::journal::approval_in;
 use crate::report::parent::fleet_of;
+use crate::run::kind::RunKind;
 use crate::run::recorded::PauseCause;
 
 /// Follows a run's history.
@@ -34,7 +34,7 @@ impl PlanConsent {
     pub fn of_new(view: &RunView) -> Self {
         let state = &view.state;
         let mut consent = Self::default();
-        if state.workflow == FLEET {
+        if RunKind::of(state) == RunKind::Fleet {
             consent.digest = fleet_digest(&state.input);
             if !starts_held(state.run) {
                 let approval = approval(view.by.clone(), None, state.started_at);
@@ -79,7 +79,7 @@ impl PlanConsent {
             by,
             ..
         } = event
-            && workflow == FLEET
+            && RunKind::of_workflow(workflow) == RunKind::Fleet
         {
             self.digest = fleet_digest(input);
             return start_approves.then(|| (by.clone(), None));

@@ -3,6 +3,7 @@
 //! Only events that must not be lost count: a step that writes, a person's decision against
 //! something, and the end. To lose any other is no worse than a crash.
 
+use crate::run::kind::RunKind;
 use crate::run::recorded::replica_in;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,7 +11,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use windlass_engine::control::RESTORE_CHECK;
 use windlass_engine::{CommandId, Effect, Event, OpenRun, Pause, Record, Timestamp};
-use windlass_workflows::FLEET;
 use windlass_workflows::calendar::CALENDAR_SIGNAL;
 use windlass_workflows::fleet::{CALENDARS_SIGNAL, CLUSTER_SIGNAL};
 
@@ -259,7 +259,9 @@ impl RunCourse {
         self.missing_pause.take_if(|missing| *missing == mark);
         self.missing_calendar.take_if(|missing| *missing == mark);
         match event {
-            Event::RunStarted { workflow, .. } => self.is_fleet = workflow == FLEET,
+            Event::RunStarted { workflow, .. } => {
+                self.is_fleet = RunKind::of_workflow(workflow) == RunKind::Fleet;
+            }
             Event::GateRejected { .. } => self.was_rejected = true,
             // A copy from another journal has lost nothing.
             Event::RunAdopted { from, .. } if replica_in(from).is_some() => self.position.era += 1,

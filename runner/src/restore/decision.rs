@@ -6,12 +6,12 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use windlass_cluster::{Cluster, lease};
 use windlass_engine::{OpenRun, RunId};
-use windlass_workflows::FLEET;
 
 use super::course::{RunCourse, RunPosition};
 use super::witness::{read_positions, unanswered, within, witnesses_of};
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
+use crate::run::kind::RunKind;
 use crate::runner::{Runner, RunnerFuture};
 use crate::steer::request::{Delivery, SentRequest};
 
@@ -59,7 +59,7 @@ impl Runner {
                 return Ok(());
             };
             let has_ended = history.last().is_some_and(|last| last.event.ends_run());
-            if start.workflow != FLEET
+            if RunKind::of(&start) != RunKind::Fleet
                 && !has_ended
                 && let Some(id) = runner.known_witnesses(&start)?.pop()
                 && within(WORKER_LIMIT, runner.await_worker(&start, &id, decision)).await?

@@ -6,7 +6,6 @@ use windlass_engine::journal::LockOwner;
 use windlass_engine::secrets::scrub;
 use windlass_engine::{NewEvent, OpenRun, RunId};
 use windlass_etcd::claim_unit;
-use windlass_workflows::FLEET;
 
 use crate::connect::locate::no_context;
 use crate::drive::ownership::existing_holder;
@@ -15,6 +14,7 @@ use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::host::identity::current_user;
 use crate::replica::{ReplicaOptions, or_give_up_replica};
+use crate::run::kind::RunKind;
 use crate::run::recorded::abandoned_event;
 use crate::runner::{Runner, RunnerFuture};
 
@@ -89,7 +89,7 @@ impl Runner {
 
     async fn refuse_live_cluster(&self, state: &OpenRun) -> Result<(), Failure> {
         let run = state.run;
-        if state.workflow == FLEET {
+        if RunKind::of(state) == RunKind::Fleet {
             return Err(Failure::usage(
                 format!("run {run:#} is a fleet, which needs no cluster to end"),
                 format!("abandon the run of the lost cluster; `windlass status {run:#}` names it"),

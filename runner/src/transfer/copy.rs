@@ -11,7 +11,6 @@ use serde::Serialize;
 use windlass_cluster::shell::quote;
 use windlass_engine::journal::{Journal, JournalError, JournalId};
 use windlass_engine::{Clock, Event, NewEvent, OpenRun, Record, RunId};
-use windlass_workflows::FLEET;
 
 use super::target::CopyTarget;
 use crate::begin::watch::is_watch;
@@ -21,6 +20,7 @@ use crate::journal::{
     JournalView, ReadRuns, no_such_run, open_for_writing, refuse_unfinished_import,
 };
 use crate::replica::has_replica;
+use crate::run::kind::RunKind;
 use crate::run::recorded::replica_in;
 use crate::run::recorded::{moved_event, moved_to};
 use crate::runner::Runner;
@@ -158,7 +158,9 @@ impl JournalCopy<'_> {
     fn obstacle(&self, run: &OpenRun, history: &[Record]) -> Option<&'static str> {
         let is_its_fleet = |fleet: &OpenRun| {
             let names = |cluster: &String| fleet.input.to_value().to_string().contains(cluster);
-            fleet.workflow == FLEET && fleet.ended.is_none() && run.cluster.iter().all(names)
+            RunKind::of(fleet) == RunKind::Fleet
+                && fleet.ended.is_none()
+                && run.cluster.iter().all(names)
         };
         let is_rival = |other: &OpenRun| {
             other.run != run.run

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use windlass_engine::journal::Journal as _;
 use windlass_engine::{Clock, OpenRun, RunId, Timestamp};
-use windlass_workflows::FLEET;
 
 use super::copy::all_runs;
 use super::target::arrival_key;
 use crate::failure::Failure;
 use crate::journal::{JournalView, open_for_writing};
 use crate::replica::has_replica;
+use crate::run::kind::RunKind;
 use crate::run::recorded::moved_to;
 use crate::runner::Runner;
 
@@ -128,7 +128,7 @@ impl Runner {
 
 /// A run that ended after an open fleet started may be one of its children.
 fn fleet_limits(runs: &[OpenRun]) -> impl Iterator<Item = (Timestamp, String)> {
-    let is_open_fleet = |run: &&OpenRun| run.workflow == FLEET && run.ended.is_none();
+    let is_open_fleet = |run: &&OpenRun| RunKind::of(run) == RunKind::Fleet && run.ended.is_none();
     runs.iter().filter(is_open_fleet).map(|fleet| {
         let why = format!("it ended after open fleet {:#} started", fleet.run);
         (fleet.started_at, why)

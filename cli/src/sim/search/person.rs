@@ -7,8 +7,8 @@ use chrono::TimeDelta;
 use windlass_engine::{OpenCommand, OpenRun};
 use windlass_judge::{Moment, Word};
 use windlass_runner::JournalView;
+use windlass_runner::run::kind::RunKind;
 use windlass_sim::store::resources::{LEASES, SECRETS};
-use windlass_workflows::FLEET;
 
 use super::machine::context;
 use super::play::{PERSON, Play, Reply, Wish};
@@ -26,7 +26,10 @@ impl Play {
     pub(super) async fn say(&mut self, verb: Verb, cluster: usize) {
         self.look_at(self.desk);
         let run = self.open_run(cluster).cloned();
-        let fleet = self.open_runs().rfind(|run| run.workflow == FLEET).cloned();
+        let fleet = self
+            .open_runs()
+            .rfind(|run| RunKind::of(run) == RunKind::Fleet)
+            .cloned();
         match (verb, run, fleet) {
             (Verb::Approve, Some(run), _) => match run.open_gates().next() {
                 Some(gate) => self.approve(&run, gate).await,
@@ -99,7 +102,9 @@ impl Play {
     /// Limits in docs/reference/recovery.md: another machine knows only what the leases have, and
     /// sees an open fleet only by those runs of its clusters that a replica in a cluster has.
     fn can_be_seen_elsewhere(&self) -> bool {
-        let has_fleet = self.open_runs().any(|run| run.workflow == FLEET);
+        let has_fleet = self
+            .open_runs()
+            .any(|run| RunKind::of(run) == RunKind::Fleet);
         let has_replica = |cluster: usize| {
             let store = self.clusters[cluster].sim.store();
             self.open_run(cluster).is_some_and(waits_for_window)
@@ -413,7 +418,7 @@ impl Play {
     async fn prune(&mut self) {
         if self
             .open_runs()
-            .all(|run| run.cancelling || run.workflow == FLEET)
+            .all(|run| run.cancelling || RunKind::of(run) == RunKind::Fleet)
         {
             Box::pin(self.attend(self.now() + TimeDelta::minutes(30), |_| false)).await;
         }

@@ -4,7 +4,8 @@ use std::fs;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use windlass_engine::{OpenCommand, OpenRun};
-use windlass_workflows::{FLEET, WINDOW_SIGNAL};
+use windlass_runner::run::kind::RunKind;
+use windlass_workflows::WINDOW_SIGNAL;
 
 use super::finding::FindingKind;
 use super::machine::context;
@@ -113,7 +114,8 @@ impl Play {
             &["resume", "--replica", "none"],
         ];
         // A fleet records each resume, also one that its clusters refuse.
-        let counts = |run: &&OpenRun| run.workflow != FLEET || self.open_runs().count() == 1;
+        let counts =
+            |run: &&OpenRun| RunKind::of(run) != RunKind::Fleet || self.open_runs().count() == 1;
         let events: u64 = self
             .runs
             .iter()
@@ -313,7 +315,8 @@ impl Play {
             }
         };
         let can_go_on = |run: &OpenRun| {
-            !run.needs_input() && (run.workflow != FLEET || self.open_runs().count() == 1)
+            !run.needs_input()
+                && (RunKind::of(run) != RunKind::Fleet || self.open_runs().count() == 1)
         };
         let chore = self.open_runs().find_map(chore_of);
         chore.or_else(|| {

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use windlass_cluster::Cluster;
 use windlass_engine::OpenRun;
 use windlass_engine::control::Request;
-use windlass_workflows::FLEET;
 
 use super::{Resumed, Resumption, paused};
 use crate::begin::watch::is_watch;
@@ -16,6 +15,7 @@ use crate::drive::session::Session;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
 use crate::replica;
+use crate::run::kind::RunKind;
 use crate::steer::abandon::or_abandon;
 
 impl Resumption<'_> {
@@ -45,7 +45,7 @@ impl Resumption<'_> {
         let has_fleet = open
             .iter()
             .filter(can_continue)
-            .any(|run| run.workflow == FLEET);
+            .any(|run| RunKind::of(run) == RunKind::Fleet);
         if has_fleet || clusters.len() > 1 && !is_own_only {
             return self.claim_journal(open, &clusters).await;
         }
@@ -68,7 +68,7 @@ impl Resumption<'_> {
             let cluster = run.cluster.as_deref().unwrap_or("none");
             if !self.is_runnable(run) {
                 session.runs.push(run.run);
-            } else if clusters.contains(cluster) || run.workflow == FLEET {
+            } else if clusters.contains(cluster) || RunKind::of(run) == RunKind::Fleet {
                 session.runs.push(run.run);
                 for request in self.unpark_and_approve(run) {
                     session.record(&request)?;

@@ -2,7 +2,6 @@
 
 use windlass_activities::vsphere::PowerOnVm;
 use windlass_engine::OpenRun;
-use windlass_workflows::FLEET;
 
 use super::{ResumeOptions, Resumption};
 use crate::connect::access::ClusterAccess;
@@ -12,6 +11,7 @@ use crate::drive::open_pool::{OpenPool, pool_in_doubt};
 use crate::drive::stopped_vm;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
+use crate::run::kind::RunKind;
 use crate::runner::{Runner, RunnerFuture};
 
 /// They are recorded last, so that no write waits for the record of another.
@@ -34,7 +34,7 @@ impl Runner {
                 only: None,
             };
             let mut open = resumption.journal.open_runs().runs;
-            open.retain(|it| it.run == run.run || run.workflow == FLEET);
+            open.retain(|it| it.run == run.run || RunKind::of(run) == RunKind::Fleet);
             let mut writes = Vec::new();
             for one in open.chunks(1) {
                 if let Err(failure) = resumption.close_open_pools(one, &mut writes).await {

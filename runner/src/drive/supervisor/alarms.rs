@@ -3,15 +3,15 @@
 
 use windlass_engine::{OpenCommand, OpenRun, RunId, Timestamp, Until};
 
-use super::Supervisor;
+use super::{Supervisor, WorkUnit};
 
 impl Supervisor {
     /// An alarm does not keep the supervisor from returning.
-    pub(super) fn set_alarm(&mut self, cluster: &str, run: &OpenRun) {
+    pub(super) fn set_alarm(&mut self, unit: &WorkUnit, run: &OpenRun) {
         let Some(due_at) = first_timer(run).filter(|_| self.setup.until == Until::Settled) else {
             return;
         };
-        let clock = self.setup.runner.clock_of(Some(cluster));
+        let clock = self.setup.runner.clock_of(Some(&unit.name()));
         let run = run.run;
         self.alarms.spawn(async move {
             clock.sleep_until(due_at).await;
@@ -24,8 +24,8 @@ impl Supervisor {
         let wanted = self.runs.get_mut(&run);
         if let Some(wanted) = wanted.filter(|it| first_timer(&it.run.state) == Some(due_at)) {
             wanted.is_due = true;
-            let cluster = wanted.cluster.clone();
-            self.reconcile(&cluster);
+            let unit = wanted.unit.clone();
+            self.reconcile(&unit);
         }
     }
 }

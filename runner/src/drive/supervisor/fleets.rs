@@ -1,40 +1,65 @@
-//! A fleet's run takes the place of a cluster, and brings its children along.
+//! A fleet's run has a worker of its own, and brings its children along.
 
 use tokio::task::AbortHandle;
 use windlass_engine::journal::JournalError;
-use windlass_engine::{OpenRun, Until};
+use windlass_engine::{OpenRun, Until, Worker, WorkerOptions};
 
-use super::{ClusterNews, ClusterPhase, Supervisor};
-use crate::drive::claim::{ClusterClaim, claim_unit};
+use super::{HeldUnit, Supervisor, UnitNews, UnitPhase, WorkUnit};
+use crate::drive::claim::claim_unit;
 use crate::fleet::FleetDrive;
+use crate::restore::WitnessedJournal;
+use crate::shared::UnitClaim;
 
 impl Supervisor {
-    pub(super) fn claim_fleet(&mut self, key: &str, run: OpenRun) {
-        let id = key.to_owned();
+    pub(super) fn claim_fleet(&mut self, run: OpenRun) -> AbortHandle {
+        let unit = WorkUnit::Fleet(run.run);
         let runner = self.setup.runner.clone();
         let member = self.setup.member.clone();
         let handle = self.setup.handle.clone();
         let fleets = self.fleets.clone();
-        let task = self.tasks.spawn(async move {
-            let claimed = match claim_unit(member.as_ref(), &id).await {
-                Ok(Ok(unit)) => runner.refuse_stale_fleet(&run).await.map(|()| Ok(unit)),
-                refused => refused,
+        self.tasks.spawn(async move {
+            let news = match claim_unit(member.as_ref(), &unit.name()).await {
+                Ok(Ok(claim)) => {
+                    let checked = runner.refuse_stale_fleet(&run).await;
+                    let fleet =
+                        checked.and_then(|()| FleetDrive::open(&runner, &handle, fleets, &run));
+                    UnitNews::Claimed(fleet.map(|fleet| HeldUnit::Fleet(Box::new(fleet), claim)))
+                }
+                Ok(Err(holder)) => UnitNews::Taken(holder),
+                Err(failure) => UnitNews::Claimed(Err(failure)),
             };
-            let news = ClusterNews::of(claimed.and_then(|claimed| {
-                let open = |unit| {
-                    let fleet = FleetDrive::open(&runner, &handle, fleets, &run)?;
-                    Ok(Ok(ClusterClaim::of_fleet(fleet).under(unit)))
-                };
-                claimed.map_or_else(|holder| Ok(Err(holder)), open)
-            }));
-            Some((id, news))
+            Some((unit, news))
+        })
+    }
+
+    /// Returns the tasks that end with the worker. Its steps read the journal and change no cluster,
+    /// so they stay on this thread.
+    pub(super) fn drive_fleet(
+        &mut self,
+        unit: &WorkUnit,
+        fleet: &mut FleetDrive,
+        claim: Option<&UnitClaim>,
+        options: WorkerOptions,
+    ) -> Vec<AbortHandle> {
+        let runner = self.setup.runner.clone();
+        let worker = self.spawn_worker(unit, |journal| {
+            let journal = WitnessedJournal::around(journal, runner, None);
+            Worker::new(journal, fleet.registry(), fleet.clock.clone(), options)
         });
-        self.clusters
-            .insert(key.to_owned(), ClusterPhase::Claiming(task));
+        let mut tasks = Vec::new();
+        if let Some(lost) = claim.map(UnitClaim::lost) {
+            tasks.push(self.tasks.spawn(async move {
+                lost.await;
+                worker.stop();
+                None
+            }));
+        }
+        tasks.push(self.follow_fleet(unit, fleet));
+        tasks
     }
 
     /// Takes on the fleet's open children. Returns the task that keeps the fleet informed.
-    pub(super) fn follow_fleet(&mut self, key: &str, fleet: &mut FleetDrive) -> AbortHandle {
+    fn follow_fleet(&mut self, unit: &WorkUnit, fleet: &mut FleetDrive) -> AbortHandle {
         for child in fleet.open_children() {
             // A shared journal reports changes only for the runs that were offered.
             self.setup.handle.offer(child.run);
@@ -47,7 +72,7 @@ impl Supervisor {
                 self.reconcile(&cluster);
             }
         }
-        let id = key.to_owned();
+        let id = unit.clone();
         let wake = self.report_wait.clone();
         let is_settling = self.setup.until == Until::Settled;
         let following = fleet.follow(move || {
@@ -63,7 +88,7 @@ impl Supervisor {
     }
 
     pub(super) fn drives_fleet(&self) -> bool {
-        self.clusters.values().any(|one| fleet_in(one).is_some())
+        self.units.values().any(|one| fleet_in(one).is_some())
     }
 
     /// A worker in the foreground stands by for a child only while it drives the fleet.
@@ -72,15 +97,15 @@ impl Supervisor {
             return Ok(());
         }
         let mut left = Vec::new();
-        self.clusters.retain(|cluster, phase| {
-            let ClusterPhase::StandingBy(pause) = phase else {
+        self.units.retain(|unit, phase| {
+            let UnitPhase::StandingBy(pause) = phase else {
                 return true;
             };
             pause.abort();
-            left.push(cluster.clone());
+            left.push(unit.clone());
             false
         });
-        left.iter().try_for_each(|cluster| self.read_again(cluster))
+        left.iter().try_for_each(|unit| self.read_again(unit))
     }
 
     /// A wait for a child keeps a fleet's worker busy, also if only a person can move that child.
@@ -88,7 +113,7 @@ impl Supervisor {
         if self.setup.until != Until::Settled || self.is_stopping || self.is_watching() {
             return;
         }
-        let own = self.lingering.busy(&self.clusters).into_iter();
+        let own = self.lingering.busy(&self.units).into_iter();
         let fleets: Option<Vec<&FleetDrive>> = own.map(fleet_in).collect();
         let fleets = fleets.unwrap_or_default();
         let group = &mut self.group;
@@ -100,12 +125,13 @@ impl Supervisor {
     }
 }
 
-fn fleet_in(phase: &ClusterPhase) -> Option<&FleetDrive> {
+fn fleet_in(phase: &UnitPhase) -> Option<&FleetDrive> {
     match phase {
-        ClusterPhase::Driving(claim, _) => claim.fleet.as_ref(),
-        ClusterPhase::Claiming(_)
-        | ClusterPhase::Releasing
-        | ClusterPhase::Resting(_)
-        | ClusterPhase::StandingBy(_) => None,
+        UnitPhase::Driving(HeldUnit::Fleet(fleet, _), _) => Some(fleet),
+        UnitPhase::Driving(HeldUnit::Cluster(_), _)
+        | UnitPhase::Claiming(_)
+        | UnitPhase::Releasing
+        | UnitPhase::Resting(_)
+        | UnitPhase::StandingBy(_) => None,
     }
 }

@@ -6,37 +6,36 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::watch;
 use windlass_engine::Worker;
 
-use super::watches::is_watch_key;
-use super::{ClusterPhase, Supervisor};
+use super::{Supervisor, UnitPhase, WorkUnit};
 
 pub(super) struct Lingering {
     is_wanted: watch::Sender<bool>,
     /// The clusters whose workers only stay to keep their changes.
-    clusters: watch::Sender<BTreeSet<String>>,
-    seen: watch::Receiver<BTreeSet<String>>,
+    units: watch::Sender<BTreeSet<WorkUnit>>,
+    seen: watch::Receiver<BTreeSet<WorkUnit>>,
 }
 
 impl Default for Lingering {
     fn default() -> Self {
-        let (clusters, seen) = watch::channel(BTreeSet::new());
+        let (units, seen) = watch::channel(BTreeSet::new());
         Self {
             is_wanted: watch::Sender::new(true),
-            clusters,
+            units,
             seen,
         }
     }
 }
 
 impl Lingering {
-    pub(super) fn apply_to(&self, worker: Worker, cluster: &str) -> Worker {
-        let clusters = self.clusters.clone();
-        let cluster = cluster.to_owned();
+    pub(super) fn apply_to(&self, worker: Worker, unit: &WorkUnit) -> Worker {
+        let units = self.units.clone();
+        let unit = unit.clone();
         let report = move |is_lingering| {
-            clusters.send_if_modified(|all| {
+            units.send_if_modified(|all| {
                 if is_lingering {
-                    all.insert(cluster.clone())
+                    all.insert(unit.clone())
                 } else {
-                    all.remove(&cluster)
+                    all.remove(&unit)
                 }
             });
         };
@@ -50,16 +49,13 @@ impl Lingering {
     }
 
     /// The phases of the clusters and fleets that keep this process busy.
-    pub(super) fn busy<'a>(
-        &self,
-        phases: &'a BTreeMap<String, ClusterPhase>,
-    ) -> Vec<&'a ClusterPhase> {
-        let lingering = self.clusters.borrow();
-        let busy = phases.iter().filter(|(cluster, phase)| match phase {
-            _ if is_watch_key(cluster) => false,
-            ClusterPhase::Driving(..) => !lingering.contains(*cluster),
-            ClusterPhase::StandingBy(_) => false,
-            ClusterPhase::Claiming(_) | ClusterPhase::Releasing | ClusterPhase::Resting(_) => true,
+    pub(super) fn busy<'a>(&self, phases: &'a BTreeMap<WorkUnit, UnitPhase>) -> Vec<&'a UnitPhase> {
+        let lingering = self.units.borrow();
+        let busy = phases.iter().filter(|(unit, phase)| match phase {
+            _ if unit.is_watch() => false,
+            UnitPhase::Driving(..) => !lingering.contains(*unit),
+            UnitPhase::StandingBy(_) => false,
+            UnitPhase::Claiming(_) | UnitPhase::Releasing | UnitPhase::Resting(_) => true,
         });
         busy.map(|(_, phase)| phase).collect()
     }
@@ -68,7 +64,7 @@ impl Lingering {
 impl Supervisor {
     pub(super) fn dismiss_if_all_linger(&self) {
         if !self.is_server() {
-            let is_busy = self.is_watching() || !self.lingering.busy(&self.clusters).is_empty();
+            let is_busy = self.is_watching() || !self.lingering.busy(&self.units).is_empty();
             (self.lingering.is_wanted)
                 .send_if_modified(|it| std::mem::replace(it, is_busy) != is_busy);
         }

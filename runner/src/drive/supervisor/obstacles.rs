@@ -6,10 +6,9 @@ use tokio::task::AbortHandle;
 use windlass_engine::RunId;
 use windlass_engine::journal::LockOwner;
 
-use super::watches::is_watch_key;
-use super::{ClusterNews, ClusterPhase, Supervisor};
+use super::{HeldUnit, Supervisor, UnitNews, UnitPhase, WorkUnit};
 use crate::connect::locate::{no_context, unlocated};
-use crate::drive::claim::{ClusterClaim, claimed_by};
+use crate::drive::claim::claimed_by;
 use crate::drive::ownership::claim_lost;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
@@ -20,17 +19,17 @@ const REST: Duration = Duration::from_secs(30);
 
 impl Supervisor {
     /// Also reports a cluster that is away while its runs wait, maybe for days.
-    pub(super) fn on_wait(&mut self, cluster: &str, why: Option<String>) {
+    pub(super) fn on_wait(&mut self, unit: &WorkUnit, why: Option<String>) {
         let is_current = matches!(
-            self.clusters.get(cluster),
-            Some(ClusterPhase::Claiming(_) | ClusterPhase::Driving(..))
+            self.units.get(unit),
+            Some(UnitPhase::Claiming(_) | UnitPhase::Driving(..))
         );
         match why {
             _ if !is_current => {}
-            Some(why) => self.set_obstacle(cluster, why),
+            Some(why) => self.set_obstacle(unit, why),
             None => {
-                self.obstacles.remove(cluster);
-                self.publish_obstacle(cluster);
+                self.obstacles.remove(unit);
+                self.publish_obstacle(unit);
             }
         }
     }
@@ -40,23 +39,26 @@ impl Supervisor {
         clippy::wildcard_enum_match_arm,
         reason = "the other events are passed on"
     )]
-    pub(super) fn reporting_waits(&self, cluster: &str) -> Runner {
+    pub(super) fn reporting_waits(&self, unit: &WorkUnit) -> Runner {
         let outer = self.setup.runner.clone();
         let waits = self.report_wait.clone();
-        let cluster = cluster.to_owned();
+        let unit = unit.clone();
         self.setup.runner.reporting_to(move |event| match event {
             RunnerEvent::ApiUnavailable { cause, .. } | RunnerEvent::LeaseProgress(cause) => {
                 // The supervisor may have ended.
-                let _ = waits.send((cluster.clone(), Some(cause.to_owned())));
+                let _ = waits.send((unit.clone(), Some(cause.to_owned())));
             }
             other => outer.report(other),
         })
     }
 
     /// The runs that other journals have adopted.
-    pub(super) fn refusals(&self, cluster: &str, claim: &ClusterClaim) -> Vec<(RunId, Failure)> {
+    pub(super) fn refusals(&self, unit: &WorkUnit, held: &HeldUnit) -> Vec<(RunId, Failure)> {
+        let HeldUnit::Cluster(claim) = held else {
+            return Vec::new();
+        };
         let refusal = |run| Some((run, claim.refusal_to_drive(run)?));
-        self.open_ids(cluster)
+        self.open_ids(unit)
             .into_iter()
             .filter_map(refusal)
             .collect()
@@ -72,40 +74,40 @@ impl Supervisor {
     }
 
     /// A lost claim says nothing about the cluster, so it is asked for again at once.
-    pub(super) fn on_failure(&mut self, cluster: &str, failure: &Failure) {
+    pub(super) fn on_failure(&mut self, unit: &WorkUnit, failure: &Failure) {
         if *failure != claim_lost() {
-            return self.give_up(cluster, failure);
+            return self.give_up(unit, failure);
         }
         self.setup.runner.report(RunnerEvent::ClusterNotDriven {
-            cluster: &self.setup.runner.cluster_label(Some(cluster)),
+            cluster: &self.setup.runner.cluster_label(Some(&unit.name())),
             cause: &failure.message,
         });
     }
 
-    pub(super) fn stand_by(&mut self, cluster: &str, holder: &LockOwner) {
+    pub(super) fn stand_by(&mut self, unit: &WorkUnit, holder: &LockOwner) {
         if self.is_server() || self.drives_fleet() {
-            self.obstacles.remove(cluster);
-            self.pause(cluster, ClusterPhase::StandingBy);
+            self.obstacles.remove(unit);
+            self.pause(unit, UnitPhase::StandingBy);
         } else {
-            self.give_up(cluster, &claimed_by(cluster, holder));
+            self.give_up(unit, &claimed_by(&unit.name(), holder));
         }
     }
 
     /// A server or a watch tries again later; any other worker leaves the cluster's runs.
-    pub(super) fn give_up(&mut self, cluster: &str, failure: &Failure) {
-        let runs = self.open_ids(cluster);
+    pub(super) fn give_up(&mut self, unit: &WorkUnit, failure: &Failure) {
+        let runs = self.open_ids(unit);
         let why = failure.with_next();
         if runs.is_empty() {
             // Losing the lease after the last step does no harm.
-        } else if self.is_server() || is_watch_key(cluster) && failure.kind != FailureClass::Usage {
-            self.set_obstacle(cluster, why);
-            self.pause(cluster, ClusterPhase::Resting);
-        } else if *failure == no_context(cluster) {
-            let skipped = |run| (run, unlocated(run, cluster));
+        } else if self.is_server() || unit.is_watch() && failure.kind != FailureClass::Usage {
+            self.set_obstacle(unit, why);
+            self.pause(unit, UnitPhase::Resting);
+        } else if *failure == no_context(&unit.name()) {
+            let skipped = |run| (run, unlocated(run, &unit.name()));
             self.skip(runs.into_iter().map(skipped).collect());
         } else {
-            if self.runs.values().any(|wanted| wanted.cluster != cluster) {
-                self.set_obstacle(cluster, why.clone());
+            if self.runs.values().any(|wanted| wanted.unit != *unit) {
+                self.set_obstacle(unit, why.clone());
             }
             for run in runs {
                 self.group.expect(run, Some(why.clone()));
@@ -116,35 +118,35 @@ impl Supervisor {
         }
     }
 
-    pub(super) fn pause(&mut self, cluster: &str, phase: fn(AbortHandle) -> ClusterPhase) {
+    pub(super) fn pause(&mut self, unit: &WorkUnit, phase: fn(AbortHandle) -> UnitPhase) {
         if self.is_stopping {
             return;
         }
-        let id = cluster.to_owned();
+        let id = unit.clone();
         let task = self.tasks.spawn(async move {
             tokio::time::sleep(REST).await;
-            Some((id, ClusterNews::Rested))
+            Some((id, UnitNews::Rested))
         });
-        self.clusters.insert(cluster.to_owned(), phase(task));
+        self.units.insert(unit.clone(), phase(task));
     }
 
-    pub(super) fn set_obstacle(&mut self, cluster: &str, why: String) {
-        if self.obstacles.get(cluster) != Some(&why) {
+    pub(super) fn set_obstacle(&mut self, unit: &WorkUnit, why: String) {
+        if self.obstacles.get(unit) != Some(&why) {
             self.setup.runner.report(RunnerEvent::ClusterNotDriven {
                 cluster: &self
                     .setup
                     .runner
-                    .cluster_label(Some(self.cluster_id(cluster))),
+                    .cluster_label(Some(&self.cluster_id(unit))),
                 cause: &why,
             });
-            self.obstacles.insert(cluster.to_owned(), why);
-            self.publish_obstacle(cluster);
+            self.obstacles.insert(unit.clone(), why);
+            self.publish_obstacle(unit);
         }
     }
 
-    pub(super) fn publish_obstacle(&mut self, cluster: &str) {
-        for run in self.open_ids(cluster) {
-            self.group.expect(run, self.obstacles.get(cluster).cloned());
+    pub(super) fn publish_obstacle(&mut self, unit: &WorkUnit) {
+        for run in self.open_ids(unit) {
+            self.group.expect(run, self.obstacles.get(unit).cloned());
         }
     }
 }

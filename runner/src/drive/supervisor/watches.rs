@@ -1,51 +1,31 @@
-//! A watch takes the place of a cluster. So it shares nothing with a run on the same cluster, and
-//! neither waits for the other.
+//! A watch has a worker of its own, and keeps only the process running that began with it.
 
+use tokio::task::AbortHandle;
 use windlass_engine::OpenRun;
 
-use super::{ClusterNews, ClusterPhase, Supervisor};
-use crate::begin::watch::is_watch;
-
-const PREFIX: &str = "watch/";
-
-pub(super) fn watch_key(run: &OpenRun) -> Option<String> {
-    is_watch(run).then(|| format!("{PREFIX}{}", run.run))
-}
-
-pub(super) fn is_watch_key(key: &str) -> bool {
-    key.starts_with(PREFIX)
-}
+use super::{HeldUnit, Supervisor, UnitNews, WorkUnit};
 
 impl Supervisor {
-    pub(super) fn claim_watch(&mut self, key: &str, run: OpenRun) {
-        let id = key.to_owned();
+    pub(super) fn claim_watch(&mut self, run: OpenRun) -> AbortHandle {
         let runner = self.setup.runner.clone();
-        let task = self.tasks.spawn(async move {
+        self.tasks.spawn(async move {
             let claim = Box::pin(runner.claim_watch(&run)).await;
-            Some((id, ClusterNews::Claimed(claim.map(Box::new))))
-        });
-        self.clusters
-            .insert(key.to_owned(), ClusterPhase::Claiming(task));
-    }
-
-    /// The id of the cluster whose runs are driven under this key.
-    pub(super) fn cluster_id<'a>(&'a self, key: &'a str) -> &'a str {
-        let run = self.open_on(key).next();
-        run.and_then(|it| it.run.state.cluster.as_deref())
-            .unwrap_or(key)
+            let held = claim.map(|claim| HeldUnit::Cluster(Box::new(claim)));
+            Some((WorkUnit::Watch(run.run), UnitNews::Claimed(held)))
+        })
     }
 
     /// Whether a watch keeps this process running.
     pub(super) fn is_watching(&self) -> bool {
-        self.stays_for_watches && self.clusters.keys().any(|key| is_watch_key(key))
+        self.stays_for_watches && self.units.keys().any(WorkUnit::is_watch)
     }
 
     /// A command that was handed a watch does not stay for it.
     pub(super) fn stop_if_only_watches(&self) {
         if !self.stays_for_watches
             && !self.is_stopping
-            && !self.clusters.is_empty()
-            && self.clusters.keys().all(|key| is_watch_key(key))
+            && !self.units.is_empty()
+            && self.units.keys().all(WorkUnit::is_watch)
         {
             self.group.handle().stop();
         }

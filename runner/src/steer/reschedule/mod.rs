@@ -13,7 +13,6 @@ use serde::Serialize;
 use windlass_activities::windows::Calendar;
 use windlass_engine::control::{Action, Refusal, Request};
 use windlass_engine::{OpenRun, RunId, Timestamp};
-use windlass_workflows::FLEET;
 use windlass_workflows::fleet::{
     AppliedFile, CALENDARS_SIGNAL, FleetCalendars, FleetMember, MemberState,
 };
@@ -30,6 +29,7 @@ use crate::fleet::{FleetWord, awaits_plan};
 use crate::journal::{FILE_SIGNAL, StartLock};
 use crate::labels::RunLabels;
 use crate::run::calendar::{calendar_in, calendar_of};
+use crate::run::kind::RunKind;
 use crate::runner::{Runner, RunnerFuture};
 use crate::steer::request::{SentRequest, user_request};
 
@@ -75,7 +75,7 @@ impl Runner {
             let message = format!("the start of run {run:#} is not complete");
             return Err(Failure::usage(message, "retry"));
         }
-        if state.workflow != FLEET {
+        if RunKind::of(&state) != RunKind::Fleet {
             let name = self.run_label(&state);
             return Ok(vec![ClusterCalendar::of_run(name, state)]);
         }
@@ -240,12 +240,12 @@ impl Runner {
     /// The run itself if it is a fleet, and else the open fleets that wait for it. They would
     /// otherwise start the cluster's next run with the old calendar.
     fn fleets_of(&self, run: &OpenRun) -> Result<Vec<(OpenRun, FleetWord)>, Failure> {
-        if run.workflow == FLEET {
+        if RunKind::of(run) == RunKind::Fleet {
             return Ok(vec![(run.clone(), self.fleet_word(run.run)?)]);
         }
         let mut fleets = Vec::new();
         for fleet in self.view()?.open_runs().runs {
-            if fleet.workflow == FLEET && !fleet.cancelling && takes_signals(&fleet) {
+            if RunKind::of(&fleet) == RunKind::Fleet && !fleet.cancelling && takes_signals(&fleet) {
                 let word = self.fleet_word(fleet.run)?;
                 if word.member_of(run.run).is_some() {
                     fleets.push((fleet, word));

@@ -10,8 +10,9 @@ use windlass_runner::report::format;
 use windlass_runner::report::logbook::bound_to;
 use windlass_runner::report::parent::fleet_of;
 use windlass_runner::report::result::{alerts, follow_up, interference, result};
+use windlass_runner::run::kind::RunKind;
 use windlass_runner::{labels, start_reason};
-use windlass_workflows::fleet::{FLEET, FleetHistory};
+use windlass_workflows::fleet::FleetHistory;
 
 use crate::page::fleet::colour;
 use crate::page::text;
@@ -44,7 +45,7 @@ pub(super) fn facts(
                 dt { "Cluster" }
                 dd { @if cluster != id { (text::shown(cluster)) " " } code { (text::shown(id)) } }
             }
-            @if state.workflow == FLEET { dt { "Fleet" } dd { (text::shown(cluster)) } }
+            @if RunKind::of(state) == RunKind::Fleet { dt { "Fleet" } dd { (text::shown(cluster)) } }
             @if !versions.is_empty() {
                 dt { "Versions" } dd { (text::shown(&versions.join(" → "))) }
             }

@@ -16,17 +16,48 @@ use crate::live::notify::Channels;
 use crate::output::ui::NEXT;
 use crate::output::ui::Ui;
 use crate::procedure::Procedure;
-use crate::{clock, render};
+use crate::render;
+
+/// Gives the clock and the surroundings of the cluster behind a connection.
+pub(crate) type ConnectionSettings = Arc<dyn Fn(&Connection) -> Settings + Send + Sync>;
 
 pub(crate) struct App {
     pub(crate) ui: Ui,
     pub(crate) runner: Runner,
     pub(crate) global: Global,
+    pub(crate) settings: ConnectionSettings,
     /// Notification channels.
     pub(crate) notify: Channels,
 }
 
 impl App {
+    /// Lets the runner find each run's cluster by the context that was last used for it.
+    pub(crate) fn new(
+        ui: Ui,
+        runner: Runner,
+        global: Global,
+        settings: ConnectionSettings,
+        notify: Channels,
+    ) -> Self {
+        let own = own_connection(&global);
+        let allow_http = global.allow_http.clone();
+        let settings_of = settings.clone();
+        let runner = runner.hinting(global.journal_options());
+        let runner = runner.locating(move |_, known| {
+            let candidates = KnownContext::endpoints(known, &own).into_iter();
+            candidates
+                .map(|endpoint| access(endpoint, &settings_of, &allow_http))
+                .collect()
+        });
+        Self {
+            ui,
+            runner,
+            global,
+            settings,
+            notify,
+        }
+    }
+
     /// The journal directory. With etcd, it holds only this machine's own files.
     pub(crate) fn journal(&self) -> Result<PathBuf, Failure> {
         self.runner.journal_dir().map(Path::to_owned)
@@ -35,7 +66,11 @@ impl App {
     /// The cluster that the global options name.
     pub(crate) fn cluster_access(&self) -> ClusterAccess {
         let own = ClusterEndpoint::Kubeconfig(own_connection(&self.global));
-        access_to(own, &self.global.allow_http)
+        self.access_to(own)
+    }
+
+    pub(crate) fn access_to(&self, endpoint: ClusterEndpoint) -> ClusterAccess {
+        access(endpoint, &self.settings, &self.global.allow_http)
     }
 
     /// The runs that the command may select: with `--context`, only those of that cluster.
@@ -85,19 +120,6 @@ pub(crate) fn runner_at(ui: &Ui, location: Option<JournalLocation>) -> Runner {
     Runner::at(location, move |event| render::event::print(&ui, event))
 }
 
-/// Lets a runner find each run's cluster by the context that was last used for it.
-pub(crate) fn locating(runner: Runner, global: &Global) -> Runner {
-    let own = own_connection(global);
-    let allow_http = global.allow_http.clone();
-    let runner = runner.hinting(global.journal_options());
-    runner.locating(move |_, known| {
-        let candidates = KnownContext::endpoints(known, &own).into_iter();
-        candidates
-            .map(|endpoint| access_to(endpoint, &allow_http))
-            .collect()
-    })
-}
-
 fn own_connection(global: &Global) -> Connection {
     Connection {
         kubeconfig: global.kubeconfig.clone(),
@@ -105,15 +127,11 @@ fn own_connection(global: &Global) -> Connection {
     }
 }
 
-fn settings_of(connection: &Connection) -> Settings {
-    #[cfg(all(test, feature = "sim"))]
-    if let Some(settings) = crate::sim::search::settings(connection) {
-        return settings;
-    }
-    clock::settings(connection)
-}
-
-pub(crate) fn access_to(endpoint: ClusterEndpoint, allow_http: &[String]) -> ClusterAccess {
+fn access(
+    endpoint: ClusterEndpoint,
+    settings_of: &ConnectionSettings,
+    allow_http: &[String],
+) -> ClusterAccess {
     let settings = match &endpoint {
         ClusterEndpoint::Kubeconfig(connection) | ClusterEndpoint::Hub(connection, _) => {
             settings_of(connection)

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::io::IsTerminal as _;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, FromArgMatches as _};
@@ -12,11 +13,12 @@ use windlass_runner::{
     Failure, FailureClass, JournalLocation, Runner, find_worker, is_replica_chosen,
 };
 
-use crate::app::{App, locating, runner_at};
+use crate::app::{App, runner_at};
 use crate::args::config::{self, Config};
 use crate::args::global::journal_location;
 use crate::args::root::{self, Cli};
 use crate::args::{completion, usage};
+use crate::clock;
 use crate::commands::CliCommand;
 use crate::exit::exit_code;
 use crate::live::notify::{self, Channels};
@@ -37,12 +39,8 @@ pub(crate) fn main() -> ExitCode {
     } else {
         PresentedToken::from_env()
     };
-    let app = App {
-        ui,
-        runner: locating(runner, &cli.global).presenting(token),
-        global: cli.global,
-        notify,
-    };
+    let settings = Arc::new(clock::settings);
+    let app = App::new(ui, runner.presenting(token), cli.global, settings, notify);
     let code = match block_on(cli.command.run(&app)) {
         Ok(exit) => exit.code(),
         Err(failure) => {

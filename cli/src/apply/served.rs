@@ -38,6 +38,7 @@ impl FilesOnDisk {
                 ui: app.ui.unattended(),
                 runner: app.runner.clone(),
                 global: app.global.clone(),
+                settings: app.settings.clone(),
                 notify: app.notify.clone(),
             },
             paths: paths.iter().map(found).collect::<Result<_, _>>()?,

@@ -21,7 +21,7 @@ use windlass_workflows::fleet::{
 
 use super::file::FleetFile;
 use super::survey::{FleetSurvey, SurveyedCluster, survey};
-use crate::app::{App, access_to};
+use crate::app::App;
 use crate::apply::FileCalendar;
 use crate::procedure::typed;
 
@@ -84,7 +84,7 @@ impl FleetPlan {
         let (found, blocked) = sorted_out(survey)?;
         // Simulated clusters have a clock of their own.
         let first = found.first().map(|first| first.endpoint.clone());
-        let clock = first.map_or_else(|| app.clock(), |one| access_to(one, &[]).settings.clock);
+        let clock = first.map_or_else(|| app.clock(), |one| app.access_to(one).settings.clock);
         let rules: Vec<WaveRule> = file.waves.iter().map(|(_, rule)| rule.clone()).collect();
         let candidates: Vec<_> = found.iter().map(|one| one.candidate.clone()).collect();
         let has_work = found

@@ -124,8 +124,7 @@ pub(crate) async fn discover(
 ) -> Result<(Vec<DiscoveredCluster>, Vec<String>), Failure> {
     let mut clusters = Vec::new();
     let mut hubs = Vec::new();
-    let allow_http = &app.global.allow_http;
-    let access = |endpoint| crate::app::access_to(endpoint, allow_http);
+    let access = |endpoint| app.access_to(endpoint);
     for (place, source) in &file.sources {
         let found = app.runner.discover(source, &access).await;
         let found = found.map_err(|failure| place.locate(&failure))?;
@@ -201,7 +200,7 @@ async fn plan_one(
         let next = format!("check its {}", cluster.login);
         return Err(Failure::new(FailureClass::Unavailable, obstacle, next));
     }
-    let access = crate::app::access_to(cluster.endpoint.clone(), &app.global.allow_http);
+    let access = app.access_to(cluster.endpoint.clone());
     let planner = within(CONNECT_LIMIT, app.runner.planner(&access)).await?;
     let id = planner.cluster().id().to_string();
     if let Some(why) = done.get(&id) {

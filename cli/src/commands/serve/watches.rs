@@ -9,7 +9,7 @@ use windlass_cluster::Connection;
 use windlass_engine::{RunId, Update, WorkerHandle};
 use windlass_runner::{ClusterAccess, ClusterEndpoint, Failure, Runner};
 
-use crate::app::{App, access_to};
+use crate::app::App;
 use crate::output::ui::Ui;
 
 /// How long a cluster that can't be watched is left alone: its login plugin runs each time.
@@ -40,10 +40,7 @@ impl WatchedContext {
             }
             all.push(Self {
                 name: name.clone(),
-                access: access_to(
-                    ClusterEndpoint::Kubeconfig(connection),
-                    &app.global.allow_http,
-                ),
+                access: app.access_to(ClusterEndpoint::Kubeconfig(connection)),
                 runner: app.runner.clone(),
                 ui: app.ui.clone(),
             });

@@ -1,6 +1,5 @@
 //! A machine: its files, its clock, and whether it is awake.
 
-use std::cell::RefCell;
 use std::fs::{self, DirBuilder};
 use std::future::Future;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -17,26 +16,6 @@ use windlass_engine::{Clock, Timestamp};
 use windlass_sim::{Sim, SimClock};
 
 use crate::sim::cluster::cloud_access;
-
-thread_local! {
-    /// The machines of the story that this thread plays.
-    static MACHINES: RefCell<Vec<Arc<Machine>>> = RefCell::default();
-}
-
-/// The settings for a context in the kubeconfig of a story's machine.
-pub(crate) fn settings(connection: &Connection) -> Option<Settings> {
-    MACHINES.with_borrow(|machines| {
-        let mut machines = machines.iter();
-        let machine = machines.find(|one| connection.kubeconfig == Some(one.kubeconfig()))?;
-        let cloud = cloud_access(&machine.sims[cluster_of(connection)]);
-        Some(Settings::simulated(machine.clock.clone()).with_cloud(cloud))
-    })
-}
-
-/// Frees the machines of the last story, and their clusters.
-pub(super) fn forget_all() {
-    drop(MACHINES.take());
-}
 
 pub(super) fn context(cluster: usize) -> String {
     format!("sim-{}", cluster + 1)
@@ -77,7 +56,6 @@ impl Machine {
             clock,
         });
         machine.write_kubeconfig();
-        MACHINES.with_borrow_mut(|machines| machines.push(machine.clone()));
         machine
     }
 
@@ -87,6 +65,12 @@ impl Machine {
 
     pub(super) fn journal(&self) -> PathBuf {
         self.dir.join("journal")
+    }
+
+    /// For a context in its kubeconfig.
+    pub(super) fn settings(&self, connection: &Connection) -> Settings {
+        let cloud = cloud_access(&self.sims[cluster_of(connection)]);
+        Settings::simulated(self.clock()).with_cloud(cloud)
     }
 
     pub(super) fn clock(&self) -> Arc<dyn Clock> {

@@ -34,7 +34,6 @@ use windlass_tests::seeds;
 
 use crate::procedure::Procedure;
 use finding::{Finding, FindingKind};
-pub(crate) use machine::settings;
 use play::Play;
 pub(crate) use process::Process;
 use story::Story;
@@ -90,7 +89,6 @@ impl Telling {
             let mut play = Play::new(story, scratch.path().to_owned(), is_verbose);
             Box::pin(play.tell(story)).await;
             play.processes.iter().for_each(|process| process.kill());
-            machine::forget_all();
             let clusters = play.clusters.iter();
             Self {
                 unasked: clusters.clone().map(|it| it.exposure.unasked).sum(),

@@ -24,7 +24,7 @@ use windlass_sim::Rng;
 use windlass_sim::api::ResponseBody;
 
 use super::machine::{Machine, cluster_of};
-use crate::app::{App, locating};
+use crate::app::App;
 use crate::args::root::Cli;
 use crate::args::usage;
 use crate::commands::CliCommand;
@@ -193,12 +193,9 @@ impl Process {
             CURRENT.sync_scope(process.clone(), || render::event::print(&printer, event));
         });
         let runner = runner.on_simulated_host(Arc::new(Host(self.clone())));
-        let app = App {
-            ui,
-            runner: locating(runner, &cli.global),
-            global: cli.global,
-            notify: Channels::default(),
-        };
+        let machine = self.machine.clone();
+        let settings = Arc::new(move |connection: &Connection| machine.settings(connection));
+        let app = App::new(ui, runner, cli.global, settings, Channels::default());
         (app, cli.command)
     }
 

@@ -12,7 +12,8 @@ use chrono::TimeDelta;
 use serde_json::json;
 use tokio::sync::watch;
 use windlass_cluster::{Connection, Settings};
-use windlass_engine::{Clock, Timestamp};
+use windlass_engine::{Clock, Event, Timestamp};
+use windlass_runner::JournalView;
 use windlass_sim::{Sim, SimClock};
 
 use crate::sim::cluster::cloud_access;
@@ -65,6 +66,24 @@ impl Machine {
 
     pub(super) fn journal(&self) -> PathBuf {
         self.dir.join("journal")
+    }
+
+    /// What windlass itself has noted in this machine's journal, if it has one.
+    pub(super) fn own_notes(&self) -> Vec<String> {
+        let Ok(journal) = JournalView::open(&self.journal()) else {
+            return Vec::new();
+        };
+        let mut notes = Vec::new();
+        for run in journal.runs().runs {
+            for record in journal.records_of(run.run).map_while(Result::ok) {
+                if let Event::NoteAdded { by, text } = record.event
+                    && by == "windlass"
+                {
+                    notes.push(text);
+                }
+            }
+        }
+        notes
     }
 
     /// For a context in its kubeconfig.

@@ -46,6 +46,8 @@ const STACK: usize = 8 << 20;
 
 #[derive(Default)]
 struct Telling {
+    /// What windlass itself has noted in the histories.
+    notes: Vec<String>,
     script: Vec<String>,
     findings: Vec<Finding>,
     /// The disruptions that came while the promise was weaker.
@@ -94,6 +96,7 @@ impl Telling {
                 unasked: clusters.clone().map(|it| it.exposure.unasked).sum(),
                 disruptions: clusters.map(|it| it.sim.disruptions().len()).sum(),
                 balancer_moves: checks::balancer_moves(&play.clusters[0].sim),
+                notes: play.machines.iter().flat_map(|it| it.own_notes()).collect(),
                 script: play.script,
                 findings: play.findings,
             }

@@ -31,6 +31,12 @@ impl Telling {
         let says = self.script.iter().any(|line| line.contains(words));
         assert!(says, "no {words:?} in {:#?}", self.script);
     }
+
+    #[track_caller]
+    fn assert_notes(&self, words: &str) {
+        let notes = self.notes.iter().filter(|note| note.contains(words));
+        assert_eq!(notes.count(), 1, "{words:?} in {:#?}", self.script);
+    }
 }
 
 /// `cluster-update` under `serve`, in windows, with all gates approved.
@@ -490,6 +496,7 @@ fn a_vm_is_started_although_its_run_is_restored_adopted_or_paused() {
     );
     telling.assert_says("The VM of node master-0 may be off");
     telling.assert_says("was off, and is started");
+    telling.assert_notes("started the VM of node master-0");
 }
 
 /// The person heeds the warning, and starts nothing from the other machine.
@@ -509,6 +516,22 @@ fn a_pause_in_a_journal_that_is_behind_warns_that_the_lease_lacks_it() {
     let telling = tell(setting, &events);
     telling.assert_says("windlass pause");
     assert!(telling.script.iter().all(|it| !it.contains("laptop-2$")));
+}
+
+/// A command takes the lease in its session, and a server in its supervisor.
+#[test]
+fn the_history_shows_that_the_next_holder_of_the_lease_paused_an_open_pool() {
+    for is_served in [false, true] {
+        let setting = Setting {
+            is_served,
+            ..served_update()
+        };
+        let events = [
+            (Cue::OpenPool, Deed::Machine(Mishap::Kill)),
+            (AT_ONCE, Deed::Machine(Mishap::Restart)),
+        ];
+        tell(setting, &events).assert_notes("paused pool");
+    }
 }
 
 #[test]

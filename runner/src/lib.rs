@@ -42,7 +42,7 @@
 pub mod approval;
 mod begin;
 mod connect;
-mod documents;
+pub mod documents;
 mod drive;
 mod event;
 mod failure;

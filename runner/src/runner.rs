@@ -16,6 +16,7 @@ use windlass_etcd::EtcdStore;
 use crate::approval::PresentedToken;
 use crate::connect::access::ClusterAccess;
 use crate::connect::contexts::KnownContext;
+use crate::documents::Documents;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
 use crate::host::simulated::SimulatedHost;
@@ -192,6 +193,19 @@ impl Runner {
                 Ok(false) | Err(_) => {}
             });
         Ok(dir)
+    }
+
+    /// The values beside the journal's log. A journal in etcd must exist.
+    pub(crate) fn documents(&self) -> Result<Documents, Failure> {
+        match self.etcd()? {
+            Some(store) => Ok(Documents::Etcd(store)),
+            None => self.local_documents(),
+        }
+    }
+
+    /// Those of this machine, which are files even if the journal is in etcd.
+    pub(crate) fn local_documents(&self) -> Result<Documents, Failure> {
+        Ok(Documents::in_directory(self.unchecked_dir()?))
     }
 
     /// Opens the journal for reading, without its lock.

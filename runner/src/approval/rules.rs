@@ -1,17 +1,18 @@
 //! The rules, and where a journal keeps them.
 
-use std::fs;
-use std::io;
-
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::documents::replace_file::replace_file;
+use crate::documents::Document;
 use crate::failure::{Failure, FailureClass};
 use crate::rollout::NamePattern;
 use crate::runner::Runner;
 
-const KEY: &str = "approval-rules.json";
+pub(super) const RULES: Document<ApprovalRules> =
+    Document::new("approval-rules.json", RECORD_AGAIN);
+
+pub(super) const RECORD_AGAIN: &str =
+    "start `windlass serve` with its --roles-file, which records the rules again";
 
 /// Begins a cluster's id among its names. No `*` stands for a part of it.
 pub(super) const ID_PREFIX: &str = "id:";
@@ -91,53 +92,28 @@ impl ApprovalRule {
 impl Runner {
     /// What a server last recorded. A journal that does not exist has none.
     pub fn approval_rules(&self) -> Result<ApprovalRules, Failure> {
-        self.stored(KEY)
+        self.recorded(&RULES)
     }
 
-    pub(super) fn store_rules(&self, rules: &ApprovalRules) -> Result<(), Failure> {
-        self.store(KEY, rules)
+    pub(super) fn recorded<T>(&self, document: &Document<T>) -> Result<T, Failure>
+    where
+        T: DeserializeOwned + Default,
+    {
+        match self.documents() {
+            Ok(documents) => Ok(documents.read(document)?.unwrap_or_default()),
+            Err(failure) if failure.kind == FailureClass::NotFound => Ok(T::default()),
+            Err(failure) => Err(failure),
+        }
     }
 
-    /// Reads a file in the journal's directory, or a value in etcd.
-    pub(super) fn stored<T: DeserializeOwned + Default>(&self, key: &str) -> Result<T, Failure> {
-        let text = match self.etcd() {
-            Ok(Some(store)) => store.value(key)?.map(|value| value.text),
-            Ok(None) => {
-                let path = self.unchecked_dir()?.join(key);
-                match fs::read_to_string(&path) {
-                    Ok(text) => Some(text),
-                    Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-                    Err(error) => return Err(Failure::io("reading", &path, &error)),
-                }
-            }
-            Err(failure) if failure.kind == FailureClass::NotFound => None,
-            Err(failure) => return Err(failure),
-        };
-        let value = text.map(|text| serde_json::from_str(&text)).transpose();
-        Ok(value
-            .map_err(|error| unusable(key, &error))?
-            .unwrap_or_default())
-    }
-
-    pub(super) fn store<T>(&self, key: &str, value: &T) -> Result<(), Failure>
+    /// A missing document stands for the default, so a journal without rules gets none.
+    pub(super) fn record<T>(&self, document: &Document<T>, value: &T) -> Result<(), Failure>
     where
         T: Serialize + DeserializeOwned + Default + PartialEq,
     {
-        if self.stored::<T>(key).is_ok_and(|known| known == *value) {
+        if self.recorded(document).is_ok_and(|known| known == *value) {
             return Ok(());
         }
-        let text = serde_json::to_string(value).map_err(|error| unusable(key, &error))?;
-        if let Some(store) = self.etcd()? {
-            return Ok(store.put_value(key, &text)?);
-        }
-        replace_file(self.unchecked_dir()?, key, &text)
+        self.documents()?.write(document, value)
     }
-}
-
-fn unusable(key: &str, error: &serde_json::Error) -> Failure {
-    Failure::new(
-        FailureClass::Failed,
-        format!("the journal's {key} is not valid: {error}"),
-        "start `windlass serve` with its --roles-file, which records the rules again",
-    )
 }

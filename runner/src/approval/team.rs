@@ -9,13 +9,15 @@ use windlass_engine::secrets::remember;
 use windlass_input::limits::LOGIN;
 
 use super::ApprovalRules;
+use super::rules::{RECORD_AGAIN, RULES};
 use crate::connect::contexts::is_generated;
+use crate::documents::Document;
 use crate::failure::{Failure, FailureClass};
 use crate::host::identity::current_user;
 use crate::rollout::NamePattern;
 use crate::runner::Runner;
 
-const KEY: &str = "approval-team.json";
+const TEAM: Document<Team> = Document::new("approval-team.json", RECORD_AGAIN);
 
 /// A token's plain hash signs the server's cookies, so the journal gets another one.
 const FINGERPRINT_CONTEXT: &str = "windlass 2026 fingerprint of a person's token";
@@ -118,12 +120,12 @@ impl Runner {
             let contexts = self.ruled_contexts(rules);
             Team { people, contexts }
         };
-        self.store_rules(rules)?;
-        self.store(KEY, &team)
+        self.record(&RULES, rules)?;
+        self.record(&TEAM, &team)
     }
 
     pub(super) fn team(&self) -> Result<Team, Failure> {
-        self.stored(KEY)
+        self.recorded(&TEAM)
     }
 
     /// `None` without a token.

@@ -1,16 +1,13 @@
 //! How the clusters of a journal are reached: the kubeconfig context that was last used for each.
 
-use std::fs;
-use std::io::{self, Write as _};
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::{Connection, HubLogin};
-use windlass_engine::journal::private;
 use windlass_workflows::WATCH;
 
 use crate::connect::access::ClusterEndpoint;
+use crate::documents::{Document, Documents};
 use crate::failure::Failure;
 
 /// Subdirectory of the journal, with a file for each cluster.
@@ -145,26 +142,16 @@ impl KnownContext {
 
     /// `None` also if the file is unreadable: the next `start` or `resume` replaces it.
     pub(crate) fn read(journal: &Path, cluster: &str) -> Option<Self> {
-        serde_json::from_slice(&fs::read(path(journal, cluster)).ok()?).ok()
+        Documents::in_directory(journal)
+            .read(&context_of(cluster))
+            .ok()?
     }
 
     pub(crate) fn save(&self, journal: &Path) -> Result<(), Failure> {
         if Self::read(journal, &self.cluster).as_ref() == Some(self) {
             return Ok(());
         }
-        let path = path(journal, &self.cluster);
-        self.write(&journal.join(DIRECTORY), &path)
-            .map_err(|error| Failure::io("writing", &path, &error))
-    }
-
-    fn write(&self, directory: &Path, path: &Path) -> io::Result<()> {
-        let mut builder = fs::DirBuilder::new();
-        builder.recursive(true).mode(0o700).create(directory)?;
-        let new = path.with_extension(format!("{}.new", std::process::id()));
-        let mut file = private::create(&new)?;
-        file.write_all(&serde_json::to_vec(self)?)?;
-        file.sync_all()?;
-        fs::rename(&new, path)
+        Documents::in_directory(journal).write(&context_of(&self.cluster), self)
     }
 }
 
@@ -174,14 +161,11 @@ pub(crate) fn is_generated(context: &str) -> bool {
 }
 
 /// The id comes from the cluster, so it is hashed before it names a file.
-fn path(journal: &Path, cluster: &str) -> PathBuf {
-    journal.join(format!("{}.json", key(cluster)))
-}
-
-/// Where a journal keeps a cluster's context.
-pub(crate) fn key(cluster: &str) -> String {
-    let name = &blake3::hash(cluster.as_bytes()).to_hex()[..16];
-    format!("{DIRECTORY}/{name}")
+pub(crate) fn context_of(cluster: &str) -> Document<KnownContext> {
+    let hash = &blake3::hash(cluster.as_bytes()).to_hex()[..16];
+    let key = format!("{DIRECTORY}/{hash}");
+    let remedy = "`windlass resume RUN --context NAME` records it again";
+    Document::named(&format!("{key}.json"), &key, remedy)
 }
 
 fn without_login(server: &str) -> String {
@@ -194,6 +178,17 @@ fn without_login(server: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_context_is_stored_as_released() {
+        let dir = tempfile::tempdir().unwrap();
+        let text = r#"{"cluster":"","kubeconfig":"/k","context":"c","server":"s"}"#;
+        let known: KnownContext = serde_json::from_str(text).unwrap();
+        known.save(dir.path()).unwrap();
+        let file = dir.path().join("contexts/af1349b9f5f9a1a6.json");
+        assert_eq!(std::fs::read_to_string(file).unwrap(), text);
+        assert_eq!(context_of("").key(), "contexts/af1349b9f5f9a1a6");
+    }
 
     #[test]
     fn a_generated_context_name_gives_way_to_the_server() {

@@ -6,8 +6,9 @@ use windlass_cluster::Cluster;
 use windlass_engine::{Clock, OpenRun, RunId, SystemClock};
 
 use crate::connect::access::ClusterAccess;
-use crate::connect::contexts::{self, KnownContext, watch_context};
-use crate::failure::{Failure, FailureClass};
+use crate::connect::contexts::{KnownContext, context_of, watch_context};
+use crate::documents::Documents;
+use crate::failure::Failure;
 use crate::labels;
 use crate::runner::Runner;
 
@@ -75,13 +76,13 @@ impl Runner {
     /// Saves [`known_context`](Self::known_context) a request to etcd for each of these clusters.
     pub(crate) fn read_contexts_ahead<'a>(&self, clusters: impl Iterator<Item = &'a str>) {
         let store = || self.etcd().ok()?;
-        let keys = clusters.map(contexts::key).collect();
+        let keys = clusters.map(|id| context_of(id).key().to_owned()).collect();
         self.shared_contexts.read_ahead(keys, store);
     }
 
     fn shared_context(&self, cluster: &str) -> Option<KnownContext> {
         let store = || self.etcd().ok()?;
-        self.shared_contexts.get(&contexts::key(cluster), store)
+        self.shared_contexts.get(&context_of(cluster), store)
     }
 
     /// Records how a cluster is reached, for every machine that uses the journal.
@@ -90,13 +91,10 @@ impl Runner {
         let Some(store) = self.etcd_or_create()? else {
             return Ok(());
         };
-        let text = serde_json::to_string(known).map_err(|error| {
-            let message = format!("context {} can't be recorded: {error}", known.context);
-            Failure::new(FailureClass::Usage, message, "rename the kubeconfig file")
-        })?;
-        let key = contexts::key(&known.cluster);
-        store.put_value(&key, &text)?;
-        self.shared_contexts.on_value(&key, Some(&text));
+        let document = context_of(&known.cluster);
+        Documents::Etcd(store).write(&document, known)?;
+        self.shared_contexts
+            .set(document.key(), Some(known.clone()));
         Ok(())
     }
 
@@ -125,10 +123,14 @@ impl Runner {
         let Some(known) = known.filter(|known| known.hub.is_none()) else {
             return Ok(());
         };
-        let store = self.etcd_or_create()?.filter(|_| !replaces);
-        let shared = store.map(|store| store.value(&contexts::key(id)));
-        let shared = shared.transpose()?.flatten();
-        let shared = shared.and_then(|value| serde_json::from_str(&value.text).ok());
+        let shared = match self.etcd_or_create()? {
+            // One that is not valid is replaced.
+            Some(store) if !replaces => {
+                let found = Documents::Etcd(store).find(&context_of(id))?;
+                found.value.unwrap_or_default()
+            }
+            Some(_) | None => None,
+        };
         let is_other = |shared: KnownContext| {
             let login = |it: &KnownContext| (it.kubeconfig.clone(), it.context.clone());
             shared.hub.is_some() || login(&shared) != login(&known)

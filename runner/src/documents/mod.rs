@@ -1,3 +1,12 @@
-//! The values beside the log.
+//! The values beside the log, in a directory or in etcd. docs/dev/journal.md lists them.
 
-pub(crate) mod replace_file;
+mod directory;
+mod document;
+mod etcd;
+mod store;
+#[cfg(test)]
+mod tests;
+
+pub use directory::replace_file;
+pub use document::{Document, Found, Revision};
+pub use store::Documents;

@@ -1,18 +1,16 @@
 //! Marks a journal during an import. Otherwise an interrupted import would look like an open run.
 
-use std::fs;
-use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::archive::{ImportError, import_run};
-use windlass_engine::journal::{Journal, private};
+use windlass_engine::journal::Journal;
 use windlass_engine::{Record, RunId};
 
+use crate::documents::{Document, Documents};
 use crate::failure::{Failure, FailureClass};
 
-/// The marker file in the journal directory.
-const FILE: &str = "import.json";
+const MARKER: Document<PendingImport> = Document::new("import.json", "repeat the import");
 
 /// A run being imported.
 #[derive(Serialize, Deserialize)]
@@ -24,7 +22,7 @@ struct PendingImport {
 
 /// The marker, kept until the import is complete.
 pub(crate) struct ImportMarker {
-    path: PathBuf,
+    documents: Documents,
     /// Whether an earlier import of this run was interrupted.
     is_resumed: bool,
 }
@@ -32,34 +30,21 @@ pub(crate) struct ImportMarker {
 impl ImportMarker {
     /// Writes the marker durably before the first event. The caller holds the journal lock.
     pub(crate) fn begin(dir: &Path, run: RunId, finish: String) -> Result<Self, Failure> {
-        let path = dir.join(FILE);
+        let documents = Documents::in_directory(dir);
         if let Some(mark) = read(dir)? {
             // One import at a time: never overwrite another's marker.
             return if mark.run == run {
                 Ok(Self {
-                    path,
+                    documents,
                     is_resumed: true,
                 })
             } else {
                 Err(unfinished(&mark))
             };
         }
-        let text = serde_json::to_vec(&PendingImport { run, finish }).map_err(|e| {
-            Failure::new(
-                FailureClass::Failed,
-                format!("the import can't be recorded: {e}"),
-                "retry",
-            )
-        })?;
-        let write = || {
-            let mut file = private::create(&path)?;
-            file.write_all(&text)?;
-            file.sync_all()?;
-            fs::File::open(dir)?.sync_all()
-        };
-        write().map_err(|e| Failure::io("writing", &path, &e))?;
+        documents.write(&MARKER, &PendingImport { run, finish })?;
         Ok(Self {
-            path,
+            documents,
             is_resumed: false,
         })
     }
@@ -95,7 +80,7 @@ impl ImportMarker {
 
     /// Marks the import as complete.
     pub(crate) fn end(&self) -> Result<(), Failure> {
-        fs::remove_file(&self.path).map_err(|e| Failure::io("removing", &self.path, &e))
+        self.documents.remove(&MARKER)
     }
 }
 
@@ -108,13 +93,9 @@ pub(crate) fn refuse_unfinished_import(dir: &Path, driven: Option<RunId>) -> Res
 }
 
 fn read(dir: &Path) -> Result<Option<PendingImport>, Failure> {
-    let path = dir.join(FILE);
-    let bytes = match fs::read(&path) {
-        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        outcome => outcome.map_err(|e| Failure::io("reading", &path, &e))?,
-    };
-    // The marker is synced before the first event, so a torn one means nothing was imported.
-    Ok(serde_json::from_slice(&bytes).ok())
+    let found = Documents::in_directory(dir).find(&MARKER)?;
+    // Earlier releases wrote it in place before the first event, so a torn one marks nothing.
+    Ok(found.value.unwrap_or_default())
 }
 
 fn unfinished(mark: &PendingImport) -> Failure {

@@ -1,8 +1,7 @@
 //! The changes of ended runs that the cluster no longer has. An ended run takes no more events, so
-//! they are kept beside the log: in a file, or a value in etcd.
+//! they are kept beside the log.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::journal::private;
@@ -10,13 +9,14 @@ use windlass_engine::{OpenRun, RunEnd, RunId, Timestamp};
 use windlass_workflows::paused_pool;
 
 use super::view::JournalView;
-use crate::documents::replace_file::replace_file;
+use crate::documents::Document;
 use crate::failure::Failure;
 use crate::report::result::split_next_command;
 use crate::run::model::RunModel;
 use crate::run::unfinished::OUTAGE;
 
-const NAME: &str = "reverted.json";
+const REVERTED: Document<RevertedChanges> =
+    Document::new("reverted.json", "`windlass leftovers` looks for them again");
 
 /// What people have reverted by hand, by run.
 #[derive(Default, Serialize, Deserialize)]
@@ -83,34 +83,22 @@ pub fn retain_leftovers(run: &mut OpenRun, is_left: impl Fn(&str) -> bool) {
 impl JournalView {
     /// Empty if the record can't be read: the changes then count as left until the next look.
     pub fn reverted(&self) -> RevertedChanges {
-        self.read_reverted().unwrap_or_else(|failure| {
-            tracing::warn!("{NAME} is ignored: {}", failure.message);
-            RevertedChanges::default()
-        })
-    }
-
-    fn read_reverted(&self) -> Result<RevertedChanges, Failure> {
-        let path = self.dir.join(NAME);
-        let text = match self.etcd() {
-            Some(store) => store.value(NAME)?.map(|value| value.text),
-            None => match fs::read_to_string(&path) {
-                Ok(text) => Some(text),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-                Err(error) => return Err(Failure::io("reading", &path, &error)),
-            },
-        };
-        serde_json::from_str(text.as_deref().unwrap_or("{}"))
-            .map_err(|error| Failure::io("reading", &path, &error.into()))
+        match self.documents().read(&REVERTED) {
+            Ok(reverted) => reverted.unwrap_or_default(),
+            Err(failure) => {
+                tracing::warn!("the record of reverted changes is ignored: {failure}");
+                RevertedChanges::default()
+            }
+        }
     }
 
     /// Of two writers the last one wins. The next look finds again what the other had seen.
     pub(crate) fn save_reverted(&self, reverted: &RevertedChanges) -> Result<(), Failure> {
-        let text = serde_json::json!(reverted).to_string();
-        if let Some(store) = self.etcd() {
-            return Ok(store.put_value(NAME, &text)?);
+        if self.etcd().is_none() {
+            // Reading a colleague's journal is allowed, so nothing has refused it yet.
+            private::check(&self.dir)?;
         }
-        private::check(&self.dir)?;
-        replace_file(&self.dir, NAME, &text)
+        self.documents().write(&REVERTED, reverted)
     }
 
     /// Drops the record of runs that were pruned.

@@ -25,6 +25,7 @@ use super::plan_signal::plan_in;
 use super::scope::ContextScope;
 use super::workers::JournalWorkers;
 use crate::begin::watch::is_watch;
+use crate::documents::Documents;
 use crate::failure::{Failure, FailureClass};
 use crate::host::identity::is_fleet_child;
 use crate::inspect::select::{is_named, or_by_name};
@@ -116,6 +117,13 @@ impl JournalView {
         match &self.source {
             RecordSource::Folder(_) => None,
             RecordSource::Etcd(store) => Some(store),
+        }
+    }
+
+    pub(super) fn documents(&self) -> Documents {
+        match &self.source {
+            RecordSource::Folder(_) => Documents::in_directory(&self.dir),
+            RecordSource::Etcd(store) => Documents::Etcd(store.clone()),
         }
     }
 

@@ -1,15 +1,13 @@
 //! Replica settings and state, saved with the journal.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io::{self, Write as _};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::journal::private;
 use windlass_engine::replica::ReplicaState;
 
-use crate::failure::{Failure, FailureClass};
+use crate::documents::{Document, Documents};
+use crate::failure::Failure;
 
 /// Selects the replica in the target cluster. Use `./cluster` for a directory of that name.
 pub const IN_CLUSTER: &str = "cluster";
@@ -46,43 +44,26 @@ pub(crate) struct LastKnownReplica {
     pub(crate) state: ReplicaState,
 }
 
-const FILE: &str = "mirror.json";
+const REMEDY: &str = "remove it, and name the replica again with --replica";
 
-/// Has the state of the default replica, or `none` to turn it off. A journal with [`FILE`] can't be
+const NAMED: Document<SavedReplica> = Document::new("mirror.json", REMEDY);
+
+/// Has the state of the default replica, or `none` to turn it off. A journal with [`NAMED`] can't be
 /// pruned, and the default replica, which drops ended runs by itself, is no reason for that.
-const DEFAULT_FILE: &str = "default-mirror.json";
+const DEFAULT: Document<SavedReplica> = Document::new("default-mirror.json", REMEDY);
 
 impl SavedReplica {
     /// Reads the saved state of a named replica, even if replication was stopped.
     pub(super) fn read(dir: &Path) -> Result<Option<Self>, Failure> {
-        Self::read_file(&dir.join(FILE))
+        Documents::in_directory(dir).read(&NAMED)
     }
 
     pub(super) fn read_default(dir: &Path) -> Result<Option<Self>, Failure> {
-        let saved = Self::read_file(&dir.join(DEFAULT_FILE))?;
+        let saved = Documents::in_directory(dir).read(&DEFAULT)?;
         Ok(saved.map(|saved| Self {
             is_default: true,
             ..saved
         }))
-    }
-
-    fn read_file(path: &Path) -> Result<Option<Self>, Failure> {
-        let text = match fs::read(path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(Failure::io("reading", path, &error)),
-        };
-        serde_json::from_slice(&text).map(Some).map_err(|error| {
-            let next = format!(
-                "remove {} and name the replica again with --replica",
-                path.display()
-            );
-            Failure::new(
-                FailureClass::Failed,
-                format!("can't parse {}: {error}", path.display()),
-                next,
-            )
-        })
     }
 
     /// The journal's active replica.
@@ -147,32 +128,19 @@ impl SavedReplica {
     /// Saves durably. Of `none`, only that it was chosen remains, and which clusters still have the
     /// default replica.
     pub(super) fn persist(&self, dir: &Path) -> Result<(), Failure> {
-        if self.is_default || self.target != NONE || !self.elsewhere.is_empty() {
-            let path = dir.join(if self.is_default { DEFAULT_FILE } else { FILE });
-            let saved = self.save(dir, &path);
-            return saved.map_err(|error| Failure::io("writing", &path, &error));
+        let documents = Documents::in_directory(dir);
+        if self.is_default {
+            return documents.write(&DEFAULT, self);
+        }
+        if self.target != NONE || !self.elsewhere.is_empty() {
+            return documents.write(&NAMED, self);
         }
         let turned_off = Self {
             target: NONE.to_owned(),
             is_default: true,
             ..Self::read_default(dir)?.unwrap_or_else(|| self.clone())
         };
-        turned_off.persist(dir)?;
-        let path = dir.join(FILE);
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(Failure::io("removing", &path, &error))
-            }
-            Ok(()) | Err(_) => Ok(()),
-        }
-    }
-
-    fn save(&self, dir: &Path, path: &Path) -> io::Result<()> {
-        let new = dir.join("mirror.json.new");
-        let mut file = private::create(&new)?;
-        file.write_all(&serde_json::to_vec(self)?)?;
-        file.sync_all()?;
-        fs::rename(&new, path)?;
-        fs::File::open(dir)?.sync_all()
+        documents.write(&DEFAULT, &turned_off)?;
+        documents.remove(&NAMED)
     }
 }

@@ -1,8 +1,6 @@
-//! The notice of a restore: a key in etcd, or a file in the journal's directory.
+//! The notice of a restore. In etcd it is no document, but a key that every append compares.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::journal::JournalId;
@@ -11,12 +9,13 @@ use windlass_etcd::{EtcdError, EtcdStore};
 
 use super::{NEXT, restored, sign_in};
 use crate::begin::watch::is_watch;
-use crate::documents::replace_file::replace_file;
+use crate::documents::Document;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::runner::{Runner, RunnerFuture};
 
-const FILE: &str = "restored.json";
+const NOTICE: Document<RestoreNotice> =
+    Document::new("restored.json", "pause the open runs, then delete it");
 
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct RestoreNotice {
@@ -27,41 +26,36 @@ pub(super) struct RestoreNotice {
 }
 
 impl RestoreNotice {
-    fn parse(text: Option<String>) -> Result<Option<Self>, Failure> {
+    fn in_etcd(store: &EtcdStore) -> Result<Option<Self>, Failure> {
+        let text = store.restore_notice()?;
         let notice = text.map(|text| serde_json::from_str(&text)).transpose();
         notice.map_err(|error| unusable(&error))
     }
 
     /// The notice that follows this one. It keeps the runs that may not be held yet.
-    fn next(self, sign: &str, open: &[OpenRun], only: Option<RunId>) -> Result<String, Failure> {
+    fn next(self, sign: &str, open: &[OpenRun], only: Option<RunId>) -> Self {
         let entry = |run: &OpenRun| {
             let is_new = only.is_none_or(|only| only == run.run) && !run.awaits_recovery();
             let seq = is_new.then_some(&run.next_seq);
             Some((run.run, *seq.or(self.runs.get(&run.run))?))
         };
-        let next = Self {
+        Self {
             sign: sign.to_owned(),
             runs: open
                 .iter()
                 .filter(|run| !is_watch(run))
                 .filter_map(entry)
                 .collect(),
-        };
-        serde_json::to_string(&next).map_err(|error| unusable(&error))
+        }
     }
 }
 
 impl Runner {
     pub(super) fn restore_notice(&self) -> Result<Option<RestoreNotice>, Failure> {
-        if let Some(store) = self.etcd()? {
-            return RestoreNotice::parse(store.restore_notice()?);
+        match self.etcd()? {
+            Some(store) => RestoreNotice::in_etcd(&store),
+            None => self.local_documents()?.read(&NOTICE),
         }
-        let path = self.unchecked_dir()?.join(FILE);
-        RestoreNotice::parse(match fs::read_to_string(&path) {
-            Ok(text) => Some(text),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            Err(error) => return Err(Failure::io("reading", &path, &error)),
-        })
     }
 
     /// Whether a restore was ever noticed.
@@ -84,8 +78,8 @@ impl Runner {
             return notice_in_etcd(&store, sign, only).map(drop);
         }
         let last = self.restore_notice()?.unwrap_or_default();
-        let text = last.next(sign, &self.view()?.open_runs().runs, only)?;
-        replace_file(self.unchecked_dir()?, FILE, &text)
+        let next = last.next(sign, &self.view()?.open_runs().runs, only);
+        self.local_documents()?.write(&NOTICE, &next)
     }
 
     /// Compares a new connection to etcd with what this machine has seen. A login that can't leave
@@ -145,16 +139,17 @@ impl Runner {
 
 /// False if another process has just left one.
 fn notice_in_etcd(store: &EtcdStore, sign: &str, only: Option<RunId>) -> Result<bool, Failure> {
-    let last = RestoreNotice::parse(store.restore_notice()?)?.unwrap_or_default();
+    let last = RestoreNotice::in_etcd(store)?.unwrap_or_default();
     let runs = store.open_runs()?.into_iter();
     let runs: Vec<OpenRun> = runs.filter_map(|run| run.state).collect();
-    Ok(store.record_restore(&last.next(sign, &runs, only)?)?)
+    let text = serde_json::to_string(&last.next(sign, &runs, only));
+    Ok(store.record_restore(&text.map_err(|error| unusable(&error))?)?)
 }
 
 fn unusable(error: &serde_json::Error) -> Failure {
     Failure::new(
         FailureClass::Failed,
         format!("the journal's notice of a restore is not valid: {error}"),
-        format!("pause the open runs, then delete its file {FILE}, or its key `restored` in etcd"),
+        "pause the open runs, then delete its key `restored` in etcd",
     )
 }

@@ -9,6 +9,7 @@ use windlass_etcd::{EtcdError, EtcdStore};
 
 use super::member::lock;
 use crate::connect::contexts::{DIRECTORY, KnownContext};
+use crate::documents::{Document, Documents};
 
 /// A command may ask for each cluster's name many times.
 const LONGEST_AGE: Duration = Duration::from_secs(30);
@@ -25,10 +26,10 @@ impl SharedContexts {
     /// A context is only a hint, so an outage of etcd is left for the journal to report.
     pub(crate) fn get(
         &self,
-        key: &str,
+        document: &Document<KnownContext>,
         store: impl FnOnce() -> Option<EtcdStore>,
     ) -> Option<KnownContext> {
-        let cached = lock(&self.known).get(key).cloned();
+        let cached = lock(&self.known).get(document.key()).cloned();
         let is_fresh = cached
             .as_ref()
             .is_some_and(|it| it.0.elapsed() < LONGEST_AGE);
@@ -36,11 +37,11 @@ impl SharedContexts {
         if is_fresh || self.is_followed.load(Ordering::Relaxed) {
             return cached;
         }
-        let known = match store()?.value(key) {
-            Ok(value) => value.and_then(|value| serde_json::from_str(&value.text).ok()),
+        let known = match Documents::Etcd(store()?).find(document) {
+            Ok(found) => found.value.unwrap_or_default(),
             Err(_) => cached,
         };
-        lock(&self.known).insert(key.to_owned(), (Instant::now(), known.clone()));
+        self.set(document.key(), known.clone());
         known
     }
 
@@ -79,8 +80,11 @@ impl SharedContexts {
 
     pub(crate) fn on_value(&self, key: &str, text: Option<&str>) {
         if key.starts_with(DIRECTORY) {
-            let known = text.and_then(|text| serde_json::from_str(text).ok());
-            lock(&self.known).insert(key.to_owned(), (Instant::now(), known));
+            self.set(key, text.and_then(|text| serde_json::from_str(text).ok()));
         }
+    }
+
+    pub(crate) fn set(&self, key: &str, known: Option<KnownContext>) {
+        lock(&self.known).insert(key.to_owned(), (Instant::now(), known));
     }
 }

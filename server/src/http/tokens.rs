@@ -1,7 +1,7 @@
 //! The tokens that may log in. No message quotes a line of their file.
 
 use std::fs::File;
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
@@ -13,6 +13,7 @@ use windlass_engine::secrets::remember;
 use windlass_input::limits::LOGIN;
 use windlass_input::{decode, refuse_fence};
 use windlass_runner::approval::fingerprint;
+use windlass_runner::documents::replace_file;
 use windlass_runner::{Failure, FailureClass};
 
 /// The default token file, in the journal directory.
@@ -80,14 +81,8 @@ impl AccessTokens {
         let Some(token) = self.shared.as_ref().filter(|_| !self.is_saved) else {
             return Ok(());
         };
-        let draft = self.path.with_extension("new");
-        let write = || {
-            let mut file = private::create(&draft)?;
-            writeln!(file, "{}", token.expose_secret())?;
-            file.sync_all()?;
-            std::fs::rename(&draft, &self.path)
-        };
-        write().map_err(|error| Failure::io("writing the token to", &self.path, &error))
+        replace_file(&self.path, &format!("{}\n", token.expose_secret()))
+            .map_err(|error| Failure::io("writing the token to", &self.path, &error))
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -1,13 +1,11 @@
 //! The `--notify` command, which every worker runs, in the foreground or under `serve`.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use tokio::task::{JoinError, JoinSet};
 use windlass_engine::Timestamp;
-use windlass_engine::journal::private;
+use windlass_runner::documents::{Document, Documents};
 use windlass_runner::run::model::RunModel;
 
 use super::attention::Attention;
@@ -15,14 +13,14 @@ use super::command;
 use super::notice::{Need, Notice, NotifyEvent};
 use super::target::SEND_LIMIT;
 
-/// Records sent notifications, in the journal directory.
-const FILE: &str = "notified.json";
+/// The notifications that this machine has sent.
+const NOTIFIED: Document<BTreeSet<String>> = Document::new("notified.json", "delete it");
 
 /// Runs a command once for each event, even if another process resumes the run. It never blocks the
 /// run, and is not retried.
 pub struct CommandNotifier {
     line: Option<String>,
-    store: Option<PathBuf>,
+    store: Option<Documents>,
     called: BTreeSet<String>,
     calls: JoinSet<Result<(), String>>,
 }
@@ -30,9 +28,9 @@ pub struct CommandNotifier {
 impl CommandNotifier {
     /// Without a command it only counts events. Without a directory it remembers them in memory.
     pub fn new(line: Option<String>, journal_dir: Option<&Path>) -> Self {
-        let store = journal_dir.map(|dir| dir.join(FILE));
+        let store = journal_dir.map(Documents::in_directory);
         // Without the file a notification is repeated, which is harmless.
-        let read = |path: &PathBuf| serde_json::from_slice(&fs::read(path).ok()?).ok();
+        let read = |store: &Documents| store.read(&NOTIFIED).ok()?;
         Self {
             line,
             called: store.as_ref().and_then(read).unwrap_or_default(),
@@ -99,9 +97,8 @@ impl CommandNotifier {
     }
 
     fn save(&self) {
-        let Some(path) = &self.store else { return };
-        let text = serde_json::to_vec(&self.called).unwrap_or_default();
-        if let Err(error) = private::create(path).and_then(|mut file| file.write_all(&text)) {
+        let Some(store) = &self.store else { return };
+        if let Err(error) = store.write(&NOTIFIED, &self.called) {
             tracing::warn!(%error, "could not save which notifications were sent");
         }
     }

@@ -20,7 +20,7 @@ use windlass_runner::{Failure, FailureClass};
 
 use super::attention::Attention;
 use super::command_notifier::CommandNotifier;
-use super::ledger::{self, LedgerStore, NotifyLedger};
+use super::ledger::{LedgerStore, NotifyLedger};
 use super::message::{Notification, announcement, is_announced, started_waves, wave_notice};
 use super::notice::Need;
 use super::outage;
@@ -126,7 +126,7 @@ async fn report_runs(sender: NotifySender, stop: impl Future<Output = ()>) {
 /// Of the servers of a shared journal, one at a time sends.
 async fn await_turn(tracker: &Tracker, dir: &Path) -> LedgerStore {
     let Some(member) = tracker.drivers.member.clone() else {
-        return LedgerStore::File(dir.join(ledger::FILE));
+        return LedgerStore::in_directory(dir);
     };
     loop {
         // A run may have ended while no server was there to say so.
@@ -136,11 +136,7 @@ async fn await_turn(tracker: &Tracker, dir: &Path) -> LedgerStore {
             && let Ok(Ok(claim)) = member.claim(UNIT).await
         {
             tracker.log("this server sends the notifications");
-            return LedgerStore::Shared {
-                member,
-                claim,
-                revision: None,
-            };
+            return LedgerStore::shared(&member, claim);
         }
         tokio::time::sleep(TURN_POLL).await;
     }
@@ -275,10 +271,13 @@ impl NotifyDispatcher {
                 Err(TryRecvError::Empty | TryRecvError::Closed) => break,
             };
         }
-        match self.store {
-            _ if !self.is_behind => return Ok(()),
-            LedgerStore::File(_) => self.catch_up()?,
-            LedgerStore::Shared { .. } => self.catch_up_by_run()?,
+        if !self.is_behind {
+            return Ok(());
+        }
+        if self.store.is_shared() {
+            self.catch_up_by_run()?;
+        } else {
+            self.catch_up()?;
         }
         self.newcomers.clear();
         self.is_behind = false;

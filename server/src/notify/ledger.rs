@@ -1,31 +1,22 @@
-//! What was sent and what is still to send, in a file beside the journal or in its etcd.
+//! What was sent and what is still to send.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io::{self, ErrorKind, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::RunId;
-use windlass_engine::journal::private;
+use windlass_runner::documents::{Document, Documents, Revision};
 use windlass_runner::{Failure, FailureClass, JournalMember, UnitClaim};
 
 use super::outbox::Outbox;
 
-pub(super) const FILE: &str = "outbox.json";
-
-/// Among the values of a journal in etcd.
-const KEY: &str = "notify/outbox";
-
-pub(super) enum LedgerStore {
-    File(PathBuf),
-    /// Only the server with the claim sends, and only what it could save.
-    Shared {
-        member: JournalMember,
-        claim: UnitClaim,
-        /// Of the value as this server last saw it; `None` once another has written it.
-        revision: Option<i64>,
-    },
+pub(super) struct LedgerStore {
+    documents: Documents,
+    /// Of the servers of a shared journal, only the one with the claim sends, and only what it could
+    /// save.
+    claim: Option<UnitClaim>,
+    /// Of the ledger as this server last saw it; `None` once another has written it.
+    revision: Option<Revision>,
 }
 
 /// Its size depends on the open runs and the targets, not on the journal's past.
@@ -43,73 +34,58 @@ pub(super) struct NotifyLedger {
     pub(super) outboxes: BTreeMap<String, Outbox>,
 }
 
+fn outbox() -> Document<NotifyLedger> {
+    Document::named("outbox.json", "notify/outbox", "delete it")
+}
+
 impl LedgerStore {
-    /// The inner error is for a ledger that is there, but unreadable.
-    pub(super) fn load(&mut self) -> Result<Result<NotifyLedger, String>, Failure> {
-        match self {
-            Self::File(path) => Ok(NotifyLedger::load(path)
-                .map_err(|error| format!("can't read {}: {error}", path.display()))),
-            Self::Shared {
-                member, revision, ..
-            } => {
-                let value = member.store().value(KEY)?;
-                *revision = Some(value.as_ref().map_or(0, |value| value.revision));
-                let read = value.map(|value| serde_json::from_str(&value.text));
-                let read = read.transpose().map(Option::unwrap_or_default);
-                Ok(read.map_err(|error| format!("can't read {KEY} in etcd: {error}")))
-            }
+    pub(super) fn in_directory(dir: &Path) -> Self {
+        Self {
+            documents: Documents::in_directory(dir),
+            claim: None,
+            revision: Some(Revision::default()),
         }
     }
 
-    pub(super) fn save(&mut self, ledger: &NotifyLedger) -> Result<(), Failure> {
-        let (store, revision) = match self {
-            Self::File(path) => {
-                let saved = ledger.save(path);
-                return saved.map_err(|error| Failure::io("writing", path, &error));
-            }
-            Self::Shared {
-                member, revision, ..
-            } => (member.store(), revision),
-        };
-        let failed = |message: String| Failure::new(FailureClass::Failed, message, "retry");
-        let text = serde_json::to_string(ledger).map_err(|error| failed(error.to_string()))?;
-        if let Some(known) = *revision {
-            // An earlier attempt without an answer may have written it, so the text decides.
-            store.swap_value(KEY, known, &text)?;
-            let stored = store.value(KEY)?.filter(|value| value.text == text);
-            *revision = stored.map(|value| value.revision);
+    pub(super) fn shared(member: &JournalMember, claim: UnitClaim) -> Self {
+        Self {
+            documents: Documents::Etcd(member.store().clone()),
+            claim: Some(claim),
+            revision: None,
         }
-        let replaced = || failed("another server has taken them over".to_owned());
-        revision.map(drop).ok_or_else(replaced)
+    }
+
+    pub(super) fn is_shared(&self) -> bool {
+        self.claim.is_some()
+    }
+
+    /// The inner error is for a ledger that is there, but unreadable. A missing one is empty.
+    pub(super) fn load(&mut self) -> Result<Result<NotifyLedger, Failure>, Failure> {
+        match self.documents.find(&outbox()) {
+            Ok(found) => {
+                self.revision = Some(found.revision);
+                Ok(found.value.map(Option::unwrap_or_default))
+            }
+            Err(failure) if self.is_shared() => Err(failure),
+            // Unlike etcd, a file does not come back by itself.
+            Err(failure) => Ok(Err(failure)),
+        }
+    }
+
+    /// A crash leaves the old ledger or the new one. The old one repeats messages with the same ids.
+    pub(super) fn save(&mut self, ledger: &NotifyLedger) -> Result<(), Failure> {
+        if let Some(known) = self.revision {
+            self.revision = self.documents.swap(&outbox(), known, ledger)?;
+        }
+        if self.revision.is_none() {
+            let message = "another server has taken them over";
+            return Err(Failure::new(FailureClass::Failed, message, "retry"));
+        }
+        Ok(())
     }
 
     /// Whether another server may be sending by now.
     pub(super) fn is_lost(&self) -> bool {
-        match self {
-            Self::File(_) => false,
-            Self::Shared {
-                claim, revision, ..
-            } => claim.is_lost() || revision.is_none(),
-        }
-    }
-}
-
-impl NotifyLedger {
-    /// A missing file is an empty ledger.
-    fn load(path: &Path) -> io::Result<Self> {
-        match fs::read(path) {
-            Ok(text) => Ok(serde_json::from_slice(&text)?),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self::default()),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// A crash leaves the old file or the new one. The old one repeats messages with the same ids.
-    fn save(&self, path: &Path) -> io::Result<()> {
-        let draft = path.with_extension("new");
-        let mut file = private::create(&draft)?;
-        file.write_all(&serde_json::to_vec(self)?)?;
-        file.sync_data()?;
-        fs::rename(draft, path)
+        self.revision.is_none() || self.claim.as_ref().is_some_and(UnitClaim::is_lost)
     }
 }

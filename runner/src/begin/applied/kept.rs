@@ -1,14 +1,11 @@
-//! The stops that outlast a prune: for each file a key in etcd, or a file in the journal's
-//! directory.
+//! The stops that outlast a prune, in a document for each file.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 
 use super::stops::FileStop;
 use super::{FileRun, FileRuns};
-use crate::documents::replace_file::replace_file;
-use crate::failure::{Failure, FailureClass};
+use crate::documents::Document;
+use crate::failure::Failure;
 use crate::runner::Runner;
 use crate::transfer::PrunePlan;
 
@@ -33,7 +30,7 @@ impl Runner {
             };
             let stops = runs.lasting_stops()?;
             if stops != self.read_kept_stops(&runs.name)? {
-                self.write_kept_stops(&runs.name, &stops)?;
+                self.documents()?.write(&stops_of(&runs.name), &stops)?;
             }
         }
         Ok(())
@@ -43,28 +40,7 @@ impl Runner {
         if self.view_if_present()?.is_none() {
             return Ok(Vec::new());
         }
-        let key = key_of(file);
-        let text = if let Some(store) = self.etcd()? {
-            store.value(&key)?.map(|value| value.text)
-        } else {
-            let path = self.journal_dir()?.join(&key);
-            match fs::read_to_string(&path) {
-                Ok(text) => Some(text),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-                Err(error) => return Err(Failure::io("reading", &path, &error)),
-            }
-        };
-        let stops = serde_json::from_str(text.as_deref().unwrap_or("[]"));
-        stops.map_err(|error| unusable(file, &error))
-    }
-
-    fn write_kept_stops(&self, file: &str, stops: &[FileStop]) -> Result<(), Failure> {
-        let key = key_of(file);
-        let text = serde_json::to_string(stops).map_err(|error| unusable(file, &error))?;
-        if let Some(store) = self.etcd()? {
-            return Ok(store.put_value(&key, &text)?);
-        }
-        replace_file(self.journal_dir()?, &key, &text)
+        Ok(self.documents()?.read(&stops_of(file))?.unwrap_or_default())
     }
 }
 
@@ -81,17 +57,9 @@ impl FileRuns {
     }
 }
 
-fn key_of(file: &str) -> String {
-    format!("stops-{:.16}.json", blake3::hash(file.as_bytes()).to_hex())
-}
-
-fn unusable(file: &str, error: &serde_json::Error) -> Failure {
-    Failure::new(
-        FailureClass::Failed,
-        format!("the stops that the journal keeps for {file} are not valid: {error}"),
-        format!(
-            "make sure that no one has stopped it, then delete the journal's file or value {}",
-            key_of(file)
-        ),
-    )
+fn stops_of(file: &str) -> Document<Vec<FileStop>> {
+    let name = format!("stops-{:.16}.json", blake3::hash(file.as_bytes()).to_hex());
+    let remedy =
+        format!("make sure that no one has stopped {file}, then delete this record of its stops");
+    Document::named(&name, &name, &remedy)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 
 /// etcd's default `--max-txn-ops`, for comparisons and for operations.
 pub(crate) const MAX_OPERATIONS: usize = 128;
@@ -158,8 +158,9 @@ pub(crate) struct KvChange {
 }
 
 pub(crate) fn to_json(value: &impl Serialize) -> EtcdResult<Vec<u8>> {
-    serde_json::to_vec(value)
-        .map_err(|error| EtcdError::Rejected(format!("a value can't be stored: {error}")))
+    serde_json::to_vec(value).map_err(|error| {
+        EtcdError::Rejected(ErrorText::new(format!("a value can't be stored: {error}")))
+    })
 }
 
 /// Marks a write, so that its author recognizes it after an unknown outcome. Sorts by time.

@@ -5,7 +5,7 @@ use serde_json::value::RawValue;
 use windlass_engine::{NewEvent, Record, RunId, Timestamp};
 
 use crate::api::{KvEntry, KvOperation, to_json};
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 use crate::keys::JournalKeys;
 use crate::store::EtcdStore;
 
@@ -54,8 +54,9 @@ pub(crate) fn encode(
     events: &[&NewEvent],
 ) -> EtcdResult<EncodedCommit> {
     let pairs: Vec<_> = events.iter().map(|new| (new.at, &new.event)).collect();
-    let body = serde_json::value::to_raw_value(&pairs)
-        .map_err(|error| EtcdError::Rejected(format!("an event can't be stored: {error}")))?;
+    let body = serde_json::value::to_raw_value(&pairs).map_err(|error| {
+        EtcdError::Rejected(ErrorText::new(format!("an event can't be stored: {error}")))
+    })?;
     let bytes = body.get().as_bytes();
     let hash = chain(at.previous_hash, at.run, at.first, bytes);
     let mut pieces = Vec::new();

@@ -1,6 +1,6 @@
 //! What can go wrong with etcd, and what to do about it.
 
-use std::io;
+use std::{fmt, io};
 
 use windlass_engine::RunId;
 use windlass_engine::journal::JournalError;
@@ -9,48 +9,27 @@ pub(crate) type EtcdResult<T> = Result<T, EtcdError>;
 
 /// Why a call to a journal in etcd failed. No variant contains a password.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{}", self.text())]
 pub enum EtcdError {
     /// The address is invalid.
-    #[error("the etcd address {0}; the form is etcd://host:2379,host:2379/prefix")]
     Address(String),
     /// An `ETCDCTL_*` variable, or a file that it names, is invalid.
-    #[error("{0}")]
-    Settings(String),
+    Settings(ErrorText),
     /// No member answered in time. Nothing was written.
-    #[error(
-        "etcd does not answer ({0}); check the address, and the members with `etcdctl endpoint \
-         health`"
-    )]
     Unavailable(String),
     /// A write may have taken place, or may still.
-    #[error(
-        "it is unknown whether etcd recorded the change ({0}); check with `windlass show` before \
-         repeating it"
-    )]
     Unsettled(String),
     /// etcd refused the call; the text says why and what to do.
-    #[error("etcd refused the request: {0}")]
-    Refused(String),
+    Refused(ErrorText),
     /// The NOSPACE alarm is raised. The write may have taken place all the same.
-    #[error(
-        "etcd is out of space (alarm NOSPACE); run `etcdctl compact`, `etcdctl defrag` and \
-         `etcdctl alarm disarm`, or raise --quota-backend-bytes"
-    )]
     NoSpace,
     /// The revision that was asked for has been compacted.
-    #[error("etcd compacted its history during the read; try again")]
     Compacted,
     /// The lease has expired or was revoked.
-    #[error("the lease in etcd has expired; try again")]
     LeaseGone,
     /// etcd has lost data that was seen in it. Only a new connection can go on.
-    #[error("the journal was restored from a backup: {0}")]
     Restored(String),
     /// A newer windlass wrote this journal.
-    #[error(
-        "the journal has format {found}; this windlass supports formats up to {known}, so \
-         upgrade it"
-    )]
     NewerFormat {
         /// The journal's format.
         found: u32,
@@ -58,10 +37,6 @@ pub enum EtcdError {
         known: u32,
     },
     /// A newer windlass wrote an event.
-    #[error(
-        "run {run:#} has an event {name:?} that this windlass does not know; upgrade it, or give \
-         the run up with `windlass{SET_ASIDE}{run:#}`"
-    )]
     UnknownEvent {
         /// The event's run.
         run: RunId,
@@ -71,7 +46,6 @@ pub enum EtcdError {
         name: String,
     },
     /// A key is missing, or has a value that windlass did not write.
-    #[error("the key {key} is damaged: {detail}; {}", advice_on_damage(*run))]
     Damaged {
         /// The run that the key belongs to, if nothing else is affected.
         run: Option<RunId>,
@@ -81,8 +55,42 @@ pub enum EtcdError {
         detail: String,
     },
     /// The call was refused before anything changed.
-    #[error("{0}")]
-    Rejected(String),
+    Rejected(ErrorText),
+}
+
+/// A fault, and what to do about it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ErrorText {
+    /// What is wrong.
+    pub fault: String,
+    /// `None` if the fault says it all.
+    pub advice: Option<String>,
+}
+
+impl ErrorText {
+    pub(crate) fn new(fault: impl Into<String>) -> Self {
+        Self {
+            fault: fault.into(),
+            advice: None,
+        }
+    }
+
+    pub(crate) fn advised(fault: impl Into<String>, advice: impl Into<String>) -> Self {
+        Self {
+            fault: fault.into(),
+            advice: Some(advice.into()),
+        }
+    }
+}
+
+/// Runners of different releases tell each other this form, and journals store it.
+impl fmt::Display for ErrorText {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.advice {
+            Some(advice) => write!(formatter, "{}; {advice}", self.fault),
+            None => formatter.write_str(&self.fault),
+        }
+    }
 }
 
 /// Only the errors of a damaged run advise this command.
@@ -102,6 +110,53 @@ fn advice_on_damage(run: Option<RunId>) -> String {
 }
 
 impl EtcdError {
+    /// Its words, with the advice apart.
+    pub fn text(&self) -> ErrorText {
+        match self {
+            Self::Address(why) => ErrorText::advised(
+                format!("the etcd address {why}"),
+                "the form is etcd://host:2379,host:2379/prefix",
+            ),
+            Self::Settings(text) | Self::Rejected(text) => text.clone(),
+            Self::Unavailable(why) => ErrorText::advised(
+                format!("etcd does not answer ({why})"),
+                "check the address, and the members with `etcdctl endpoint health`",
+            ),
+            Self::Unsettled(why) => ErrorText::advised(
+                format!("it is unknown whether etcd recorded the change ({why})"),
+                "check with `windlass show` before repeating it",
+            ),
+            Self::Refused(text) => ErrorText {
+                fault: format!("etcd refused the request: {}", text.fault),
+                advice: text.advice.clone(),
+            },
+            Self::NoSpace => ErrorText::advised(
+                "etcd is out of space (alarm NOSPACE)",
+                "run `etcdctl compact`, `etcdctl defrag` and `etcdctl alarm disarm`, or raise \
+                 --quota-backend-bytes",
+            ),
+            Self::Compacted => {
+                ErrorText::advised("etcd compacted its history during the read", "try again")
+            }
+            Self::LeaseGone => ErrorText::advised("the lease in etcd has expired", "try again"),
+            Self::Restored(sign) => {
+                ErrorText::new(format!("the journal was restored from a backup: {sign}"))
+            }
+            Self::NewerFormat { found, known } => ErrorText::advised(
+                format!("the journal has format {found}"),
+                format!("this windlass supports formats up to {known}, so upgrade it"),
+            ),
+            Self::UnknownEvent { run, name, .. } => ErrorText::advised(
+                format!("run {run:#} has an event {name:?} that this windlass does not know"),
+                format!("upgrade it, or give the run up with `windlass{SET_ASIDE}{run:#}`"),
+            ),
+            Self::Damaged { run, key, detail } => ErrorText::advised(
+                format!("the key {key} is damaged: {detail}"),
+                advice_on_damage(*run),
+            ),
+        }
+    }
+
     /// The run that can't be read, if the error concerns no other.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the rest is not of one run")]
     pub fn damaged_run(&self) -> Option<RunId> {
@@ -112,7 +167,7 @@ impl EtcdError {
         }
     }
 
-    pub(crate) fn damaged(key: &str, detail: impl std::fmt::Display) -> Self {
+    pub(crate) fn damaged(key: &str, detail: impl fmt::Display) -> Self {
         Self::Damaged {
             run: None,
             key: key.to_owned(),
@@ -159,6 +214,33 @@ impl From<EtcdError> for JournalError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn fault_and_advice_are_joined_as_released() {
+        let login = ErrorText::advised("it demands a login", "set ETCDCTL_USER");
+        for (error, expected) in [
+            (
+                EtcdError::Refused(login),
+                "etcd refused the request: it demands a login; set ETCDCTL_USER",
+            ),
+            (EtcdError::Rejected(ErrorText::new("a; b")), "a; b"),
+            (
+                EtcdError::LeaseGone,
+                "the lease in etcd has expired; try again",
+            ),
+            (
+                EtcdError::Damaged {
+                    run: Some(RunId::from_bytes([1; 16])),
+                    key: "k".to_owned(),
+                    detail: "cut".to_owned(),
+                },
+                "the key k is damaged: cut; `windlass journal set-aside 01010101` exports the run \
+                 and ends it",
+            ),
+        ] {
+            assert_eq!(error.to_string(), expected);
+        }
+    }
 
     #[test]
     fn the_text_tells_whether_one_run_is_damaged() {

@@ -11,7 +11,7 @@ use windlass_engine::journal::LockOwner;
 use windlass_engine::{Clock as _, Event, NewEvent, SystemClock};
 
 use crate::api::{KvCondition, KvEntry, KvOperation, KvRange};
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 use crate::keys::KeyFolder;
 use crate::store::{EtcdStore, locked};
 
@@ -101,7 +101,9 @@ impl SessionHoldings {
 
     pub(crate) fn open_lease(&self) -> EtcdResult<i64> {
         match self.lease.load(Ordering::SeqCst) {
-            0 => Err(EtcdError::Rejected("this runner has stopped".to_owned())),
+            0 => Err(EtcdError::Rejected(ErrorText::new(
+                "this runner has stopped",
+            ))),
             lease => Ok(lease),
         }
     }

@@ -11,7 +11,7 @@ use windlass_engine::control::{Refusal, Request};
 use crate::api::{
     KvCondition, KvEntry, KvOperation, KvRange, MAX_TRANSACTION_BYTES, to_json, unique_id,
 };
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 use crate::holdings::{SessionHoldings, TakenRequest};
 use crate::keys::KeyFolder;
 use crate::store::EtcdStore;
@@ -101,10 +101,10 @@ impl EtcdStore {
             return Ok(InboxOutcome::Unclaimed);
         }
         if value.len() > MAX_TRANSACTION_BYTES {
-            return Err(EtcdError::Rejected(format!(
+            return Err(EtcdError::Rejected(ErrorText::new(format!(
                 "the request has {} bytes, and a runner elsewhere accepts {MAX_TRANSACTION_BYTES}",
                 value.len()
-            )));
+            ))));
         }
         let id = unique_id();
         let posted = PostedRequest {
@@ -131,9 +131,12 @@ impl EtcdStore {
             tracing::debug!("an answered request stays until its lease expires: {error}");
         }
         outcome.ok_or_else(|| {
-            EtcdError::Rejected(format!(
-                "the runner that has claimed {unit} did not take the request, and nothing was \
-                 recorded; check that runner, then try again"
+            EtcdError::Rejected(ErrorText::advised(
+                format!(
+                    "the runner that has claimed {unit} did not take the request, and nothing \
+                     was recorded"
+                ),
+                "check that runner, then try again",
             ))
         })
     }

@@ -15,7 +15,7 @@ use crate::api::{
     unique_id,
 };
 use crate::commit::is_written_by;
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 use crate::head::RunTip;
 use crate::holdings::{SessionHoldings, StoredClaim};
 use crate::keys::KeyFolder;
@@ -278,8 +278,9 @@ impl EtcdJournal {
             }
             let import = self.store.keys().of(KeyFolder::Import, run);
             if self.store.get(&import)?.is_some() {
-                return Err(EtcdError::Rejected(format!(
-                    "run {run:#} is only partly copied; repeat `windlass journal copy`"
+                return Err(EtcdError::Rejected(ErrorText::advised(
+                    format!("run {run:#} is only partly copied"),
+                    "repeat `windlass journal copy`",
                 )));
             }
         }

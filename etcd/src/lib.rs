@@ -32,7 +32,7 @@ mod watch;
 pub use address::EtcdAddress;
 pub use api::ServerReport;
 pub use claim::{EtcdClaim, PreviousHolder};
-pub use error::{EtcdError, is_damage};
+pub use error::{ErrorText, EtcdError, is_damage};
 pub use inbox::{InboxOutcome, InboxRequest};
 pub use journal::EtcdJournal;
 pub use keys::claim_unit;

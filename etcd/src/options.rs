@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use secrecy::SecretString;
 
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 
 /// How to reach etcd. The default is plain HTTP without a login.
 #[derive(Clone, Debug)]
@@ -83,7 +83,12 @@ fn login(user: &str, password: Option<&str>) -> EtcdResult<EtcdLogin> {
     let (user, password) = password
         .map(|password| (user, password))
         .or_else(|| user.split_once(':'))
-        .ok_or_else(|| invalid("ETCDCTL_USER has no password; set ETCDCTL_PASSWORD"))?;
+        .ok_or_else(|| {
+            EtcdError::Settings(ErrorText::advised(
+                "ETCDCTL_USER has no password",
+                "set ETCDCTL_PASSWORD",
+            ))
+        })?;
     Ok(EtcdLogin {
         user: user.to_owned(),
         password: password.into(),
@@ -100,5 +105,5 @@ fn boolean(name: &str, text: &str) -> EtcdResult<bool> {
 }
 
 fn invalid(why: &str) -> EtcdError {
-    EtcdError::Settings(why.to_owned())
+    EtcdError::Settings(ErrorText::new(why))
 }

@@ -8,7 +8,7 @@ use windlass_engine::{Json, OpenRun, Record, RunId};
 
 use crate::api::{KvEntry, KvRange};
 use crate::commit::ChainCursor;
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 use crate::head::{HeadEntry, RunTip};
 use crate::keys::KeyFolder;
 use crate::store::{EtcdStore, PAGE_KEYS};
@@ -226,7 +226,9 @@ impl EtcdStore {
             let now = self.get(&self.keys().of(KeyFolder::Head, head.run))?;
             if now.is_none_or(|now| now.created != head.created) {
                 let run = head.run;
-                return Err(EtcdError::Rejected(format!("run {run:#} has been removed")));
+                return Err(EtcdError::Rejected(ErrorText::new(format!(
+                    "run {run:#} has been removed"
+                ))));
             }
         }
         followed.map_err(|error| self.blame(head.run, error))

@@ -1,7 +1,7 @@
 //! Proves at each worker start that this server evaluates the comparisons that fence a worker.
 
 use crate::api::{KvCondition, KvOperation, KvRange, ServerReport, unique_id};
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 use crate::keys::KeyFolder;
 use crate::store::EtcdStore;
 
@@ -56,11 +56,11 @@ impl EtcdStore {
         let verdict = self.test_comparisons(&key, lease);
         let revoked = self.api().revoke(lease);
         if !verdict? {
-            return Err(EtcdError::Refused(
-                "it does not evaluate comparisons as etcd 3.4 does, so runners could overwrite \
-                 each other; connect to the members directly, not through a proxy"
-                    .to_owned(),
-            ));
+            return Err(EtcdError::Refused(ErrorText::advised(
+                "it does not evaluate comparisons as etcd 3.4 does, so runners could \
+                 overwrite each other",
+                "connect to the members directly, not through a proxy",
+            )));
         }
         revoked?;
         self.server_report()

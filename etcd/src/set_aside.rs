@@ -7,7 +7,7 @@ use windlass_engine::{Event, Json, OpenRun, Record, RunEnd, RunId};
 use crate::api::{KvCondition, KvEntry, KvOperation, KvRange};
 use crate::commit::ChainCursor;
 use crate::damage::lost_start;
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 use crate::head::HeadEntry;
 use crate::keys::{KeyFolder, claim_unit};
 use crate::store::{EtcdStore, modified};
@@ -134,17 +134,18 @@ impl EtcdStore {
             let claim = self.keys().of(KeyFolder::Claim, unit);
             let is_newer = matches!(damaged.cause, EtcdError::UnknownEvent { .. });
             if is_newer && self.get(&claim)?.is_some() {
-                return Err(EtcdError::Rejected(format!(
-                    "a newer windlass may be driving run {run:#}; upgrade this one, or stop that \
-                     runner first"
+                return Err(EtcdError::Rejected(ErrorText::advised(
+                    format!("a newer windlass may be driving run {run:#}"),
+                    "upgrade this one, or stop that runner first",
                 )));
             }
             deletions.push(KvOperation::Delete(KvRange::key(&claim)));
         }
         let is_unchanged = KvCondition::ModifiedAt(head.clone(), damaged.head_modified);
         if !self.transact(vec![is_unchanged], deletions)?.succeeded && self.get(&head)?.is_some() {
-            return Err(EtcdError::Rejected(format!(
-                "run {run:#} changed while it was being exported; try again"
+            return Err(EtcdError::Rejected(ErrorText::advised(
+                format!("run {run:#} changed while it was being exported"),
+                "try again",
             )));
         }
         self.lengths().remove(&run);

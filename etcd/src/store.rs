@@ -13,7 +13,7 @@ use crate::api::{
     EtcdApi, KvCondition, KvEntry, KvOperation, KvOutcome, KvPage, KvRange, KvTransaction,
     MAX_OPERATIONS, RetryLimit, to_json,
 };
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 use crate::gateway::GatewayClient;
 use crate::keys::JournalKeys;
 use crate::memory::MachineMemory;
@@ -259,7 +259,10 @@ pub(crate) fn modified(entry: Option<&KvEntry>) -> i64 {
 }
 
 pub(crate) fn contended(key: &str) -> EtcdError {
-    EtcdError::Rejected(format!("others keep changing the key {key}; try again"))
+    EtcdError::Rejected(ErrorText::advised(
+        format!("others keep changing the key {key}"),
+        "try again",
+    ))
 }
 
 /// No update under these locks can be left half done by a panic.
@@ -269,8 +272,7 @@ pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 pub(crate) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> EtcdResult<()> {
     let thread = std::thread::Builder::new().name(name.to_owned());
-    thread
-        .spawn(work)
-        .map(drop)
-        .map_err(|error| EtcdError::Rejected(format!("no thread can be started: {error}")))
+    thread.spawn(work).map(drop).map_err(|error| {
+        EtcdError::Rejected(ErrorText::new(format!("no thread can be started: {error}")))
+    })
 }

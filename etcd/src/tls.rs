@@ -12,7 +12,7 @@ use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme
 use tokio_rustls::TlsConnector;
 use windlass_input::limits::CERTIFICATES;
 
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 use crate::options::EtcdTls;
 
 /// The parser's errors can quote the file, which may be a key.
@@ -23,7 +23,9 @@ pub(crate) fn connector(tls: &EtcdTls) -> EtcdResult<TlsConnector> {
     let algorithms = provider.signature_verification_algorithms;
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .map_err(|error| EtcdError::Settings(format!("TLS is unavailable: {error}")))?;
+        .map_err(|error| {
+            EtcdError::Settings(ErrorText::new(format!("TLS is unavailable: {error}")))
+        })?;
     let builder = if tls.skips_verification {
         let verifier = Arc::new(AnyEtcdCertificate(algorithms));
         builder
@@ -64,9 +66,13 @@ fn system_authorities() -> EtcdResult<Vec<CertificateDer<'static>>> {
     let found = rustls_native_certs::load_native_certs();
     if found.certs.is_empty() {
         let why = found.errors.first().map(|error| format!(" ({error})"));
-        return Err(EtcdError::Settings(format!(
-            "this system has no CA certificates{}; set ETCDCTL_CACERT",
+        let fault = format!(
+            "this system has no CA certificates{}",
             why.unwrap_or_default()
+        );
+        return Err(EtcdError::Settings(ErrorText::advised(
+            fault,
+            "set ETCDCTL_CACERT",
         )));
     }
     Ok(found.certs)
@@ -90,7 +96,10 @@ fn read(variable: &str, file: &Path) -> EtcdResult<Vec<u8>> {
 
 fn unusable(variable: &str, file: &Path, why: impl Display) -> EtcdError {
     let file = file.display();
-    EtcdError::Settings(format!("{file} can't be used: {why}; check {variable}"))
+    EtcdError::Settings(ErrorText::advised(
+        format!("{file} can't be used: {why}"),
+        format!("check {variable}"),
+    ))
 }
 
 /// `ETCDCTL_INSECURE_SKIP_TLS_VERIFY`: the server only has to own the certificate that it shows.

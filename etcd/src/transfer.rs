@@ -4,7 +4,7 @@ use windlass_engine::journal::MAX_PAYLOAD_BYTES;
 use windlass_engine::{NewEvent, Record, RunId};
 
 use crate::api::{KvCondition, KvOperation, KvRange, to_json, unique_id};
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 use crate::head::RunTip;
 use crate::keys::KeyFolder;
 use crate::store::{EtcdStore, modified};
@@ -60,8 +60,9 @@ impl EtcdStore {
             return Ok(false);
         };
         if !head.position().ended {
-            return Err(EtcdError::Rejected(format!(
-                "run {run:#} has not ended; end it with `windlass cancel {run:#}`"
+            return Err(EtcdError::Rejected(ErrorText::advised(
+                format!("run {run:#} has not ended"),
+                format!("end it with `windlass cancel {run:#}`"),
             )));
         }
         let key = self.keys().of(KeyFolder::Head, run);
@@ -71,8 +72,9 @@ impl EtcdStore {
         deletions.push(KvOperation::Delete(KvRange::key(&indexed)));
         let is_unchanged = KvCondition::ModifiedAt(key.clone(), head.modified());
         if !self.transact(vec![is_unchanged], deletions)?.succeeded && self.get(&key)?.is_some() {
-            return Err(EtcdError::Rejected(format!(
-                "run {run:#} changed while it was being removed; try again"
+            return Err(EtcdError::Rejected(ErrorText::advised(
+                format!("run {run:#} changed while it was being removed"),
+                "try again",
             )));
         }
         self.lengths().remove(&run);
@@ -91,7 +93,11 @@ impl EtcdStore {
 }
 
 fn into_commits(records: &[Record]) -> EtcdResult<(RunId, Vec<Vec<NewEvent>>)> {
-    let refused = |why: &str| EtcdError::Rejected(format!("the history can't be imported: {why}"));
+    let refused = |why: &str| {
+        EtcdError::Rejected(ErrorText::new(format!(
+            "the history can't be imported: {why}"
+        )))
+    };
     let run = records.first().ok_or_else(|| refused("it is empty"))?.run;
     let mut commits = Vec::new();
     let mut commit = Vec::new();
@@ -121,7 +127,8 @@ fn into_commits(records: &[Record]) -> EtcdResult<(RunId, Vec<Vec<NewEvent>>)> {
 }
 
 fn overtaken(run: RunId) -> EtcdError {
-    EtcdError::Rejected(format!(
-        "another process is copying run {run:#}; try again when it has finished"
+    EtcdError::Rejected(ErrorText::advised(
+        format!("another process is copying run {run:#}"),
+        "try again when it has finished",
     ))
 }

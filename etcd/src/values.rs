@@ -1,7 +1,7 @@
 //! Small texts that all users of a journal share.
 
 use crate::api::{KvCondition, KvEntry, KvOperation, KvRange, unique_id};
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 use crate::keys::{JournalKeys, KeyFolder};
 use crate::store::{EtcdStore, MAX_RACES, contended, modified};
 
@@ -105,10 +105,10 @@ impl EtcdStore {
         guard: Option<&KvCondition>,
     ) -> EtcdResult<bool> {
         if text.len() > MAX_VALUE_BYTES {
-            return Err(EtcdError::Rejected(format!(
+            return Err(EtcdError::Rejected(ErrorText::new(format!(
                 "the value of {key} has {} bytes, over the limit of {MAX_VALUE_BYTES}",
                 text.len()
-            )));
+            ))));
         }
         let value = format!("{} {text}", unique_id()).into_bytes();
         let mut when = vec![KvCondition::ModifiedAt(key.to_owned(), revision)];

@@ -1,16 +1,19 @@
-//! User-facing errors: a kind that sets the exit code, a one-line message, and the next command.
+//! User-facing errors: a kind that sets the exit code, a cause for code to act on, a one-line
+//! message, and the next command.
 
 use std::path::Path;
 
+use windlass_activities::windows::CalendarError;
 use windlass_cluster::ConnectError;
 use windlass_cluster::shell::quote;
-use windlass_engine::control::{RESTORE_CHECK, Refusal};
+use windlass_engine::control::Refusal;
 use windlass_engine::journal::{JournalError, private};
 use windlass_engine::remote::RemoteError;
-use windlass_etcd::EtcdError;
+use windlass_etcd::{ErrorText, EtcdError};
 use windlass_input::InputError;
 
 use crate::local_time;
+use crate::run::recorded::{is_restore_check, split_advice};
 
 /// Why a command failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -32,10 +35,26 @@ pub enum FailureClass {
     Damaged,
 }
 
+/// What a caller may act on. No caller searches a message.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum FailureCause {
+    /// The role of the cluster's login does not allow a call.
+    PermissionMissing,
+    /// This process has learned that the journal was restored from a backup.
+    Restored { sign: String },
+    /// This runner's claim in etcd has ended.
+    ClaimLost,
+    /// No known kubeconfig context leads to the cluster with this id.
+    NoContext { cluster: String },
+    /// Only a person needs to know more than the kind.
+    Other,
+}
+
 /// An error with a suggested fix.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Failure {
     pub kind: FailureClass,
+    pub cause: FailureCause,
     /// One line that names the thing and the cause.
     pub message: String,
     /// The suggested command or action.
@@ -53,9 +72,15 @@ impl Failure {
         };
         Self {
             kind,
+            cause: FailureCause::Other,
             message,
             next: next.into(),
         }
+    }
+
+    #[must_use]
+    pub(crate) fn because(self, cause: FailureCause) -> Self {
+        Self { cause, ..self }
     }
 
     /// A file that is above its limit, or malformed.
@@ -92,12 +117,11 @@ impl Failure {
         format!("{}; {}", self.message, self.next)
     }
 
-    /// A message that ends in its own advice, after the last semicolon.
-    pub fn with_advice(kind: FailureClass, message: &str, otherwise: &str) -> Self {
-        match message.rsplit_once("; ") {
-            Some((fault, advice)) => Self::new(kind, fault, advice),
-            None => Self::new(kind, message, otherwise),
-        }
+    /// For a text that may end in its own advice: an error of the activities or the cluster, or an
+    /// obstacle. Code that knows its advice calls [`new`](Self::new).
+    pub fn with_advice(kind: FailureClass, text: &str, otherwise: &str) -> Self {
+        let (fault, advice) = split_advice(text);
+        Self::new(kind, fault, advice.unwrap_or(otherwise))
     }
 }
 
@@ -108,6 +132,8 @@ impl std::fmt::Display for Failure {
 }
 
 impl std::error::Error for Failure {}
+
+const FIX_AND_RETRY: &str = "fix this, then retry";
 
 const VERIFY: &str = "run `windlass verify`, then retry";
 
@@ -206,7 +232,8 @@ impl From<EtcdError> for Failure {
                 FailureClass::Failed
             }
         };
-        Self::with_advice(kind, &error.to_string(), "fix this, then retry")
+        let ErrorText { fault, advice } = error.text();
+        Self::new(kind, fault, advice.as_deref().unwrap_or(FIX_AND_RETRY))
     }
 }
 
@@ -267,7 +294,7 @@ fn advice_for(refusal: &Refusal) -> String {
             "read it with `windlass status {run:#}`, then `windlass approve {run:#} \
              {gate} --digest {asked}`"
         ),
-        Refusal::AlreadyPaused { run, by } if by == RESTORE_CHECK => {
+        Refusal::AlreadyPaused { run, by } if is_restore_check(by) => {
             format!(
                 "the journal was restored from a backup: `windlass recover {run:#}` continues or ends the run"
             )
@@ -323,7 +350,18 @@ impl From<ConnectError> for Failure {
             | ConnectError::NoHubLogin { .. }
             | ConnectError::Server { .. } => FailureClass::Failed,
         };
-        Self::with_advice(kind, &error.to_string(), "fix this, then retry")
+        let failure = Self::with_advice(kind, &error.to_string(), FIX_AND_RETRY);
+        if let ConnectError::Forbidden { .. } = error {
+            return failure.because(FailureCause::PermissionMissing);
+        }
+        failure
+    }
+}
+
+impl From<CalendarError> for Failure {
+    fn from(error: CalendarError) -> Self {
+        let otherwise = "docs/update/windows.md describes the format";
+        Self::with_advice(FailureClass::Usage, &error.to_string(), otherwise)
     }
 }
 
@@ -342,5 +380,37 @@ impl From<RemoteError> for Failure {
             }
         };
         Self::new(FailureClass::Busy, error.to_string(), next)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_keeps_its_sign_through_the_engine() {
+        let sign = "etcd's revision went back".to_owned();
+        let error = JournalError::from(EtcdError::Restored(sign.clone()));
+        assert_eq!(Failure::from(error).cause, FailureCause::Restored { sign });
+    }
+
+    #[test]
+    fn a_semicolon_in_what_etcd_says_begins_no_advice() {
+        let failure = Failure::from(EtcdError::Refused(ErrorText {
+            fault: "one; two".to_owned(),
+            advice: None,
+        }));
+        assert_eq!(failure.message, "etcd refused the request: one; two");
+        assert_eq!(failure.next, FIX_AND_RETRY);
+    }
+
+    #[test]
+    fn a_forbidden_connection_lacks_a_permission() {
+        let failure = Failure::from(ConnectError::Forbidden {
+            server: "https://api".to_owned(),
+            permission: "get nodes".to_owned(),
+        });
+        assert_eq!(failure.cause, FailureCause::PermissionMissing);
+        assert_eq!(failure.next, "ask for it, then retry");
     }
 }

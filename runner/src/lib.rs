@@ -74,7 +74,7 @@ pub use drive::session::Session;
 pub use drive::supervisor::{DrivenRun, MetricSink};
 pub use drive::worker::{ActiveWorker, GatePolicy, ServeOptions};
 pub use event::RunnerEvent;
-pub use failure::{Failure, FailureClass};
+pub use failure::{Failure, FailureCause, FailureClass};
 pub use fleet::{EarlierFleet, FleetStart, MemberStanding};
 pub use host::identity::current_user;
 pub use host::local_time;

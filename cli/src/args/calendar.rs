@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use windlass_activities::windows::{Calendar, CalendarError};
-use windlass_runner::{Failure, FailureClass, local_time};
+use windlass_activities::windows::Calendar;
+use windlass_runner::{Failure, local_time};
 
 use crate::files::text_file;
 
@@ -32,25 +32,14 @@ impl CalendarArgs {
     /// The calendar that the options describe; none if work is always allowed.
     pub(crate) fn calendar(&self) -> Result<Option<Calendar>, Failure> {
         let Some(path) = &self.windows else {
-            return Calendar::from_flags(&self.window, &self.blackout, local_time::zone_name())
-                .map_err(|error| refuse(&error));
+            let zone = local_time::zone_name();
+            return Ok(Calendar::from_flags(&self.window, &self.blackout, zone)?);
         };
         let text = text_file::read(path, "the maintenance windows")?;
         let calendar =
             Calendar::parse(&text).map_err(|error| text_file::wrong(path, &error.to_string()))?;
-        calendar
-            .with_blackouts(&self.blackout)
-            .map(Some)
-            .map_err(|error| refuse(&error))
+        Ok(Some(calendar.with_blackouts(&self.blackout)?))
     }
-}
-
-fn refuse(error: &CalendarError) -> Failure {
-    Failure::with_advice(
-        FailureClass::Usage,
-        &error.to_string(),
-        "docs/update/windows.md describes the format",
-    )
 }
 
 #[cfg(test)]
@@ -58,6 +47,7 @@ mod tests {
     use std::io::Write as _;
 
     use clap::Parser as _;
+    use windlass_runner::FailureClass;
 
     use super::*;
 

@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 use windlass_activities::windows::Calendar;
 use windlass_input::limits::HAND_WRITTEN;
 use windlass_runner::report::format;
-use windlass_runner::{Failure, FailureClass, local_time};
+use windlass_runner::{Failure, local_time};
 
 use crate::args::notify_targets::{self, ConfiguredTarget};
 use crate::files::text_file;
@@ -258,11 +258,7 @@ impl Config {
             local_time::zone_name(),
         ) {
             let entry = self.entry("window").or(self.entry("blackout"));
-            let failure = Failure::with_advice(
-                FailureClass::Usage,
-                &error.to_string(),
-                "docs/update/windows.md describes the format",
-            );
+            let failure = Failure::from(error);
             return Err((
                 entry.map_or(1, |entry| entry.line),
                 failure.message,

@@ -56,8 +56,10 @@ fn read_rules(path: &Path) -> Result<Rules, Failure> {
     let rules = Rules::from_yaml(&text).map_err(|cause| text_file::wrong(path, &cause))?;
     // A truncated file would lose each `leave`.
     if rules.is_empty() {
-        let cause = "there are no rules in it; add one, or leave --operator-rules out";
-        return Err(text_file::wrong(path, cause));
+        return Err(Failure::usage(
+            format!("{}: there are no rules in it", path.display()),
+            "add one, or leave --operator-rules out",
+        ));
     }
     Ok(rules)
 }

@@ -19,7 +19,7 @@ use crate::api::{
     EtcdApi, KvOperation, KvOutcome, KvPage, KvRange, KvStream, KvTransaction, RetryLimit,
     ServerReport,
 };
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 use crate::options::{EtcdLogin, EtcdOptions};
 use crate::tls;
 
@@ -106,10 +106,10 @@ impl FailedAttempts {
 impl GatewayClient {
     pub(crate) fn new(address: &EtcdAddress, options: &EtcdOptions) -> EtcdResult<Self> {
         if options.login.is_some() && options.tls.is_none() && !address.is_loopback() {
-            return Err(EtcdError::Settings(
-                "the password for etcd would be sent unencrypted; set ETCDCTL_CACERT to use TLS"
-                    .to_owned(),
-            ));
+            return Err(EtcdError::Settings(ErrorText::advised(
+                "the password for etcd would be sent unencrypted",
+                "set ETCDCTL_CACERT to use TLS",
+            )));
         }
         let tls = options.tls.as_ref().map(tls::connector).transpose()?;
         let endpoint = |member: &String| Arc::new(GatewayEndpoint::new(member, tls.clone()));
@@ -173,13 +173,19 @@ impl GatewayClient {
         let why = match failure {
             GatewayFailure::Final(error) => return Err(failed.conclude(error)),
             GatewayFailure::LoggedOut | GatewayFailure::Forbidden if self.login.is_none() => {
-                let why = "it demands a login; set ETCDCTL_USER and ETCDCTL_PASSWORD";
-                return Err(failed.conclude(EtcdError::Refused(why.to_owned())));
+                let why = ErrorText::advised(
+                    "it demands a login",
+                    "set ETCDCTL_USER and ETCDCTL_PASSWORD",
+                );
+                return Err(failed.conclude(EtcdError::Refused(why)));
             }
             GatewayFailure::Forbidden if failed.logins > 0 => {
-                let why = "permission denied; give the user's role the journal's prefix with \
-                           `etcdctl role grant-permission --prefix ROLE readwrite /PREFIX/`";
-                return Err(failed.conclude(EtcdError::Refused(why.to_owned())));
+                let why = ErrorText::advised(
+                    "permission denied",
+                    "give the user's role the journal's prefix with `etcdctl role \
+                     grant-permission --prefix ROLE readwrite /PREFIX/`",
+                );
+                return Err(failed.conclude(EtcdError::Refused(why)));
             }
             GatewayFailure::LoggedOut if failed.logins >= MAX_LOGINS => {
                 "it does not accept the token that it has issued".to_owned()
@@ -260,7 +266,9 @@ impl GatewayClient {
         };
         let text = match self.exchange(turn, post) {
             Ok(reply) => reply.token,
-            Err(GatewayFailure::Final(EtcdError::Refused(why))) if why.contains("not enabled") => {
+            Err(GatewayFailure::Final(EtcdError::Refused(why)))
+                if why.fault.contains("not enabled") =>
+            {
                 String::new()
             }
             Err(GatewayFailure::Unknown(why)) => return Err(GatewayFailure::NotSent(why)),

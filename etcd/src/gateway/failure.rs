@@ -3,7 +3,7 @@
 use http::StatusCode;
 
 use super::wire::{GatewayFault, GatewayLine};
-use crate::error::EtcdError;
+use crate::error::{ErrorText, EtcdError};
 
 /// The longest text of a server that is repeated in an error.
 const MAX_QUOTED_CHARS: usize = 200;
@@ -32,10 +32,11 @@ impl GatewayFailure {
         }
         let text = quoted(&String::from_utf8_lossy(body));
         if text.contains("CommonName") {
-            return refused(
+            return refused(ErrorText::advised(
                 "with authentication enabled, its JSON gateway accepts no client certificate that \
-                 has a common name; use one without, and set ETCDCTL_USER and ETCDCTL_PASSWORD",
-            );
+                 has a common name",
+                "use one without, and set ETCDCTL_USER and ETCDCTL_PASSWORD",
+            ));
         }
         match status {
             StatusCode::NOT_FOUND => Self::NotSent(
@@ -43,9 +44,10 @@ impl GatewayFailure {
                  the port of --listen-client-http-urls if that is set"
                     .to_owned(),
             ),
-            StatusCode::MISDIRECTED_REQUEST => {
-                refused("it does not accept this host name; add it to etcd's --host-whitelist")
-            }
+            StatusCode::MISDIRECTED_REQUEST => refused(ErrorText::advised(
+                "it does not accept this host name",
+                "add it to etcd's --host-whitelist",
+            )),
             StatusCode::BAD_REQUEST => Self::NotSent(format!("HTTP {status}: {text}")),
             _ => Self::Unknown(format!("HTTP {status}: {text}")),
         }
@@ -65,18 +67,19 @@ impl GatewayFailure {
             _ if says("user name is empty") || says("revision of auth store is old") => {
                 Self::LoggedOut
             }
-            _ if says("authentication failed") => {
-                refused("wrong user or password; check ETCDCTL_USER and ETCDCTL_PASSWORD")
-            }
-            _ if says("authentication is not enabled") => refused(&text),
+            _ if says("authentication failed") => refused(ErrorText::advised(
+                "wrong user or password",
+                "check ETCDCTL_USER and ETCDCTL_PASSWORD",
+            )),
+            _ if says("authentication is not enabled") => refused(ErrorText::new(text)),
             _ if says("too large") || says("larger than max") || says("too many operations") => {
-                refused(&format!(
-                    "{text}; --max-request-bytes and --max-txn-ops must not be below their defaults"
-                ))
+                let advice =
+                    "--max-request-bytes and --max-txn-ops must not be below their defaults";
+                refused(ErrorText::advised(text, advice))
             }
             UNAUTHENTICATED => Self::LoggedOut,
             PERMISSION_DENIED => Self::Forbidden,
-            INVALID_ARGUMENT => refused(&text),
+            INVALID_ARGUMENT => refused(ErrorText::new(text)),
             _ if says("connection") || says("certificate") => Self::Unknown(format!(
                 "{text}; with --client-cert-auth, etcd's own certificate needs the usage \
                  clientAuth too, because its JSON gateway connects to it as a client"
@@ -86,8 +89,8 @@ impl GatewayFailure {
     }
 }
 
-fn refused(why: &str) -> GatewayFailure {
-    GatewayFailure::Final(EtcdError::Refused(why.to_owned()))
+fn refused(why: ErrorText) -> GatewayFailure {
+    GatewayFailure::Final(EtcdError::Refused(why))
 }
 
 pub(super) fn quoted(text: &str) -> String {

@@ -20,7 +20,7 @@ use tokio_rustls::TlsConnector;
 
 use super::failure::GatewayFailure;
 use crate::address::host_of;
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{ErrorText, EtcdError, EtcdResult};
 
 /// Holds a full page of the largest commits, in base64.
 pub(super) const MAX_REPLY_BYTES: usize = 256 << 20;
@@ -57,7 +57,9 @@ impl IoThread {
             .name("etcd-io".to_owned())
             .spawn(serve)
             .and_then(|_| handle.recv().map_err(std::io::Error::other)?)
-            .map_err(|error| EtcdError::Rejected(format!("no thread can be started: {error}")))?;
+            .map_err(|error| {
+                EtcdError::Rejected(ErrorText::new(format!("no thread can be started: {error}")))
+            })?;
         Ok(Self {
             runtime,
             _alive: Arc::new(alive),

@@ -8,7 +8,7 @@ use windlass_engine::{Clock, OpenRun, RunId, SystemClock};
 use crate::connect::access::ClusterAccess;
 use crate::connect::contexts::{KnownContext, context_of, watch_context};
 use crate::documents::Documents;
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureCause};
 use crate::labels;
 use crate::runner::Runner;
 
@@ -174,6 +174,9 @@ pub(crate) fn no_context(cluster: &str) -> Failure {
         format!("no known kubeconfig context leads to cluster {cluster}"),
         "name one with `windlass resume RUN --context NAME`",
     )
+    .because(FailureCause::NoContext {
+        cluster: cluster.to_owned(),
+    })
 }
 
 /// Why a run is left alone.

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::{self, LeaseRecord};
-use windlass_cluster::replica::PERMISSION_MISSING;
 use windlass_cluster::shell::quote;
 use windlass_cluster::views::Lease;
 use windlass_engine::journal::JournalId;
@@ -13,7 +12,7 @@ use windlass_engine::{Clock, Event, OpenRun};
 
 use crate::connect::access::ClusterAccess;
 use crate::drive::ownership;
-use crate::failure::{Failure, FailureClass};
+use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::plan::{BlockingRun, Planner, WorkflowInput};
 use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource};
 use crate::runner::{Runner, RunnerFuture};
@@ -81,7 +80,7 @@ impl Runner {
         let source = ReplicaSource::Cluster(cluster.clone());
         match self.runs_elsewhere_on(cluster, &source, clock).await {
             // The start itself reports a role that allows no replica.
-            Err(failure) if failure.message.contains(PERMISSION_MISSING) => Ok(Vec::new()),
+            Err(failure) if failure.cause == FailureCause::PermissionMissing => Ok(Vec::new()),
             found => found,
         }
     }
@@ -187,7 +186,12 @@ impl Runner {
             .await;
         let read = read.map_err(|error| {
             let message = format!("the cluster's lease can't be read: {error}");
-            Failure::new(FailureClass::Unavailable, message, "retry")
+            let failure = Failure::new(FailureClass::Unavailable, message, "retry");
+            if error.is_forbidden() {
+                failure.because(FailureCause::PermissionMissing)
+            } else {
+                failure
+            }
         })?;
         let us = ownership::existing_holder(self)?;
         let now = clock.now();

@@ -25,6 +25,7 @@ use super::survey::{Survey, draft_failure};
 use crate::connect::access::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::node_times;
+use crate::run::recorded::before_all_advice;
 use crate::runbook::{self, Runbook};
 use crate::runner::{Runner, RunnerFuture};
 
@@ -333,7 +334,7 @@ fn upstream_failure(input: &WorkflowInput, error: &DryRunError<ActivityError>) -
         return None;
     };
     let unread = ["no-graph", "no-list"].contains(&error.code.as_str());
-    let message = error.message.split("; ").next().unwrap_or_default();
+    let message = before_all_advice(&error.message);
     unread.then(|| {
         Failure::usage(
             message,

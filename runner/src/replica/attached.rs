@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use windlass_cluster::replica::PERMISSION_MISSING;
 use windlass_cluster::shell::quote;
 use windlass_engine::Clock;
 use windlass_engine::journal::LogTail;
@@ -23,6 +22,7 @@ use super::saved::{IN_CLUSTER, SavedReplica};
 use super::state_file::StateFile;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
+use crate::run::recorded::is_permission_missing;
 use crate::runner::Runner;
 
 /// An API server that restarts is back sooner.
@@ -218,7 +218,7 @@ impl AttachedReplica {
             }
             return Err(Failure::with_advice(FailureClass::Failed, &message, &next));
         }
-        if is_default && why.starts_with(PERMISSION_MISSING) {
+        if is_default && is_permission_missing(&why) {
             runner.report(RunnerEvent::NoDefaultReplica { cause: &why });
             let recorder = self.recorder.clone();
             drop(self);

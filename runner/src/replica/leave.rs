@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use windlass_cluster::Query;
 use windlass_cluster::lease::NAMESPACE;
-use windlass_cluster::replica::PERMISSION_MISSING;
 use windlass_cluster::views::{TlsSecret as SecretMetadata, View as _};
 use windlass_engine::replica::ReplicaError;
 
@@ -13,6 +12,7 @@ use super::configure::ReplicaSetup;
 use super::saved::{IN_CLUSTER, SavedReplica};
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
+use crate::run::recorded::is_permission_missing;
 use crate::runner::Runner;
 
 /// The label selector for the Secrets of a journal's replica.
@@ -34,7 +34,7 @@ impl ReplicaSetup<'_> {
         };
         if let Err(error) = self.delete_open_runs().await {
             let cause = error.to_string();
-            let is_forbidden = cause.starts_with(PERMISSION_MISSING);
+            let is_forbidden = is_permission_missing(&cause);
             // A role that never allowed the replica has left nothing.
             if !is_forbidden || last_known.state.held_to > 0 {
                 runner.report(RunnerEvent::DefaultReplicaKept {

@@ -9,7 +9,8 @@ use windlass_cluster::shell::quote;
 use windlass_engine::replica::{Adoptable, ReplicaCopy, ReplicaError, adoptable, read_directory};
 
 use super::saved::IN_CLUSTER;
-use crate::failure::{Failure, FailureClass};
+use crate::failure::{Failure, FailureCause, FailureClass};
+use crate::run::recorded::is_permission_missing;
 
 /// What is left to do for a run that is lost with its machine.
 pub const WITHOUT_REPLICA: &str = "If a lost run has no replica, repeat its `windlass start`: the \
@@ -87,11 +88,16 @@ impl ReplicaSource {
                      another copy"
                 ),
             ),
-            (Self::Cluster(_), ReplicaError::Trouble(why)) => Failure::with_advice(
-                FailureClass::Failed,
-                &format!("replica {name}: {why}"),
-                "fix this, then retry",
-            ),
+            (Self::Cluster(_), ReplicaError::Trouble(why)) => {
+                let text = format!("replica {name}: {why}");
+                let failure =
+                    Failure::with_advice(FailureClass::Failed, &text, "fix this, then retry");
+                if is_permission_missing(why) {
+                    failure.because(FailureCause::PermissionMissing)
+                } else {
+                    failure
+                }
+            }
             (Self::Cluster(_), ReplicaError::Refused(why)) => Failure::new(
                 FailureClass::Damaged,
                 format!("replica {name}: {why}"),

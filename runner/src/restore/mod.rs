@@ -15,7 +15,7 @@ mod witness;
 
 use windlass_engine::OpenRun;
 
-use crate::failure::{Failure, FailureClass};
+use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::on_own_thread;
 
@@ -43,12 +43,8 @@ pub fn recovery_needed(run: &OpenRun) -> Option<Failure> {
 /// The error that ends a worker which has learned of a restore.
 pub(crate) fn restored(sign: &str) -> Failure {
     let message = format!("{RESTORED}: {sign}");
-    Failure::new(FailureClass::NeedsPerson, message, NEXT)
-}
-
-/// The inverse of [`restored`].
-fn sign_in(failure: &Failure) -> Option<&str> {
-    failure.message.strip_prefix(RESTORED)?.strip_prefix(": ")
+    let sign = sign.to_owned();
+    Failure::new(FailureClass::NeedsPerson, message, NEXT).because(FailureCause::Restored { sign })
 }
 
 impl Runner {

@@ -7,11 +7,11 @@ use windlass_engine::journal::JournalId;
 use windlass_engine::{OpenRun, RunId, WorkerHandle};
 use windlass_etcd::{EtcdError, EtcdStore};
 
-use super::{NEXT, restored, sign_in};
+use super::{NEXT, restored};
 use crate::begin::watch::is_watch;
 use crate::documents::Document;
 use crate::event::RunnerEvent;
-use crate::failure::{Failure, FailureClass};
+use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::runner::{Runner, RunnerFuture};
 
 const NOTICE: Document<RestoreNotice> =
@@ -116,7 +116,11 @@ impl Runner {
     /// Whether a worker or its server has ended with `failure` because the journal was restored.
     /// If so, all that this runner knows of the journal is dropped, and it can start another.
     pub fn start_over(&self, failure: &Failure) -> RunnerFuture<'static, bool> {
-        let sign = sign_in(failure).map(str::to_owned);
+        let sign = if let FailureCause::Restored { sign } = &failure.cause {
+            Some(sign.clone())
+        } else {
+            None
+        };
         self.aside(|runner| async move {
             let is_noticed = runner.restore.send_replace(None).is_some();
             let Some(store) = runner.etcd.connection() else {

@@ -22,6 +22,11 @@ const FORMERLY_ADOPTED: &str = "adopted from a mirror that may lack the last ste
 /// Ends the first line of the reason for holding a run that a restored journal is behind.
 pub(crate) const ONLY_ENDS: &str = "so it can only be ended";
 
+/// Whether this is the author of the pause that holds a run after a restore.
+pub(crate) fn is_restore_check(by: &str) -> bool {
+    by == RESTORE_CHECK
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PauseCause {
     /// The journal was restored from a backup.
@@ -45,7 +50,7 @@ impl PauseCause {
 
     pub fn of(by: &str, reason: &str) -> Self {
         let is_adopted = reason.starts_with(ADOPTED) || reason.starts_with(FORMERLY_ADOPTED);
-        if by == RESTORE_CHECK {
+        if is_restore_check(by) {
             let headline = reason.lines().next().unwrap_or_default();
             Self::Restored {
                 only_ends: headline.ends_with(ONLY_ENDS),

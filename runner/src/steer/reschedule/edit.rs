@@ -1,10 +1,10 @@
 //! What a person wants changed in a calendar.
 
 use chrono::TimeDelta;
-use windlass_activities::windows::{Blackout, Calendar, CalendarError};
+use windlass_activities::windows::{Blackout, Calendar};
 use windlass_engine::Timestamp;
 
-use crate::failure::{Failure, FailureClass};
+use crate::failure::Failure;
 
 /// A blackout stays until it is lifted by name, also under new windows.
 #[derive(Clone, Debug)]
@@ -23,7 +23,7 @@ impl CalendarEdit {
         has_windows: bool,
         lifted: &[String],
     ) -> Result<Self, Failure> {
-        let lifted = Calendar::from_flags(&[], lifted, "UTC").map_err(|error| refuse(&error))?;
+        let lifted = Calendar::from_flags(&[], lifted, "UTC")?;
         if given.is_none() && lifted.is_none() {
             return Err(Failure::usage(
                 "nothing says how the calendar should change",
@@ -43,8 +43,7 @@ impl CalendarEdit {
         blackouts: &[String],
         lifted: &[String],
     ) -> Result<Self, Failure> {
-        let given = Calendar::from_flags(windows, blackouts, crate::local_time::zone_name());
-        let given = given.map_err(|error| refuse(&error))?;
+        let given = Calendar::from_flags(windows, blackouts, crate::local_time::zone_name())?;
         Self::new(given, !windows.is_empty(), lifted)
     }
 
@@ -107,17 +106,14 @@ impl CalendarEdit {
             ..windows.clone()
         };
         // Checks its limits.
-        let checked = calendar.with_blackouts(&[]);
-        checked.map(Some).map_err(|error| refuse(&error))
+        Ok(Some(calendar.with_blackouts(&[])?))
     }
 }
 
 /// The calendar of a run that may work at any time again.
 pub fn always_open(zone: &str) -> Result<Calendar, Failure> {
     let calendar = Calendar::from_flags(&[format!("daily 00:00-24:00 {zone}")], &[], zone);
-    Ok(calendar
-        .map_err(|error| refuse(&error))?
-        .unwrap_or_default())
+    Ok(calendar?.unwrap_or_default())
 }
 
 fn overlap(one: &Blackout, other: &Blackout) -> bool {
@@ -134,12 +130,4 @@ fn without(blackout: &Blackout, days: &Blackout) -> Vec<Blackout> {
     // An empty span is no blackout.
     let rest = |(first, last)| Blackout::new(first, last, &blackout.reason).ok();
     before.into_iter().chain(after).filter_map(rest).collect()
-}
-
-fn refuse(error: &CalendarError) -> Failure {
-    Failure::with_advice(
-        FailureClass::Usage,
-        &error.to_string(),
-        "docs/update/windows.md describes the format",
-    )
 }

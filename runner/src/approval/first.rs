@@ -255,10 +255,3 @@ impl FirstApproval {
         })
     }
 }
-
-/// One person is `ana` by token, `Ana@example.com` by proxy and `ana@bastion` in a shell. To take
-/// two people for one only ever refuses an approval.
-pub fn is_same_person(one: &str, other: &str) -> bool {
-    let person = |name: &str| name.split('@').next().unwrap_or(name).to_lowercase();
-    person(one) == person(other)
-}

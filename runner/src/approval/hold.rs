@@ -6,24 +6,15 @@ use windlass_engine::control::{Action, Request};
 use windlass_engine::{OpenRun, RunId};
 
 use super::RuledCluster;
-use super::quorum::unverified;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::host::identity::current_user;
-use crate::run::recorded::{START_AUTHOR, START_HOLD};
+use crate::run::recorded::{
+    START_AUTHOR, START_HOLD, is_start_hold, marked_held, starts_held, unverified,
+};
 use crate::runner::Runner;
 
-/// The variant bits of a UUID, and those that mark the id of a run that starts with a hold.
-const VARIANT: u8 = 0b1110_0000;
-const HELD: u8 = 0b1100_0000;
-
-/// Whether the run starts with a hold. Its id says so, because its pause is a second request.
-pub fn starts_held(run: RunId) -> bool {
-    let bytes = run.as_bytes();
-    bytes[6] >> 4 == 7 && bytes[8] & VARIANT == HELD
-}
-
-/// Whether that second request is missing. No worker may drive the run then.
+/// Whether the pause that must follow its start is missing. No worker may drive the run then.
 pub fn awaits_hold(run: &OpenRun) -> bool {
     starts_held(run.run) && run.next_seq == 2
 }
@@ -75,9 +66,7 @@ impl Runner {
             }
             unverified(&current_user())
         };
-        let mut bytes = *run.as_bytes();
-        bytes[8] = bytes[8] & !VARIANT | HELD;
-        Ok((RunId::from_bytes(bytes), starter))
+        Ok((marked_held(run), starter))
     }
 
     /// The hold that must come before a request, if the run's starter did not get to send it. Any
@@ -86,7 +75,7 @@ impl Runner {
         let Some(hold) = hold_request(request.run) else {
             return Ok(None);
         };
-        let is_hold = matches!(request.what, Action::Pause) && request.by == hold.by;
+        let is_hold = matches!(request.what, Action::Pause) && is_start_hold(&request.by);
         if is_hold || matches!(request.what, Action::Start { .. } | Action::Cancel) {
             return Ok(None);
         }

@@ -13,10 +13,11 @@ mod quorum;
 mod rules;
 mod team;
 
+pub use crate::run::recorded::starts_held;
 pub use ahead::{GatesAhead, PlannedGate, is_ahead, refuse_rejection_ahead};
-pub use first::{ApprovalSubject, FirstApproval, is_same_person};
+pub use first::{ApprovalSubject, FirstApproval};
+pub use hold::awaits_hold;
 pub(crate) use hold::hold_request;
-pub use hold::{awaits_hold, starts_held};
 pub(crate) use names::RuledCluster;
 pub use quorum::Quorum;
 pub use rules::{ApprovalRule, ApprovalRules};

@@ -1,15 +1,8 @@
 //! Who may approve in a run, and how many must. The server and the command line both ask here.
 
-use super::{ApprovalRule, ApprovalSubject, FirstApproval, is_same_person};
+use super::{ApprovalRule, ApprovalSubject, FirstApproval};
 use crate::failure::{Failure, FailureClass};
-
-/// Ends the name of a starter whom no token or login vouches for. It is stored.
-const UNVERIFIED: &str = " (without a token)";
-
-/// The name under which a start without a token is recorded.
-pub(super) fn unverified(name: &str) -> String {
-    format!("{name}{UNVERIFIED}")
-}
+use crate::run::recorded::{is_same_person, is_unverified, starter_name};
 
 /// A rule, as it applies to one run.
 pub struct Quorum {
@@ -34,8 +27,8 @@ impl Quorum {
     /// How many people must approve. Any approver may be the starter behind an unverified name, so
     /// that takes one more.
     pub fn needed(&self) -> usize {
-        let is_unverified = self.starters.iter().any(|name| name.ends_with(UNVERIFIED));
-        1 + usize::from(self.rule.two_approvers) + usize::from(is_unverified)
+        let has_unverified = self.starters.iter().any(|name| is_unverified(name));
+        1 + usize::from(self.rule.two_approvers) + usize::from(has_unverified)
     }
 
     /// Refuses the starter, and someone whose approval is on record and not enough. Without a
@@ -104,16 +97,6 @@ impl Quorum {
 
     fn bars(&self, name: &str) -> bool {
         let mut starters = self.starters.iter();
-        starters.any(|starter| is_same_person(starter.trim_end_matches(UNVERIFIED), name))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_unverified_name_is_marked_as_released() {
-        assert_eq!(unverified("ana"), "ana (without a token)");
+        starters.any(|starter| is_same_person(starter_name(starter), name))
     }
 }

@@ -14,6 +14,8 @@ use crate::fleet::fleet_input;
 use crate::journal::{JournalView, file_in};
 use crate::labels;
 use crate::report::fleet::{FleetRow, FleetRowState};
+pub use crate::run::recorded::FILE_CHANGED;
+use crate::run::recorded::is_pause_to_replace;
 use crate::runner::Runner;
 
 /// A fleet, or a run that was started from a file without clusters.
@@ -25,9 +27,6 @@ pub struct FileRun {
     /// The names of its clusters, by id.
     pub clusters: BTreeMap<String, String>,
 }
-
-/// The reason with which a run is ended for a new one. That is no stop.
-pub const FILE_CHANGED: &str = "replaced by apply, since its file has changed";
 
 /// The runs of the files with one name, and the open fleets of others.
 pub struct FileRuns {
@@ -183,7 +182,7 @@ impl FileRuns {
                 continue;
             };
             let label = self.runner.run_label(&state);
-            let pause = state.paused.filter(|pause| pause.reason != FILE_CHANGED);
+            let pause = state.paused.filter(|pause| !is_pause_to_replace(pause));
             pauses.extend(pause.map(|pause| {
                 format!(
                     "{label}, run {id:#}, is paused by {}: {}",

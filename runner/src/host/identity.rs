@@ -1,14 +1,10 @@
 //! The user, host and build stored in records.
 
 use nix::unistd::{Uid, User};
-use windlass_engine::RunId;
+
+pub(crate) use crate::run::recorded::is_fleet_child;
 
 pub const BUILD: &str = env!("CARGO_PKG_VERSION");
-
-/// Whether a fleet started the run. Only such an id is derived, and so a UUID of version 8.
-pub(crate) fn is_fleet_child(run: RunId) -> bool {
-    run.as_bytes()[6] >> 4 == 8
-}
 
 /// The current user and host. Behind `sudo`, the user is the person who typed it.
 pub fn current_user() -> String {

@@ -11,8 +11,8 @@ use windlass_workflows::paused_pool;
 use super::view::JournalView;
 use crate::documents::Document;
 use crate::failure::Failure;
-use crate::report::result::split_next_command;
 use crate::run::model::RunModel;
+use crate::run::recorded::{PLAIN_CANCEL, split_next_command};
 use crate::run::unfinished::OUTAGE;
 
 const REVERTED: Document<RevertedChanges> =
@@ -75,7 +75,7 @@ pub fn retain_leftovers(run: &mut OpenRun, is_left: impl Fn(&str) -> bool) {
         *error = split_next_command(error).0;
         // Only a cancellation has no cause of its own.
         if error.is_empty() {
-            error.push_str("cancelled");
+            error.push_str(PLAIN_CANCEL);
         }
     }
 }

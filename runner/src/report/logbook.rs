@@ -29,6 +29,7 @@ use windlass_workflows::{HOOK_SIGNAL, Override, WINDOW_SIGNAL, is_request};
 
 use crate::local_time;
 use crate::report::change;
+use crate::run::recorded::is_plain_cancel;
 
 use crate::report::cause::was_not_started;
 use crate::report::cluster_history::finished_unseen;
@@ -311,7 +312,7 @@ impl Logbook {
                 format!("completed{}", because(result(output).as_ref())),
             ),
             Event::RunFailed { error } => (Tone::Bad, format!("failed: {error}")),
-            Event::RunCancelled { error } if error == "cancelled" => {
+            Event::RunCancelled { error } if is_plain_cancel(error) => {
                 (Tone::Bad, "cancelled".to_owned())
             }
             Event::RunCancelled { error } => (Tone::Bad, format!("cancelled: {error}")),

@@ -1,10 +1,10 @@
 //! Turns a workflow's machine-readable result into a sentence.
 
 use serde_json::Value;
-use windlass_cluster::shell::quote;
 use windlass_engine::{Json, OpenRun, RunEnd};
 use windlass_workflows::fleet::{FLEET, FleetReport};
-use windlass_workflows::recorded::command_to_continue;
+
+pub use crate::run::recorded::split_next_command;
 
 /// `4.16.11 to 4.18.5`, from a report or an earlier build's output; `None` if there is nothing to
 /// show.
@@ -75,39 +75,6 @@ fn reported(run: &OpenRun, keys: &[&str]) -> Vec<String> {
     lines.map(|line| line.replace('\n', " ")).collect()
 }
 
-/// Splits a run's error from the follow-up command, which workflows put on its own line.
-pub fn split_next_command(error: &str) -> (String, Option<&str>) {
-    // The error may quote the cluster, so only suggest a command that shows a plan and prompts.
-    let known = [
-        "--to",
-        "--to-image",
-        "--graph",
-        "--registry-auth",
-        "--registry-ca",
-    ];
-    let is_target =
-        |pair: &[&str]| matches!(pair, [option, it] if known.contains(option) && quote(it) == *it);
-    let is_start = |command: &&str| match &command.split(' ').collect::<Vec<_>>()[..] {
-        [
-            "windlass",
-            "start",
-            "eus-update" | "cluster-update",
-            rest @ ..,
-        ] => !rest.is_empty() && rest.chunks(2).all(is_target),
-        _ => false,
-    };
-    let mut lines: Vec<&str> = error.lines().collect();
-    let found = lines.iter().enumerate().rev().find_map(|(place, line)| {
-        command_to_continue(line)
-            .filter(is_start)
-            .map(|command| (place, command))
-    });
-    if let Some((place, _)) = found {
-        lines.remove(place);
-    }
-    (lines.join("\n"), found.map(|(_, command)| command))
-}
-
 /// Names a release by version, members by address, and anything else by name.
 fn name(value: &Value) -> Option<String> {
     match value {
@@ -123,27 +90,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn follow_up_command_is_split_from_the_error() {
-        assert_eq!(
-            split_next_command("degraded\nTo continue now: windlass start eus-update --to $(id)").1,
-            None
-        );
-        let error = "ana rejected gate go\nTo continue with the pools that are still paused: \
-             windlass start eus-update --to 4.18";
-        assert_eq!(
-            split_next_command(error),
-            (
-                "ana rejected gate go".to_owned(),
-                Some("windlass start eus-update --to 4.18")
-            )
-        );
-        assert_eq!(
-            split_next_command("the graph moved"),
-            ("the graph moved".to_owned(), None)
-        );
-    }
 
     #[test]
     fn a_report_reads_as_a_sentence() {

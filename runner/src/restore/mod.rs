@@ -16,17 +16,15 @@ mod witness;
 use windlass_engine::OpenRun;
 
 use crate::failure::{Failure, FailureCause, FailureClass};
+use crate::run::recorded::RESTORED;
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::on_own_thread;
 
 pub(crate) use course::lacked_position;
-pub(crate) use review::ends_for_lost_stop;
 pub use review::{RunFate, RunReview};
 pub use stops::LeaseStop;
 pub(crate) use stops::{cancelled_on_lease, stopped_on_lease};
 pub(crate) use witness::WitnessedJournal;
-
-const RESTORED: &str = "the journal was restored from a backup";
 
 const NEXT: &str = "`windlass recover` shows what each open run has lost, and continues or ends it";
 

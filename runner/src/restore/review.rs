@@ -9,20 +9,17 @@ use windlass_cluster::views::{
     ClusterVersion, Conditions as _, MachineConfigPool, Node, View as _,
 };
 use windlass_cluster::{Cluster, Query};
-use windlass_engine::control::{Action, RECOVERY_SIGNAL, RESTORE_CHECK, Recovery};
+use windlass_engine::control::{Action, RECOVERY_SIGNAL, Recovery};
 use windlass_engine::secrets::scrub;
 use windlass_engine::{Event, Json, OpenRun, Pause, Record, RunId};
 use windlass_workflows::fleet::{FleetHistory, MemberProgress, child_id};
 
-use super::RESTORED;
 use super::course::{LostEvents, RunCourse, RunPosition, last_event};
 use super::witness::{answered, read_positions, unanswered, witnesses_of};
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::report::{format, list};
-use crate::run::recorded;
-use crate::run::recorded::abandoned_error;
-use crate::run::recorded::{ONLY_ENDS, PauseCause};
+use crate::run::recorded::{self, RestoreHold, abandoned_error, ends_for_restore, why_ended};
 use crate::runner::{Runner, RunnerFuture};
 
 /// How many clusters are asked at once.
@@ -33,11 +30,6 @@ const MOST_TURNS: u32 = 32;
 
 /// Characters of a line that lists clusters or pools.
 const LINE: usize = 600;
-
-const LOST_STOP: &str = ", and has lost a person's decision against this run";
-
-/// A line of a hold's reason. The cluster that knew it may be away when a person decides.
-const WAS_STOPPED: &str = "a person had paused or stopped it";
 
 /// A run beside what its cluster knows. The JSON form is a public contract.
 #[derive(Clone, Debug, Serialize)]
@@ -80,24 +72,22 @@ struct ClusterReport {
 
 type ClusterReports = BTreeMap<String, ClusterReport>;
 
-fn hold_of(run: &OpenRun) -> Option<&str> {
-    let hold = run.paused.as_ref().filter(|_| run.awaits_recovery());
-    hold.map(|hold| hold.reason.as_str())
+fn hold_of(run: &OpenRun) -> Option<RestoreHold> {
+    if !run.awaits_recovery() {
+        return None;
+    }
+    Some(RestoreHold::of(&run.paused.as_ref()?.reason))
 }
 
-/// The verdict in a hold's reason. A later one is never milder.
-fn fate_at_hold(reason: &str) -> RunFate {
-    if PauseCause::of(RESTORE_CHECK, reason) == (PauseCause::Restored { only_ends: true }) {
+/// The verdict when the run was held. A later one is never milder.
+fn fate_at_hold(hold: RestoreHold) -> RunFate {
+    if hold.only_ends {
         RunFate::End
-    } else if tells_of_stop(reason) {
+    } else if hold.was_stopped {
         RunFate::Pause
     } else {
         RunFate::Continue
     }
-}
-
-fn tells_of_stop(reason: &str) -> bool {
-    reason.lines().any(|line| line == WAS_STOPPED)
 }
 
 /// Whether one of these clusters has a lease in use, on which a decision would have been noted.
@@ -106,14 +96,9 @@ fn can_testify(reports: &[&ClusterReport]) -> bool {
     leases.any(|positions| !positions.is_empty())
 }
 
-/// Whether the event ends a run whose pause, cancellation, rejection or skip a restore has lost.
-pub(crate) fn ends_for_lost_stop(event: &Event) -> bool {
-    matches!(event, Event::RunCancelled { error } if error.contains(&format!("{RESTORED}{LOST_STOP}")))
-}
-
 /// An ended run is complete in any backup. If it lacks events, they were damaged and set aside.
 fn ends_without_recovery(event: &Event) -> bool {
-    event.ends_run() && !matches!(event, Event::RunCancelled { error } if error.contains(RESTORED))
+    event.ends_run() && !ends_for_restore(event)
 }
 
 impl RunReview {
@@ -135,8 +120,8 @@ impl RunReview {
         let reason = reason.unwrap_or_default();
         let recovery = match (self.verdict, &self.pause) {
             (RunFate::End, _) => {
-                let stop = if self.has_lost_stop { LOST_STOP } else { "" };
-                Recovery::End(abandoned_error(by, &format!("{RESTORED}{stop}{reason}")))
+                let why = why_ended(self.has_lost_stop);
+                Recovery::End(abandoned_error(by, &format!("{why}{reason}")))
             }
             (RunFate::Continue, _) => Recovery::Continue,
             (RunFate::Pause, Some(pause)) => Recovery::Pause {
@@ -160,16 +145,11 @@ impl RunReview {
 
     /// The reason of the pause that holds the run.
     pub(super) fn hold_reason(&self, sign: &str) -> String {
-        let headline = match self.verdict {
-            RunFate::End => format!("{RESTORED} and is behind this run, {ONLY_ENDS}"),
-            RunFate::Continue | RunFate::Pause => {
-                format!("{RESTORED}; no step of this run is known to be lost")
-            }
+        let hold = RestoreHold {
+            only_ends: self.verdict == RunFate::End,
+            was_stopped: self.has_lost_stop,
         };
-        let mut lines = self.lines();
-        lines.extend(self.has_lost_stop.then(|| WAS_STOPPED.to_owned()));
-        let lines = lines.join("\n");
-        format!("{headline}\n{lines}\nnoticed: {sign}")
+        hold.reason(&self.lines(), sign)
     }
 }
 
@@ -296,7 +276,7 @@ impl Runner {
             has_lost_stop: lost.iter().any(RunPosition::is_stop)
                 || is_unwitnessed
                 || course.pause.is_some()
-                || hold.is_some_and(tells_of_stop),
+                || hold.is_some_and(|hold| hold.was_stopped),
             pause: course.pause,
             children: open_children(history),
         })
@@ -481,7 +461,8 @@ mod tests {
                 children: Vec::new(),
             };
             let reason = review.hold_reason("a sign");
-            let found = (fate_at_hold(&reason), tells_of_stop(&reason));
+            let hold = RestoreHold::of(&reason);
+            let found = (fate_at_hold(hold), hold.was_stopped);
             assert_eq!(found, (verdict, has_lost_stop), "{reason}");
         }
     }
@@ -496,33 +477,5 @@ mod tests {
         });
         assert!(!can_testify(&[&away, &without]));
         assert!(can_testify(&[&away, &without, &with]));
-    }
-
-    #[test]
-    fn a_hold_is_read_as_released() {
-        for verdict in [RunFate::End, RunFate::Pause, RunFate::Continue] {
-            let review = RunReview {
-                run: "01900000-0000-7000-8000-000000000001".parse().unwrap(),
-                workflow: String::new(),
-                name: String::new(),
-                journal: String::new(),
-                lease: String::new(),
-                cluster: None,
-                verdict,
-                is_stale: false,
-                has_lost_stop: verdict == RunFate::Pause,
-                pause: None,
-                children: Vec::new(),
-            };
-            assert_eq!(fate_at_hold(&review.hold_reason("a sign")), verdict);
-        }
-        assert_eq!(fate_at_hold("so it can only be ended"), RunFate::End);
-        assert!(tells_of_stop("a person had paused or stopped it"));
-        let error = "the journal was restored from a backup, and has lost a person's decision \
-                     against this run";
-        let end = Event::RunCancelled {
-            error: error.to_owned(),
-        };
-        assert!(ends_for_lost_stop(&end) && !ends_without_recovery(&end));
     }
 }

@@ -11,7 +11,6 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::{self, RunPositions};
-use windlass_engine::control::RESTORE_CHECK;
 use windlass_engine::journal::{
     Journal, JournalError, LockOwner, OperationalNote, RecoveryNote, RunHead,
 };
@@ -24,6 +23,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::host::identity::hostname;
 use crate::journal::is_of_one_run;
+use crate::run::recorded::is_restore_check;
 use crate::runner::{Runner, RunnerFuture};
 
 /// How long a cluster that is not being driven gets to answer.
@@ -77,7 +77,7 @@ impl Journal for WitnessedJournal {
     fn append(&mut self, events: &[NewEvent]) -> Result<(), JournalError> {
         self.journal.append(events)?;
         for new in events {
-            if matches!(&new.event, Event::RunPaused { by, .. } if by == RESTORE_CHECK) {
+            if matches!(&new.event, Event::RunPaused { by, .. } if is_restore_check(by)) {
                 // No worker may keep a held run. A directory's notice reaches it in no other way.
                 let failure = super::restored("another process has noticed it");
                 self.runner.restore.send_replace(Some(failure));

@@ -9,12 +9,12 @@ use windlass_workflows::fleet::{
     CALENDARS_SIGNAL, CLUSTER_SIGNAL, ClusterAction, ClusterOverride, FleetCalendars,
 };
 
-use super::{FILE_CHANGED, FileRun, FileRuns, has_completed};
+use super::{FileRun, FileRuns, has_completed};
 use crate::failure::Failure;
 use crate::journal::FILE_SIGNAL;
 use crate::report::fleet::{FleetRow, FleetRowState};
-use crate::report::parent::fleet_of;
 use crate::restore::LeaseStop;
+use crate::run::recorded::{ends_for_lost_stop, fleet_of, is_replacement};
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FileStop {
@@ -169,10 +169,6 @@ impl FileRuns {
     }
 }
 
-fn is_replacement(event: &Event) -> bool {
-    matches!(event, Event::CancelRequested { reason: Some(why), .. } if why.ends_with(FILE_CHANGED))
-}
-
 /// A new run has the file's calendar, so a freeze that a person gave the last one would be lost.
 fn calendar_change_in(event: &Event) -> Option<String> {
     let Event::SignalReceived {
@@ -199,7 +195,7 @@ fn calendar_change_in(event: &Event) -> Option<String> {
 
 /// A person's stop as a sentence, and the name of its cluster if it is a skip.
 fn stop_in(event: &Event) -> Option<(String, Option<String>)> {
-    if crate::restore::ends_for_lost_stop(event) {
+    if ends_for_lost_stop(event) {
         let text = "a person had stopped it, or may have, before the journal was restored";
         return Some((text.to_owned(), None));
     }

@@ -2,20 +2,35 @@
 //!
 //! Earlier releases read these words too, so they must not change.
 
+mod author;
 mod end;
 mod error;
+mod id;
 mod obstacle;
 mod pause;
+mod restore;
 mod texts;
 
+pub use author::fleet_of;
+pub(crate) use author::{is_same_person, is_unverified, requester, starter_name, unverified};
 pub use end::{EndCause, is_imposed_end};
 pub(crate) use end::{abandoned_error, abandoned_event, moved_event, moved_to};
-pub(crate) use error::{before_all_advice, is_permission_missing, split_advice};
+pub use error::split_next_command;
+pub(crate) use error::{
+    PLAIN_CANCEL, before_all_advice, is_permission_missing, is_plain_cancel, split_advice,
+};
+pub use id::starts_held;
+pub(crate) use id::{is_fleet_child, marked_held};
 pub use obstacle::ObstacleKind;
 pub(crate) use obstacle::{JOURNAL_AT, SILENT_RUNNER};
-pub(crate) use pause::{ADOPTED, ONLY_ENDS, START_AUTHOR, is_restore_check};
+pub(crate) use pause::{ADOPTED, START_AUTHOR, is_restore_check, is_start_hold};
 pub use pause::{PauseCause, START_HOLD};
-pub(crate) use texts::{
-    adopted_from, cluster_left_out, handed_over, is_hand_over, journal_line, replica_in,
+pub use restore::is_journal_line;
+pub(crate) use restore::{
+    RESTORED, RestoreHold, ends_for_lost_stop, ends_for_restore, journal_line, why_ended,
 };
-pub use texts::{is_journal_line, left_out};
+pub use texts::{FILE_CHANGED, left_out};
+pub(crate) use texts::{
+    adopted_from, cluster_left_out, handed_over, is_hand_over, is_pause_to_replace, is_replacement,
+    replica_in,
+};

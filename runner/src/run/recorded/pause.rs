@@ -3,6 +3,8 @@
 use windlass_engine::control::RESTORE_CHECK;
 use windlass_engine::{OpenRun, Pause};
 
+use super::restore::RestoreHold;
+
 /// Begins the author of each pause that windlass makes, as in `windlass repair`.
 const OWN_AUTHOR: &str = "windlass ";
 
@@ -19,8 +21,10 @@ pub(crate) const ADOPTED: &str =
 /// How release 0.2 and earlier began that.
 const FORMERLY_ADOPTED: &str = "adopted from a mirror that may lack the last steps";
 
-/// Ends the first line of the reason for holding a run that a restored journal is behind.
-pub(crate) const ONLY_ENDS: &str = "so it can only be ended";
+/// Whether this is the author of the pause that a new run gets under a rule.
+pub(crate) fn is_start_hold(by: &str) -> bool {
+    by == START_AUTHOR
+}
 
 /// Whether this is the author of the pause that holds a run after a restore.
 pub(crate) fn is_restore_check(by: &str) -> bool {
@@ -51,11 +55,10 @@ impl PauseCause {
     pub fn of(by: &str, reason: &str) -> Self {
         let is_adopted = reason.starts_with(ADOPTED) || reason.starts_with(FORMERLY_ADOPTED);
         if is_restore_check(by) {
-            let headline = reason.lines().next().unwrap_or_default();
             Self::Restored {
-                only_ends: headline.ends_with(ONLY_ENDS),
+                only_ends: RestoreHold::of(reason).only_ends,
             }
-        } else if (by == START_AUTHOR || is_adopted) && reason.contains(START_HOLD) {
+        } else if (is_start_hold(by) || is_adopted) && reason.contains(START_HOLD) {
             // An adoption quotes the pause that the run had before.
             Self::PlanUnapproved
         } else if is_adopted || by.starts_with(OWN_AUTHOR) {

@@ -2,6 +2,8 @@
 
 use std::fmt::Display;
 
+use windlass_engine::{Event, Pause};
+
 /// A replica's former name. It tells an adoption from a move between journals.
 const REPLICA: &str = "mirror ";
 
@@ -38,15 +40,17 @@ pub(crate) fn cluster_left_out(warning: &str) -> Option<&str> {
     Some(warning.split_once(LEFT_OUT)?.0)
 }
 
-const JOURNAL: &str = "journal: ";
+/// The reason with which `apply` pauses a run, and then ends it for a new one. That is no stop.
+pub const FILE_CHANGED: &str = "replaced by apply, since its file has changed";
 
-/// The line about the journal, in the reason for holding a run after a restore.
-pub(crate) fn journal_line(state: &str) -> String {
-    format!("{JOURNAL}{state}")
+/// Whether `apply` has paused a run to see if it can still be replaced.
+pub(crate) fn is_pause_to_replace(pause: &Pause) -> bool {
+    pause.reason == FILE_CHANGED
 }
 
-pub fn is_journal_line(line: &str) -> bool {
-    line.starts_with(JOURNAL)
+/// Whether the event cancels a run for a new one. A hand-over has its own words before the reason.
+pub(crate) fn is_replacement(event: &Event) -> bool {
+    matches!(event, Event::CancelRequested { reason: Some(why), .. } if why.ends_with(FILE_CHANGED))
 }
 
 #[cfg(test)]
@@ -61,15 +65,20 @@ mod tests {
         assert!(is_hand_over(&handed_over("why")) && !is_hand_over("why"));
         assert_eq!(left_out("a", "why"), "a is left out: why");
         assert_eq!(cluster_left_out(&left_out("a", "why")), Some("a"));
-        assert_eq!(journal_line("a"), "journal: a");
-        assert!(is_journal_line(&journal_line("a")));
     }
 
     #[test]
     fn the_reason_for_replacing_a_run_stays_as_released() {
         assert_eq!(
-            crate::FILE_CHANGED,
+            FILE_CHANGED,
             "replaced by apply, since its file has changed"
         );
+        let cancel = |reason: &str| Event::CancelRequested {
+            by: "ana".to_owned(),
+            reason: Some(reason.to_owned()),
+        };
+        assert!(is_replacement(&cancel(FILE_CHANGED)));
+        assert!(is_replacement(&cancel(&handed_over(FILE_CHANGED))));
+        assert!(!is_replacement(&cancel("not tonight")));
     }
 }

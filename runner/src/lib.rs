@@ -63,7 +63,7 @@ mod steer;
 mod transfer;
 
 pub use begin::adopt::{AdoptOptions, Adopted, LocalUseApprover};
-pub use begin::applied::{FILE_CHANGED, FileRun, FileRuns};
+pub use begin::applied::{FileRun, FileRuns};
 pub use begin::resume::{ResumeOptions, Resumed};
 pub use begin::start::{StartOptions, Started, Starter};
 pub use begin::watch::is_watch;
@@ -101,7 +101,7 @@ pub use replica::{
 };
 pub use restore::{LeaseStop, RunFate, RunReview, recovery_needed};
 pub use run::calendar::{calendar_in, calendar_of};
-pub use run::recorded::is_imposed_end;
+pub use run::recorded::{FILE_CHANGED, is_imposed_end};
 pub use runbook::Runbook;
 pub use runner::{Runner, RunnerFuture};
 pub use shared::{

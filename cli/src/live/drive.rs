@@ -3,17 +3,14 @@
 use windlass_cluster::shell::quote;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunEnd, RunId};
-use windlass_runner::approval::starts_held;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::format;
-use windlass_runner::report::result::{
-    alerts, follow_up, interference, result, split_next_command,
-};
+use windlass_runner::report::result::{alerts, follow_up, interference, result};
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::report::{change, logbook};
 use windlass_runner::run::model::RunModel;
-use windlass_runner::run::recorded::START_HOLD;
+use windlass_runner::run::recorded::{START_HOLD, split_next_command, starts_held};
 use windlass_runner::run::unfinished::Unfinished;
 use windlass_runner::{
     ActiveWorker, DrivenRun, Failure, FailureClass, GatePolicy, Session, Started, labels,

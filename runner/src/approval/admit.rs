@@ -8,14 +8,12 @@ use windlass_workflows::calendar::CALENDAR_SIGNAL;
 use windlass_workflows::fleet::{CALENDARS_SIGNAL, CLUSTER_SIGNAL};
 
 use super::{ApprovalRules, ApprovalSubject, FirstApproval, Quorum};
-use crate::begin::applied::FILE_CHANGED;
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::journal::{FILE_SIGNAL, PLAN_SIGNAL};
 use crate::labels::REASON_SIGNAL;
-use crate::report::parent::fleet_of;
 use crate::run::kind::RunKind;
-use crate::run::recorded::PauseCause;
+use crate::run::recorded::{PauseCause, fleet_of, is_pause_to_replace};
 use crate::runner::{Runner, RunnerFuture};
 
 /// The signals that let nothing begin. Any other needs an approval. A calendar with more time opens
@@ -253,7 +251,7 @@ fn need(run: &OpenRun, request: &Request, subject: Option<&ApprovalSubject>) -> 
 /// `apply` pauses a run to see whether it can still be replaced, and lets it go on if not.
 fn lifts_own_pause(run: &OpenRun, request: &Request) -> bool {
     let pause = run.paused.as_ref();
-    pause.is_some_and(|pause| pause.by == request.by && pause.reason == FILE_CHANGED)
+    pause.is_some_and(|pause| pause.by == request.by && is_pause_to_replace(pause))
 }
 
 fn needs_token(rule: &str) -> Failure {

@@ -13,7 +13,6 @@ mod quorum;
 mod rules;
 mod team;
 
-pub use crate::run::recorded::starts_held;
 pub use ahead::{GatesAhead, PlannedGate, is_ahead, refuse_rejection_ahead};
 pub use first::{ApprovalSubject, FirstApproval};
 pub use hold::awaits_hold;

@@ -14,7 +14,6 @@ use crate::fleet::fleet_input;
 use crate::journal::{JournalView, file_in};
 use crate::labels;
 use crate::report::fleet::{FleetRow, FleetRowState};
-pub use crate::run::recorded::FILE_CHANGED;
 use crate::run::recorded::is_pause_to_replace;
 use crate::runner::Runner;
 

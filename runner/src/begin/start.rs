@@ -11,7 +11,7 @@ use windlass_engine::{Clock, Json, RunId};
 use windlass_workflows::fleet::AppliedFile;
 use windlass_workflows::{Plan, local_use_of};
 
-use crate::approval::{RuledCluster, hold_request, starts_held};
+use crate::approval::{RuledCluster, hold_request};
 use crate::connect::access::ClusterAccess;
 use crate::connect::cluster::COPIES;
 use crate::connect::contexts::KnownContext;
@@ -26,6 +26,7 @@ use crate::journal::{PLAN_SIGNAL, PlanApproval, StartLock};
 use crate::labels::RunLabels;
 use crate::plan::{Planner, PreparedRun, WorkflowInput};
 use crate::replica::{ClusterReplication, IN_CLUSTER, ReplicaOptions};
+use crate::run::recorded::starts_held;
 use crate::runner::{Runner, RunnerFuture};
 use crate::steer::request::{Delivery, user_request};
 

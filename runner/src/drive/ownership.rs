@@ -16,7 +16,7 @@ use windlass_engine::{Clock as _, RunId, SystemClock, WorkerHandle};
 use crate::drive::make_safe::{MakeSafe, SafeWrite};
 use crate::drive::open_pool::OpenPool;
 use crate::event::RunnerEvent;
-use crate::failure::{Failure, FailureClass};
+use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::host::identity::{current_user, hostname, machine_id};
 use crate::runner::Runner;
 use crate::shared::UnitClaim;
@@ -239,6 +239,7 @@ pub(crate) fn claim_lost() -> Failure {
         "this runner has lost its claim in etcd; it has stopped and changed nothing since",
         "`windlass list` shows whether another runner has taken over; if not, `windlass resume`",
     )
+    .because(FailureCause::ClaimLost)
 }
 
 /// The error for losing the lease to another worker.
@@ -270,6 +271,10 @@ impl From<LeaseError> for Failure {
                 "fix this and retry; nothing was changed",
             ),
         };
-        Self::new(kind, error.to_string(), next)
+        let failure = Self::new(kind, error.to_string(), next);
+        if let LeaseError::Forbidden { .. } = error {
+            return failure.because(FailureCause::PermissionMissing);
+        }
+        failure
     }
 }

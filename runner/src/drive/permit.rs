@@ -7,8 +7,8 @@ use windlass_cluster::lease::RunPositions;
 use windlass_engine::{PendingWrite, Permission, Permit, RunId};
 
 use crate::fleet::{FleetWord, OpenFleets};
-use crate::report::parent::requester;
 use crate::restore::{cancelled_on_lease, stopped_on_lease};
+use crate::run::recorded::requester;
 
 /// Stands for a person of whom the lease keeps no name.
 const OTHER_JOURNAL: &str = "another copy of the journal";

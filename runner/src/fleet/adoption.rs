@@ -16,9 +16,9 @@ use crate::failure::{Failure, FailureClass};
 use crate::labels;
 use crate::plan::{BlockingRun, Planner, PreparedRun, WorkflowInput};
 use crate::report::fleet::FleetTable;
-use crate::report::parent::fleet_of;
 use crate::rollout::WorkProfile;
 use crate::run::kind::RunKind;
+use crate::run::recorded::fleet_of;
 use crate::runner::{Runner, RunnerFuture};
 
 /// What a new fleet takes from those that had its name.

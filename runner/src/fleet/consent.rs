@@ -8,7 +8,7 @@ use super::turn::MemberPlan;
 use crate::approval::{ApprovalSubject, FirstApproval};
 use crate::failure::Failure;
 use crate::report::consent::PlanConsent;
-use crate::report::parent::requester;
+use crate::run::recorded::requester;
 use crate::runner::Runner;
 
 /// What a cluster's history says about the approval of its plan.

@@ -28,8 +28,8 @@ use crate::host::identity::BUILD;
 use crate::journal::{PlanApproval, StartLock};
 use crate::labels::{self, RunLabels};
 use crate::plan::{BlockingRun, Planner, PreparedRun, WorkflowInput};
-use crate::report::parent::requester;
 use crate::run::calendar::calendar_of;
+use crate::run::recorded::requester;
 use crate::runner::Runner;
 use crate::steer::reschedule::calendar_signal;
 

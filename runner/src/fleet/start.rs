@@ -9,13 +9,14 @@ use windlass_engine::journal::MAX_PAYLOAD_BYTES;
 use windlass_engine::{Clock, Json, RunId};
 use windlass_workflows::fleet::{FLEET, FleetInput, REVISION};
 
-use crate::approval::{hold_request, starts_held};
+use crate::approval::hold_request;
 use crate::begin::start::{StartOptions, Started, mirror_is_taken};
 use crate::drive::session::Session;
 use crate::failure::{Failure, FailureClass};
 use crate::host::identity::BUILD;
 use crate::journal::StartLock;
 use crate::labels::reason_signal;
+use crate::run::recorded::starts_held;
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::{JournalMember, UnitClaim, unblocked};
 use crate::steer::request::{Delivery, user_request};

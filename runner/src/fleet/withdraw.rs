@@ -13,7 +13,7 @@ use windlass_engine::{ActivityError, ActivityName, Effect, Event, OpenRun, Recor
 
 use super::word::FleetWord;
 use crate::failure::Failure;
-use crate::report::parent::requester;
+use crate::run::recorded::requester;
 use crate::runner::Runner;
 
 /// Writes after which a new run can still take the place of this one.

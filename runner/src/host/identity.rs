@@ -2,8 +2,6 @@
 
 use nix::unistd::{Uid, User};
 
-pub(crate) use crate::run::recorded::is_fleet_child;
-
 pub const BUILD: &str = env!("CARGO_PKG_VERSION");
 
 /// The current user and host. Behind `sudo`, the user is the person who typed it.

@@ -15,10 +15,10 @@ use windlass_engine::{Json, LABELS_FIELD, OpenRun, Record};
 use crate::connect::access::ClusterEndpoint;
 use crate::connect::contexts::KnownContext;
 use crate::failure::Failure;
-use crate::host::identity::is_fleet_child;
 use crate::plan::PreparedRun;
 use crate::report::format::one_line;
 use crate::run::kind::RunKind;
+use crate::run::recorded::is_fleet_child;
 use crate::runner::Runner;
 
 const CLUSTER: &str = "cluster";

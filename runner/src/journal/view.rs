@@ -27,11 +27,10 @@ use super::workers::JournalWorkers;
 use crate::begin::watch::is_watch;
 use crate::documents::Documents;
 use crate::failure::{Failure, FailureClass};
-use crate::host::identity::is_fleet_child;
 use crate::inspect::select::{is_named, or_by_name};
 use crate::labels;
 use crate::report::consent::PlanConsent;
-use crate::run::recorded::moved_to;
+use crate::run::recorded::{is_fleet_child, moved_to};
 use crate::runner::Runner;
 use crate::shared::JournalBoard;
 

@@ -4,11 +4,10 @@ use serde::Deserialize;
 use windlass_engine::view::{Decision, RunView};
 use windlass_engine::{Event, Json, Record, Timestamp};
 
-use crate::approval::{ApprovalSubject, FirstApproval, starts_held};
+use crate::approval::{ApprovalSubject, FirstApproval};
 use crate::journal::approval_in;
-use crate::report::parent::fleet_of;
 use crate::run::kind::RunKind;
-use crate::run::recorded::PauseCause;
+use crate::run::recorded::{PauseCause, fleet_of, starts_held};
 
 /// Follows a run's history.
 #[derive(Clone, Debug, Default)]

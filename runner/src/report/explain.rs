@@ -12,7 +12,6 @@ use crate::report::cause::rough;
 use crate::report::format::PushLine as _;
 use crate::report::logbook::park_reason;
 use crate::report::printable::quoted;
-use crate::report::result::split_next_command;
 use crate::report::run_details::RunDetails;
 use crate::report::run_option::{OptionPurpose, RunOption, option};
 use crate::report::schedule::RunSchedule;
@@ -20,7 +19,9 @@ use crate::report::status::decided;
 use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
 use crate::report::{change, options, parked};
-use crate::run::recorded::{ObstacleKind, PauseCause};
+use crate::run::recorded::{
+    ObstacleKind, PauseCause, is_plain_cancel, split_advice, split_next_command,
+};
 use crate::run::state::RunState;
 use crate::run::unfinished::Unfinished;
 
@@ -161,7 +162,8 @@ fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
 
 fn damaged(details: &RunDetails<'_>) -> Reasons {
     let why = details.run.obstacle().unwrap_or_default();
-    let (damage, remedy) = why.rsplit_once("; ").unwrap_or((why, "windlass verify"));
+    let (damage, remedy) = split_advice(why);
+    let remedy = remedy.unwrap_or("windlass verify");
     Reasons {
         headline: format!("Damaged: {damage}"),
         evidence: vec!["only the events before the damage are shown".to_owned()],
@@ -457,7 +459,7 @@ fn ended(details: &RunDetails<'_>) -> Reasons {
     let headline = match end {
         Some(RunEnd::Completed(_)) | None => format!("Completed at {at}."),
         Some(RunEnd::Failed(_)) => format!("Failed at {at}: {error}"),
-        Some(RunEnd::Cancelled(_)) if error == "cancelled" => format!("Cancelled at {at}."),
+        Some(RunEnd::Cancelled(_)) if is_plain_cancel(&error) => format!("Cancelled at {at}."),
         Some(RunEnd::Cancelled(_)) => format!("Cancelled at {at}: {error}"),
     };
     let evidence = change::left_by(details.run);

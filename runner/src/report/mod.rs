@@ -21,7 +21,6 @@ pub mod list;
 pub mod logbook;
 mod observation;
 pub mod options;
-pub mod parent;
 pub mod parked;
 pub mod person;
 pub mod plan;

@@ -4,8 +4,6 @@ use serde_json::Value;
 use windlass_engine::{Json, OpenRun, RunEnd};
 use windlass_workflows::fleet::{FLEET, FleetReport};
 
-pub use crate::run::recorded::split_next_command;
-
 /// `4.16.11 to 4.18.5`, from a report or an earlier build's output; `None` if there is nothing to
 /// show.
 pub fn result(output: &Json) -> Option<String> {

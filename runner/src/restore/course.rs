@@ -4,18 +4,15 @@
 //! something, and the end. To lose any other is no worse than a crash.
 
 use crate::run::kind::RunKind;
-use crate::run::recorded::replica_in;
 use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::control::RESTORE_CHECK;
 use windlass_engine::{CommandId, Effect, Event, OpenRun, Pause, Record, Timestamp};
 use windlass_workflows::calendar::CALENDAR_SIGNAL;
 use windlass_workflows::fleet::{CALENDARS_SIGNAL, CLUSTER_SIGNAL};
 
-/// The author of the pause after a repair.
-const REPAIR: &str = "windlass repair";
+use crate::run::recorded::{is_repair, is_restore_check, replica_in};
 
 /// As it is stored on a lease. The time comes first, so that older ones sort first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -265,9 +262,9 @@ impl RunCourse {
             Event::GateRejected { .. } => self.was_rejected = true,
             // A copy from another journal has lost nothing.
             Event::RunAdopted { from, .. } if replica_in(from).is_some() => self.position.era += 1,
-            Event::RunPaused { by, .. } if by == RESTORE_CHECK => self.hold = Some(mark),
+            Event::RunPaused { by, .. } if is_restore_check(by) => self.hold = Some(mark),
             Event::RunPaused { by, reason } => {
-                self.position.era += u32::from(by == REPAIR);
+                self.position.era += u32::from(is_repair(by));
                 self.position.pause = Some(mark);
                 self.pause = Some(Pause {
                     by: by.clone(),
@@ -385,8 +382,8 @@ mod tests {
                     "signal": CALENDAR_SIGNAL, "payload": null, "by": "ana",
                 }}),
                 'p' => pause("ana"),
-                'h' => pause(RESTORE_CHECK),
-                'f' => pause(REPAIR),
+                'h' => pause("windlass restore check"),
+                'f' => pause("windlass repair"),
                 'a' => adopted("mirror m"),
                 'j' => adopted("journal j"),
                 _ => serde_json::json!({"NoteAdded": {"by": "ana", "text": "n"}}),

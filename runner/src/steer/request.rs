@@ -5,9 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use windlass_engine::control::{
-    Action, RECOVERY_SIGNAL, RESTORE_CHECK, Refusal, Request, record_offline_with,
-};
+use windlass_engine::control::{Action, RECOVERY_SIGNAL, Refusal, Request, record_offline_with};
 use windlass_engine::journal::{Journal, JournalError};
 use windlass_engine::remote::{Remote, RemoteError};
 use windlass_engine::secrets::{scrub, scrub_json};
@@ -19,6 +17,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::host::identity::current_user;
 use crate::inspect::workers::{connect_if_awake, offline_registry};
 use crate::journal::open_for_writing;
+use crate::run::recorded::is_restore_check;
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared;
 use crate::steer::lost_reply::UnansweredRequest;
@@ -133,7 +132,7 @@ impl Runner {
 fn is_decision(request: &Request) -> bool {
     match &request.what {
         Action::Signal { signal, .. } => DECISIONS.contains(&signal.as_str()),
-        Action::Pause => request.by != RESTORE_CHECK,
+        Action::Pause => !is_restore_check(&request.by),
         Action::Cancel | Action::Reject { .. } | Action::Skip { .. } | Action::MarkDone { .. } => {
             true
         }

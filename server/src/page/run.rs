@@ -5,8 +5,8 @@ use windlass_runner::Failure;
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::list::subject;
-use windlass_runner::report::parent::fleet_of;
 use windlass_runner::report::run_option::RunOption;
+use windlass_runner::run::recorded::fleet_of;
 use windlass_runner::{is_watch, labels};
 
 use super::controls::{RefusedForm, RunForms};

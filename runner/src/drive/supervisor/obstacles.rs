@@ -9,9 +9,8 @@ use windlass_engine::journal::LockOwner;
 use super::{HeldUnit, Supervisor, UnitNews, UnitPhase, WorkUnit};
 use crate::connect::locate::{no_context, unlocated};
 use crate::drive::claim::claimed_by;
-use crate::drive::ownership::claim_lost;
 use crate::event::RunnerEvent;
-use crate::failure::{Failure, FailureClass};
+use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::runner::Runner;
 
 /// How long a server leaves a cluster alone that refused it: its login plugin runs each time.
@@ -75,7 +74,7 @@ impl Supervisor {
 
     /// A lost claim says nothing about the cluster, so it is asked for again at once.
     pub(super) fn on_failure(&mut self, unit: &WorkUnit, failure: &Failure) {
-        if *failure != claim_lost() {
+        if failure.cause != FailureCause::ClaimLost {
             return self.give_up(unit, failure);
         }
         self.setup.runner.report(RunnerEvent::ClusterNotDriven {
@@ -102,7 +101,7 @@ impl Supervisor {
         } else if self.is_server() || unit.is_watch() && failure.kind != FailureClass::Usage {
             self.set_obstacle(unit, why);
             self.pause(unit, UnitPhase::Resting);
-        } else if *failure == no_context(&unit.name()) {
+        } else if failure.cause == no_context(&unit.name()).cause {
             let skipped = |run| (run, unlocated(run, &unit.name()));
             self.skip(runs.into_iter().map(skipped).collect());
         } else {

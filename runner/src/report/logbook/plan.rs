@@ -3,11 +3,11 @@
 use windlass_engine::{Event, Record};
 
 use super::{Logbook, because};
-use crate::approval::{FirstApproval, starts_held};
+use crate::approval::FirstApproval;
 use crate::journal::approval_in;
 use crate::labels::reason_in;
 use crate::report::format;
-use crate::report::parent::fleet_of;
+use crate::run::recorded::{fleet_of, starts_held};
 use crate::{plan_in, start_reason};
 
 impl Logbook {

@@ -10,12 +10,12 @@ use crate::report::change::ChangeFate;
 use crate::report::fleet::FleetTable;
 use crate::report::interference::Interference;
 use crate::report::list::{Attention, ListedRun};
-use crate::report::parent::fleet_of;
 use crate::report::person::gates_to_come;
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
 use crate::report::watch::WatchStatus;
 use crate::report::{format, logbook, replica};
+use crate::run::recorded::fleet_of;
 
 /// The JSON form of a run; a public contract.
 #[derive(Serialize)]

@@ -23,7 +23,7 @@ pub use id::starts_held;
 pub(crate) use id::{is_fleet_child, marked_held};
 pub use obstacle::ObstacleKind;
 pub(crate) use obstacle::{JOURNAL_AT, SILENT_RUNNER};
-pub(crate) use pause::{ADOPTED, START_AUTHOR, is_restore_check, is_start_hold};
+pub(crate) use pause::{ADOPTED, START_AUTHOR, is_repair, is_restore_check, is_start_hold};
 pub use pause::{PauseCause, START_HOLD};
 pub use restore::is_journal_line;
 pub(crate) use restore::{

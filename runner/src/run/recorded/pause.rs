@@ -31,6 +31,11 @@ pub(crate) fn is_restore_check(by: &str) -> bool {
     by == RESTORE_CHECK
 }
 
+/// Whether this is the author of the pause after a repair.
+pub(crate) fn is_repair(by: &str) -> bool {
+    by == "windlass repair"
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PauseCause {
     /// The journal was restored from a backup.
@@ -80,6 +85,13 @@ impl PauseCause {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn own_authors_are_read_as_released() {
+        assert!(is_start_hold("windlass start"));
+        assert!(is_restore_check("windlass restore check"));
+        assert!(is_repair("windlass repair") && !is_repair("windlass start"));
+    }
 
     #[test]
     fn pauses_are_read_as_released() {

@@ -8,9 +8,9 @@ use windlass_runner::report::consent::PlanConsent;
 use windlass_runner::report::fleet::{FleetRowState, FleetTable};
 use windlass_runner::report::format;
 use windlass_runner::report::logbook::bound_to;
-use windlass_runner::report::parent::fleet_of;
 use windlass_runner::report::result::{alerts, follow_up, interference, result};
 use windlass_runner::run::kind::RunKind;
+use windlass_runner::run::recorded::fleet_of;
 use windlass_runner::{labels, start_reason};
 use windlass_workflows::fleet::FleetHistory;
 

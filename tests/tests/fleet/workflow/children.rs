@@ -6,7 +6,7 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 use windlass_engine::control::{Action, Request};
 use windlass_engine::{Event, RunEnd, RunId, Update};
-use windlass_runner::report::parent::fleet_of;
+use windlass_runner::run::recorded::fleet_of;
 use windlass_runner::{ActiveWorker, ResumeOptions, ServeOptions, plan_in, user_request};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_workflows::fleet::{ClusterCount, RolloutStrategy, child_id};

@@ -1,15 +1,19 @@
-//! Whether a cluster still has a temporary change.
+//! Whether a cluster still has a temporary change, or has recovered from one.
 
 use windlass_cluster::views::hosted::{HostedCluster, NodePool};
 use windlass_cluster::views::{
-    AdmissionPolicy, ApiResource, ClusterNetwork, ClusterVersion, Deployment, MachineConfigPool,
-    MachineHealthCheck, Namespace, NetworkOperator, Node, NodeHealthCheck, PinnedImageSet,
-    StatefulSet, View,
+    AdmissionPolicy, ApiResource, ClusterNetwork, ClusterVersion, Conditions as _, Deployment,
+    MachineConfigPool, MachineHealthCheck, Namespace, NetworkOperator, Node, NodeHealthCheck,
+    PinnedImageSet, StatefulSet, View,
 };
 use windlass_cluster::{Cluster, HostedName, Query};
+use windlass_common::condition::not_ready;
 use windlass_engine::{ActivityError, Json};
+use windlass_hosted::HostedRef;
+use windlass_hosted::etcd::read_etcd;
 use windlass_network::NetworkPlugin;
 use windlass_openshift::guard::policy::{TICKETS, VERSION};
+use windlass_openshift::hosts::boots::Boot;
 use windlass_openshift::machine_health::{self, is_ours};
 use windlass_openshift::max_unavailable;
 use windlass_openshift::pending::pending_update;
@@ -138,4 +142,51 @@ async fn is_stopped(
 ) -> Result<bool, ActivityError> {
     let object = cluster.get_value(resource, Some(namespace), name).await?;
     Ok(object.is_some_and(|object| object["spec"]["replicas"] == 0))
+}
+
+/// Whether a node is ready after another boot than this one, or has left the cluster. `Ready` alone
+/// outlasts a shutdown.
+pub async fn has_booted_since(cluster: &Cluster, boot: &Boot) -> Result<bool, ActivityError> {
+    let Some(node) = cluster.get::<Node>(None, boot.node.as_str()).await? else {
+        return Ok(true);
+    };
+    let boot_id = &node.status.node_info.boot_id;
+    Ok(!boot_id.is_empty() && *boot_id != boot.boot_id && not_ready(&node).is_none())
+}
+
+pub async fn is_deleted(cluster: &Cluster, hosted: &HostedName) -> Result<bool, ActivityError> {
+    let found: Option<HostedCluster> = cluster.get(Some(&hosted.namespace), &hosted.name).await?;
+    Ok(found.is_none())
+}
+
+/// A paused HostedCluster keeps its last conditions, so this asks the Deployment.
+pub async fn is_api_up(cluster: &Cluster, hosted: &HostedName) -> Result<bool, ActivityError> {
+    let plane = hosted.control_plane_namespace();
+    let api: Option<Deployment> = cluster.get(Some(&plane), "kube-apiserver").await?;
+    Ok(api.is_some_and(|api| api.spec.replicas != Some(0) && api.status.available_replicas > 0))
+}
+
+/// Whether all members answer, and agree on their list, their leader and their keys.
+pub async fn is_etcd_whole(cluster: &Cluster, hosted: &HostedName) -> Result<bool, ActivityError> {
+    let status = read_etcd(cluster, &hosted.clone().into()).await?;
+    Ok(status.problems().is_empty())
+}
+
+/// Whether a hosted cluster serves, without the pauses that a restore or a move ends last.
+pub async fn is_in_service(cluster: &Cluster, hosted: &HostedRef) -> Result<bool, ActivityError> {
+    let management = hosted.management(cluster).await?;
+    let HostedName { namespace, name } = &hosted.name;
+    let Some(found) = management
+        .get::<HostedCluster>(Some(namespace), name)
+        .await?
+    else {
+        return Ok(false);
+    };
+    let is_paused = |until: &Option<String>| until.as_deref() == Some("true");
+    let pools = hosted.pools(&management).await?;
+    Ok(found.metadata.deletion_timestamp.is_none()
+        && found.holds("Available").is_some()
+        && !is_paused(&found.spec.paused_until)
+        && !pools.iter().any(|pool| is_paused(&pool.spec.paused_until))
+        && is_api_up(&management, &hosted.name).await?)
 }

@@ -85,6 +85,7 @@ pub use inspect::labels;
 pub use inspect::leftovers::ChangeSurvey;
 pub use inspect::models::{ReadModel, RunModels};
 pub use inspect::select::{hosted_name, is_named, or_by_name, run_named};
+pub use inspect::unfinished::is_harm_over;
 pub use inspect::workers::offline_registry;
 pub use journal::{
     EtcdLocation, JournalLocation, JournalRecords, JournalView, JournalWorkers, LATEST,

@@ -21,7 +21,10 @@ pub enum Harm {
     NetworkOutage,
     /// A hosted cluster is deleted or being restored.
     HostedRestore,
-    /// A hosted cluster's etcd has had its data moved aside.
+    /// A hosted cluster's source stays stopped, and its copy is not fully started. No key shows
+    /// this either.
+    HostedMove,
+    /// A hosted cluster's etcd may have restored data on some volumes, and old data on others.
     EtcdData,
     /// A hosted cluster's API server is stopped.
     HostedApi,
@@ -33,10 +36,29 @@ pub enum Harm {
 }
 
 impl Harm {
+    /// What a recorded change does to its cluster.
+    pub fn of(key: &str) -> Option<Self> {
+        if key == ovn_central::UNFINISHED_KEY {
+            return Some(Self::OvnQuorum);
+        }
+        if stopped_vm(key).is_some() {
+            return Some(Self::VmOff);
+        }
+        let parts: Vec<&str> = key.split('/').collect();
+        match parts[..] {
+            ["unfinished", "hosted-restore"] => Some(Self::HostedRestore),
+            ["unfinished", "etcd-data", ..] => Some(Self::EtcdData),
+            ["unfinished", "etcd-member", ..] => Some(Self::EtcdQuorum),
+            ["hosted-replicas", .., "deployment", "kube-apiserver"] => Some(Self::HostedApi),
+            _ => None,
+        }
+    }
+
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::NetworkOutage => "network-outage",
             Self::HostedRestore => "hosted-restore",
+            Self::HostedMove => "hosted-move",
             Self::EtcdData => "etcd-data",
             Self::HostedApi => "hosted-api",
             Self::OvnQuorum => "ovn-quorum",
@@ -49,9 +71,16 @@ impl Harm {
 /// The key of a network migration. Its steps show whether the outage is on.
 pub const MIGRATION: &str = network::UNFINISHED_KEY;
 
+/// The key of a move's source that must not start again. The steps show whether the copy serves.
+pub const MOVED_SOURCE: &str = hosted::relocate::SOURCE;
+
 impl Fate {
     pub fn of(key: &str) -> Self {
-        if let Some(harm) = harm_of(key) {
+        // A stopped API server is one of several workloads that every ending starts again. Started
+        // alone and by hand, it could serve data that is half restored.
+        if let Some(harm) = Harm::of(key)
+            && harm != Harm::HostedApi
+        {
             return Self::MustBeFinished(harm);
         }
         // The copy of a move is discarded by an early end.
@@ -64,21 +93,15 @@ impl Fate {
     }
 }
 
-fn harm_of(key: &str) -> Option<Harm> {
-    if key == ovn_central::UNFINISHED_KEY {
-        return Some(Harm::OvnQuorum);
-    }
-    if stopped_vm(key).is_some() {
-        return Some(Harm::VmOff);
-    }
-    let parts: Vec<&str> = key.split('/').collect();
-    match parts[..] {
-        ["unfinished", "hosted-restore"] => Some(Harm::HostedRestore),
-        ["unfinished", "etcd-data", ..] => Some(Harm::EtcdData),
-        ["unfinished", "etcd-member", ..] => Some(Harm::EtcdQuorum),
-        ["hosted-replicas", .., "deployment", "kube-apiserver"] => Some(Harm::HostedApi),
-        _ => None,
-    }
+/// Whether a run asks this because it could not undo a harm, so that a rejection leaves it.
+pub fn is_about_failed_undo(gate: &str) -> bool {
+    let starts = [
+        "start-source",
+        "retry-revert-etcd-",
+        "retry-volume-pods",
+        "retry-power-on-",
+    ];
+    starts.iter().any(|start| gate.starts_with(start))
 }
 
 #[cfg(test)]
@@ -115,7 +138,7 @@ mod tests {
             ),
             (
                 "hosted-replicas/clusters/shop/deployment/kube-apiserver",
-                must(Harm::HostedApi),
+                Fate::Reverted,
             ),
         ] {
             assert_eq!(Fate::of(key), fate, "{key}");

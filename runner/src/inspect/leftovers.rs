@@ -6,18 +6,17 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use windlass_activities::hooks::{HookAction, HookPatch};
 use windlass_activities::in_force::is_in_force;
-use windlass_activities::network::NetworkPlugin;
-use windlass_activities::network::infer::{InferStep, MigrationStep};
 use windlass_cluster::Cluster;
 use windlass_engine::{ActivityError, Json, OpenRun, RunId};
-use windlass_workflows::fate::MIGRATION;
+use windlass_workflows::fate::Harm;
 use windlass_workflows::hook_and_stage;
 
 use crate::connect::locate::no_context;
 use crate::failure::Failure;
 use crate::inspect::elsewhere::within_limit;
+use crate::inspect::unfinished::is_harm_over;
 use crate::journal::{JournalView, retain_leftovers};
-use crate::plan::{Survey, WorkflowInput};
+use crate::plan::WorkflowInput;
 use crate::run::model::RunModel;
 use crate::run::unfinished::{OUTAGE, Unfinished};
 use crate::runner::Runner;
@@ -28,6 +27,12 @@ pub struct ChangeSurvey {
     in_force: BTreeMap<(RunId, String), bool>,
     /// The name of a cluster, and why it could not be read.
     pub failures: Vec<(String, String)>,
+}
+
+struct SurveyedRun {
+    state: OpenRun,
+    /// Only for an ended run that may have left something unfinished: the look needs its steps.
+    model: Option<RunModel>,
 }
 
 impl ChangeSurvey {
@@ -55,14 +60,22 @@ impl ChangeSurvey {
     }
 
     /// A refused read costs one change. Silence ends the look at this cluster.
-    async fn read(&mut self, runner: &Runner, id: &str, runs: &[OpenRun]) -> Result<(), Failure> {
+    async fn read(
+        &mut self,
+        runner: &Runner,
+        id: &str,
+        runs: &[SurveyedRun],
+    ) -> Result<(), Failure> {
         let reach = runner.reach(Some(id), runner.candidates(id));
         let cluster = within_limit(reach).await?.cluster;
         if cluster.id().as_str() != id {
             return Err(no_context(id));
         }
-        for run in runs {
+        for SurveyedRun { state: run, model } in runs {
             for (key, change) in &run.held {
+                if model.is_some() && Harm::of(key).is_some() {
+                    continue;
+                }
                 let read = Box::pin(look_up(&cluster, run, key, &change.prior));
                 match within_limit(async { Ok(read.await) }).await? {
                     Ok(Some(found)) => _ = self.in_force.insert((run.run, key.clone()), found),
@@ -70,45 +83,70 @@ impl ChangeSurvey {
                     Err(error) => self.failures.push((runner.run_label(run), error.message)),
                 }
             }
-            match within_limit(Box::pin(is_outage_on(runner, &cluster, run))).await {
-                Ok(Some(is_on)) => _ = self.in_force.insert((run.run, OUTAGE.to_owned()), is_on),
-                Ok(None) => {}
-                Err(failure) => self.failures.push((runner.run_label(run), failure.message)),
+            if let Some(model) = model {
+                self.read_harms(runner, &cluster, model).await;
             }
         }
         Ok(())
     }
+
+    async fn read_harms(&mut self, runner: &Runner, cluster: &Arc<Cluster>, model: &RunModel) {
+        let run = &model.view.state;
+        let clock = runner.clock_of_run(run);
+        for (harm, keys) in keys_by_harm(model) {
+            match within_limit(is_harm_over(cluster, &clock, &model.view, harm)).await {
+                Ok(is_over) => {
+                    for key in keys {
+                        self.in_force.insert((run.run, key.to_owned()), !is_over);
+                    }
+                }
+                Err(failure) => self.failures.push((runner.run_label(run), failure.message)),
+            }
+        }
+    }
 }
 
-/// For a run that has ended in the middle of an offline migration. The outage is over once every
-/// node has booted since the switch.
-async fn is_outage_on(
-    runner: &Runner,
-    cluster: &Arc<Cluster>,
-    run: &OpenRun,
-) -> Result<Option<bool>, Failure> {
-    let migration = run.held.get(MIGRATION).filter(|_| run.ended.is_some());
-    let Some(from) = migration.and_then(|it| it.prior.to::<NetworkPlugin>().ok()) else {
-        return Ok(None);
-    };
-    let to = match from {
-        NetworkPlugin::OvnKubernetes => NetworkPlugin::OpenShiftSdn,
-        NetworkPlugin::OpenShiftSdn | NetworkPlugin::Kuryr => NetworkPlugin::OvnKubernetes,
-    };
-    let clock = &runner.clock_of_run(run);
-    let found = Survey { cluster, clock }
-        .read(InferStep { from, to })
-        .await?;
-    Ok(found.step.map(|step| step < MigrationStep::Rebooted))
+/// What is no longer true once each harm is over. A migration and a move's source outlast their
+/// outage.
+fn keys_by_harm(run: &RunModel) -> BTreeMap<Harm, Vec<&str>> {
+    let mut keys = BTreeMap::<Harm, Vec<&str>>::new();
+    for key in run.view.state.held.keys() {
+        if let Some(harm) = Harm::of(key) {
+            keys.entry(harm).or_default().push(key);
+        }
+    }
+    for one in Unfinished::of(run) {
+        keys.entry(one.harm).or_insert_with(|| vec![OUTAGE]);
+    }
+    keys
 }
 
 impl Runner {
     /// Asks all clusters at once, so that those which are away cost one time limit together.
     pub async fn survey_changes(&self, runs: &[OpenRun]) -> ChangeSurvey {
-        let mut by_cluster: BTreeMap<String, Vec<OpenRun>> = BTreeMap::new();
+        let mut surveyed = Vec::new();
+        let mut unread = Vec::new();
         for run in runs.iter().filter(|run| !run.held.is_empty()) {
-            if let Some(id) = run.cluster.clone().filter(|id| id != Cluster::NONE) {
-                by_cluster.entry(id).or_default().push(run.clone());
+            let mut model = None;
+            if run.ended.is_some() && Unfinished::is_possible(run) {
+                match self.view().and_then(|journal| journal.run(run.run)) {
+                    Ok(read) => model = Some(RunModel::new(read.view)),
+                    Err(failure) => unread.push((self.run_label(run), failure.message)),
+                }
+            }
+            let state = run.clone();
+            surveyed.push(SurveyedRun { state, model });
+        }
+        let mut survey = self.survey_runs(surveyed).await;
+        survey.failures.extend(unread);
+        survey
+    }
+
+    async fn survey_runs(&self, runs: Vec<SurveyedRun>) -> ChangeSurvey {
+        let mut by_cluster: BTreeMap<String, Vec<SurveyedRun>> = BTreeMap::new();
+        for run in runs {
+            if let Some(id) = run.state.cluster.clone().filter(|id| id != Cluster::NONE) {
+                by_cluster.entry(id).or_default().push(run);
             }
         }
         let mut tasks = JoinSet::new();
@@ -128,12 +166,16 @@ impl Runner {
     /// Asks the clusters whether what these runs have left unfinished is over, and notes that for
     /// every other reader. Where a cluster does not answer, it stays unfinished.
     pub async fn look_at_unfinished(&self, journal: &JournalView, mut runs: Vec<&mut RunModel>) {
-        runs.retain(|run| run.view.state.ended.is_some() && !Unfinished::of(run).is_empty());
+        runs.retain(|run| run.view.state.ended.is_some() && !keys_by_harm(run).is_empty());
         if runs.is_empty() {
             return;
         }
         let states: Vec<OpenRun> = runs.iter().map(|run| run.view.state.clone()).collect();
-        let survey = self.survey_changes(&states).await;
+        let surveyed = runs.iter().map(|run| SurveyedRun {
+            state: run.view.state.clone(),
+            model: Some(RunModel::clone(run)),
+        });
+        let survey = self.survey_runs(surveyed.collect()).await;
         // A colleague may read a journal, but not write to it.
         if let Err(failure) = survey.record(journal, &states) {
             tracing::debug!(cause = failure.message, "could not note what is over");
@@ -144,7 +186,7 @@ impl Runner {
         }
     }
 
-    async fn survey_cluster(self, id: String, runs: Vec<OpenRun>) -> ChangeSurvey {
+    async fn survey_cluster(self, id: String, runs: Vec<SurveyedRun>) -> ChangeSurvey {
         let mut survey = ChangeSurvey::default();
         if let Err(failure) = survey.read(&self, &id, &runs).await {
             let name = self.cluster_label(Some(&id));

@@ -6,4 +6,5 @@ pub mod labels;
 pub(crate) mod leftovers;
 pub(crate) mod models;
 pub(crate) mod select;
+pub(crate) mod unfinished;
 pub(crate) mod workers;

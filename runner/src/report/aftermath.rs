@@ -1,13 +1,13 @@
 //! What a cancel, a rejection or a pause leaves on the cluster.
 
-use windlass_workflows::fate::{Fate, Harm};
+use windlass_workflows::fate::Fate;
 use windlass_workflows::{is_guard, paused_pool};
 
 use crate::report::change;
 use crate::report::format::count;
 use crate::report::unfinished::{after_the_end, describe};
 use crate::run::model::RunModel;
-use crate::run::unfinished::Unfinished;
+use crate::run::unfinished::{Course, Unfinished};
 
 /// More changes than this are counted.
 const LISTED: usize = 4;
@@ -47,19 +47,20 @@ impl Aftermath {
 
 fn warning(run: &RunModel, one: Unfinished<'_>, stop: Stop) -> Option<String> {
     let id = run.view.state.run;
-    let what = describe(one);
-    let runner_finishes = one.is_ending || stop == Stop::End && one.is_undone_at_the_end();
-    if runner_finishes {
-        let needs_runner = !run.is_driven && one.harm != Harm::NetworkOutage;
-        return needs_runner.then(|| format!("{what} It stays so until: windlass resume {id:#}"));
-    }
-    Some(match stop {
-        Stop::End => format!(
-            "{what} Ending the run neither undoes nor finishes that. It stays so until: {}",
+    let what = describe(run, one);
+    match (one.course, stop) {
+        (Course::EndsByItself, _) => None,
+        (Course::EndedByRunner, _) | (Course::UndoneAtTheEnd, Stop::End) => {
+            (!run.is_driven).then(|| format!("{what} It stays so until: windlass resume {id:#}"))
+        }
+        (Course::Lasts, Stop::End) => Some(format!(
+            "{what} Ending the run neither undoes nor finishes that. To finish it afterwards: {}",
             after_the_end(run, one)
-        ),
-        Stop::Pause => format!("{what} A pause prolongs that, until: windlass unpause {id:#}"),
-    })
+        )),
+        (Course::UndoneAtTheEnd | Course::Lasts, Stop::Pause) => Some(format!(
+            "{what} A pause prolongs that, until: windlass unpause {id:#}"
+        )),
+    }
 }
 
 fn left_at_the_end(run: &RunModel) -> Vec<String> {

@@ -49,6 +49,7 @@ mod shapes;
 mod shim;
 mod snapshot;
 mod texts;
+mod unfinished;
 mod update;
 mod upstream;
 mod vsphere;

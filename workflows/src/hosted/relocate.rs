@@ -85,7 +85,7 @@ pub(crate) const HOSTED_MOVE: Declaration = Declaration {
 /// The copy on the target, until it is started or deleted.
 pub(crate) const COPY: &str = "unfinished/hosted-move-copy";
 /// The stopped source, once the target may have started.
-const SOURCE: &str = "unfinished/hosted-move-source";
+pub(crate) const SOURCE: &str = "unfinished/hosted-move-source";
 const COPY_MAY_RUN: &str = "copy-may-run";
 const WENT_BACK: &str = "went-back";
 

@@ -5,10 +5,12 @@ mod hazards;
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
+use windlass_runner::report::aftermath::Stop;
 use windlass_sim::check::HostedBaseline;
 use windlass_sim::hosted::backup::HypershiftPlugin;
 use windlass_sim::{ClusterShape, Sim};
 use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, failing, proofs};
+use windlass_workflows::fate::Harm;
 
 use super::backup::fixture::{
     self, all_three, assert_at_gate, assert_completed, assert_failed, assert_says, edit, gates,
@@ -16,6 +18,7 @@ use super::backup::fixture::{
     run, stage, with_hazard, writes,
 };
 use super::roles::{assert_within_roles, bind_roles};
+use crate::unfinished::{harms, model, remaining, warns, way_out};
 
 const WORKFLOW: &str = "hosted-move";
 const GATES: [&str; 3] = ["outage", "switch-names", "forget-source"];
@@ -148,8 +151,11 @@ async fn move_one_of_three(name: &str, hazard: u8) {
         api_servers(&cluster.sim, name) + api_servers(target(&cluster), name),
         0
     );
+    assert_eq!(harms(&model(&cluster)), [Harm::HostedApi]);
+    assert!(warns(&cluster, Stop::Pause) && !warns(&cluster, Stop::End));
     cluster.approve("switch-names").await.unwrap();
     assert_at_gate(&cluster, "forget-source");
+    assert_eq!(harms(&model(&cluster)), []);
     cluster.approve("forget-source").await.unwrap();
     pass_minutes(&cluster, 20).await;
     assert_moved(&cluster, name);
@@ -370,6 +376,17 @@ async fn the_source_stays_stopped_if_the_copy_was_started_by_hand() {
     pass_minutes(&cluster, 10).await;
     assert_eq!(api_servers(&cluster.sim, "shop"), 0);
     assert_unharmed(&cluster);
+
+    let run = model(&cluster);
+    assert_says(&way_out(&run), "Finishing a move by hand");
+    assert_eq!(remaining(&cluster, &run).await, [Harm::HostedMove]);
+    for pool in paused(target(&cluster)) {
+        edit(target(&cluster), "nodepools", "clusters", &pool, |pool| {
+            pool["spec"].as_object_mut().unwrap().remove("pausedUntil");
+        });
+    }
+    assert_eq!(remaining(&cluster, &run).await, []);
+    assert_within_roles(&cluster, WORKFLOW, "shop");
 }
 
 #[tokio::test(start_paused = true)]
@@ -380,6 +397,7 @@ async fn going_back_asks_if_the_target_does_not_answer() {
     let hook = failing("check-move-copy");
     cluster.resume(Some(hook)).await.unwrap();
     assert_at_gate(&cluster, "start-source");
+    assert!(warns(&cluster, Stop::End));
     cluster.approve("start-source").await.unwrap();
     assert_went_back(&cluster, "shop").await;
 }

@@ -10,6 +10,7 @@ use windlass_sim::ClusterShape;
 use windlass_sim::check::HostedBaseline;
 use windlass_tests::{Hooks, Proof, failing, proofs};
 use windlass_tests::{RunOutcome, TestCluster};
+use windlass_workflows::fate::Harm;
 
 use super::backup::fixture::{
     self, all_three, assert_at_gate, assert_completed, assert_failed, assert_says, delete, edit,
@@ -17,6 +18,7 @@ use super::backup::fixture::{
     repeatable, run, stage, with_hazard, writes,
 };
 use super::roles::{assert_within_roles, bind_roles};
+use crate::unfinished::{model, remaining, way_out};
 
 const WORKFLOW: &str = "hosted-restore";
 
@@ -230,9 +232,17 @@ async fn a_second_run_finishes_an_interrupted_restore() {
             !hosted(&cluster).is_up(name),
             "the API ran before etcd was checked"
         );
+        let first = model(&cluster);
+        assert_eq!(remaining(&cluster, &first).await, [Harm::HostedRestore]);
+        assert_eq!(
+            way_out(&first),
+            format!("windlass start hosted-restore --cluster clusters/{name} --from nightly")
+        );
         let cluster = cluster.next_run(WORKFLOW);
         cluster.run(&input, &approved).await;
         assert_restored(&cluster, name);
+        assert_eq!(remaining(&cluster, &first).await, []);
+        assert_within_roles(&cluster, WORKFLOW, name);
         assert!(name == "web" || hosted(&cluster).ledger().destroyed.is_empty());
     }
 }

@@ -5,11 +5,19 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::json;
+use windlass_activities::card::{ClusterActivity as _, minutes};
+use windlass_activities::network::reboot::ArmReboot;
 use windlass_engine::control::Action;
+use windlass_engine::{ActivityError, Before};
+use windlass_runner::report::aftermath::Stop;
 use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::resources::{MACHINEHEALTHCHECKS, NETWORKS_CONFIG};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
+use windlass_tests::{RunOutcome, TestCluster, on_activity, on_paused_time};
+use windlass_workflows::fate::Harm;
+
+use super::adopted::shut_down;
+use crate::unfinished::{harms, model, remaining, warns, way_out};
 
 /// The run's phase at cancellation, as it affects health checks.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -36,10 +44,13 @@ fn test_cluster() -> TestCluster {
     )
 }
 
+fn approvals() -> [String; 3] {
+    ["etcd-backup", "prepare-nodes", "switch-network"].map(str::to_owned)
+}
+
 async fn start(cluster: &TestCluster, crash_after: Option<u64>) {
-    let approvals = ["etcd-backup", "prepare-nodes", "switch-network"].map(str::to_owned);
     cluster
-        .start(&json!({}), &approvals, crash_after, None)
+        .start(&json!({}), &approvals(), crash_after, None)
         .await
         .expect("the worker runs");
 }
@@ -89,7 +100,9 @@ async fn cancel(cluster: &TestCluster, what: &str) -> Option<CancelPoint> {
         .store()
         .get(&NETWORKS_CONFIG, None, "cluster")
         .expect("it is there");
+    let unfinished = harms(&model(cluster));
     if config["spec"]["networkType"] != "OVNKubernetes" {
+        assert_eq!(unfinished, [], "{what}");
         return Some(CancelPoint::BeforeTheSwitch);
     }
     if cluster
@@ -99,6 +112,7 @@ async fn cancel(cluster: &TestCluster, what: &str) -> Option<CancelPoint> {
         .all(|times| *times == 2)
     {
         assert_eq!(on_record, 0, "{what}: every node is back: {error}");
+        assert_eq!(unfinished, [], "{what}");
         return Some(CancelPoint::Told);
     }
     assert!(
@@ -110,6 +124,7 @@ async fn cancel(cluster: &TestCluster, what: &str) -> Option<CancelPoint> {
         "{what}: {error}"
     );
     assert!(held.contains_key("network-migration"), "{what}: {held:?}");
+    assert_eq!(unfinished, [Harm::NetworkOutage], "{what}");
     Some(CancelPoint::Switched)
 }
 
@@ -152,4 +167,27 @@ fn health_checks_stay_paused_while_reboots_are_pending() {
             CancelPoint::Told
         ]
     );
+}
+
+#[test]
+fn the_outage_outlasts_a_cancel_until_the_last_node_is_rebooted_by_hand() {
+    on_paused_time(async {
+        let cluster = test_cluster();
+        let refusal = on_activity(ArmReboot::NAME.as_str(), || {
+            Before::Fail(ActivityError::permanent("refused", "not now"))
+        });
+        cluster.run_with(&json!({}), &approvals(), refusal).await;
+        assert!(warns(&cluster, Stop::End) && warns(&cluster, Stop::Pause));
+        let point = cancel(&cluster, "before the reboots").await;
+        assert_eq!(point, Some(CancelPoint::Switched));
+        let run = model(&cluster);
+        assert_eq!(way_out(&run), "windlass adopt-procedure sdn-to-ovn");
+        cluster.sim.clock().sleep(minutes(5)).await;
+        for node in cluster.sim.reboot_counts().keys() {
+            assert_eq!(remaining(&cluster, &run).await, [Harm::NetworkOutage]);
+            shut_down(&cluster, node).await;
+            cluster.sim.clock().sleep(minutes(20)).await;
+        }
+        assert_eq!(remaining(&cluster, &run).await, []);
+    });
 }

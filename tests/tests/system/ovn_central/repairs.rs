@@ -1,21 +1,26 @@
 //! For each state of a damaged ovn-central, a refusal names a command that is accepted, and
 //! following the advice ends healthy. Or it says that there is none.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use chrono::Timelike as _;
 use serde_json::{Value, json};
 use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::ovn_central::clients::SetDatabaseAddresses;
 use windlass_activities::ovn_central::label::LabelNode;
-use windlass_engine::ActivityError;
 use windlass_engine::control::Action;
+use windlass_engine::{ActivityError, Before};
 use windlass_sim::ovn_central::{Database, KubeOvn, KubeOvnShape};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::Preconditions;
-use windlass_sim::store::resources::{DEPLOYMENTS, NODES, PODS};
+use windlass_sim::store::resources::{DAEMONSETS, DEPLOYMENTS, NODES, PODS};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{RunOutcome, TestCluster, failing_with, on_paused_time};
+use windlass_tests::{RunOutcome, TestCluster, failing_with, on_activity, on_paused_time};
+use windlass_workflows::fate::Harm;
+use windlass_workflows::{OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE};
 
+use crate::unfinished::{harms, model, remaining, way_out};
 use Damage::{Foreign, Frozen, Ghost, Gone, Joining, Kicked, Label, Off, Replicas, Unlabel, Wiped};
 
 #[derive(Clone, Copy, Debug)]
@@ -183,19 +188,26 @@ async fn follow(cluster: TestCluster, command: &str) -> TestCluster {
         known.find(|it| *it == node).expect("a damaged node")
     };
     match command.split(' ').collect::<Vec<_>>()[..] {
-        ["windlass", "start", "ovn-central-remove", "--node", node] => {
-            return run(
-                cluster.next_run("ovn-central-remove"),
-                json!({"node": node}),
-            )
-            .await;
+        ["windlass", "start", workflow, ref options @ ..] => {
+            let known = [OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE];
+            let workflow = known.into_iter().find(|it| *it == workflow).unwrap();
+            return run(cluster.next_run(workflow), input_of(options)).await;
         }
-        ["windlass", "start", _, "--node", node, "--with", with] => {
-            let input = json!({"node": node, "with": with});
-            return run(cluster.next_run("ovn-central-replace"), input).await;
+        [
+            "kubectl",
+            "set",
+            "env",
+            "-n",
+            namespace,
+            workload,
+            "-c",
+            container,
+            variable,
+        ] => {
+            set_variable(&cluster, namespace, workload, container, variable);
         }
         ["kubectl", "delete", "node", node] => delete_node(&cluster, node),
-        ["kubectl", "label", "node", node, "kube-ovn/role-", _] => {
+        ["kubectl", "label", "node", node, "kube-ovn/role-", ..] => {
             apply(&cluster, Unlabel(name(node))).await;
         }
         ["kubectl", "label", "node", node, "kube-ovn/role=master", _] => {
@@ -225,6 +237,47 @@ async fn follow(cluster: TestCluster, command: &str) -> TestCluster {
         _ => panic!("an unknown command: {command}"),
     }
     cluster
+}
+
+fn input_of(mut options: &[&str]) -> Value {
+    let mut input = json!({});
+    loop {
+        options = match options {
+            [] => return input,
+            [flag @ ("--node" | "--with"), node, rest @ ..] => {
+                input[&flag[2..]] = json!(node);
+                rest
+            }
+            ["--add-first", rest @ ..] => {
+                input["add_first"] = json!(true);
+                rest
+            }
+            ["--move-stale", rest @ ..] => {
+                input["terms"]["move_stale"] = json!(true);
+                rest
+            }
+            _ => panic!("unknown options: {options:?}"),
+        };
+    }
+}
+
+fn set_variable(cluster: &TestCluster, namespace: &str, workload: &str, container: &str, to: &str) {
+    let (resource, name) = match workload.split_once('/').unwrap() {
+        ("daemonset", name) => (&DAEMONSETS, name),
+        (_, name) => (&DEPLOYMENTS, name),
+    };
+    let (variable, value) = to.split_once('=').unwrap();
+    let edit = |object: &mut Value| {
+        let containers = &mut object["spec"]["template"]["spec"]["containers"];
+        named(&mut named(containers, container)["env"], variable)["value"] = json!(value);
+    };
+    let store = cluster.sim.store();
+    store.modify(resource, Some(namespace), name, edit).unwrap();
+}
+
+fn named<'a>(list: &'a mut Value, name: &str) -> &'a mut Value {
+    let mut items = list.as_array_mut().unwrap().iter_mut();
+    items.find(|it| it["name"] == name).unwrap()
 }
 
 async fn run(cluster: TestCluster, input: Value) -> TestCluster {
@@ -322,6 +375,10 @@ fn a_node_that_cannot_join_is_removed_as_its_cancelled_run_advises() {
         cluster.resume(None).await.unwrap();
         let left = format!("{:?}", cluster.state().unwrap().held);
         assert!(left.contains(REMOVE) && !left.contains("resume"), "{left}");
+        assert_eq!(
+            way_out(&model(&cluster)),
+            "windlass start ovn-central-replace --node worker-1 --with worker-1"
+        );
 
         let cluster = cluster.next_run("ovn-central-add");
         let command = format!("{REMOVE} --node worker-1");
@@ -330,6 +387,81 @@ fn a_node_that_cannot_join_is_removed_as_its_cancelled_run_advises() {
         let cluster = Box::pin(follow(cluster, &command)).await;
         let cluster = Box::pin(run(cluster, json!({"node": "worker-0"}))).await;
         assert_eq!(ovn(&cluster).violations().await, [""; 0]);
+    });
+}
+
+/// Cancels a replacement of the third member at the gate that the `nth` step of an activity opens.
+async fn cancelled_at(options: &str, activity: &'static str, nth: usize) -> TestCluster {
+    let cluster = damaged(3, &[]).await.next_run(OVN_CENTRAL_REPLACE);
+    let mut input = input_of(&options.split(' ').collect::<Vec<_>>());
+    input["node"] = json!(THIRD);
+    let attempts = AtomicUsize::new(1);
+    let hook = on_activity(activity, move || {
+        if attempts.fetch_add(1, Ordering::Relaxed) == nth {
+            Before::Fail(ActivityError::permanent("refused", "not now"))
+        } else {
+            Before::Proceed
+        }
+    });
+    let gates = [format!("kick-{THIRD}")];
+    cluster.run_with(&input, &gates, hook).await;
+    cluster.send(Action::Cancel).unwrap().unwrap();
+    cluster.resume(None).await.unwrap();
+    settle().await;
+    cluster
+}
+
+#[test]
+fn a_cancelled_replacement_is_finished_by_the_advised_command() {
+    let other = "--with worker-1";
+    let first = "--with worker-1 --add-first";
+    let itself = "--with control-plane-2";
+    let tell = SetDatabaseAddresses::NAME.as_str();
+    for (options, activity, nth, start) in [
+        (other, "kick-ovn-server", 2, REJOIN),
+        (other, tell, 2, "kubectl set env"),
+        (other, "set-central-members", 2, "kubectl label"),
+        (first, tell, 1, "kubectl set env"),
+        (itself, tell, 1, "kubectl set env"),
+    ] {
+        on_paused_time(async {
+            let mut cluster = Box::pin(cancelled_at(options, activity, nth)).await;
+            let ended = model(&cluster);
+            let line = way_out(&ended);
+            assert!(line.starts_with(start), "{line}");
+            assert_eq!(remaining(&cluster, &ended).await, [Harm::OvnQuorum]);
+            for command in line.split(" && ") {
+                cluster = Box::pin(follow(cluster, command)).await;
+            }
+            settle().await;
+            assert_eq!(remaining(&cluster, &ended).await, [], "{line}");
+            assert_eq!(ovn(&cluster).central_nodes().len(), 3, "{line}");
+            assert_eq!(ovn(&cluster).violations().await, [""; 0], "{line}");
+        });
+    }
+}
+
+#[test]
+fn a_change_whose_first_write_was_refused_leaves_nothing_to_finish() {
+    on_paused_time(async {
+        let cluster = Box::pin(cancelled_at("--with worker-1", "kick-ovn-server", 1)).await;
+        assert_eq!(harms(&model(&cluster)), []);
+    });
+}
+
+#[test]
+fn two_healthy_members_of_three_are_not_the_end_of_a_replacement() {
+    on_paused_time(async {
+        let cluster = Box::pin(cancelled_at(
+            "--with worker-1",
+            "move-ovn-directory-aside",
+            1,
+        ))
+        .await;
+        let ended = model(&cluster);
+        let add = "windlass start ovn-central-add --node worker-1";
+        assert_eq!(way_out(&ended), add);
+        assert_eq!(remaining(&cluster, &ended).await, [Harm::OvnQuorum]);
     });
 }
 

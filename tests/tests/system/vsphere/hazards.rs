@@ -17,11 +17,13 @@ use windlass_sim::vsphere::{TEMPLATE, UpgradePolicy, Vcenter};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, assert_rule};
 use windlass_workflows::VSPHERE_HARDWARE;
+use windlass_workflows::fate::Harm;
 
 use super::{
     FIRST, assert_upgraded, called, gates, goal, input, leave_old, only, report, shape, start,
     state_of, until, vcenter,
 };
+use crate::unfinished::{model, remaining, way_out};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
@@ -333,11 +335,23 @@ async fn only_a_person_pulls_the_plug() {
             assert!(held.contains_key("vsphere-vm/worker-0/off"), "{held:?}");
             assert!(is_cordoned(&cluster, "worker-0"));
             assert!(!paused_checks(cluster.sim.store()).is_empty());
+            assert_unfinished_until_it_has_booted(&cluster, "worker-0").await;
         } else {
             cluster.assert_completed();
             assert_upgraded(&cluster);
         }
     }
+}
+
+async fn assert_unfinished_until_it_has_booted(cluster: &TestCluster, node: &str) {
+    let run = model(cluster);
+    assert!(way_out(&run).starts_with("govc vm.power -on -vm.uuid "));
+    // Its Node stays ready for a while.
+    vcenter(cluster).power_off(node);
+    assert_eq!(remaining(cluster, &run).await, [Harm::VmOff]);
+    assert!(vcenter(cluster).power_on(node));
+    cluster.sim.clock().sleep(DAY / 96).await;
+    assert_eq!(remaining(cluster, &run).await, []);
 }
 
 /// Catches: the power-on waits for an API that waits for this machine.

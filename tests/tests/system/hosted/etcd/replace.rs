@@ -1,18 +1,22 @@
 //! `hosted-etcd-replace`.
 
 use windlass_engine::Before;
+use windlass_engine::control::Action;
+use windlass_runner::report::aftermath::Stop;
 use windlass_sim::check::HostedBaseline;
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::hosted::etcd::EtcdState;
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::TestCluster;
+use windlass_tests::{TestCluster, failing};
+use windlass_workflows::fate::Harm;
 
 use super::super::roles::assert_within_roles;
 use super::support::{
     MEMBERS, REPLACE, REPLACE_GATES, assert_everywhere, assert_healthy, assert_reverted,
-    assert_says, blockers, claim_uid, cluster, etcd, paused_until, question, reject, replace_input,
-    result, shape, start, start_with, unattended,
+    assert_says, blockers, claim_uid, cluster, etcd, names, paused_until, question, reject,
+    replace_input, result, shape, start, start_with, unattended,
 };
+use crate::unfinished::{model, remaining, warns, way_out};
 
 #[tokio::test(start_paused = true)]
 async fn one_member_is_replaced_as_planned_and_other_clusters_stay_untouched() {
@@ -138,5 +142,35 @@ async fn a_member_that_fails_right_before_a_deletion_stops_it() {
             .filter(|it| it.starts_with("delete"));
         assert_eq!(deletions.count(), earlier);
         assert!(paused_until(&cluster.sim).is_null());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_a_cancel_leaves_half_replaced_is_finished_as_advised() {
+    let input = replace_input("etcd-2");
+    for (state, activity) in [
+        (EtcdState::MemberBroken, "delete-etcd-claim"),
+        (EtcdState::MemberBroken, "delete-etcd-pod"),
+        (EtcdState::Healthy, "delete-etcd-pod"),
+    ] {
+        let cluster = cluster(REPLACE, unattended(state));
+        let gates = names(&REPLACE_GATES);
+        cluster.run_with(&input, &gates, failing(activity)).await;
+        assert!(warns(&cluster, Stop::End));
+        cluster.send(Action::Cancel).unwrap().unwrap();
+        cluster.resume(None).await.unwrap();
+        let run = model(&cluster);
+        assert_eq!(remaining(&cluster, &run).await, [Harm::EtcdQuorum]);
+        assert_eq!(
+            way_out(&run),
+            "windlass start hosted-etcd-replace --cluster clusters/shop --member etcd-2"
+        );
+
+        let cluster = cluster.next_run(REPLACE);
+        start(&cluster, &input, &REPLACE_GATES).await;
+        assert_eq!(result(&cluster)["replaced"], true);
+        assert_healthy(&cluster.sim);
+        assert_eq!(remaining(&cluster, &run).await, []);
+        assert_within_roles(&cluster, REPLACE, "shop");
     }
 }

@@ -3,6 +3,8 @@
 use serde_json::json;
 use windlass_engine::control::Action;
 use windlass_engine::{ActivityError, Before};
+use windlass_runner::report::aftermath::Stop;
+use windlass_runner::report::change;
 use windlass_sim::check::HostedBaseline;
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::hosted::etcd::{EtcdShape, EtcdState, EtcdVersion};
@@ -12,6 +14,7 @@ use windlass_sim::store::resources::{
 };
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{TestCluster, on_activity};
+use windlass_workflows::fate::Harm;
 
 use super::super::roles::assert_within_roles;
 use super::support::{
@@ -20,6 +23,7 @@ use super::support::{
     question, reject, restore_input, result, run_directories, shape, snapshot_file, snapshot_input,
     start, start_with, unattended,
 };
+use crate::unfinished::{model, remaining, warns, way_out};
 
 fn healthy() -> TestCluster {
     cluster(RESTORE, unattended(EtcdState::Healthy))
@@ -198,10 +202,12 @@ async fn etcd_stays_stopped_if_the_old_data_cannot_be_put_back() {
     let cluster = healthy();
     let refuse = || Before::Fail(ActivityError::permanent("injected", "an injected failure"));
     start(&cluster, &restore_input(None), &["restore-etcd"]).await;
+    assert!(warns(&cluster, Stop::Pause) && !warns(&cluster, Stop::End));
     let gate = "resume-writers".to_owned();
     cluster.send(Action::Reject { gate }).unwrap().unwrap();
     let hook = on_activity("revert-etcd-data", refuse);
     cluster.resume(Some(hook)).await.unwrap();
+    assert!(warns(&cluster, Stop::End));
     reject(&cluster, "retry-revert-etcd-2").await;
     assert_says(
         &cluster.assert_failed(),
@@ -215,6 +221,21 @@ async fn etcd_stays_stopped_if_the_old_data_cannot_be_put_back() {
     let held = cluster.state().unwrap().held;
     assert!(left.iter().all(|key| held.contains_key(key)), "{left:?}");
     assert!(held.contains_key("unfinished/etcd-data/clusters/shop/etcd-0"));
+
+    let run = model(&cluster);
+    assert_says(&way_out(&run), &["Starting the control plane by hand"]);
+    let shown = change::left_by(&run).join("\n");
+    assert!(!shown.contains("--replicas"), "{shown}");
+    // No member has its old data back, so all agree on the restored data.
+    for (resource, name) in [(&STATEFULSETS, "etcd"), (&DEPLOYMENTS, "kube-apiserver")] {
+        assert_eq!(remaining(&cluster, &run).await, [Harm::EtcdData]);
+        let scale = |it: &mut serde_json::Value| it["spec"]["replicas"] = json!(3);
+        let store = cluster.sim.store();
+        store.modify(resource, Some(PLANE), name, scale).unwrap();
+        pass(&cluster, 300).await;
+    }
+    assert_eq!(remaining(&cluster, &run).await, []);
+    assert_within_roles(&cluster, RESTORE, "shop");
 }
 
 /// Catches: the upload is not compared with the pinned checksum.

@@ -1,10 +1,11 @@
-//! Renders a parsed calendar: upcoming windows in their own zone and in UTC, and every blackout.
+//! Renders a parsed calendar: its rule, the upcoming windows in local time, and every blackout.
 
 use chrono::TimeDelta;
 use serde_json::{Value, json};
 use windlass_activities::windows::{Blackout, Calendar, Placement, Window};
 use windlass_engine::Timestamp;
 
+use crate::local_time;
 use crate::report::format::{self, PushLine as _};
 
 #[derive(PartialEq, Debug)]
@@ -33,7 +34,7 @@ pub fn text(calendar: &Calendar, now: Timestamp, windows: usize, steps: &[Planne
         calendar.summary()
     );
     let rows = rows(calendar, now, windows, steps);
-    let lines: Vec<[String; 4]> = rows.iter().map(|row| columns(calendar, now, row)).collect();
+    let lines: Vec<[String; 3]> = rows.iter().map(|row| columns(calendar, now, row)).collect();
     let width = |column: usize| {
         lines
             .iter()
@@ -41,24 +42,18 @@ pub fn text(calendar: &Calendar, now: Timestamp, windows: usize, steps: &[Planne
             .max()
             .unwrap_or(0)
     };
-    let widths = [width(0), width(1), width(2)];
-    for ([when, length, utc, remark], row) in lines.iter().zip(&rows) {
-        let line = format!(
-            "  {when:<0$}  {length:>1$}  {utc:<2$}  {remark}",
-            widths[0], widths[1], widths[2]
-        );
+    let widths = [width(0), width(1)];
+    for ([when, length, remark], row) in lines.iter().zip(&rows) {
+        let line = format!("  {when:<0$}  {length:>1$}  {remark}", widths[0], widths[1]);
         text.line(line.trim_end());
         for Planned { step, placement } in row.planned(steps) {
             let [from, latest] = [placement.begin_at, placement.latest_start]
-                .map(|at| calendar.local(at).format("%a %H:%M"));
+                .map(|at| local_time::local(at).format("%a %H:%M"));
             text.line(format!("      {step}: from {from}, not after {latest}"));
         }
     }
     if let Err(error) = calendar.first_from(now) {
         text.line(format!("  {error}"));
-    }
-    if let Some(caution) = calendar.caution() {
-        text.line(format!("  warning: {caution}"));
     }
     text
 }
@@ -173,12 +168,12 @@ fn rows<'a>(
     rows
 }
 
-/// When, how long, when in UTC, and a remark.
-fn columns(calendar: &Calendar, now: Timestamp, row: &CalendarRow) -> [String; 4] {
+/// When, how long, and a remark.
+fn columns(calendar: &Calendar, now: Timestamp, row: &CalendarRow) -> [String; 3] {
     match row {
         CalendarRow::Open(window) => {
-            let begins = calendar.local(window.begins);
-            let ends = calendar.local(window.ends);
+            let begins = local_time::local(window.begins);
+            let ends = local_time::local(window.ends);
             // After six days a weekday name is ambiguous.
             let end = if ends - begins < TimeDelta::days(6) {
                 "%a %H:%M"
@@ -186,12 +181,11 @@ fn columns(calendar: &Calendar, now: Timestamp, row: &CalendarRow) -> [String; 4
                 "%a %Y-%m-%d %H:%M"
             };
             let local = format!(
-                "{} to {}",
+                "{} to {} {}",
                 begins.format("%a %Y-%m-%d %H:%M"),
-                ends.format(end)
+                ends.format(end),
+                local_time::zone(window.ends)
             );
-            let [begins_utc, ends_utc] =
-                [window.begins, window.ends].map(|at| at.to_datetime().format("%m-%d %H:%M"));
             let length = format::duration(window.ends.since(window.begins));
             let open = is_open(*window, now).then(|| {
                 format!(
@@ -199,18 +193,20 @@ fn columns(calendar: &Calendar, now: Timestamp, row: &CalendarRow) -> [String; 4
                     format::duration(window.ends.since(now))
                 )
             });
-            let change = (begins.offset() != ends.offset()).then(|| "clocks change".to_owned());
+            let offsets = |at| {
+                (
+                    *calendar.local(at).offset(),
+                    *local_time::local(at).offset(),
+                )
+            };
+            let change = (offsets(window.begins) != offsets(window.ends))
+                .then(|| "clocks change".to_owned());
             let remark = [open, change]
                 .into_iter()
                 .flatten()
                 .collect::<Vec<_>>()
                 .join("; ");
-            [
-                local,
-                length,
-                format!("{begins_utc} to {ends_utc} UTC"),
-                remark,
-            ]
+            [local, length, remark]
         }
         CalendarRow::Closed(blackout, windows) => {
             let days = if blackout.first == blackout.last {
@@ -233,7 +229,7 @@ fn columns(calendar: &Calendar, now: Timestamp, row: &CalendarRow) -> [String; 4
             } else {
                 format!("; {} cut", format::count(*windows, "window"))
             };
-            [days, length, String::new(), format!("no work{reason}{cut}")]
+            [days, length, format!("no work{reason}{cut}")]
         }
     }
 }

@@ -105,8 +105,8 @@ impl RunSchedule {
         let when = match self.next_placement(now) {
             Some(next) => format!(
                 "continues at {}, latest safe start {}",
-                asked.calendar.local_text(next.begin_at),
-                asked.calendar.local_text(next.latest_start)
+                local_time::weekday_moment(next.begin_at),
+                local_time::weekday_moment(next.latest_start)
             ),
             None => "no window is left".to_owned(),
         };
@@ -115,17 +115,17 @@ impl RunSchedule {
 
     /// When a worker has to be back for the run's next window: `before Sat 2026-12-05 22:00 UTC`.
     pub fn needed_before(&self, now: Timestamp) -> Option<String> {
-        let Some((asked, _)) = &self.awaited else {
+        if self.awaited.is_none() {
             let calendar = self.calendar.as_ref().filter(|_| !self.is_ending)?;
             return before_next_window(calendar, now);
-        };
+        }
         let next = self.next_placement(now)?;
         let by = if now < next.begin_at {
             next.begin_at
         } else {
             next.latest_start
         };
-        Some(format!("before {}", asked.calendar.local_text(by)))
+        Some(format!("before {}", local_time::weekday_moment(by)))
     }
 
     fn planned(&self, now: Timestamp) -> Vec<calendar::Planned> {
@@ -145,7 +145,7 @@ impl RunSchedule {
         };
         if let Some(used) = &self.used {
             let line = |window: &Window| {
-                let [from, to] = [window.begins, window.ends].map(|at| calendar.local_text(at));
+                let [from, to] = [window.begins, window.ends].map(local_time::weekday_moment);
                 format!("used: {from} to {to}")
             };
             return used.iter().map(line).collect();
@@ -155,6 +155,7 @@ impl RunSchedule {
                 .lines()
                 .map(str::to_owned),
         );
+        lines.extend(calendar.caution().map(|it| format!("warning: {it}")));
         lines
     }
 
@@ -257,13 +258,16 @@ fn awaited_window(view: &RunView) -> Option<(FindWindow, Placement)> {
 fn before_next_window(calendar: &Calendar, now: Timestamp) -> Option<String> {
     let window = calendar.windows_from(now).next()?;
     if now < window.begins {
-        return Some(format!("before {}", calendar.local_text(window.begins)));
+        return Some(format!(
+            "before {}",
+            local_time::weekday_moment(window.begins)
+        ));
     }
     // Between blackouts, a "window" may last for years.
     (!calendar.has_only_blackouts()).then(|| {
         format!(
             "before the window ends at {}",
-            calendar.local_text(window.ends)
+            local_time::weekday_moment(window.ends)
         )
     })
 }

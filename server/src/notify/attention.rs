@@ -6,6 +6,7 @@ use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::openshift::round::FindRollout;
 use windlass_engine::Timestamp;
 use windlass_engine::view::{RunView, StepKind};
+use windlass_runner::local_time;
 use windlass_runner::report::format;
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::run::model::RunModel;
@@ -162,7 +163,7 @@ impl<'a> Attention<'a> {
         }
         let text = format!(
             "the maintenance window ends at {} with work left and {} in place",
-            calendar.local_text(window.ends),
+            local_time::weekday_moment(window.ends),
             format::count(state.held.len(), "temporary change")
         );
         self.add(key, NotifyEvent::WindowEnding, &text);

@@ -6,12 +6,13 @@ use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use chrono::{DateTime, Local, NaiveDateTime};
+use chrono_tz::Tz;
 use regex::{Captures, Regex};
 use windlass_engine::Timestamp;
 
 pub use zone::name as zone_name;
 
-fn local(at: Timestamp) -> DateTime<Local> {
+pub(crate) fn local(at: Timestamp) -> DateTime<Local> {
     at.to_datetime().with_timezone(&Local)
 }
 
@@ -45,6 +46,16 @@ pub fn moment(at: Timestamp) -> String {
     format!("{} {}", minute(at), zone(at))
 }
 
+/// For the times of windows: `Tue 2026-12-22 23:06 CET`.
+pub fn weekday_moment(at: Timestamp) -> String {
+    format!("{} {}", local(at).format("%a"), moment(at))
+}
+
+/// `Tue 23:06 CET`
+pub fn weekday_time(at: Timestamp) -> String {
+    format!("{} {}", local(at).format("%a %H:%M"), zone(at))
+}
+
 /// Formats `at`, omitting the date if it is the same as for `near`.
 pub fn moment_near(at: Timestamp, near: Timestamp) -> String {
     if day(at) == day(near) {
@@ -54,22 +65,43 @@ pub fn moment_near(at: Timestamp, near: Timestamp) -> String {
     }
 }
 
-/// A recorded text with its times in the local zone. They are recorded in UTC:
-/// `2026-12-22 22:06:05Z`, `2026-12-22 22:06 UTC`, or in RFC 3339.
+/// A recorded text with its times in the local zone. They are recorded in UTC
+/// (`2026-12-22 22:06:05Z`, `2026-12-22 22:06 UTC`, or in RFC 3339), or in a calendar's zone
+/// (`Tue 2026-12-22 23:06 Europe/Berlin`).
 pub fn local_times(text: &str) -> Cow<'_, str> {
-    static UTC: LazyLock<Option<Regex>> = LazyLock::new(|| {
-        Regex::new(r"\b(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::\d\d(?:\.\d+)?)?(?:Z| UTC)\b").ok()
+    static TIME: LazyLock<Option<Regex>> = LazyLock::new(|| {
+        let pattern = concat!(
+            r#"(?<value>[="'/])?\b(?<weekday>(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) )?"#,
+            r"(?<day>\d{4}-\d\d-\d\d)[T ](?<time>\d\d:\d\d)(?::\d\d(?:\.\d+)?)?",
+            r"(?:Z| UTC| (?<place>[A-Z][A-Za-z]+(?:/[A-Za-z0-9_+-]+)+))\b(?<offset>[+-]\d)?",
+        );
+        Regex::new(pattern).ok()
     });
-    let Some(utc) = UTC.as_ref() else {
+    let Some(time) = TIME.as_ref() else {
         return Cow::Borrowed(text);
     };
-    utc.replace_all(text, |found: &Captures| {
-        let at = NaiveDateTime::parse_from_str(
-            &format!("{} {}", &found[1], &found[2]),
-            "%Y-%m-%d %H:%M",
-        );
-        at.map_or_else(|_| found[0].to_owned(), |at| moment(at.and_utc().into()))
+    time.replace_all(text, |found: &Captures| match time_in(found) {
+        Some(at) if found.name("weekday").is_some() => weekday_moment(at),
+        Some(at) => moment(at),
+        None => found[0].to_owned(),
     })
+}
+
+fn time_in(found: &Captures) -> Option<Timestamp> {
+    // The first is part of a command or a path. The second is local already: `UTC+05:45`.
+    if found.name("value").is_some() || found.name("offset").is_some() {
+        return None;
+    }
+    let zone = match found.name("place") {
+        // Without a weekday, it is a window as a person has typed it.
+        Some(_) if found.name("weekday").is_none() => return None,
+        Some(place) => place.as_str().parse().ok()?,
+        None => Tz::UTC,
+    };
+    let text = format!("{} {}", &found["day"], &found["time"]);
+    let at = NaiveDateTime::parse_from_str(&text, "%Y-%m-%d %H:%M").ok()?;
+    // A time in the hour that a change of the clocks repeats stays as it is.
+    Some(at.and_local_timezone(zone).single()?.to_utc().into())
 }
 
 #[cfg(test)]
@@ -93,6 +125,22 @@ mod tests {
             "at 1970-01-01T00:00:00.123Z.",
             &format!("at {}.", moment(at)),
         );
+        for of_calendar in [
+            "Wed 1969-12-31 19:00 America/New_York",
+            "Thu 1970-01-01 00:00 UTC",
+        ] {
+            check(
+                &format!("{of_calendar}."),
+                &format!("{}.", weekday_moment(at)),
+            );
+        }
+        for kept in [
+            "oc logs --since-time=1970-01-01T00:00:00Z",
+            "1970-01-01 05:45 UTC+05:45",
+            "1970-01-01 01:00 Europe/Berlin",
+        ] {
+            check(kept, kept);
+        }
         check("1970-13-01 00:00Z", "1970-13-01 00:00Z");
         check("2026-12-22 is a day", "2026-12-22 is a day");
         check("release 4.18.5, 22:06Z", "release 4.18.5, 22:06Z");

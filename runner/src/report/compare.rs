@@ -196,7 +196,7 @@ impl Figures {
                 0 => format!("pool {}", pool.pool),
                 earlier => format!("pool {} ({})", pool.pool, earlier + 1),
             };
-            self.text(of, "nodes", history.nodes_of(pool).count().to_string());
+            self.text(of, "nodes", history.size_of(pool).to_string());
             self.length(of, "took", pool.took());
             let timed = history.timed_nodes(pool);
             let among = history.among_timed(pool);

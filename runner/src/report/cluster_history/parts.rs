@@ -1,5 +1,6 @@
 //! The parts of a cluster's history.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use windlass_activities::update::watch::WatchLog;
@@ -83,6 +84,12 @@ impl ClusterHistory {
 
     pub fn nodes_of<'a>(&'a self, pool: &'a PoolUpdate) -> impl Iterator<Item = &'a NodeUpdate> {
         self.nodes.iter().filter(|node| pool.has(node))
+    }
+
+    /// A node counts once, though a migration reboots it twice on one configuration.
+    pub(crate) fn size_of(&self, pool: &PoolUpdate) -> usize {
+        let names: BTreeSet<&String> = self.nodes_of(pool).map(|it| &it.node).collect();
+        names.len()
     }
 
     pub fn nodes_without_pool(&self) -> impl Iterator<Item = &NodeUpdate> {

@@ -108,7 +108,11 @@ impl ClusterHistory {
 
     /// Its size and times, and its median and slowest node.
     pub fn pool_summary(&self, pool: &PoolUpdate) -> String {
-        let nodes = format::count(self.nodes_of(pool).count(), "node");
+        let mut nodes = format::count(self.size_of(pool), "node");
+        let updates = self.nodes_of(pool).count();
+        if updates > self.size_of(pool) {
+            nodes = format!("{nodes} ({updates} updates or reboots)");
+        }
         let span = match pool.completed_at {
             _ if pool.is_start_known => span(pool.started_at, pool.completed_at),
             Some(end) => format!("start not seen, finished {}", local_time::moment(end)),
@@ -229,4 +233,31 @@ fn with_times(mut fields: Value, times: &[(&str, Option<Moment>)]) -> Value {
     }
     fields["seen"] = json!(seen);
     fields
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_reboots_twice_is_one_node() {
+        let pool = PoolUpdate {
+            pool: "master".to_owned(),
+            config: String::new(),
+            started_at: Timestamp::default(),
+            is_start_known: true,
+            completed_at: None,
+        };
+        let update = |node: &str| NodeUpdate {
+            node: node.to_owned(),
+            pool: Some(pool.pool.clone()),
+            ..NodeUpdate::default()
+        };
+        let history = ClusterHistory {
+            nodes: ["a", "b", "a", "b"].map(update).into(),
+            ..ClusterHistory::default()
+        };
+        let summary = history.pool_summary(&pool);
+        assert!(summary.starts_with("2 nodes (4 updates"), "{summary}");
+    }
 }

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use windlass_runner::report::format::{self, PushLine as _};
+use windlass_runner::report::plan::WARNING;
 use windlass_runner::run::kind::RunKind;
 use windlass_runner::{Failure, FailureClass, local_time};
 
@@ -123,7 +124,7 @@ impl Proposal {
                 &prepared.outline,
                 layout,
             ),
-            ProposedWork::Fleet(plan) => fleet::render::text(plan),
+            ProposedWork::Fleet(plan) => fleet::render::text_within(plan, layout.width),
         };
         // A person sees one digest: the one that `apply` takes.
         let mut text = text.replace(&self.work.digest(), &self.digest());
@@ -134,7 +135,8 @@ impl Proposal {
             ));
         }
         for warning in &self.warnings {
-            text.line(format!("warning: {warning}"));
+            let width = layout.width.unwrap_or(usize::MAX);
+            plan::add_wrapped(&mut text, WARNING, warning, width);
         }
         if !self.stops.is_empty() {
             text.push('\n');

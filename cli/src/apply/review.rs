@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 use windlass_runner::report::format;
+use windlass_runner::report::plan::warnings;
 use windlass_runner::{PreparedRun, local_time};
 use windlass_workflows::Plan;
 
@@ -80,7 +81,7 @@ impl PlanReview {
             notices: vec![
                 ("Blockers", plan.blockers.join("\n")),
                 ("On this machine", plan.local.join("\n")),
-                ("Warnings", plan.warnings.join("\n")),
+                ("Warnings", warnings(plan).join("\n")),
             ],
             plans: vec![steps(prepared)],
         }
@@ -98,8 +99,8 @@ impl PlanReview {
                 ends.unwrap_or_default(),
             ),
         ];
-        let warnings = render::shared(fleet, |one| &one.warnings);
-        let local = render::shared(fleet, |one| &one.local);
+        let warnings = render::shared(fleet, warnings);
+        let local = render::shared(fleet, |one| one.local.clone());
         let mut review = Self {
             title: input.name.clone(),
             facts: [&facts[..], &gates(fleet.gates(), approved)].concat(),

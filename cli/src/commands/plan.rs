@@ -157,7 +157,8 @@ fn print_fleet(app: &App, args: &Args, file: &FleetFile, plan: &FleetPlan) -> Re
             .data(&PlanReview::of_fleet(plan, &approved).markdown())
     } else if app.ui.format == Format::Table {
         print_members(app, args, plan)?;
-        app.ui.data(&fleet::render::text(plan))
+        app.ui
+            .data(&fleet::render::text_within(plan, app.ui.out_width()))
     } else {
         app.ui.value(&fleet::render::value(plan))
     }

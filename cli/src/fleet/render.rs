@@ -10,6 +10,8 @@ use windlass_runner::local_time;
 use windlass_runner::report::columns::columns;
 pub(crate) use windlass_runner::report::fleet_plan::strategy;
 use windlass_runner::report::format::{self, PushLine as _};
+use windlass_runner::report::plan::warnings;
+use windlass_runner::report::wrap::wrap;
 use windlass_runner::rollout::WaveEstimate;
 use windlass_workflows::Plan;
 use windlass_workflows::fleet::{DoneCluster, FleetInput, FleetWave};
@@ -24,6 +26,11 @@ pub(crate) fn time(seconds: u64) -> String {
 }
 
 pub(crate) fn text(plan: &FleetPlan) -> String {
+    text_within(plan, None)
+}
+
+/// Wraps the warnings at a terminal's width.
+pub(crate) fn text_within(plan: &FleetPlan, width: Option<usize>) -> String {
     let input = &plan.input;
     let mut text = String::new();
     if plan.members.is_empty() {
@@ -83,13 +90,16 @@ pub(crate) fn text(plan: &FleetPlan) -> String {
     let own = plan.wave_gates().into_iter();
     let own = own.map(|gate| format!("{gate}{}", when(&gate, "at about")));
     section(&mut text, "gates", gates.chain(own));
-    section(&mut text, "on this machine", shared(plan, |one| &one.local));
-    let warnings = shared(plan, |one| &one.warnings);
     section(
         &mut text,
-        "warnings",
-        plan.warnings.iter().cloned().chain(warnings),
+        "on this machine",
+        shared(plan, |one| one.local.clone()),
     );
+    let room = width.unwrap_or(usize::MAX).saturating_sub(2);
+    let all = plan.warnings.iter().cloned().chain(shared(plan, warnings));
+    let lines =
+        all.flat_map(|line| wrap(&local_time::local_times(&line).replace('\n', " "), room, 2));
+    section(&mut text, "warnings", lines);
     text += &blocked(plan);
     text.push('\n');
     text.line(format!("digest {}", plan.digest()));
@@ -157,14 +167,14 @@ pub(crate) fn windows(calendar: &Calendar) -> String {
 }
 
 /// The lines of the clusters' plans, each once, with the clusters that have it.
-pub(crate) fn shared(plan: &FleetPlan, lines: fn(&Plan) -> &Vec<String>) -> Vec<String> {
-    let mut names: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+pub(crate) fn shared(plan: &FleetPlan, lines: fn(&Plan) -> Vec<String>) -> Vec<String> {
+    let mut names: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (_, member) in plan.input.members() {
         for line in lines(&plan.members[&member.id].prepared.plan) {
             names.entry(line).or_default().push(&member.name);
         }
     }
-    let line = |(line, names): (&str, Vec<&str>)| match names.len() {
+    let line = |(line, names): (String, Vec<&str>)| match names.len() {
         count if count > NAMED => format!("{count} clusters: {line}"),
         _ => format!("{}: {line}", names.join(", ")),
     };

@@ -32,7 +32,7 @@ impl FleetPlan {
 
     /// As the plan shows them, for an approver who sees only what the run has recorded.
     fn cluster_warnings(&self) -> Vec<String> {
-        let all = render::shared(self, |one| &one.warnings);
+        let all = render::shared(self, |one| one.warnings.clone());
         let recorded = all.iter().take(RECORDED_WARNINGS);
         let mut lines: Vec<String> = recorded
             .map(|line| format::one_line(line, WARNING_WIDTH))

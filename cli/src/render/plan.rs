@@ -16,7 +16,7 @@ use windlass_runner::report::change::without_command;
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::report::hints::Hints;
 use windlass_runner::report::key_steps::without_digest;
-use windlass_runner::report::plan::{IRREVERSIBLE, WARNING};
+use windlass_runner::report::plan::{IRREVERSIBLE, WARNING, warnings};
 use windlass_runner::report::printable::visible;
 use windlass_workflows::plan::Outline;
 use windlass_workflows::{PlacedStep, Plan, PlannedStep};
@@ -81,11 +81,12 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
     } else {
         draw_details(&mut text, plan, outline, layout, width);
     }
-    let notes = plan.warnings.len() + plan.blockers.len();
+    let warnings = warnings(plan);
+    let notes = warnings.len() + plan.blockers.len();
     if notes > 0 {
         text.push('\n');
     }
-    draw_warnings(&mut text, plan, layout, width);
+    draw_warnings(&mut text, &warnings, layout, width);
     draw_blockers(&mut text, plan, layout, width);
     text
 }
@@ -202,7 +203,7 @@ fn draw_early_end(text: &mut String, plan: &Plan) {
     }
 }
 
-fn draw_warnings(text: &mut String, plan: &Plan, layout: Layout, width: usize) {
+fn draw_warnings(text: &mut String, warnings: &[String], layout: Layout, width: usize) {
     // Another worker's lock comes first, since it explains most of the rest. The open run's own
     // changes need no advice.
     let is_lock = |warning: &&String| is_line_of(LOCK, warning);
@@ -211,8 +212,7 @@ fn draw_warnings(text: &mut String, plan: &Plan, layout: Layout, width: usize) {
             .open_run
             .is_some_and(|run| warning.contains(&run.to_string()))
     };
-    let (locks, others): (Vec<&String>, Vec<&String>) = plan
-        .warnings
+    let (locks, others): (Vec<&String>, Vec<&String>) = warnings
         .iter()
         .filter(|warning| !is_of_run(warning))
         .partition(is_lock);
@@ -416,7 +416,7 @@ fn draw_every_step(text: &mut String, plan: &Plan, requests: bool) {
 }
 
 /// Wraps a paragraph after `mark`, with a hanging indent.
-fn add_wrapped(text: &mut String, mark: &str, paragraph: &str, width: usize) {
+pub(crate) fn add_wrapped(text: &mut String, mark: &str, paragraph: &str, width: usize) {
     let hang = mark.chars().count();
     let mut line = mark.to_owned();
     let mut used = hang;
@@ -637,6 +637,24 @@ mod tests {
     }
 
     /// Catches: a step takes two lines on a terminal, class and time wrapped under it.
+    #[test]
+    fn the_short_plan_has_the_warnings_that_no_digest_covers() {
+        let mut plan = Plan {
+            workflow: windlass_workflows::OVN_CENTRAL_REPLACE.to_owned(),
+            warnings: vec!["the old member is removed first".to_owned()],
+            ..plan()
+        };
+        plan.calendar.as_mut().expect("a calendar").zone = "EST".to_owned();
+        let layout = Layout {
+            is_short: true,
+            ..Layout::default()
+        };
+        let text = text(&plan, &outline(), layout);
+        for part in ["warning: EST has no daylight saving time", "--add-first"] {
+            assert!(text.contains(part), "{text}");
+        }
+    }
+
     #[test]
     fn every_step_has_one_line_on_a_terminal() {
         let mut plan = plan();

@@ -17,6 +17,7 @@ use windlass_workflows::recorded::is_deadline_timer;
 use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WATCH, WINDOW_SIGNAL};
 
 use crate::report::format;
+use crate::run::recorded::is_about_whole_hop;
 
 /// A run's state at one moment.
 #[derive(Clone, Copy)]
@@ -408,10 +409,11 @@ pub fn marked(finding: &Finding) -> String {
 
 /// A finding on a line: `!! node worker-0 does not drain: … (for 1 h 51 min)`.
 pub fn line(finding: &Finding, now: Timestamp) -> String {
-    let lasted = finding
-        .since
-        .map(|since| format!(" (for {})", rough(now.since(since))))
-        .unwrap_or_default();
+    let lasted = match finding.since.map(|since| rough(now.since(since))) {
+        Some(age) if is_about_whole_hop(&finding.text) => format!(" (the hop began {age} ago)"),
+        Some(age) => format!(" (for {age})"),
+        None => String::new(),
+    };
     format!("{}{lasted}", marked(finding))
 }
 
@@ -471,6 +473,16 @@ mod tests {
             "reading"
         );
         assert_eq!(report(&progress("words", Some(&found))), found);
+    }
+
+    #[test]
+    fn the_age_of_a_hop_is_not_given_as_that_of_its_wait() {
+        let found = Finding {
+            since: Some(Timestamp::default()),
+            ..finding("the update is under way: waiting on dns")
+        };
+        let line = line(&found, Timestamp::from_micros(180_000_000));
+        assert!(line.ends_with("dns (the hop began 3 min ago)"), "{line}");
     }
 
     #[test]

@@ -1,11 +1,26 @@
-//! A plan as JSON.
+//! A plan as JSON, and its warnings for people.
 
 use serde_json::Value;
+use windlass_activities::windows::Calendar;
 use windlass_engine::Timestamp;
-use windlass_workflows::Plan;
+use windlass_workflows::{OVN_CENTRAL_REPLACE, Plan};
 
 use crate::approval::PlannedGate;
 use crate::report::format;
+use crate::run::recorded::leaves_member_short;
+
+pub(super) const ADD_FIRST: &str = "if the new member is on another node, a run with --add-first \
+     is never a member short; that is not the vendor's order";
+
+/// The plan's own warnings, and those that no digest covers. Every form of a plan shows all.
+pub fn warnings(plan: &Plan) -> Vec<String> {
+    let mut warnings = plan.warnings.clone();
+    if plan.workflow == OVN_CENTRAL_REPLACE && warnings.iter().any(|it| leaves_member_short(it)) {
+        warnings.push(ADD_FIRST.to_owned());
+    }
+    warnings.extend(plan.calendar.as_ref().and_then(Calendar::caution));
+    warnings
+}
 
 /// Times are given in both microseconds and RFC 3339.
 pub fn object(plan: &Plan) -> Result<Value, serde_json::Error> {

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::text::{prose, sh, shown};
+use crate::report::key_steps::without_digest;
 
 /// What a person types to do the work of a run.
 #[derive(Default)]
 pub struct Runbook {
     pub(super) title: String,
+    pub(super) cluster_name: Option<String>,
     pub(super) facts: Vec<String>,
     /// Why it must not be used. The script then stops before its first step.
     pub(super) blockers: Vec<String>,
@@ -193,10 +195,11 @@ impl Runbook {
 
     /// It has no control characters but newlines.
     pub fn markdown(&self) -> String {
-        let mut parts = vec![
-            format!("# Runbook: {}", prose(&self.title)),
-            list(&self.facts),
-        ];
+        let title = match &self.cluster_name {
+            Some(name) => format!("{} on cluster {name}", self.title),
+            None => self.title.clone(),
+        };
+        let mut parts = vec![format!("# Runbook: {}", prose(&title)), list(&self.facts)];
         if !self.blockers.is_empty() {
             parts.push("**Blocked. The script stops before its first step.**".to_owned());
             parts.push(list(&self.blockers));
@@ -208,6 +211,11 @@ impl Runbook {
             parts.push("**These steps can't be printed. The script stops at each.**".to_owned());
             parts.push(list(&gaps));
         }
+        parts.extend([
+            "## Overview".to_owned(),
+            self.overview(),
+            "## Usage".to_owned(),
+        ]);
         // The runbook of the whole plan may be in the same directory.
         let is_rest = self.libraries.contains(&ShellLibrary::TakeOver);
         parts.push(usage(if is_rest { "rest" } else { "runbook" }));
@@ -218,6 +226,27 @@ impl Runbook {
         }
         parts.retain(|part| !part.is_empty());
         parts.join("\n\n") + "\n"
+    }
+
+    /// A table of the steps, for a change ticket.
+    fn overview(&self) -> String {
+        // A bar ends its cell even inside code.
+        let cell = |text: &str| prose(text).replace('|', "¦");
+        let mut rows = vec!["| Step | What | When | Way back |\n|---|---|---|---|".to_owned()];
+        for (number, step) in (1..).zip(&self.steps) {
+            let back = match step.back {
+                _ if step.unprinted.is_some() => "unknown",
+                WayBack::NothingChanges => "not needed",
+                WayBack::None(_) => "**none**",
+                WayBack::Command(..) => "yes",
+            };
+            let what = cell(&without_digest(&step.title));
+            rows.push(format!(
+                "| {number} | {what} | {} | {back} |",
+                cell(&step.when)
+            ));
+        }
+        rows.join("\n")
     }
 
     fn setup(&self) -> [String; 6] {

@@ -178,6 +178,7 @@ fn rest(
     );
     let mut runbook = assemble(first, known, cluster, &offline_registry());
     runbook.title = format!("the rest of {workflow}");
+    runbook.cluster_name = crate::labels::cluster(state).map(str::to_owned);
     runbook.facts.push(format!("run {run}"));
     // The run may not have passed its checks yet. Another login may run the script.
     for check in draft.preflight.blockers().filter(|it| it.id != "access") {

@@ -8,7 +8,6 @@ use windlass_activities::windows::{FindWindow, MissedWindow};
 use windlass_cluster::Cluster;
 use windlass_engine::dry_run::{DryRunStep, TimedStep};
 use windlass_engine::{Registry, Timestamp};
-use windlass_workflows::Plan;
 use windlass_workflows::plan::{Draft, is_step};
 use windlass_workflows::recorded::window_step;
 
@@ -17,22 +16,28 @@ use super::document::{Runbook, RunbookStep, ShellLibrary};
 use super::known::KnownSoFar;
 use super::text::{sh, shown, word};
 use super::{network, nodes, ovn, update};
+use crate::plan::PreparedRun;
+use crate::report::plan::warnings;
 
 pub(crate) fn of_plan(
-    plan: &Plan,
+    prepared: &PreparedRun,
     draft: &Draft,
     cluster: &Cluster,
     registry: &Registry,
 ) -> Runbook {
+    let plan = &prepared.plan;
     let first = RunbookStep::run([sh!("require no_runner")])
         .titled("check that windlass is not working on the cluster");
     let mut runbook = assemble(vec![first], KnownSoFar::at_start(draft), cluster, registry);
     runbook.title.clone_from(&plan.workflow);
+    runbook
+        .cluster_name
+        .clone_from(&prepared.outline.cluster_name);
     runbook.facts.push(format!("plan {}", plan.digest));
     runbook.facts.extend_from_slice(&plan.facts);
     runbook
         .facts
-        .extend(plan.warnings.iter().map(|it| format!("warning: {it}")));
+        .extend(warnings(plan).iter().map(|it| format!("warning: {it}")));
     runbook.blockers.clone_from(&plan.blockers);
     runbook
 }

@@ -123,3 +123,20 @@ fn a_round_that_is_interrupted_pauses_its_pool() {
         "{output}"
     );
 }
+
+#[test]
+fn a_runbook_begins_with_its_cluster_and_a_table_of_steps() {
+    let runbook = Runbook {
+        title: "eus-update".to_owned(),
+        cluster_name: Some("east".to_owned()),
+        steps: vec![line("true").titled("reboot a|b").no_way_back("it is done")],
+        ..Runbook::default()
+    };
+    let markdown = runbook.markdown();
+    let (head, _) = markdown.split_once("## Usage").unwrap();
+    assert!(head.starts_with("# Runbook: eus-update on cluster east\n"));
+    assert!(
+        head.contains("| 1 | reboot `a¦b` |  | **none** |"),
+        "{head}"
+    );
+}

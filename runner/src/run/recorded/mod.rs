@@ -5,6 +5,7 @@
 mod author;
 mod end;
 mod error;
+mod findings;
 mod id;
 mod obstacle;
 mod pause;
@@ -18,6 +19,10 @@ pub(crate) use end::{abandoned_error, abandoned_event, moved_event, moved_to};
 pub use error::split_next_command;
 pub(crate) use error::{
     PLAIN_CANCEL, before_all_advice, is_permission_missing, is_plain_cancel, split_advice,
+};
+pub(crate) use findings::{
+    alert_name, is_about_whole_hop, is_critical_alert, leaves_member_short, resolved_alerts,
+    restore_lines,
 };
 pub use id::starts_held;
 pub(crate) use id::{is_fleet_child, marked_held};

@@ -2,15 +2,18 @@
 
 use windlass_cluster::shell::quote;
 use windlass_engine::RunId;
-use windlass_engine::control::{Action, text_digest};
+use windlass_engine::control::Action;
 use windlass_engine::view::GateView;
 use windlass_runner::approval::GatesAhead;
+use windlass_runner::report::gate_facts;
 use windlass_runner::report::printable::quoted;
+use windlass_runner::run::model::RunModel;
 use windlass_runner::{Failure, FailureClass, JournalView, local_time, user_request};
 
 use crate::app::App;
 use crate::args::target::RequestTarget;
 use crate::exit::{Exit, Outcome};
+use crate::render::plan::width_of_stderr;
 use crate::steer;
 
 /// Approve an open gate. The run continues at once if a runner drives it.
@@ -48,22 +51,17 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     if args.ahead {
         return approve_ahead(app, run, part.as_deref(), args.reason).await;
     }
-    let view = journal.run(run)?.view;
-    let hints = app.runner.hints(&view.state);
+    let model = app.runner.model(run).await?.model;
+    let view = &model.view;
     let gate = match &part {
         Some(gate) => gate.clone(),
         None => only_gate(run, view.open_gates(), "approve")?.name.clone(),
     };
     // The engine rejects a gate that is not open, and lists the open ones.
-    let text = view
-        .open_gates()
-        .find(|open| open.name == gate)
-        .map(|open| open.text.clone());
-    let shown = text.as_deref().map(text_digest);
-    if let (Some(text), Some(digest)) = (&text, &shown) {
-        for line in &quoted(&local_time::local_times(&hints.complete(text))) {
-            app.ui.info(line);
-        }
+    let open = view.open_gates().find(|open| open.name == gate);
+    let shown = open.map(GateView::digest);
+    if let (Some(open), Some(digest)) = (open, &shown) {
+        print_gate(app, &model, open);
         app.ui.info(&format!("digest {digest}"));
     }
     if part.is_none() && args.digest.is_none() {
@@ -76,7 +74,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         if !confirms(
             app,
             &format!("Approve gate {gate} of run {run:#}? [y/N]"),
-            hints.complete(&command),
+            model.hints.complete(&command),
         )
         .await?
         {
@@ -151,6 +149,17 @@ async fn approve_ahead(
     steer::print_done(app, run, &done);
     steer::print_next(app, run, delivery);
     Ok(Exit::Done)
+}
+
+/// A gate's text, and what its decision needs.
+pub(super) fn print_gate(app: &App, run: &RunModel, gate: &GateView) {
+    let mut lines = quoted(&local_time::local_times(&run.hints.complete(&gate.text)));
+    let now = app.runner.clock_of_run(&run.view.state).now();
+    let width = width_of_stderr().unwrap_or(usize::MAX);
+    lines.extend(gate_facts::lines(run, gate, now, width));
+    for line in &lines {
+        app.ui.info(line);
+    }
 }
 
 /// The default gate when none is named.

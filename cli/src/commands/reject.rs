@@ -3,13 +3,11 @@
 use windlass_cluster::shell::quote;
 use windlass_engine::control::Action;
 use windlass_runner::approval::refuse_rejection_ahead;
-use windlass_runner::local_time;
 use windlass_runner::report::aftermath::Stop;
-use windlass_runner::report::printable::quoted;
 
 use crate::app::App;
 use crate::args::target::RequestTarget;
-use crate::commands::approve::{confirms, only_gate};
+use crate::commands::approve::{confirms, only_gate, print_gate};
 use crate::exit::{Exit, Outcome};
 use crate::steer;
 
@@ -34,12 +32,10 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         refuse_rejection_ahead(&journal.run(run)?.view, &gate)?;
         gate
     } else {
-        let view = journal.run(run)?.view;
-        let hints = app.runner.hints(&view.state);
-        let gate = only_gate(run, view.open_gates(), "reject")?;
-        for line in &quoted(&local_time::local_times(&hints.complete(&gate.text))) {
-            app.ui.info(line);
-        }
+        let model = app.runner.model(run).await?.model;
+        let hints = &model.hints;
+        let gate = only_gate(run, model.view.open_gates(), "reject")?;
+        print_gate(app, &model, gate);
         let question = format!(
             "Reject gate {}? This ends run {run:#} permanently. [y/N]",
             gate.name

@@ -3,6 +3,7 @@
 use windlass_cluster::shell::quote;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunEnd, RunId};
+use windlass_runner::report::backups;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::format;
 use windlass_runner::report::result::{alerts, follow_up, interference, result};
@@ -336,6 +337,9 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
         for line in [interference(run), alerts(run), follow_up(run)].concat() {
             app.ui.notice(&hints.complete(&line));
         }
+        for line in backups_of(app, run) {
+            app.ui.notice(&line);
+        }
         for command in next {
             app.ui
                 .notice(&format!("{NEXT}{}", hints.complete(&command)));
@@ -343,6 +347,17 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
         exit = worst(exit, one);
     }
     exit
+}
+
+/// The backups that an ended run leaves.
+fn backups_of(app: &App, run: &OpenRun) -> Vec<String> {
+    if run.ended.is_none() {
+        return Vec::new();
+    }
+    match app.runner.view().and_then(|journal| journal.run(run.run)) {
+        Ok(read) => backups::lines(&read.view),
+        Err(failure) => vec![format!("its backups, if any, can't be listed: {failure}")],
+    }
 }
 
 /// The model of a run that has something unfinished, now that this process leaves it.

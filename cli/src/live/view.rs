@@ -221,7 +221,10 @@ impl<'a> LiveView<'a> {
         }
         loop {
             self.notify();
-            self.ask_if_needed();
+            // The gate stays open while the worker stops.
+            if ending == WatchEnd::Settled {
+                self.ask_if_needed();
+            }
             self.draw();
             self.pace();
             if remote && self.settled() {

@@ -51,9 +51,18 @@ fn only_what_is_typed_after_a_gate_answers_it() {
     terminal.press("y seen\ny spare\ny half ");
     let second = terminal.await_prompt();
     assert!(second.contains("approval: gate release-pool-"), "{second}");
+    for fact in [
+        "control plane at 4.18.",
+        "the hop to 4.18.",
+        "Observe > Alerting",
+    ] {
+        assert!(second.contains(fact), "{second}");
+    }
     terminal.press("l\n");
     let output = terminal.finish();
     assert_eq!(output.code, 3, "{}", output.out);
+    let asked = output.out.matches("approval: gate release-pool-").count();
+    assert_eq!(asked, 1, "{}", output.out);
     let history = cli.windlass(&["history"]).out;
     let approvals: Vec<&str> = history
         .lines()

@@ -219,6 +219,10 @@ fn all_times_are_in_one_zone_that_is_named() {
         history.ends_with("failed: the API server is away since 2026-03-02 22:34 CET\n"),
         "{history}"
     );
+    for command in ["status", "explain"] {
+        let text = printed(&[command, "latest"]);
+        assert!(text.contains("away since 2026-03-02 22:34 CET"), "{text}");
+    }
     let list = printed(&["list"]);
     assert!(
         list.contains("STARTED (CET)") && list.contains("2026-03-02 22:00 "),

@@ -18,7 +18,7 @@ use crate::report::schedule::RunSchedule;
 use crate::report::status::decided;
 use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
-use crate::report::{change, options, parked};
+use crate::report::{change, gate_facts, options, parked};
 use crate::run::recorded::{
     ObstacleKind, PauseCause, is_plain_cancel, split_advice, split_next_command,
 };
@@ -53,11 +53,11 @@ impl Explanation {
     pub fn text(&self, width: Option<usize>) -> String {
         let width = width.unwrap_or(usize::MAX);
         let inner = width.saturating_sub(2);
-        let mut lines = wrap(&self.headline, width, 2);
+        let mut lines = wrap(&local_time::local_times(&self.headline), width, 2);
         lines.extend(
             self.evidence
                 .iter()
-                .flat_map(|line| wrap(&format!("  {line}"), width, 2)),
+                .flat_map(|line| wrap(&format!("  {}", local_time::local_times(line)), width, 2)),
         );
         if !self.options.is_empty() {
             lines.push("you can".to_owned());
@@ -141,7 +141,7 @@ fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
         RunState::Damaged => damaged(details),
         RunState::Paused(cause) => suspended(details, paused(details, cause)),
         RunState::Parked => suspended(details, parked(details)),
-        RunState::AtGate { is_working: false } => at_gates(details),
+        RunState::AtGate { is_working: false } => at_gates(details, width),
         RunState::AtGate { is_working: true }
         | RunState::Blocked(_)
         | RunState::Interrupted
@@ -191,6 +191,7 @@ fn under_way(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
             lasted(details, gate.opened_at)
         ));
         evidence.extend(quoted(&details.run.hints.complete(&gate.text)));
+        evidence.extend(facts(details, gate, width));
         options.insert(0, approve_command(details, gate));
     }
     // Earlier approvals would push a cause off the screen.
@@ -376,7 +377,7 @@ fn suspended(details: &RunDetails<'_>, headline: String) -> Reasons {
     }
 }
 
-fn at_gates(details: &RunDetails<'_>) -> Reasons {
+fn at_gates(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
     let run = details.run.view.state.run;
     let mut evidence = Vec::new();
     let mut options = Vec::new();
@@ -384,6 +385,7 @@ fn at_gates(details: &RunDetails<'_>) -> Reasons {
     for gate in details.run.view.open_gates() {
         names.push(gate.name.clone());
         evidence.push(details.run.hints.complete(&gate.text));
+        evidence.extend(facts(details, gate, width));
         evidence.push(format!(
             "gate {} opened at {}",
             gate.name,
@@ -421,6 +423,11 @@ fn at_gates(details: &RunDetails<'_>) -> Reasons {
         evidence,
         options,
     }
+}
+
+fn facts(details: &RunDetails<'_>, gate: &GateView, width: Option<usize>) -> Vec<String> {
+    let width = width.unwrap_or(usize::MAX).saturating_sub(2);
+    gate_facts::lines(details.run, gate, details.now, width)
 }
 
 fn approve_command(details: &RunDetails<'_>, gate: &GateView) -> RunOption {

@@ -7,7 +7,7 @@ mod rolling;
 use std::time::Duration;
 
 use windlass_activities::condition::Severity;
-use windlass_activities::windows::{Calendar, Placement, Window};
+use windlass_activities::windows::{Placement, Window};
 use windlass_engine::Timestamp;
 use windlass_engine::view::{StepKind, StepView};
 use windlass_workflows::plan::PoolRounds;
@@ -84,7 +84,6 @@ pub struct ExpectedStep<'a> {
 
 /// The window that matters next.
 pub struct WindowOutlook {
-    pub calendar: Calendar,
     pub window: Window,
     /// The next step that must fit into a window, and the last moment at which it does.
     pub latest_start: Option<(String, Timestamp)>,
@@ -206,27 +205,31 @@ impl<'a> Forecast<'a> {
 
     pub fn window(&self) -> Option<WindowOutlook> {
         let schedule = &self.schedule;
-        let calendar = schedule.calendar()?.clone();
-        if let Some((asked, found)) = schedule.awaited_step() {
-            return Some(WindowOutlook {
-                calendar,
-                window: found.window,
-                latest_start: Some((asked.step.clone(), found.latest_start)),
-            });
-        }
-        let mut ahead = self.run.planned[self.next..].iter();
-        let next = ahead.find_map(|planned| self.windowed(planned));
-        let latest_start = next.and_then(|(step, need)| {
-            Some((
-                step.to_owned(),
-                calendar.place(self.run.now, need).ok()?.latest_start,
-            ))
-        });
+        let calendar = schedule.calendar()?;
+        let next = self.next_placement();
+        let window = match (schedule.awaited_step(), next) {
+            (Some(_), Some((_, placement))) => placement.window,
+            (_, _) => calendar.first_from(self.run.now).ok()?,
+        };
         Some(WindowOutlook {
-            window: calendar.first_from(self.run.now).ok()?,
-            calendar,
-            latest_start,
+            window,
+            latest_start: next.map(|(step, it)| (step.to_owned(), it.latest_start)),
         })
+    }
+
+    /// The next step that needs a window, and its place when the run gets to it.
+    pub(super) fn next_placement(&self) -> Option<(&str, Placement)> {
+        if let Some((asked, _)) = self.schedule.awaited_step() {
+            return Some((&asked.step, self.schedule.next_placement(self.run.now)?));
+        }
+        let mut at = self.current_ends()?;
+        for (index, planned) in self.run.planned.iter().enumerate().skip(self.next) {
+            if let Some((step, need)) = self.windowed(planned) {
+                return Some((step, self.schedule.calendar()?.place(at, need).ok()?));
+            }
+            at = self.end_of(planned, self.run.planned.get(index + 1), at)?;
+        }
+        None
     }
 
     /// For a wait for a window: what it is for, and how long the window must stay open.

@@ -7,6 +7,7 @@ use windlass_activities::hooks::{hook_in_summary, is_hook_activity};
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Effect, Record, Timestamp};
 
+use crate::report::backups::BackupKind;
 use crate::report::cause::{is_watch, not_started, released_summary, rough};
 use crate::report::rounds::Rounds;
 
@@ -249,7 +250,8 @@ impl KeyStep {
             return None;
         }
         let is_done = step.state == StepState::Done;
-        let likeness = if is_done {
+        // Each backup has its own place.
+        let likeness = if is_done && BackupKind::of(name).is_none() {
             likeness(name, &released_summary(step))
         } else {
             None

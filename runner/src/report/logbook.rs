@@ -28,6 +28,7 @@ use windlass_workflows::recorded::is_deadline_timer;
 use windlass_workflows::{HOOK_SIGNAL, Override, WINDOW_SIGNAL, is_request};
 
 use crate::local_time;
+use crate::report::backups::BackupKind;
 use crate::report::change;
 use crate::run::recorded::is_plain_cancel;
 
@@ -79,6 +80,8 @@ struct OpenLogStep {
     since: Timestamp,
     /// Its success is not logged.
     quiet: bool,
+    /// With its input.
+    backup: Option<(BackupKind, Json)>,
 }
 
 /// A record in readable form.
@@ -320,13 +323,16 @@ impl Logbook {
                 command,
                 activity,
                 class,
+                input,
                 summary,
                 approval,
                 ..
             } => {
                 self.fresh = false;
                 let summary = self.opened(*command, summary, record.at);
-                self.open.get_mut(&command.0)?.activity.clone_from(activity);
+                let open = self.open.get_mut(&command.0)?;
+                open.activity.clone_from(activity);
+                open.backup = BackupKind::of(activity).map(|kind| (kind, input.clone()));
                 if activity == ReadDeadlines::NAME.as_str() {
                     self.suppress(*command)?;
                 }
@@ -349,6 +355,8 @@ impl Logbook {
                 let open = self.open.get(&command.0);
                 let since = open.map_or(record.at, |open| open.since);
                 let is_hook = open.is_some_and(|open| is_hook_activity(&open.activity));
+                let backup = open.and_then(|open| open.backup.as_ref());
+                let backup = backup.and_then(|(kind, input)| kind.read(input, output));
                 let finished_at = finished_unseen(output, since, record.at);
                 let (summary, took) =
                     self.close_succeeded(command.0, finished_at.unwrap_or(record.at))?;
@@ -363,13 +371,15 @@ impl Logbook {
                     String::new()
                 };
                 let found = findings_of(is_hook, output, evidence.as_deref());
-                let troubles = held_up(output)
+                let mut remarks = held_up(output);
+                remarks.extend(backup.into_iter().flat_map(|backup| backup.lines));
+                let remarks = remarks
                     .iter()
                     .flat_map(|line| ["\n", line])
                     .collect::<String>();
                 (
                     Tone::Good,
-                    format!("{DONE}{summary} ({took}{attempts}){found}{late}{troubles}"),
+                    format!("{DONE}{summary} ({took}{attempts}){found}{late}{remarks}"),
                 )
             }
             Event::ActivityRetryScheduled {
@@ -639,6 +649,7 @@ impl Logbook {
                 summary: summary.clone(),
                 since,
                 quiet: false,
+                backup: None,
             },
         );
         summary

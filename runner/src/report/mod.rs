@@ -1,6 +1,7 @@
 //! Runs as text and JSON. The command line, the page and the API all describe a run with these.
 
 pub mod aftermath;
+pub mod backups;
 pub mod calendar;
 pub mod cause;
 pub mod change;
@@ -13,6 +14,7 @@ pub mod fleet;
 pub mod fleet_plan;
 pub mod forecast;
 pub mod format;
+pub mod gate_facts;
 pub mod hints;
 pub mod history;
 pub mod interference;
@@ -32,6 +34,8 @@ pub mod rollout;
 pub mod rounds;
 pub mod run_details;
 pub mod run_option;
+#[cfg(test)]
+mod scene;
 pub mod schedule;
 pub mod short_history;
 pub mod status;

@@ -23,7 +23,7 @@ use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
 use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
-use crate::report::{change, logbook, options, parked, replica, rollout};
+use crate::report::{backups, change, gate_facts, logbook, options, parked, replica, rollout};
 use crate::run::recorded::PauseCause;
 use crate::run::state::RunState;
 
@@ -47,8 +47,7 @@ impl RunDetails<'_> {
                 text = text.styled(&line, &red).plain("\n");
             }
         }
-        let head = self
-            .head()
+        let head = local_time::local_times(&self.head())
             .lines()
             .flat_map(|line| wrap(line, width, HEAD))
             .map(|line| line + "\n")
@@ -57,7 +56,7 @@ impl RunDetails<'_> {
         let mut section = |title: &str, lines: Vec<String>| {
             let lines: String = lines
                 .iter()
-                .flat_map(|line| wrap(&format!("  {line}"), width, 2))
+                .flat_map(|line| wrap(&format!("  {}", local_time::local_times(line)), width, 2))
                 .map(|line| line + "\n")
                 .collect();
             if !lines.is_empty() {
@@ -82,11 +81,12 @@ impl RunDetails<'_> {
         if let Some(fleet) = &self.fleet {
             section("clusters", fleet.lines(Some(width.saturating_sub(2))));
         }
-        section("gates", self.gates());
+        section("gates", self.gates(width));
         section("gates to come", self.gates_to_come());
         section("approvals", self.approval_lines());
         let alerts = self.run.alerts.iter().map(|note| note.0.replace('\n', " "));
         section("alerts", alerts.collect());
+        section("backups", backups::lines(&self.run.view));
         let schedule = RunSchedule::of(&self.run.view);
         section("windows", schedule.windows(self.now));
         let mut deadlines = schedule.deadlines(self.now, style.verbose);
@@ -394,7 +394,7 @@ impl RunDetails<'_> {
         lines
     }
 
-    fn gates(&self) -> Vec<String> {
+    fn gates(&self, width: usize) -> Vec<String> {
         let run = self.run.view.state.run;
         let mut lines = Vec::new();
         for gate in &self.run.view.gates {
@@ -408,6 +408,9 @@ impl RunDetails<'_> {
                     ));
                     let text = self.run.hints.complete(&gate.text);
                     lines.extend(quoted(&text).iter().map(|line| format!("  {line}")));
+                    let facts =
+                        gate_facts::lines(self.run, gate, self.now, width.saturating_sub(4));
+                    lines.extend(facts.iter().map(|line| format!("  {line}")));
                     lines.push(self.run.hints.complete(&format!(
                         "  windlass approve {run:#} {} --digest {} --reason '…'",
                         quote(&gate.name),

@@ -2,12 +2,14 @@
 
 use windlass_activities::alerts::AlertNote;
 use windlass_activities::card::ClusterActivity as _;
-use windlass_activities::preflight::Preflight;
+use windlass_activities::check::is_line_of;
+use windlass_activities::preflight::{Preflight, table};
+use windlass_activities::recorder::{ClusterChanges, Hold};
 use windlass_activities::update::watch::WatchLog;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
-use windlass_engine::{CommandId, Event, Progress, Record, Timestamp};
+use windlass_engine::{CommandId, Event, Observation, OpenCommand, Progress, Record, Timestamp};
 use windlass_workflows::fleet::{FleetHistory, MemberProgress};
-use windlass_workflows::{PlacedStep, PlannedStep};
+use windlass_workflows::{PlacedStep, PlannedStep, WINDOW_SIGNAL};
 
 use crate::approval::FirstApproval;
 use crate::fleet::new_fleet_history;
@@ -34,6 +36,10 @@ pub struct RunModel {
     /// The latest first.
     pub interference: Vec<Interference>,
     pub alerts: Vec<AlertNote>,
+    /// The plan's warning about alerts.
+    pub alerts_in_plan: Option<String>,
+    /// What last delayed a node or an operator, and when that was recorded.
+    pub last_hold: Option<(Timestamp, Hold)>,
     /// Those that still wait for a second one.
     pub first_approvals: Vec<FirstApproval>,
     pub consent: PlanConsent,
@@ -75,6 +81,8 @@ impl RunModel {
             placements: Vec::new(),
             interference: Vec::new(),
             alerts: Vec::new(),
+            alerts_in_plan: None,
+            last_hold: None,
             first_approvals: Vec::new(),
             hints,
             is_driven: true,
@@ -88,7 +96,18 @@ impl RunModel {
         if record.seq < self.view.state.next_seq {
             return false;
         }
+        let awaited_window = self.awaits_window();
         self.view.apply(record);
+        // A workflow says that it waits, but not that the wait is over.
+        if awaited_window && !self.awaits_window() {
+            self.status = None;
+        }
+        if let Some(observation) = Observation::of(&record.event)
+            && let Some(mut changes) = observation.read::<ClusterChanges>(ClusterChanges::KIND)
+            && let Some(hold) = changes.holds.pop()
+        {
+            self.last_hold = Some((record.at, hold));
+        }
         if let Event::ActivityCompleted { command, .. } = record.event {
             self.forget_report(command);
         }
@@ -107,12 +126,19 @@ impl RunModel {
             // A copy has no spare room. The allocator would not shrink the list by less than half.
             self.planned = plan.steps.as_slice().into();
             self.placements = plan.placements;
+            let mut warnings = plan.warnings.into_iter();
+            self.alerts_in_plan = warnings.find(|line| is_line_of(table::ALERTS.id, line));
         }
         let Self { view, progress, .. } = self;
         // A failed or interrupted attempt is no longer waiting.
         let runs = |step: &StepView| matches!(step.state, StepState::Running | StepState::InDoubt);
         progress.retain(|progress| view.step(progress.command).is_some_and(runs));
         true
+    }
+
+    fn awaits_window(&self) -> bool {
+        let mut open = self.view.state.open.values();
+        open.any(|it| matches!(it, OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL))
     }
 
     /// A preflight's report is most of a waiting run's history, and only the journal's readers show it.

@@ -6,14 +6,14 @@ use windlass_cluster::shell::quote;
 use windlass_engine::secrets::scrub;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{CommandId, OpenRun, RunEnd, RunId, Timestamp};
-use windlass_runner::labels;
 use windlass_runner::report::printable::visible;
 use windlass_runner::report::unfinished::Alarm;
-use windlass_runner::report::{format, logbook, result};
+use windlass_runner::report::{format, gate_facts, logbook, result};
 use windlass_runner::run::model::RunModel;
 use windlass_runner::run::recorded::is_journal_line;
 use windlass_runner::run::recorded::{PauseCause, START_HOLD};
 use windlass_runner::run::state::RunState;
+use windlass_runner::{labels, local_time};
 
 /// Messages are read on a phone.
 const LONGEST_TEXT: usize = 300;
@@ -130,7 +130,7 @@ impl Notice {
             cluster_name: safe_line(&labels::name(state).unwrap_or_default()),
             reason: safe_line(labels::reason(state).unwrap_or_default()),
             gate: String::new(),
-            text: safe_line(&watched.hints.complete(text)),
+            text: safe_line(&local_time::local_times(&watched.hints.complete(text))),
             next: watched.hints.complete(next),
         }
     }
@@ -233,7 +233,14 @@ pub(super) fn needs(watched: &RunModel, now: Timestamp) -> Vec<Need> {
     }
     for gate in watched.view.open_gates() {
         let opened = gate.opened_at.unwrap_or_default().as_micros();
-        let text = format!("gate {} needs approval: {}", gate.name, gate.text);
+        // Before the gate's text, whose end a short message cuts off.
+        let alerts = match gate_facts::critical_alerts(watched) {
+            Some((names, at)) => {
+                format!(" (critical alerts at {}: {names})", local_time::moment(at))
+            }
+            None => String::new(),
+        };
+        let text = format!("gate {} needs approval{alerts}: {}", gate.name, gate.text);
         let next = format!(
             "windlass approve {run:#} {} --reason '…'",
             quote(&gate.name)
@@ -406,6 +413,30 @@ mod tests {
     use windlass_engine::view::RunView;
 
     use super::*;
+
+    #[test]
+    fn the_message_of_a_gate_names_a_critical_alert() {
+        let seen = json!({"firing": ["etcdNoLeader (critical)", "Slow (warning)"], "notes": []});
+        let events = [
+            json!({"RunStarted":
+                {"workflow": "w", "revision": 1, "build": "b", "input": {}, "by": "ana"}}),
+            json!({"ActivityScheduled": {"command": 0, "activity": "find-new-alerts",
+                "class": "observe", "input": {}, "summary": "read", "site": "a"}}),
+            json!({"ActivityCompleted": {"command": 0, "attempt": 1, "output": seen}}),
+            json!({"GateOpened": {"command": 1, "gate": "go", "text": "Go?", "site": "a"}}),
+        ];
+        let record = |(seq, event): (u64, serde_json::Value)| Record {
+            global: seq,
+            run: RunId::from_bytes([1; 16]),
+            seq,
+            at: Timestamp::default(),
+            event: serde_json::from_str(&event.to_string()).unwrap(),
+        };
+        let records: Vec<Record> = (1..).zip(events).map(record).collect();
+        let watched = RunModel::new(RunView::fold(&records).unwrap());
+        let text = &needs(&watched, Timestamp::default())[0].notice.text;
+        assert!(text.ends_with(": etcdNoLeader): Go?"), "{text}");
+    }
 
     #[test]
     fn what_holds_a_watched_update_is_reported_once_for_each_release() {

@@ -12,7 +12,7 @@ use windlass_runner::report::aftermath::Stop;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::run_option::{OptionPurpose, RunOption};
 use windlass_runner::run::recorded::PauseCause;
-use windlass_runner::{Failure, is_watch};
+use windlass_runner::{Failure, is_watch, local_time};
 use windlass_workflows::fleet::ClusterAction;
 
 use super::changes;
@@ -161,7 +161,8 @@ impl RunForms<'_> {
                     "Gate " b { (text::shown(&gate.name)) }
                     @if let Some(at) = gate.opened_at { ", open for " (self.time.age(at)) }
                 }
-                blockquote { (text::with_links(&hints.complete(&gate.text))) }
+                blockquote { (text::with_links(&local_time::local_times(&hints.complete(&gate.text)))) }
+                (widgets::gate_facts(self.run, gate, self.time))
                 (stale_notice("This gate has changed or was answered since it was shown."))
                 input type="hidden" name="gate" value=(gate.name);
                 (self.hidden_fields(Some(&digest)))

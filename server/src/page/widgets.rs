@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use windlass_engine::view::{StepKind, StepView};
+use windlass_engine::view::{GateView, StepKind, StepView};
 use windlass_engine::{OpenRun, Timestamp};
 use windlass_runner::report::cause::rough;
 use windlass_runner::report::explain::{Explanation, explain};
 use windlass_runner::report::forecast::{Forecast, TimeRemaining, WindowOutlook, ends_about};
+use windlass_runner::report::gate_facts::GateFact;
 use windlass_runner::report::list::subject;
 use windlass_runner::report::person;
 use windlass_runner::report::run_option::RunOption;
 use windlass_runner::report::{format, rollout};
-use windlass_runner::{Failure, labels};
+use windlass_runner::{Failure, labels, local_time};
 
 use super::glance::StateLabel;
 use super::text;
@@ -141,24 +142,22 @@ fn progress(run: &TrackedRun, forecast: &Forecast<'_>) -> Markup {
 /// Countdowns to the window's start, the latest safe start and the window's end.
 fn countdowns(time: &ClusterTime, outlook: &WindowOutlook) -> Markup {
     let WindowOutlook {
-        calendar,
         window,
         latest_start,
     } = outlook;
     let countdown = |name: &str, at: Timestamp, purpose: &str| {
         let left = at.since(time.now);
-        let pattern = if left < THIS_WEEK {
-            "%a %H:%M"
+        let when = if left < THIS_WEEK {
+            local_time::weekday_time(at)
         } else {
-            "%a %Y-%m-%d %H:%M"
+            local_time::weekday_moment(at)
         };
-        let when = format!("{} {}", calendar.local(at).format(pattern), calendar.zone);
         html! {
             div.near[left < NEAR] {
                 dt { (name) }
                 dd {
                     b { "in " (time.countdown(at)) }
-                    small { (text::shown(&when)) (text::line(purpose, LINE_WIDTH)) }
+                    small { (when) (text::line(purpose, LINE_WIDTH)) }
                 }
             }
         }
@@ -169,6 +168,24 @@ fn countdowns(time: &ClusterTime, outlook: &WindowOutlook) -> Markup {
             (countdown("Window ends", window.ends, ""))
             @if let Some((step, at)) = latest_start {
                 (countdown("Latest safe start", *at, &format!(", to {step}")))
+            }
+        }
+    }
+}
+
+/// What a gate's decision needs.
+pub(super) fn gate_facts(run: &TrackedRun, gate: &GateView, time: &ClusterTime) -> Markup {
+    let facts = GateFact::all(&run.watched, gate, time.now);
+    html! {
+        dl.gate-facts {
+            @for group in facts.chunk_by(|one, next| one.topic == next.topic) {
+                dt { (group[0].topic) }
+                @for fact in group {
+                    dd.grave[fact.is_warning] {
+                        (text::shown(&fact.text))
+                        @if let Some(at) = fact.as_of { small { " as of " (time.age(at)) " ago" } }
+                    }
+                }
             }
         }
     }

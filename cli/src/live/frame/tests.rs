@@ -488,3 +488,23 @@ fn interference_stands_out_and_an_expired_step_does_not() {
     );
     assert_eq!(lines[2], " – not started: unpause pool infra: too late");
 }
+
+#[test]
+fn the_heading_does_not_wait_for_a_window_that_has_opened() {
+    let mut board = board(vec![Event::SignalAwaited {
+        command: CommandId(0),
+        signal: windlass_workflows::WINDOW_SIGNAL.to_owned(),
+        site: String::new(),
+    }]);
+    board.status = Some("waiting for the window to update".to_owned());
+    let over = serde_json::json!({"CommandCancelled": {"command": 1, "target": 0, "site": ""}});
+    board.apply(&Record {
+        global: 3,
+        run: board.view.state.run,
+        seq: 3,
+        at: seconds(20),
+        event: serde_json::from_str(&over.to_string()).expect("an event"),
+    });
+    let lines = frame(&board, seconds(30), &plain(80, 24));
+    assert!(!lines.concat().contains("for the window"), "{lines:?}");
+}

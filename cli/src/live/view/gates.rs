@@ -2,10 +2,11 @@
 
 use windlass_engine::control::Action;
 use windlass_runner::report::aftermath::{Aftermath, Stop};
+use windlass_runner::report::gate_facts;
 use windlass_runner::report::printable::quoted;
 use windlass_runner::report::wrap::wrap;
 use windlass_runner::run::model::RunModel;
-use windlass_runner::{Failure, user_request};
+use windlass_runner::{Failure, local_time, user_request};
 
 use super::{LiveView, Rejection};
 use crate::live::feed::{RequestSink, deliver};
@@ -64,8 +65,11 @@ impl LiveView<'_> {
             windlass_runner::report::list::subject(&board.view.state),
             gate.name
         ));
-        for line in &quoted(&board.hints.complete(&gate.text)) {
+        for line in &quoted(&local_time::local_times(&board.hints.complete(&gate.text))) {
             self.info_wrapped(line);
+        }
+        for line in &gate_facts::lines(board, gate, self.clock.now(), self.width()) {
+            self.ui.notice(line);
         }
         self.prompt();
     }
@@ -98,13 +102,14 @@ impl LiveView<'_> {
 
     /// Prints permanent, word-wrapped text.
     fn info_wrapped(&self, text: &str) {
-        let width = self
-            .screen
-            .as_ref()
-            .map_or(usize::MAX, |screen| screen.columns().min(WIDEST));
-        for line in &wrap(text, width, 0) {
+        for line in &wrap(text, self.width(), 0) {
             self.ui.notice(line);
         }
+    }
+
+    fn width(&self) -> usize {
+        let screen = self.screen.as_ref();
+        screen.map_or(usize::MAX, |screen| screen.columns().min(WIDEST))
     }
 
     pub(super) fn withdraw(&mut self) {

@@ -8,6 +8,7 @@ use windlass_engine::{RunEnd, RunId};
 use crate::approval::{FirstApproval, is_ahead};
 use crate::report::change::ChangeFate;
 use crate::report::fleet::FleetTable;
+use crate::report::gate_facts::GateFact;
 use crate::report::interference::Interference;
 use crate::report::list::{Attention, ListedRun};
 use crate::report::person::gates_to_come;
@@ -101,7 +102,11 @@ impl RunDetails<'_> {
                 }),
             obstacle: self.run.obstacle().map(str::to_owned),
             waiting_on: view.current().map(|step| self.wait_object(step)).collect(),
-            gates: view.gates.iter().map(gate_object).collect(),
+            gates: view
+                .gates
+                .iter()
+                .map(|gate| gate_object(self, gate))
+                .collect(),
             first_approvals: self.run.first_approvals.clone(),
             windows: schedule.window_objects(self.now),
             deadlines: schedule.deadline_objects(self.now),
@@ -177,7 +182,7 @@ fn interference_object(interference: &Interference) -> Value {
     })
 }
 
-fn gate_object(gate: &GateView) -> Value {
+fn gate_object(details: &RunDetails<'_>, gate: &GateView) -> Value {
     let state = match (&gate.decision, gate.opened_at) {
         (Some(decision), _) if decision.approved => "approved",
         (Some(_), _) => "rejected",
@@ -192,6 +197,7 @@ fn gate_object(gate: &GateView) -> Value {
     });
     if gate.is_open() {
         object["digest"] = json!(gate.digest());
+        object["facts"] = json!(GateFact::all(details.run, gate, details.now));
     }
     if let Some(decision) = &gate.decision {
         if is_ahead(gate) {

@@ -28,6 +28,7 @@ use windlass_runner::report::interference::interference_in;
 use windlass_runner::report::list::{Item, ListEntry};
 use windlass_runner::report::logbook::{Logbook, Tone};
 use windlass_runner::report::run_details::RunDetails;
+use windlass_runner::run::change::ChangeId;
 use windlass_runner::run::model::RunModel;
 use windlass_runner::run::state::Need;
 use windlass_runner::{Failure, Runner, no_such_run, offline_registry, retain_leftovers};
@@ -504,13 +505,11 @@ impl Tracker {
                 .drain(..runs.recent.len().saturating_sub(RECENT));
         }
         if let Event::ChangeHeld { key, .. } = &record.event {
-            let cluster = &followed.tracked.state().cluster;
-            for earlier in runs
-                .ended
-                .values_mut()
-                .filter(|run| run.cluster == *cluster)
-            {
-                retain_leftovers(earlier, |left| left != key);
+            let taken = ChangeId::of(followed.tracked.state(), key);
+            for earlier in runs.ended.values_mut() {
+                if earlier.held.contains_key(key) && ChangeId::of(earlier, key) == taken {
+                    retain_leftovers(earlier, |left| left != key);
+                }
             }
         }
         if followed.tracked.state().ended.is_some() {

@@ -74,6 +74,11 @@ pub const MIGRATION: &str = network::UNFINISHED_KEY;
 /// The key of a move's source that must not start again. The steps show whether the copy serves.
 pub const MOVED_SOURCE: &str = hosted::relocate::SOURCE;
 
+/// Whether runs for different hosted clusters use this key for different changes.
+pub fn is_per_hosted_cluster(key: &str) -> bool {
+    key.starts_with("unfinished/hosted-")
+}
+
 impl Fate {
     pub fn of(key: &str) -> Self {
         // A stopped API server is one of several workloads that every ending starts again. Started

@@ -3,6 +3,7 @@
 use windlass_engine::OpenRun;
 use windlass_runner::report::change;
 use windlass_runner::report::unfinished::Alarm;
+use windlass_runner::run::change::ChangeId;
 use windlass_runner::run::unfinished::Unfinished;
 use windlass_runner::{ChangeSurvey, JournalView, has_leftovers};
 
@@ -111,9 +112,8 @@ fn drop_reverted(app: &App, journal: &JournalView, survey: &ChangeSurvey, runs: 
 fn forget_taken_over(journal: &JournalView, runs: &mut [OpenRun]) {
     let holders = journal.last_holders(runs);
     for run in runs.iter_mut().filter(|run| run.ended.is_some()) {
-        let id = run.run;
-        let cluster = run.cluster.clone();
-        run.held
-            .retain(|key, _| holders.get(&(cluster.clone(), key.clone())) == Some(&id));
+        let mut held = std::mem::take(&mut run.held);
+        held.retain(|key, _| holders.get(&ChangeId::of(run, key)) == Some(&run.run));
+        run.held = held;
     }
 }

@@ -10,6 +10,7 @@ use windlass_runner::report::result::{alerts, follow_up, interference, result};
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::report::{change, logbook};
+use windlass_runner::run::kind::RunKind;
 use windlass_runner::run::model::RunModel;
 use windlass_runner::run::recorded::{START_HOLD, split_next_command, starts_held};
 use windlass_runner::run::unfinished::Unfinished;
@@ -17,7 +18,7 @@ use windlass_runner::{
     ActiveWorker, DrivenRun, Failure, FailureClass, GatePolicy, Session, Started, labels,
     local_time,
 };
-use windlass_workflows::{FLEET, hook_and_stage, hook_of_run};
+use windlass_workflows::{hook_and_stage, hook_of_run};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -93,7 +94,7 @@ pub(crate) async fn drive(app: &App, session: Session) -> Result<DriveOutcome, F
         leave_windows(app, &mut outcome).await?;
     }
     let runs = outcome.runs.iter().map(|driven| &driven.state);
-    for fleet in runs.filter(|run| run.workflow == FLEET && run.ended.is_none()) {
+    for fleet in runs.filter(|run| RunKind::of(run) == RunKind::Fleet && run.ended.is_none()) {
         name_other_drivers(app, fleet.run).await?;
     }
     Ok(outcome)
@@ -466,7 +467,7 @@ fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
 fn awaiting_approval(run: &OpenRun) -> (String, Vec<String>, Exit) {
     let id = run.run;
     let gates: Vec<String> = run.open_gates().map(str::to_owned).collect();
-    if run.workflow == FLEET && gates.is_empty() {
+    if RunKind::of(run) == RunKind::Fleet && gates.is_empty() {
         let next = ["explain", "resume"].map(|verb| format!("windlass {verb} {id:#}"));
         let line = format!("run {id:#} is waiting for the runs of its clusters");
         return (line, next.into(), Exit::NeedsPerson);

@@ -5,21 +5,23 @@ use windlass_engine::OpenRun;
 use windlass_workflows::paused_pool;
 
 use super::view::JournalView;
+use crate::run::change::ChangeId;
 
 /// The ended runs of a cluster, oldest first, with the temporary changes that no later run took
 /// over. Those without any are left out.
 pub(crate) fn left_behind(journal: &JournalView, cluster: &ClusterId) -> Vec<OpenRun> {
     let runs = journal.runs_on(cluster.as_str()).runs;
-    let cluster = Some(cluster.to_string());
     let has_left = |run: &&OpenRun| run.ended.is_some() && !run.held.is_empty();
     let mut leaving: Vec<OpenRun> = runs.iter().filter(has_left).cloned().collect();
     if leaving.is_empty() {
         return leaving;
     }
     let holders = journal.last_holders(&runs);
-    leaving.retain_mut(|OpenRun { run, held, .. }| {
-        held.retain(|key, _| holders.get(&(cluster.clone(), key.clone())) == Some(run));
-        !held.is_empty()
+    leaving.retain_mut(|run| {
+        let mut held = std::mem::take(&mut run.held);
+        held.retain(|key, _| holders.get(&ChangeId::of(run, key)) == Some(&run.run));
+        run.held = held;
+        !run.held.is_empty()
     });
     leaving
 }

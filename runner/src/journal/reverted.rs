@@ -11,6 +11,7 @@ use windlass_workflows::paused_pool;
 use super::view::JournalView;
 use crate::documents::Document;
 use crate::failure::Failure;
+use crate::run::change::ChangeId;
 use crate::run::model::RunModel;
 use crate::run::recorded::{PLAIN_CANCEL, split_next_command};
 use crate::run::unfinished::OUTAGE;
@@ -135,10 +136,10 @@ impl JournalView {
             && let Some(cluster) = run.cluster.clone()
         {
             let holders = self.last_holders(&self.runs_on(&cluster).runs);
-            let id = run.run;
+            let before = run.clone();
             retain_leftovers(run, |key| {
-                let holder = holders.get(&(Some(cluster.clone()), key.to_owned()));
-                holder.is_none_or(|holder| *holder == id)
+                let holder = holders.get(&ChangeId::of(&before, key));
+                holder.is_none_or(|holder| *holder == before.run)
             });
         }
     }

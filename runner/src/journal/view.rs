@@ -30,6 +30,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::inspect::select::{is_named, or_by_name};
 use crate::labels;
 use crate::report::consent::PlanConsent;
+use crate::run::change::ChangeId;
 use crate::run::recorded::{is_fleet_child, moved_to};
 use crate::runner::Runner;
 use crate::shared::JournalBoard;
@@ -205,13 +206,10 @@ impl JournalView {
         read
     }
 
-    /// The last run to own each temporary change, by cluster and key. A later run may take over an
+    /// The last run to own each temporary change. A later run may take over an
     /// earlier one's. In etcd, it covers only the changes that ended runs left behind.
-    pub fn last_holders(&self, runs: &[OpenRun]) -> BTreeMap<(Option<String>, String), RunId> {
-        let clusters: BTreeMap<RunId, Option<String>> = runs
-            .iter()
-            .map(|run| (run.run, run.cluster.clone()))
-            .collect();
+    pub fn last_holders(&self, runs: &[OpenRun]) -> BTreeMap<ChangeId, RunId> {
+        let by_id: BTreeMap<RunId, &OpenRun> = runs.iter().map(|run| (run.run, run)).collect();
         let mut holders = BTreeMap::new();
         let records: Box<dyn Iterator<Item = Record>> = match &self.source {
             RecordSource::Folder(reader) => Box::new(reader.records().map_while(Result::ok)),
@@ -220,11 +218,10 @@ impl JournalView {
             }
         };
         for record in records {
-            if let Event::ChangeHeld { key, .. } = record.event {
-                holders.insert(
-                    (clusters.get(&record.run).cloned().flatten(), key),
-                    record.run,
-                );
+            if let Event::ChangeHeld { key, .. } = &record.event
+                && let Some(run) = by_id.get(&record.run)
+            {
+                holders.insert(ChangeId::of(run, key), record.run);
             }
         }
         // A run that moved has taken its changes along.

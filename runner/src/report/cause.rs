@@ -14,9 +14,10 @@ use windlass_engine::{ActivityError, FailureKind, Progress, RunEnd, Timestamp};
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
 use windlass_workflows::plan::reworded_from;
 use windlass_workflows::recorded::is_deadline_timer;
-use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WATCH, WINDOW_SIGNAL};
+use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WINDOW_SIGNAL};
 
 use crate::report::format;
+use crate::run::kind::RunKind;
 use crate::run::recorded::is_about_whole_hop;
 
 /// A run's state at one moment.
@@ -270,7 +271,7 @@ impl<'a> Situation<'a> {
             // A watch deals with nothing.
             let lasting = |finding: &Finding| {
                 let mut since = finding.since.unwrap_or(reported);
-                if self.view.state.workflow != WATCH {
+                if RunKind::of(&self.view.state) != RunKind::Watch {
                     since = since.max(step.started_at);
                 }
                 finding.severity == Severity::Problem && self.now.since(since) >= LASTING

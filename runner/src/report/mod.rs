@@ -35,7 +35,7 @@ pub mod rounds;
 pub mod run_details;
 pub mod run_option;
 #[cfg(test)]
-mod scene;
+pub(crate) mod scene;
 pub mod schedule;
 pub mod short_history;
 pub mod status;

@@ -13,7 +13,7 @@ pub(super) fn minute(minute: u64) -> Timestamp {
     Timestamp::default().plus(Duration::from_secs(minute * 60))
 }
 
-pub(super) fn records(workflow: &str, input: &Value, events: &[Value]) -> Vec<Record> {
+pub(crate) fn records(workflow: &str, input: &Value, events: &[Value]) -> Vec<Record> {
     let start = json!({"RunStarted": {"workflow": workflow, "revision": 1, "build": "b",
         "input": input, "cluster": "c1", "by": "ana"}});
     let record = |(seq, event): (u64, &Value)| Record {

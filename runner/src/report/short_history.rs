@@ -181,6 +181,7 @@ mod tests {
         let wait = |command| Event::SignalAwaited {
             command: CommandId(command),
             signal: "window".to_owned(),
+            site: String::new(),
         };
         let text = "paused pool worker".to_owned();
         let mut events = vec![started, Event::NoteAdded { by, text }];

@@ -1,6 +1,7 @@
 //! What a run is, as its history tells. Nothing here reads a disk or a cluster.
 
 pub(crate) mod calendar;
+pub mod change;
 pub mod kind;
 pub mod model;
 pub mod recorded;

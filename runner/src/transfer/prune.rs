@@ -10,6 +10,7 @@ use super::target::arrival_key;
 use crate::failure::Failure;
 use crate::journal::{JournalView, open_for_writing};
 use crate::replica::has_replica;
+use crate::run::change::ChangeId;
 use crate::run::kind::RunKind;
 use crate::run::recorded::moved_to;
 use crate::runner::Runner;
@@ -41,7 +42,7 @@ impl Runner {
         limits.extend(fleet_limits(&runs));
         let holders = journal.last_holders(&runs);
         let holders_of = |run: &OpenRun| -> Vec<RunId> {
-            let holder = |key: &String| holders.get(&(run.cluster.clone(), key.clone())).copied();
+            let holder = |key: &String| holders.get(&ChangeId::of(run, key)).copied();
             let keys = run.held.keys();
             keys.map(|key| holder(key).unwrap_or(run.run)).collect()
         };

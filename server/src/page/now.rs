@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 use windlass_engine::{Effect, RunEnd};
+use windlass_runner::report::backups;
 use windlass_runner::report::cause::rough;
 use windlass_runner::report::change;
 use windlass_runner::report::explain::Explanation;
@@ -130,8 +131,8 @@ fn outcome(run: &TrackedRun) -> Markup {
             }
             (rough(state.last_at.since(state.started_at)))
         }
-        @for line in follow_up(state).iter().take(LISTED) {
-            p { (text::shown(&run.watched.hints.complete(line))) }
+        @for line in [follow_up(state), backups::lines(&run.watched.view)].concat() {
+            p { (text::shown(&run.watched.hints.complete(&line))) }
         }
     }
 }

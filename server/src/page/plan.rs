@@ -7,6 +7,7 @@ use windlass_engine::{Effect, Record};
 use windlass_runner::report::cause::rough;
 use windlass_runner::report::forecast::Forecast;
 use windlass_runner::report::format;
+use windlass_runner::report::plan::warnings;
 use windlass_runner::run::model::RunModel;
 use windlass_runner::{Failure, plan_in};
 use windlass_workflows::{Plan, PlannedStep};
@@ -114,7 +115,7 @@ fn notes(plan: &Plan, approved_digest: Option<&str>) -> Markup {
         .collect();
     let operators: Vec<String> = plan.operators.iter().map(ToString::to_string).collect();
     let sections = [
-        ("Warnings", &plan.warnings),
+        ("Warnings", &warnings(plan)),
         ("Operators", &operators),
         ("Resolved", &plan.facts),
         ("Windows", &windows),

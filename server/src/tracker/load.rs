@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use windlass_engine::{OpenRun, RunId};
+use windlass_runner::run::change::ChangeId;
 use windlass_runner::run::unfinished::Unfinished;
 use windlass_runner::{Failure, JournalMember, JournalOutage, Runner, unblocked};
 
@@ -63,8 +64,13 @@ impl Tracker {
             if !runs.open.contains_key(&state.run) {
                 let open = runs.open.values().map(|run| run.tracked.state());
                 let later: Vec<_> = open.filter(|run| run.cluster == state.cluster).collect();
-                let is_taken = |key: &String| later.iter().any(|run| run.held.contains_key(key));
-                state.held.retain(|key, _| !is_taken(key));
+                for run in later {
+                    for key in run.held.keys() {
+                        if ChangeId::of(run, key) == ChangeId::of(&state, key) {
+                            state.held.remove(key);
+                        }
+                    }
+                }
                 runs.ended.entry(state.run).or_insert(state);
             }
         }
@@ -83,8 +89,10 @@ fn ended_runs(runner: &Runner) -> Result<Vec<OpenRun>, Failure> {
     let mut ended = read.runs;
     ended.retain(|state| state.ended.is_some());
     for state in &mut ended {
-        let holder = |key: &String| holders.get(&(state.cluster.clone(), key.clone()));
-        (state.held).retain(|key, _| holder(key).is_none_or(|holder| *holder == state.run));
+        let mut held = std::mem::take(&mut state.held);
+        let holder = |key: &String| holders.get(&ChangeId::of(state, key));
+        held.retain(|key, _| holder(key).is_none_or(|holder| *holder == state.run));
+        state.held = held;
         RunRedactor::default().state(state);
     }
     Ok(ended)

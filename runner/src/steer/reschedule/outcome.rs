@@ -11,6 +11,7 @@ use super::ClusterCalendar;
 use super::present::{adds_time, calendar_standing, under_way};
 use crate::failure::{Failure, FailureClass};
 use crate::journal::FILE_SIGNAL;
+use crate::local_time;
 use crate::plan::WorkflowInput;
 use crate::report::format;
 use crate::runner::Runner;
@@ -152,7 +153,7 @@ fn next_window(calendar: &Calendar, now: Timestamp) -> String {
     match calendar.windows_from(now).next() {
         None => "no window is left".to_owned(),
         Some(window) if now < window.begins => {
-            format!("next window: {}", calendar.local_text(window.begins))
+            format!("next window: {}", local_time::weekday_moment(window.begins))
         }
         Some(_) => "a window is open now".to_owned(),
     }

@@ -3,6 +3,7 @@
 use maud::{Markup, html};
 use windlass_engine::view::{Decision, RunView};
 use windlass_engine::{Record, RunEnd};
+use windlass_runner::report::backups;
 use windlass_runner::report::cluster_history::ClusterHistory;
 use windlass_runner::report::consent::PlanConsent;
 use windlass_runner::report::fleet::{FleetRowState, FleetTable};
@@ -62,6 +63,7 @@ pub(super) fn facts(
             @if let Some((name, text)) = outcome { dt { (name) } dd { (text::shown(&text)) } }
             @for line in [interference(state), alerts(state)].concat() { dt { "Warning" } dd { (text::shown(&line)) } }
             @for line in follow_up(state) { dt { "Follow-up" } dd { (text::shown(&line)) } }
+            @for line in backups::lines(view) { dt { "Backup" } dd { (text::shown(&line)) } }
             dt { "Run" } dd { code { (state.run) } }
         } }
     }

@@ -41,6 +41,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         reason: Some(&args.reason),
         is_operator: false,
     };
+    app.runner.refuse_if_adopted(run).await?;
     let outcome = app.runner.reschedule(run, &edit, author).await?;
     steer::print_calendars(app, run, &outcome);
     if let Some(delivery) = outcome.delivery {

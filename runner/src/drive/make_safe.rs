@@ -142,7 +142,8 @@ impl MakeSafe {
             let lacks = |position: &String| lacked_position(&history, position, false).is_some();
             positions.get(&run).is_some_and(lacks)
         });
-        if is_behind || self.runner.is_adopted_elsewhere(&self.cluster, run).await == Ok(true) {
+        let adopter = self.runner.adopter_of(&self.cluster, run).await;
+        if is_behind || matches!(adopter, Ok(Some(_))) {
             return Err(Failure::usage(
                 "the run has gone on without this journal",
                 format!("windlass explain {run:#}"),

@@ -13,6 +13,7 @@ use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::run::kind::RunKind;
 use crate::runner::{Runner, RunnerFuture};
+use crate::steer::adopter::out_of_reach;
 use crate::steer::request::{Delivery, SentRequest};
 
 /// A worker that was just leaving the cluster has to release the lease and take it again.
@@ -116,6 +117,10 @@ impl Runner {
                 let history = history.clone();
                 let runner = reader.clone();
                 async move {
+                    // The position there is the adopter's, and its runner would take ours for a loss.
+                    if let Some(adopter) = runner.adopter_of(&cluster, run).await? {
+                        return Err(out_of_reach(run, &adopter));
+                    }
                     let further = OnceLock::new();
                     let choose = |found: Option<&str>| {
                         let position = RunPosition::to_publish(&history, found);

@@ -1,6 +1,6 @@
 //! Ending a run whose cluster is gone, or that another journal has adopted.
 
-use windlass_cluster::{Cluster, lease};
+use windlass_cluster::Cluster;
 use windlass_engine::control::Refusal;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::secrets::scrub;
@@ -8,7 +8,6 @@ use windlass_engine::{NewEvent, OpenRun, RunId};
 use windlass_etcd::claim_unit;
 
 use crate::connect::locate::no_context;
-use crate::drive::ownership::existing_holder;
 use crate::drive::session::Session;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
@@ -72,21 +71,6 @@ impl Runner {
         }
     }
 
-    pub(crate) async fn is_adopted_elsewhere(
-        &self,
-        cluster: &Cluster,
-        run: RunId,
-    ) -> Result<bool, Failure> {
-        let adopter = lease::read_adopter(cluster, run).await.map_err(|error| {
-            let message = format!("the cluster's lease can't be read: {error}");
-            Failure::new(FailureClass::Unavailable, message, "retry")
-        })?;
-        let us = existing_holder(self)?;
-        Ok(adopter
-            .zip(us)
-            .is_some_and(|(adopter, us)| adopter.journal != us.journal))
-    }
-
     async fn refuse_live_cluster(&self, state: &OpenRun) -> Result<(), Failure> {
         let run = state.run;
         if RunKind::of(state) == RunKind::Fleet {
@@ -108,7 +92,7 @@ impl Runner {
         for access in self.candidates(id) {
             match self.connect(&access).await {
                 Ok(cluster) if cluster.id().as_str() == id => {
-                    if self.is_adopted_elsewhere(&cluster, run).await? {
+                    if self.adopter_of(&cluster, run).await?.is_some() {
                         return Ok(());
                     }
                     let next = format!("windlass cancel {run:#} && windlass resume {run:#}");

@@ -1,6 +1,7 @@
 //! What people ask of an open run.
 
 pub(crate) mod abandon;
+pub(crate) mod adopter;
 pub(crate) mod lost_reply;
 pub(crate) mod request;
 pub(crate) mod reschedule;

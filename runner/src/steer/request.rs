@@ -81,6 +81,12 @@ impl Runner {
         clock: &'a Arc<dyn Clock>,
     ) -> RunnerFuture<'a, Delivery> {
         Box::pin(async move {
+            // The decision about a restored run is about this journal's copy.
+            let is_recovery =
+                matches!(&request.what, Action::Signal { signal, .. } if signal == RECOVERY_SIGNAL);
+            if is_decision(&request) && !is_recovery {
+                self.refuse_if_adopted(request.run).await?;
+            }
             let sent = self.send_unconfirmed(request, clock).await?;
             self.confirm_decisions(&[sent]).await;
             Ok(sent.delivery)

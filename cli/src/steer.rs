@@ -54,8 +54,16 @@ pub(crate) async fn agrees_to(app: &App, runs: &[RunId], stop: Stop) -> Result<b
     if open.is_empty() {
         return Ok(true);
     }
-    let mut models = RunModels::default();
-    models.refresh(&app.runner, &journal, &open).await?;
+    let mut models = RunModels::read(&app.runner, &journal, &open);
+    // A stop must neither fail nor wait for a runner because of what it prints.
+    if open.iter().any(Unfinished::is_possible)
+        && let Err(failure) = models.refresh(&app.runner, &journal, &open).await
+    {
+        let cause = failure.message;
+        app.ui.notice(&format!(
+            "warning: can't tell whether a runner is active: {cause}"
+        ));
+    }
     let mut is_grave = false;
     for model in open.iter().filter_map(|run| models.get(run.run)) {
         let Aftermath { warnings, notes } = Aftermath::of(model, stop);

@@ -47,6 +47,8 @@ pub(crate) struct KnownCluster {
     pub(crate) last: Option<OpenRun>,
     /// An open fleet that includes it, and its place there.
     pub(crate) fleet: Option<(Arc<TrackedRun>, FleetRow)>,
+    /// What any of its ended runs has left unfinished.
+    alarm: Option<Alarm>,
     /// The windows of its latest run or fleet.
     calendar: Option<Calendar>,
 }
@@ -82,6 +84,12 @@ pub(crate) fn all(tracker: &Tracker) -> Vec<KnownCluster> {
             } else {
                 cluster.open = Some(run);
             }
+        }
+    }
+    for run in tracker.unfinished() {
+        if let Some(id) = run.state().cluster.clone() {
+            let cluster = entry(&mut clusters, (id, hosted_name(run.state())));
+            cluster.alarm = Alarm::of(&run.watched, run.now()).into_iter().next();
         }
     }
     let mut clusters: Vec<KnownCluster> = clusters.into_values().collect();
@@ -289,24 +297,22 @@ impl KnownCluster {
     }
 
     pub(crate) fn needs_person(&self) -> bool {
-        self.open.as_deref().map_or_else(
-            || self.need_without_run().is_some(),
-            |run| run.need().is_some(),
-        )
+        let of_runs = match &self.open {
+            Some(run) => run.need().is_some(),
+            None => self.need_without_run().is_some(),
+        };
+        of_runs || self.alarm.is_some()
     }
 
     /// What a person has to look at, if anything.
     pub(crate) fn need(&self, tracker: &Tracker) -> Option<String> {
-        if let Some(run) = &self.open {
-            return run
-                .need()
-                .map(|_| explain(&tracker.details(run), None).headline);
-        }
-        let last = self.last.as_ref().and_then(|run| tracker.followed(run.run));
-        let alarms = last.map(|run| Alarm::of(&run.watched, run.now()));
-        match alarms.unwrap_or_default().first() {
-            Some(alarm) => Some(alarm.line()),
-            None => self.need_without_run().map(str::to_owned),
+        match (&self.open, &self.alarm) {
+            (Some(run), _) if run.need().is_some() => {
+                Some(explain(&tracker.details(run), None).headline)
+            }
+            (_, Some(alarm)) => Some(alarm.line()),
+            (Some(_), None) => None,
+            (None, None) => self.need_without_run().map(str::to_owned),
         }
     }
 
@@ -322,7 +328,7 @@ impl KnownCluster {
 
 /// The JSON form; a public contract.
 pub(crate) fn objects(tracker: &Tracker) -> Vec<Value> {
-    let item = |run: &OpenRun| tracker.item(run);
+    let item = |run: &OpenRun| tracker.item(run, None);
     let object = |cluster: &KnownCluster| {
         let window = |(_, window): (&Calendar, Window)| json!({"begins": rfc3339(window.begins), "ends": rfc3339(window.ends)});
         let place = |(fleet, row): &(Arc<TrackedRun>, FleetRow)| json!({"run": fleet.state().run, "name": fleet.cluster, "state": row.state});

@@ -374,12 +374,13 @@ impl Tracker {
         Ok(records)
     }
 
-    /// A run as `list` has it.
-    pub(crate) fn item(&self, run: &OpenRun) -> Item {
+    /// A run as `list` has it. `damage` is what this server has found in its history.
+    pub(crate) fn item(&self, run: &OpenRun, damage: Option<&str>) -> Item {
         let followed = self.followed(run.run);
         let entry = ListEntry {
             run,
             model: followed.as_ref().map(|tracked| &tracked.watched),
+            obstacle: damage.or_else(|| followed.as_ref()?.obstacle()),
             now: followed.as_ref().map_or(run.last_at, |it| it.now()),
         };
         entry.item(self.drivers.of(run).as_ref())
@@ -390,6 +391,7 @@ impl Tracker {
         RunDetails {
             worker: run.driver.as_ref(),
             fleet: self.fleet_table(run),
+            other_alarms: self.other_alarms(run.state()),
             last_look: match run.watched.watch.stage {
                 Some(_) => self.runner.last_look(run.state()),
                 None => None,

@@ -7,6 +7,7 @@ use windlass_engine::view::GateView;
 use windlass_runner::approval::GatesAhead;
 use windlass_runner::report::gate_facts;
 use windlass_runner::report::printable::quoted;
+use windlass_runner::report::wrap::wrap;
 use windlass_runner::run::model::RunModel;
 use windlass_runner::{Failure, FailureClass, JournalView, local_time, user_request};
 
@@ -153,9 +154,10 @@ async fn approve_ahead(
 
 /// A gate's text, and what its decision needs.
 pub(super) fn print_gate(app: &App, run: &RunModel, gate: &GateView) {
-    let mut lines = quoted(&local_time::local_times(&run.hints.complete(&gate.text)));
+    let text = quoted(&local_time::local_times(&run.hints.complete(&gate.text)));
     let now = app.runner.clock_of_run(&run.view.state).now();
     let width = width_of_stderr().unwrap_or(usize::MAX);
+    let mut lines: Vec<String> = text.iter().flat_map(|it| wrap(it, width, 0)).collect();
     lines.extend(gate_facts::lines(run, gate, now, width));
     for line in &lines {
         app.ui.info(line);

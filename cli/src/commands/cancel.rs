@@ -30,7 +30,12 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     if let Some(fleet) = app.runner.fleet_table(run)? {
         runs.extend([fleet.open_children(false), fleet.open_children(true)].concat());
     }
-    if !args.abandon && !steer::agrees_to(app, &runs, Stop::End).await? {
+    let stop = if args.abandon {
+        Stop::Abandon
+    } else {
+        Stop::End
+    };
+    if !steer::agrees_to(app, &runs, stop).await? {
         return Ok(Exit::NeedsPerson);
     }
     if let Some(reason) = args.reason.as_deref().filter(|_| args.abandon) {

@@ -51,7 +51,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         return watch(app, args, &journal).await;
     }
     let list = RunList::read(app, args, &journal, RunModels::default()).await?;
-    for alarm in list::alarms(&list.entries()) {
+    for alarm in list.alarms() {
         app.ui.prose(&alarm);
     }
     match app.ui.format {
@@ -76,7 +76,7 @@ async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
     let mut models = RunModels::default();
     loop {
         let list = RunList::read(app, args, journal, models).await?;
-        let alarms = list::alarms(&list.entries());
+        let alarms = list.alarms();
         let text = match app.ui.format {
             Format::Table => {
                 let above: String = alarms.iter().flat_map(|line| [line, "\n"]).collect();
@@ -122,6 +122,7 @@ struct RunList {
     models: RunModels,
     /// The time on the clock of each run.
     times: Vec<Timestamp>,
+    only_open: bool,
     folded: usize,
 }
 
@@ -132,11 +133,16 @@ impl RunList {
         journal: &JournalView,
         mut models: RunModels,
     ) -> Result<Self, Failure> {
-        let mut read = if args.open {
+        // To read the ended runs of a journal in etcd would cost much more.
+        let mut read = if args.open && app.runner.is_shared() {
             journal.named(journal.open_runs())
         } else {
             journal.named_runs()
         };
+        if args.open {
+            read.runs
+                .retain(|run| run.ended.is_none() || Unfinished::is_possible(run));
+        }
         // Programs and files get everything.
         let folds = !args.all && app.ui.format == Format::Table && app.ui.out_width().is_some();
         let folded = if folds {
@@ -155,15 +161,30 @@ impl RunList {
             times: read.runs.iter().map(time).collect(),
             models,
             read,
+            only_open: args.open,
             folded,
         })
     }
 
+    /// Also those of ended runs that the table leaves out.
+    fn alarms(&self) -> Vec<String> {
+        list::alarms(&self.all_entries())
+    }
+
     fn entries(&self) -> Vec<ListEntry<'_>> {
+        let mut entries = self.all_entries();
+        if self.only_open {
+            entries.retain(|entry| entry.run.ended.is_none());
+        }
+        entries
+    }
+
+    fn all_entries(&self) -> Vec<ListEntry<'_>> {
         let runs = self.read.runs.iter().zip(&self.times);
         runs.map(|(run, now)| ListEntry {
             run,
             model: self.models.get(run.run),
+            obstacle: self.models.obstacle(run.run),
             now: *now,
         })
         .collect()
@@ -192,9 +213,8 @@ impl RunList {
         }
         let entries = self.entries();
         let mut obstacles = BTreeSet::new();
-        for ListEntry { run, model, .. } in &entries {
-            let why = model.and_then(|model| model.obstacle());
-            let new = why.filter(|why| obstacles.insert(*why));
+        for ListEntry { run, obstacle, .. } in &entries {
+            let new = obstacle.filter(|why| obstacles.insert(*why));
             notes.extend(new.map(|why| format!("run {:#}: {why}", run.run)));
         }
         notes.extend(list::needs(&entries));

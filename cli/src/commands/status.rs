@@ -5,6 +5,7 @@ use windlass_engine::{Registry, RunId, Timestamp};
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::run_details::RunDetails;
+use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::run::model::RunModel;
 use windlass_runner::{Failure, LATEST, ReplicaStatus, offline_registry};
 
@@ -74,6 +75,7 @@ pub(crate) async fn print(app: &App, run: RunId) -> Outcome {
 /// Everything readable about a run without the lock.
 pub(crate) struct StatusSources {
     model: RunModel,
+    other_alarms: Vec<Alarm>,
     damage: Option<JournalError>,
     worker: Option<LockOwner>,
     registry: Registry,
@@ -100,6 +102,7 @@ impl StatusSources {
             last_look: app.runner.last_look(state),
             now: app.runner.clock_of_run(state).now(),
             model: read.model,
+            other_alarms: read.other_alarms,
             damage: read.damage,
             worker: read.worker,
         })
@@ -111,6 +114,7 @@ impl StatusSources {
             replica: self.replica.as_ref(),
             fleet: self.fleet.clone(),
             last_look: self.last_look,
+            other_alarms: self.other_alarms.clone(),
             ..RunDetails::new(&self.model, &self.registry, self.now)
         }
     }

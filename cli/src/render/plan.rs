@@ -271,6 +271,7 @@ fn draw_facts(text: &mut String, plan: &Plan, outline: &Outline, width: usize) {
         .unwrap_or(0);
     let mut last = "";
     for (label, fact) in &facts {
+        let fact = &local_time::local_times(fact);
         let shown = if *label == last { "" } else { label };
         add_wrapped(text, &format!("  {shown:<label_width$}  "), fact, width);
         last = label;

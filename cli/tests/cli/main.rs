@@ -28,6 +28,7 @@ mod served;
 mod streams;
 mod support;
 mod takeover;
+mod unfinished;
 mod usage;
 mod words;
 mod workers;

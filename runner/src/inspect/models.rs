@@ -8,6 +8,7 @@ use windlass_engine::{OpenRun, Record, RunId};
 
 use crate::failure::Failure;
 use crate::journal::{JournalView, JournalWorkers, ReadRun, no_such_run};
+use crate::report::unfinished::Alarm;
 use crate::run::model::RunModel;
 use crate::run::unfinished::Unfinished;
 use crate::runner::Runner;
@@ -24,6 +25,8 @@ pub struct ReadModel {
     pub model: RunModel,
     /// The runner that has it, or tries to.
     pub worker: Option<LockOwner>,
+    /// What ended runs have left unfinished on its cluster.
+    pub other_alarms: Vec<Alarm>,
     pub damage: Option<JournalError>,
 }
 
@@ -32,15 +35,26 @@ impl Runner {
     pub async fn model(&self, run: RunId) -> Result<ReadModel, Failure> {
         let journal = self.view()?;
         let ReadRun { view, damage } = journal.run(run)?;
+        let mut runs = match &view.state.cluster {
+            Some(cluster) => journal.runs_on(cluster).runs,
+            None => Vec::new(),
+        };
+        runs.retain(|it| it.run != run && it.ended.is_some() && Unfinished::is_possible(it));
+        runs.push(view.state);
         let mut all = RunModels::default();
-        all.refresh(self, &journal, &[view.state]).await?;
+        all.refresh(self, &journal, &runs).await?;
         let model = all.models.remove(&run);
         let mut model = model.ok_or_else(|| no_such_run(&format!("{run:#}")))?;
         model.hints = self.hints(&model.view.state);
+        let others = all.models.values();
+        let other_alarms = others
+            .flat_map(|it| Alarm::of(it, it.view.state.last_at))
+            .collect();
         let worker = all.workers.of(&model.view.state).cloned();
         Ok(ReadModel {
             worker: if model.is_driven { worker } else { None },
             model,
+            other_alarms,
             damage,
         })
     }
@@ -49,6 +63,19 @@ impl Runner {
 impl RunModels {
     pub fn get(&self, run: RunId) -> Option<&RunModel> {
         self.models.get(&run)
+    }
+
+    /// Also knows the damage of a run that has no model.
+    pub fn obstacle(&self, run: RunId) -> Option<&str> {
+        let of_model = self.get(run).and_then(RunModel::obstacle);
+        of_model.or_else(|| self.workers.obstacle(run))
+    }
+
+    /// The models as the histories have them. No runner or cluster is asked.
+    pub fn read(runner: &Runner, journal: &JournalView, runs: &[OpenRun]) -> Self {
+        let mut all = Self::default();
+        all.fold(runner, journal, runs);
+        all
     }
 
     /// Brings the models of these runs up to date, and drops the others. It reads only the histories

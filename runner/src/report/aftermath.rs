@@ -17,6 +17,8 @@ pub enum Stop {
     /// A cancel or a rejection.
     End,
     Pause,
+    /// An end that reverts nothing.
+    Abandon,
 }
 
 #[derive(Default)]
@@ -37,6 +39,8 @@ impl Aftermath {
         let notes = match stop {
             Stop::End => left_at_the_end(run),
             Stop::Pause => left_in_a_pause(run),
+            // The command lists every change afterwards.
+            Stop::Abandon => Vec::new(),
         };
         Self {
             warnings: warnings.map(|it| run.hints.complete(&it)).collect(),
@@ -49,11 +53,11 @@ fn warning(run: &RunModel, one: Unfinished<'_>, stop: Stop) -> Option<String> {
     let id = run.view.state.run;
     let what = describe(run, one);
     match (one.course, stop) {
-        (Course::EndsByItself, _) => None,
-        (Course::EndedByRunner, _) | (Course::UndoneAtTheEnd, Stop::End) => {
+        (Course::EndsByItself, Stop::End | Stop::Pause) => None,
+        (Course::EndedByRunner, Stop::End | Stop::Pause) | (Course::UndoneAtTheEnd, Stop::End) => {
             (!run.is_driven).then(|| format!("{what} It stays so until: windlass resume {id:#}"))
         }
-        (Course::Lasts, Stop::End) => Some(format!(
+        (Course::Lasts, Stop::End) | (_, Stop::Abandon) => Some(format!(
             "{what} Ending the run neither undoes nor finishes that. To finish it afterwards: {}",
             after_the_end(run, one)
         )),

@@ -48,6 +48,8 @@ pub struct ChangeGroup<'a> {
     /// finished first.
     pub is_for_hands: bool,
     pub changes: Vec<&'a PendingRevert>,
+    /// Where the title does not hold.
+    pub caveat: Option<&'static str>,
 }
 
 /// What must be finished comes first.
@@ -67,6 +69,8 @@ fn group_by(run: &OpenRun, fate_of: impl Fn(&str) -> ChangeFate) -> Vec<ChangeGr
     }
     let only_ends = PauseCause::of_run(run) == Some(PauseCause::Restored { only_ends: true });
     let is_unfinished = by_fate.contains_key(&ChangeFate::MustBeFinished);
+    let may_stay = run.ended.is_none() && run.held.keys().any(|key| paused_pool(key).is_some());
+    let caveat = "if the run ends early, a pool whose nodes would reboot stays paused";
     let group = |(fate, changes)| ChangeGroup {
         fate,
         is_for_hands: run.ended.is_some() && (fate == ChangeFate::MustBeFinished || !is_unfinished),
@@ -78,6 +82,7 @@ fn group_by(run: &OpenRun, fate_of: impl Fn(&str) -> ChangeFate) -> Vec<ChangeGr
             ChangeFate::Reverted => "temporary changes (will be reverted)",
         },
         changes,
+        caveat: (may_stay && fate == ChangeFate::Reverted).then_some(caveat),
     };
     by_fate.into_iter().map(group).collect()
 }

@@ -14,7 +14,7 @@ use crate::report::columns::columns;
 use crate::report::format;
 use crate::report::unfinished::Alarm;
 use crate::run::model::RunModel;
-use crate::run::recorded::PauseCause;
+use crate::run::recorded::{ObstacleKind, PauseCause};
 use crate::run::state::{Need, RunState, WatchState};
 use crate::{is_interrupted, labels, local_time, short_ids};
 
@@ -59,7 +59,7 @@ impl ListedRun {
 }
 
 /// Whether a run needs a person, as JSON; a public contract.
-#[derive(Default, Serialize)]
+#[derive(Serialize)]
 pub struct Attention {
     needs_person: Option<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -95,11 +95,16 @@ pub struct Item {
 pub struct ListEntry<'a> {
     pub run: &'a OpenRun,
     pub model: Option<&'a RunModel>,
+    /// What is known to be in its way, also without a model.
+    pub obstacle: Option<&'a str>,
     pub now: Timestamp,
 }
 
 impl ListEntry<'_> {
     pub fn state(&self) -> RunState {
+        if self.obstacle.map(ObstacleKind::of) == Some(ObstacleKind::Damage) {
+            return RunState::Damaged;
+        }
         let state = self.model.map(|model| model.state_at(self.now));
         // An open run lacks its model only if its history can't be read.
         state
@@ -108,26 +113,28 @@ impl ListEntry<'_> {
     }
 
     pub fn item(&self, worker: Option<&LockOwner>) -> Item {
-        let obstacle = self.model.and_then(RunModel::obstacle);
         let is_damaged = self.state() == RunState::Damaged;
         Item {
             row: ListedRun::of(self.run),
             interrupted: is_interrupted(self.run, worker),
-            damage: obstacle.filter(|_| is_damaged).map(str::to_owned),
-            attention: self
-                .model
-                .map(|model| Attention::of(model, self.now))
-                .unwrap_or_default(),
+            damage: self.obstacle.filter(|_| is_damaged).map(str::to_owned),
+            attention: Attention {
+                needs_person: self.need().map(Need::as_str),
+                unfinished: self.alarms(),
+            },
         }
     }
-}
 
-impl Item {
-    /// Adds the damage that a server has found by itself.
-    #[must_use]
-    pub fn with_damage(mut self, damage: Option<&str>) -> Self {
-        self.damage = damage.map(str::to_owned).or(self.damage);
-        self
+    fn need(&self) -> Option<Need> {
+        if self.state() == RunState::Damaged {
+            return Some(Need::Damage);
+        }
+        self.model?.need_at(self.now)
+    }
+
+    fn alarms(&self) -> Vec<Alarm> {
+        let alarms = self.model.map(|model| Alarm::of(model, self.now));
+        alarms.unwrap_or_default()
     }
 }
 
@@ -200,8 +207,9 @@ fn word(state: RunState) -> &'static str {
 /// The lines above the table: what must be finished.
 pub fn alarms(entries: &[ListEntry<'_>]) -> Vec<String> {
     let mut lines = Vec::new();
-    for ListEntry { run, model, now } in entries {
-        for alarm in model.iter().flat_map(|model| Alarm::of(model, *now)) {
+    for entry in entries {
+        let run = entry.run;
+        for alarm in entry.alarms() {
             let cluster = labels::cell(run);
             lines.push(format!("{cluster}, run {:#}: {}", run.run, alarm.line()));
         }
@@ -212,10 +220,10 @@ pub fn alarms(entries: &[ListEntry<'_>]) -> Vec<String> {
 /// The lines below the table: which runs need a person, and for what.
 pub fn needs(entries: &[ListEntry<'_>]) -> Vec<String> {
     let mut by_task = BTreeMap::<&str, Vec<String>>::new();
-    for ListEntry { run, model, now } in entries {
-        if let Some(need) = model.and_then(|model| model.need_at(*now)) {
+    for entry in entries {
+        if let Some(need) = entry.need() {
             let ids = by_task.entry(need.task()).or_default();
-            ids.push(format!("{:#}", run.run));
+            ids.push(format!("{:#}", entry.run.run));
         }
     }
     let line = |(task, mut ids): (&str, Vec<String>)| {

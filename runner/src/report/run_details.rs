@@ -24,6 +24,8 @@ pub struct RunDetails<'a> {
     pub fleet: Option<FleetTable>,
     /// When a watch last saw its cluster, if this machine knows.
     pub last_look: Option<Timestamp>,
+    /// What other runs have left unfinished on its cluster.
+    pub other_alarms: Vec<Alarm>,
     pub now: Timestamp,
 }
 
@@ -36,6 +38,7 @@ impl<'a> RunDetails<'a> {
             replica: None,
             fleet: None,
             last_look: None,
+            other_alarms: Vec::new(),
             now,
         }
     }
@@ -48,9 +51,11 @@ impl<'a> RunDetails<'a> {
         self.run.at(self.now)
     }
 
-    /// What must be finished.
+    /// What must be finished on its cluster.
     pub fn alarms(&self) -> Vec<Alarm> {
-        Alarm::of(self.run, self.now)
+        let mut alarms = Alarm::of(self.run, self.now);
+        Alarm::add_others(&mut alarms, &self.other_alarms);
+        alarms
     }
 
     /// `None` unless the run is an open watch.

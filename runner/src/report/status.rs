@@ -43,16 +43,15 @@ impl RunDetails<'_> {
         let red = bold.clone().red();
         let mut text = Printable::default();
         for alarm in self.alarms() {
-            for line in wrap(&alarm.line(), width, 2) {
+            let mut lines = wrap(&alarm.text, width, 2);
+            if let Some(next) = &alarm.next {
+                lines.extend(["To finish it:".to_owned(), format!("  {next}")]);
+            }
+            for line in lines {
                 text = text.styled(&line, &red).plain("\n");
             }
         }
-        let head = local_time::local_times(&self.head())
-            .lines()
-            .flat_map(|line| wrap(line, width, HEAD))
-            .map(|line| line + "\n")
-            .collect::<String>();
-        text = text.plain(&head);
+        text = text.plain(&self.head(width));
         let mut section = |title: &str, lines: Vec<String>| {
             let lines: String = lines
                 .iter()
@@ -111,7 +110,7 @@ impl RunDetails<'_> {
         text
     }
 
-    fn head(&self) -> String {
+    fn head(&self, width: usize) -> String {
         let state = &self.run.view.state;
         let mut rows = vec![
             ("run", state.run.to_string()),
@@ -176,8 +175,12 @@ impl RunDetails<'_> {
                 .map(|line| ("", self.run.hints.complete(line))),
         );
         let mut text = String::new();
-        for (name, value) in rows {
-            text.line(format!("{name:<HEAD$}{value}"));
+        for (mut name, value) in rows {
+            let value = local_time::local_times(&value);
+            let lines = value.lines();
+            for line in lines.flat_map(|line| wrap(line, width.saturating_sub(HEAD), 0)) {
+                text.line(format!("{:<HEAD$}{line}", std::mem::take(&mut name)));
+            }
         }
         text
     }
@@ -444,6 +447,7 @@ impl RunDetails<'_> {
                 lines.extend(change::with_revert_command(held).into_iter().skip(1));
             }
         }
+        lines.extend(group.caveat.map(str::to_owned));
         if group.fate == ChangeFate::Reverted {
             lines.extend(self.age_of_pauses());
         }

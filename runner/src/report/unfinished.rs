@@ -38,6 +38,15 @@ impl Alarm {
         Unfinished::of(run).into_iter().map(alarm).collect()
     }
 
+    /// Adds what the cluster's other runs have left, unless one of these says the same.
+    pub fn add_others(alarms: &mut Vec<Self>, others: &[Self]) {
+        for other in others {
+            if alarms.iter().all(|alarm| alarm.text != other.text) {
+                alarms.push(other.clone());
+            }
+        }
+    }
+
     /// The text, and the command at its end for copying.
     pub fn line(&self) -> String {
         match &self.next {
@@ -79,14 +88,30 @@ pub(super) fn describe(run: &RunModel, one: Unfinished<'_>) -> String {
 }
 
 fn next(run: &RunModel, one: Unfinished<'_>, state: RunState) -> Option<String> {
-    let verb = match state {
-        RunState::Ended(_) => return Some(after_the_end(run, one)),
+    let open = &run.view.state;
+    let id = open.run;
+    let resume = format!("windlass resume {id:#}");
+    Some(match state {
+        RunState::Ended(_) => after_the_end(run, one),
         // A runner starts a VM also for a run that is paused.
-        _ if one.course == Course::EndedByRunner && !run.is_driven => "resume",
-        RunState::Paused(PauseCause::Restored { .. }) => "recover",
-        RunState::Paused(_) => "unpause",
-        RunState::Parked | RunState::Interrupted => "resume",
-        RunState::Damaged | RunState::AtGate { is_working: false } => "explain",
+        _ if one.course == Course::EndedByRunner && !run.is_driven => resume,
+        RunState::Paused(PauseCause::Restored { .. }) => format!("windlass recover {id:#}"),
+        RunState::Paused(_) if run.is_driven => format!("windlass unpause {id:#}"),
+        RunState::Paused(_) => format!("windlass unpause {id:#} && {resume}"),
+        // To resume it only carries out the cancellation.
+        RunState::Parked | RunState::Interrupted
+            if open.cancelling && one.course == Course::Lasts =>
+        {
+            format!("{resume}; {}", after_the_end(run, one))
+        }
+        RunState::Parked | RunState::Interrupted => resume,
+        RunState::AtGate { is_working: false } => {
+            format!(
+                "windlass approve {id:#} {}",
+                quote(open.open_gates().next()?)
+            )
+        }
+        RunState::Damaged => "windlass verify".to_owned(),
         RunState::AtGate { is_working: true }
         | RunState::Blocked(_)
         | RunState::Watching(_)
@@ -98,8 +123,7 @@ fn next(run: &RunModel, one: Unfinished<'_>, state: RunState) -> Option<String> 
         | RunState::WaitingForWindow
         | RunState::Waiting
         | RunState::Working => return None,
-    };
-    Some(format!("windlass {verb} {:#}", run.view.state.run))
+    })
 }
 
 /// What finishes it once the run has ended: a command, or else a section of the manual.
@@ -110,7 +134,11 @@ pub(super) fn after_the_end(run: &RunModel, one: Unfinished<'_>) -> String {
         // Starting over would delete a cluster that is coming up.
         Harm::HostedRestore if one.course == Course::EndsByItself => None,
         Harm::HostedRestore | Harm::VmOff => recorded.map(str::to_owned),
-        Harm::NetworkOutage => recorded.map(|adopt| with_host_options(adopt, &state.input)),
+        Harm::NetworkOutage => {
+            // An adoption that ends at its first gate has recorded none.
+            let again = format!("windlass adopt-procedure {}", state.workflow);
+            Some(with_host_options(recorded.unwrap_or(&again), &state.input))
+        }
         Harm::OvnQuorum => CentralChange::of(&run.view).and_then(|it| it.command()),
         Harm::EtcdQuorum => state.input.to().ok().as_ref().map(replace_again),
         // Which side may start, and on which data, takes a look that no command makes.

@@ -13,9 +13,9 @@ use crate::report::watch::WatchStatus;
 /// Where several apply, a run has the first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RunState {
-    Ended(EndCause),
     /// Its history can't be read to the end.
     Damaged,
+    Ended(EndCause),
     /// A pause by a person stands back for [`Self::Parked`].
     Paused(PauseCause),
     Parked,
@@ -198,12 +198,12 @@ impl RunState {
 impl RunModel {
     pub fn state_at(&self, now: Timestamp) -> RunState {
         let run = &self.view.state;
-        if let Some(ended) = RunState::of_ended(run) {
-            return ended;
-        }
         let obstacle = self.obstacle.as_ref().map(|obstacle| obstacle.kind);
         if obstacle == Some(ObstacleKind::Damage) {
             return RunState::Damaged;
+        }
+        if let Some(ended) = RunState::of_ended(run) {
+            return ended;
         }
         match PauseCause::of_run(run) {
             Some(PauseCause::Person) | None if run.parked.is_some() => return RunState::Parked,

@@ -8,7 +8,7 @@ use super::caller::Role;
 use crate::tracker::{TrackedRun, Tracker};
 
 pub(crate) struct RunRights<'a> {
-    tracker: &'a Tracker,
+    pub(crate) tracker: &'a Tracker,
     run: &'a TrackedRun,
     clusters: Vec<String>,
     /// With the hosted clusters, which have rules but no roles.

@@ -117,10 +117,9 @@ fn list(tracker: &Tracker, query: &Params) -> ApiResult {
     runs.retain(|run| query.get("cluster").is_none_or(|name| is_named(run, name)));
     runs.sort_by_key(|run| (run.started_at, run.run));
     let damaged: BTreeMap<RunId, String> = tracker.damaged().into_iter().collect();
-    let items = runs.iter().map(|run| {
-        let item = tracker.item(run);
-        item.with_damage(damaged.get(&run.run).map(String::as_str))
-    });
+    let items = runs
+        .iter()
+        .map(|run| tracker.item(run, damaged.get(&run.run).map(String::as_str)));
     json(&items.collect::<Vec<_>>())
 }
 

@@ -40,7 +40,7 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Markup {
     html! {
         article id={ "need-" (id) } class={ "card need " (state.colour) } {
             header { (widgets::identity(&run.cluster, run.state())) (state) }
-            (changes::alarms(run))
+            (changes::alarms(&tracker.details(run)))
             @if !at_gate || run.state().parked.is_some() {
                 (trouble(tracker, &forms))
             } @else if let Some(obstacle) = run.obstacle() {

@@ -5,12 +5,12 @@ use windlass_runner::local_time;
 use windlass_runner::report::aftermath::{Aftermath, Stop};
 use windlass_runner::report::change::{self, ChangeGroup};
 use windlass_runner::report::hints::Hints;
-use windlass_runner::report::unfinished::Alarm;
+use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::{Failure, FailureClass};
 
 use super::text;
 use crate::call::Params;
-use crate::tracker::TrackedRun;
+use crate::tracker::{TrackedRun, Tracker};
 
 const TEXT_WIDTH: usize = 800;
 
@@ -18,9 +18,9 @@ const TEXT_WIDTH: usize = 800;
 const LEAVE_UNFINISHED: &str = "leave-unfinished";
 
 /// What must be finished, with its command. It comes before anything else about the run.
-pub(super) fn alarms(run: &TrackedRun) -> Markup {
+pub(super) fn alarms(details: &RunDetails<'_>) -> Markup {
     html! {
-        @for alarm in Alarm::of(&run.watched, run.now()) {
+        @for alarm in details.alarms() {
             div.obstacle.alarm role="alert" {
                 p { b { (text::shown(&alarm.text)) } }
                 @if let Some(next) = &alarm.next {
@@ -54,14 +54,19 @@ pub(super) fn groups(groups: &[ChangeGroup<'_>], hints: &Hints, limit: usize) ->
                 @if group.changes.len() > limit {
                     li.muted { "and " (group.changes.len() - limit) " more" }
                 }
+                @if let Some(caveat) = group.caveat { li.muted { (caveat) } }
             }
         }
     }
 }
 
 /// The part of a form that says what it leaves. If that must be finished, it has a box to tick.
-pub(super) fn aftermath(run: &TrackedRun, stop: Stop) -> Markup {
-    let Aftermath { warnings, notes } = Aftermath::of(&run.watched, stop);
+pub(super) fn aftermath(tracker: &Tracker, run: &TrackedRun, stop: Stop) -> Markup {
+    let Aftermath {
+        mut warnings,
+        notes,
+    } = Aftermath::of(&run.watched, stop);
+    warnings.extend(warnings_of_children(tracker, run, stop, None));
     html! {
         @for warning in &warnings { p.obstacle.alarm { (text::shown(warning)) } }
         @if !notes.is_empty() {
@@ -79,7 +84,7 @@ pub(super) fn aftermath(run: &TrackedRun, stop: Stop) -> Markup {
 /// The stop that a form's action asks for.
 pub(super) fn stop_of(action: &str) -> Option<Stop> {
     match action {
-        "cancel" | "reject" => Some(Stop::End),
+        "cancel" | "reject" | "skip" => Some(Stop::End),
         "pause" => Some(Stop::Pause),
         _ => None,
     }
@@ -87,6 +92,7 @@ pub(super) fn stop_of(action: &str) -> Option<Stop> {
 
 /// Refuses a form whose box is not ticked. The outage may have begun after the form was shown.
 pub(super) fn require_consent(
+    tracker: &Tracker,
     run: &TrackedRun,
     action: &str,
     form: &Params,
@@ -94,7 +100,15 @@ pub(super) fn require_consent(
     let Some(stop) = stop_of(action) else {
         return Ok(());
     };
-    let warnings = Aftermath::of(&run.watched, stop).warnings;
+    let mut warnings = Aftermath::of(&run.watched, stop).warnings;
+    if stop != Stop::Pause || form.get("children").is_some() {
+        warnings.extend(warnings_of_children(
+            tracker,
+            run,
+            stop,
+            form.get("cluster"),
+        ));
+    }
     if warnings.is_empty() || form.get(LEAVE_UNFINISHED).is_some() {
         return Ok(());
     }
@@ -103,4 +117,24 @@ pub(super) fn require_consent(
         format!("Nothing was changed. {}", warnings.join(" ")),
         format!("to {action} all the same, tick “Leave it unfinished”"),
     ))
+}
+
+/// For the open runs of a fleet, or that of one of its clusters.
+fn warnings_of_children(
+    tracker: &Tracker,
+    run: &TrackedRun,
+    stop: Stop,
+    only: Option<&str>,
+) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for member in run.watched.fleet.iter().flat_map(|it| &it.progress.members) {
+        if only.is_none_or(|name| name == member.name)
+            && let Some(child) = member.run.and_then(|id| tracker.followed(id))
+        {
+            for warning in Aftermath::of(&child.watched, stop).warnings {
+                warnings.push(format!("{}: {warning}", member.name));
+            }
+        }
+    }
+    warnings
 }

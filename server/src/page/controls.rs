@@ -169,7 +169,7 @@ impl RunForms<'_> {
                 (self.tally(subject.as_ref()))
                 (denial(&approval))
                 @if self.rights.require(Role::Approver).is_ok() {
-                    (answer(self.run, typed, approval.is_ok()))
+                    (answer(self, typed, approval.is_ok()))
                 }
                 @if !self.rights.rule.applies() {
                     code.command { (text::verbatim(&hints.complete(&command))) }
@@ -323,6 +323,9 @@ impl RunForms<'_> {
                             }
                         }
                     }
+                    @if let Some(stop) = changes::stop_of(spec.action) {
+                        (changes::aftermath(self.rights.tracker, self.run, stop))
+                    }
                     (text_field("Reason", "reason", typed, spec.needs_text))
                     button.primary { (spec.submit) }
                 }
@@ -351,7 +354,7 @@ impl RunForms<'_> {
                     autocomplete="off" data-guard="state" data-digest=[&digest] {
                     p { (text::shown(effect.as_deref().unwrap_or(spec.effect))) }
                     @if let Some(stop) = changes::stop_of(spec.action) {
-                        (changes::aftermath(self.run, stop))
+                        (changes::aftermath(self.rights.tracker, self.run, stop))
                     }
                     (stale_notice("The run has moved on since you started typing."))
                     @if let Some(number) = number {
@@ -400,8 +403,8 @@ fn operator_denial(allowed: &Result<(), Failure>) -> Markup {
     }
 }
 
-fn answer(tracked: &TrackedRun, typed: Option<&str>, may_approve: bool) -> Markup {
-    let run = tracked.state().run;
+fn answer(forms: &RunForms<'_>, typed: Option<&str>, may_approve: bool) -> Markup {
+    let run = forms.id();
     html! {
         div.answer {
             (text_field("Reason", "reason", typed, false))
@@ -413,7 +416,7 @@ fn answer(tracked: &TrackedRun, typed: Option<&str>, may_approve: bool) -> Marku
                         "At most gates, rejecting ends the run. "
                         "For “not tonight”, leave the gate open."
                     }
-                    (changes::aftermath(tracked, Stop::End))
+                    (changes::aftermath(forms.rights.tracker, forms.run, Stop::End))
                     button.danger formaction={ "/runs/" (run) "/reject" } { "Confirm rejection" }
                 }
             }

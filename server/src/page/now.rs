@@ -81,6 +81,7 @@ fn situation(forms: &RunForms<'_>, details: &RunDetails<'_>, explanation: &Expla
             (evidence(run, details, explanation))
             @for gate in details.run.view.open_gates() { (forms.gate(gate)) }
             (widgets::next_needed(run))
+            @for line in backups::lines(&run.watched.view) { p.muted { (text::shown(&line)) } }
             (widgets::outlook(run, time))
         } @else {
             (outcome(run))

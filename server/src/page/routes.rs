@@ -83,7 +83,7 @@ async fn submit(
     let seen = form.get("digest");
     let sent = async {
         let steering = steering?;
-        changes::require_consent(&*tracker.run(run)?, action, &form)?;
+        changes::require_consent(tracker, &*tracker.run(run)?, action, &form)?;
         steer::send(tracker, run, reason, seen, steering).await
     };
     let sent = sent.await;

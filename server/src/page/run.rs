@@ -87,7 +87,7 @@ pub(super) fn content(
         .filter(|(tab, ..)| has_plan || *tab != RunTab::Plan);
     let body = html! {
         (heading(&forms, &explanation.options, details.fleet.as_ref()))
-        div #alarms { (changes::alarms(run)) }
+        div #alarms { (changes::alarms(&details)) }
         nav #tabs.tabs aria-label="Views of the run" {
             @for (other, path, label) in tabs {
                 a href={ "/runs/" (id) (path) } aria-current=[(other == tab).then_some("page")] {

@@ -132,7 +132,8 @@ fn clusters(tracker: &Tracker, runs: &[Arc<TrackedRun>]) -> Markup {
 fn cluster(tracker: &Tracker, run: &TrackedRun) -> Markup {
     let time = ClusterTime::of(run);
     let step = widgets::main_step(run);
-    let mut why = explain(&tracker.details(run), None).why;
+    let details = tracker.details(run);
+    let mut why = explain(&details, None).why;
     if let Some(step) = step {
         // The step stands on the line above.
         why = why.replacen(&format!(": {}", step.summary), "", 1);
@@ -141,7 +142,7 @@ fn cluster(tracker: &Tracker, run: &TrackedRun) -> Markup {
         li.cluster id={ "cluster-" (run.state().run) } {
             header { (widgets::identity(&run.cluster, run.state())) (StateLabel::of(run)) }
             div.doing {
-                (changes::alarms(run))
+                (changes::alarms(&details))
                 @if let Some(step) = step {
                     p.step {
                         span { (text::line(&step.summary, TEXT_WIDTH)) }

@@ -8,7 +8,7 @@ use windlass_engine::{OpenRun, Timestamp};
 use windlass_runner::report::cause::rough;
 use windlass_runner::report::explain::{Explanation, explain};
 use windlass_runner::report::forecast::{Forecast, TimeRemaining, WindowOutlook, ends_about};
-use windlass_runner::report::gate_facts::GateFact;
+use windlass_runner::report::gate_facts::{self, GateFact};
 use windlass_runner::report::list::subject;
 use windlass_runner::report::person;
 use windlass_runner::report::run_option::RunOption;
@@ -95,9 +95,17 @@ pub(super) fn ended_line(tracker: &Tracker, state: &OpenRun) -> Markup {
     }
 }
 
-/// When a person is next needed, unless that is now.
+/// When a person is next needed, unless that is now. No gate shows the critical alerts until then.
 pub(super) fn next_needed(run: &TrackedRun) -> Markup {
     html! {
+        @if run.state().open_gates().next().is_none() {
+            @if let Some((names, at)) = gate_facts::critical_alerts(&run.watched) {
+                p.obstacle.warning {
+                    "Critical, and firing " (ClusterTime::of(run).age(at)) " ago: "
+                    (text::line(&names, 2 * LINE_WIDTH))
+                }
+            }
+        }
         @if run.need().is_none() && !run.state().is_suspended() {
             @if let Some(when) = person::next_needed(&run.watched, run.now()) {
                 p.muted { "Needs a person " (text::line(&when, 2 * LINE_WIDTH)) "." }

@@ -70,7 +70,7 @@ fn cancelled(error: &str) -> Value {
     json!({"RunCancelled": {"error": error}})
 }
 
-fn held(command: u32, key: &str, text: &str) -> Value {
+pub(super) fn held(command: u32, key: &str, text: &str) -> Value {
     json!({"ChangeHeld": {"command": command, "key": key, "text": text, "prior": null}})
 }
 
@@ -132,6 +132,10 @@ pub(super) fn outage(more: &[Value]) -> RunModel {
 
 pub(super) fn cancelled_outage() -> RunModel {
     outage(&[cancelled("cancelled")])
+}
+
+pub(super) fn outage_at_gate() -> RunModel {
+    outage(&[done(3, &Value::Null), gate(4)])
 }
 
 pub(super) fn rebooting() -> RunModel {

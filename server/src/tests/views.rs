@@ -14,6 +14,7 @@ use windlass_runner::report::list::{self, ListEntry};
 use windlass_runner::report::person;
 use windlass_runner::report::printable::TextStyle;
 use windlass_runner::report::run_details::RunDetails;
+use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::run::model::RunModel;
 use windlass_runner::run::state::Need;
 
@@ -90,6 +91,7 @@ fn entry(run: &RunModel) -> ListEntry<'_> {
     ListEntry {
         run: &run.view.state,
         model: Some(run),
+        obstacle: run.obstacle(),
         now: now(),
     }
 }
@@ -229,7 +231,8 @@ fn an_outage_leads_every_view_after_the_run_has_ended() {
     let finish = "windlass adopt-procedure sdn-to-ovn";
     let line = format!("{outage} To finish it: {finish}");
     let status = status(&run);
-    assert!(status.starts_with(&line), "{status}");
+    let lead = format!("{outage}\nTo finish it:\n  {finish}\n");
+    assert!(status.starts_with(&lead), "{status}");
     assert!(list::alarms(&[entry(&run)])[0].ends_with(&line));
     assert!(notices(&run, now())[0].1.starts_with(outage));
     let registry = Registry::default();
@@ -241,6 +244,47 @@ fn an_outage_leads_every_view_after_the_run_has_ended() {
         assert!(text.contains("health check a"), "{text}");
         assert!(!text.contains("oc annotate"), "{text}");
     }
+}
+
+#[test]
+fn the_command_of_an_alarm_is_the_one_that_gets_on() {
+    let next = |run: &RunModel| Alarm::of(run, now())[0].next.clone().unwrap();
+    let alone = |event| scenes::undriven(scenes::outage(&[event]));
+    assert_eq!(
+        next(&alone(json!({"CancelRequested": {"by": "ana"}}))),
+        "windlass resume 01010101; windlass adopt-procedure sdn-to-ovn"
+    );
+    assert_eq!(
+        next(&alone(
+            json!({"RunPaused": {"by": "ana", "reason": "lunch"}})
+        )),
+        "windlass unpause 01010101 && windlass resume 01010101"
+    );
+    assert_eq!(
+        next(&scenes::outage_at_gate()),
+        "windlass approve 01010101 go"
+    );
+}
+
+#[test]
+fn a_paused_pool_is_not_promised_to_every_ending() {
+    let pool = scenes::held(1, "pool/a/paused", "pool a is paused");
+    let status = status(&scenes::working(&[pool]));
+    assert!(status.contains("if the run ends early, a pool"), "{status}");
+}
+
+#[test]
+fn a_wrapped_row_of_status_keeps_its_column() {
+    let failed = json!({"RunFailed": {"error": "word ".repeat(30)}});
+    let run = scenes::working(&[failed]);
+    let style = TextStyle {
+        width: Some(60),
+        ..TextStyle::default()
+    };
+    let text = RunDetails::new(&run, &Registry::default(), now())
+        .text(style)
+        .to_string();
+    assert!(text.contains("\nerror        word"), "{text}");
 }
 
 #[test]
@@ -257,6 +301,7 @@ fn a_stop_warns_only_if_it_leaves_the_harm() {
     let outage = scenes::outage(&[]);
     assert!(warnings(&outage, Stop::End).ends_with("windlass adopt-procedure sdn-to-ovn"));
     assert!(warnings(&outage, Stop::Pause).ends_with("windlass unpause 01010101"));
+    assert!(warnings(&scenes::vm_off(), Stop::Abandon).ends_with("govc vm.power -on a"));
     for stop in [Stop::End, Stop::Pause] {
         assert_eq!(warnings(&scenes::working(&[]), stop), "");
         // Every node has its request.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use windlass_engine::{OpenRun, RunId};
 use windlass_runner::Failure;
+use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::run::model::RunModel;
 use windlass_runner::run::unfinished::Unfinished;
 use windlass_workflows::paused_pool;
@@ -49,6 +50,14 @@ impl Tracker {
         let mut left = self.left();
         left.retain(|run| !Unfinished::of(&run.watched).is_empty());
         left
+    }
+
+    /// What other runs have left unfinished on this one's cluster.
+    pub(super) fn other_alarms(&self, run: &OpenRun) -> Vec<Alarm> {
+        let mut others = self.unfinished();
+        others.retain(|other| other.state().run != run.run && other.state().cluster == run.cluster);
+        let alarms = |other: &Arc<TrackedRun>| Alarm::of(&other.watched, other.now());
+        others.iter().flat_map(alarms).collect()
     }
 
     /// The runs that need a person, open or ended.

@@ -60,6 +60,21 @@ pub fn gated(journal: &Path, text: &str) -> RunId {
     write(journal, [events])[0]
 }
 
+/// The history of an offline migration on this cluster, just after its switch.
+pub fn outage(cluster: &str) -> Vec<Event> {
+    let text = "the migration is not finished. To continue: windlass adopt-procedure sdn-to-ovn";
+    let events = serde_json::json!([
+        {"RunStarted": {"workflow": "sdn-to-ovn", "revision": 1, "build": "0.3.0", "input": {},
+            "cluster": cluster, "by": "ana"}},
+        {"ChangeHeld": {"command": 0, "key": "network-migration", "text": text,
+            "prior": "OpenShiftSDN"}},
+        {"ActivityScheduled": {"command": 1, "activity": "switch-network-plugin",
+            "class": "irreversible", "input": {}, "summary": "switch", "site": "a.rs:1"}},
+        {"ActivityCompleted": {"command": 1, "attempt": 1, "output": null}},
+    ]);
+    serde_json::from_str(&events.to_string()).expect("they are events")
+}
+
 /// Withdraws the gate of a run from [`gated`], and opens it again with another text.
 pub fn reword_gate(journal: &Path, run: RunId, text: &str) {
     let withdrawn = Event::CommandCancelled {

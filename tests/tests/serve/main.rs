@@ -26,5 +26,6 @@ mod roles;
 mod simulated;
 mod storm;
 mod tokens;
+mod unfinished;
 mod waiting;
 mod watch;

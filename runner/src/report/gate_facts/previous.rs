@@ -50,7 +50,7 @@ pub(super) fn fact(run: &RunModel, now: Timestamp) -> Option<GateFact> {
     let text = format!(
         "{subject}{nodes} {verb} {}{planned}; {}",
         rough(took),
-        format::one_line(trouble.as_deref().unwrap_or("no trouble on record"), WIDTH)
+        format::one_line(trouble.as_deref().unwrap_or("no delay on record"), WIDTH)
     );
     let fact = GateFact::new("previous", text);
     let fact = fact.warning(!is_finished || is_late || trouble.is_some());

@@ -82,7 +82,7 @@ mod tests {
     /// Catches: a hook's limit depends on whether the metrics have been read.
     #[test]
     fn a_look_leaves_the_limit_of_open_files() {
-        const NAME: &str = "processes::tests::a_look_leaves_the_limit_of_open_files";
+        const NAME: &str = "host::processes::tests::a_look_leaves_the_limit_of_open_files";
         if std::env::var_os("WINDLASS_LOW_LIMIT").is_some() {
             assert!(ProcessUsage::own().unwrap().resident_bytes > 1 << 20);
             assert_eq!(getrlimit(Resource::Nofile).current, Some(200));

@@ -93,8 +93,9 @@ pub use journal::{
     is_interrupted, is_of_one_run, no_such_run, plan_in, retain_leftovers, short_ids, start_reason,
 };
 pub use plan::{
-    BlockingRun, ClusterStanding, DumpSource, Inheritance, PlanFile, PlanFileError, Planner,
-    PreparedRun, WorkflowInput, has_goal, refuse_missing_programs,
+    BlockingRun, CalendarSource, ClusterStanding, DumpSource, Inheritance, PlanFile, PlanFileError,
+    Planner, PreparedRun, WorkflowInput, always_open, combine_calendars, has_goal,
+    ignored_blackout, refuse_missing_programs,
 };
 pub use replica::{
     GIVE_UP_REPLICA, IN_CLUSTER, ReplicaOptions, ReplicaStatus, WITHOUT_REPLICA, has_replica,
@@ -109,7 +110,5 @@ pub use shared::{
     JournalMember, JournalOutage, UnitClaim, on_own_thread, on_own_thread_with, unblocked,
 };
 pub use steer::request::{Delivery, SentRequest, user_request};
-pub use steer::reschedule::{
-    CalendarEdit, ChangeAuthor, ClusterCalendar, Rescheduled, always_open, under_way,
-};
+pub use steer::reschedule::{CalendarEdit, ChangeAuthor, ClusterCalendar, Rescheduled, under_way};
 pub use transfer::{CopyOutcome, PrunePlan, RunArchiver};

@@ -82,10 +82,12 @@ pub(super) async fn send_to_lasting(
     }
     let mut lasting = Vec::new();
     for cluster in app.runner.calendars(run)? {
-        let of_file = stated_for(stated, &cluster);
         if let Some(open) = &cluster.run
-            && of_file.is_some_and(|one| one.calendar != cluster.planned)
+            && let Some(FileCalendar { calendar, .. }) = stated_for(stated, &cluster)
             && (open.run == run || app.runner.has_changed_cluster(open.run)?)
+            && app
+                .runner
+                .takes_file_calendar(&cluster, calendar.as_ref())?
         {
             lasting.push(cluster);
         }

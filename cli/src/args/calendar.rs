@@ -1,11 +1,15 @@
 //! Command-line options for a run's calendar.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use windlass_activities::windows::Calendar;
-use windlass_runner::{Failure, local_time};
+use windlass_runner::{CalendarSource, Failure, combine_calendars, local_time};
 
 use crate::files::text_file;
+
+/// The hidden option by which the config file and overrides pass on a calendar file whose windows
+/// were replaced.
+pub(crate) const BLACKOUTS_OF: &str = "blackouts-of";
 
 /// Options that say when work is allowed.
 #[derive(clap::Args, Clone, PartialEq, Eq, Debug, Default)]
@@ -21,6 +25,8 @@ pub(crate) struct CalendarArgs {
     /// be repeated
     #[arg(long, value_name = "DAYS")]
     blackout: Vec<String>,
+    #[arg(long = BLACKOUTS_OF, value_name = "FILE", hide = true)]
+    replaced_files: Vec<PathBuf>,
 }
 
 impl CalendarArgs {
@@ -31,15 +37,21 @@ impl CalendarArgs {
 
     /// The calendar that the options describe; none if work is always allowed.
     pub(crate) fn calendar(&self) -> Result<Option<Calendar>, Failure> {
-        let Some(path) = &self.windows else {
-            let zone = local_time::zone_name();
-            return Ok(Calendar::from_flags(&self.window, &self.blackout, zone)?);
+        let own = match &self.windows {
+            Some(path) => Some(read_calendar(path)?.with_blackouts(&self.blackout)?),
+            None => Calendar::from_flags(&self.window, &self.blackout, local_time::zone_name())?,
         };
-        let text = text_file::read(path, "the maintenance windows")?;
-        let calendar =
-            Calendar::parse(&text).map_err(|error| text_file::wrong(path, &error.to_string()))?;
-        Ok(Some(calendar.with_blackouts(&self.blackout)?))
+        let mut sources = Vec::from_iter(own.map(CalendarSource::Whole));
+        for path in &self.replaced_files {
+            sources.push(CalendarSource::Blackouts(read_calendar(path)?));
+        }
+        combine_calendars(&sources)
     }
+}
+
+pub(super) fn read_calendar(path: &Path) -> Result<Calendar, Failure> {
+    let text = text_file::read(path, "the maintenance windows")?;
+    Calendar::parse(&text).map_err(|error| text_file::wrong(path, &error.to_string()))
 }
 
 #[cfg(test)]

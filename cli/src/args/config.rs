@@ -12,8 +12,9 @@ use serde_json::{Map, Value};
 use windlass_activities::windows::Calendar;
 use windlass_input::limits::HAND_WRITTEN;
 use windlass_runner::report::format;
-use windlass_runner::{Failure, local_time};
+use windlass_runner::{CalendarSource, Failure, local_time};
 
+use crate::args::calendar::{BLACKOUTS_OF, read_calendar};
 use crate::args::notify_targets::{self, ConfiguredTarget};
 use crate::files::text_file;
 use crate::live::notify;
@@ -130,6 +131,15 @@ pub(crate) static SETTINGS: [Setting; 12] = [
         example: "true",
     },
 ];
+
+/// What is left of the setting `windows` when the command line has other windows.
+static REPLACED_WINDOWS: Setting = Setting {
+    key: "blackouts of",
+    option: Some(BLACKOUTS_OF),
+    unless: &[],
+    about: "",
+    example: "",
+};
 
 /// A setting present in the file.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -314,7 +324,7 @@ impl Config {
         root: fn() -> Command,
         matches: &ArgMatches,
         has_replica: impl Fn() -> bool,
-    ) -> Vec<&ConfigEntry> {
+    ) -> Vec<ConfigEntry> {
         if self.entries.is_empty() {
             return Vec::new();
         }
@@ -350,7 +360,29 @@ impl Config {
             let open = has(option).is_some() && !entry.setting.unless.iter().any(is_typed);
             open && !(option == "replica" && has_replica())
         };
-        self.entries.iter().filter(applies).collect()
+        let mut entries: Vec<ConfigEntry> = self.entries.iter().filter(applies).cloned().collect();
+        if let Some(file) = self.entry("windows")
+            && has(BLACKOUTS_OF).is_some()
+            && !applies(&file)
+        {
+            entries.push(ConfigEntry {
+                setting: &REPLACED_WINDOWS,
+                ..file.clone()
+            });
+        }
+        entries
+    }
+
+    /// Its blackouts, and those of its calendar file.
+    pub(crate) fn blackouts(&self) -> Result<Vec<CalendarSource>, Failure> {
+        let mut sources = Vec::new();
+        for path in self.values("windows") {
+            let calendar = read_calendar(&self.beside(path))?;
+            sources.push(CalendarSource::Blackouts(calendar));
+        }
+        let days = Calendar::from_flags(&[], self.values("blackout"), local_time::zone_name())?;
+        sources.extend(days.map(CalendarSource::Days));
+        Ok(sources)
     }
 
     /// The file's path for display.
@@ -362,7 +394,7 @@ impl Config {
     }
 
     /// Converts entries to command-line options.
-    pub(crate) fn options(&self, entries: &[&ConfigEntry]) -> Vec<OsString> {
+    pub(crate) fn options(&self, entries: &[ConfigEntry]) -> Vec<OsString> {
         let mut options = Vec::new();
         for entry in entries {
             for value in &entry.values {
@@ -396,7 +428,10 @@ impl Setting {
 
     /// Whether its value is a path, relative to the config file.
     fn is_file(&self) -> bool {
-        matches!(self.key, "windows" | "probes" | "hooks")
+        matches!(
+            self.option,
+            Some("windows" | BLACKOUTS_OF | "probes" | "hooks")
+        )
     }
 
     /// An example line for the file.

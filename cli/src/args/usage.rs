@@ -355,6 +355,7 @@ impl<'a> PartialCommand<'a> {
             .map(|(_, meant)| (*meant).to_owned());
         let long: Vec<String> = here
             .get_arguments()
+            .filter(|arg| !arg.is_hide_set())
             .filter_map(Arg::get_long)
             .map(|long| format!("--{long}"))
             .collect();

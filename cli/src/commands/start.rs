@@ -4,11 +4,15 @@ mod fleet;
 
 use std::path::{Path, PathBuf};
 
+use windlass_engine::Timestamp;
 use windlass_runner::report::format;
-use windlass_runner::{Failure, FailureClass, PreparedRun, StartOptions, Starter, WorkflowInput};
+use windlass_runner::{
+    Failure, FailureClass, PreparedRun, StartOptions, Starter, WorkflowInput, ignored_blackout,
+};
 use windlass_workflows::Plan;
 
 use crate::app::App;
+use crate::args::config::Config;
 use crate::args::inherit::InheritArgs;
 use crate::args::replica::ReplicaArgs;
 use crate::elsewhere;
@@ -162,6 +166,7 @@ async fn propose(app: &App, args: &Args) -> Result<ProposedRun, Failure> {
             )?;
             let input = WorkflowInput::read(&file.plan.workflow, &plan_file::input(&file)?)?;
             let starter = starter_for(app, &input).await?;
+            refuse_ignored_blackout(path, &file.plan, starter.planner().now())?;
             // Planning already contacts what the input names. Plans of earlier versions did not
             // show it to their author.
             let uses = input.local_use()?.lines();
@@ -200,6 +205,26 @@ async fn starter_for(app: &App, input: &WorkflowInput) -> Result<Starter, Failur
     let starter = app.runner.starter(&access).await?;
     starter.refuse_open_run(input)?;
     Ok(starter)
+}
+
+/// A plan file is signed and approved as it is, so it can't take on a blackout.
+fn refuse_ignored_blackout(path: &Path, plan: &Plan, now: Timestamp) -> Result<(), Failure> {
+    let config = Config::load()?;
+    let Some(blackout) = ignored_blackout(plan.calendar.as_ref(), &config.blackouts()?, now)?
+    else {
+        return Ok(());
+    };
+    let file = path.display();
+    Err(Failure::usage(
+        format!(
+            "nothing was changed: the plan in {file} lacks the blackout {blackout} of {}",
+            config.place()
+        ),
+        format!(
+            "plan again, with the same options: windlass plan {} … --out {file}",
+            plan.workflow
+        ),
+    ))
 }
 
 /// An approval is for one digest.

@@ -8,6 +8,7 @@ use clap::{Arg, Command, FromArgMatches as _, Subcommand as _};
 use windlass_runner::Failure;
 
 use super::yaml::{FilePlace, YamlNode, correction, suggestion};
+use crate::args::calendar::BLACKOUTS_OF;
 use crate::args::config::Config;
 use crate::args::{root, usage};
 use crate::procedure::Procedure;
@@ -40,10 +41,15 @@ pub(super) fn workflow_named(name: &str) -> Result<Command, Failure> {
     })
 }
 
+/// The options of a workflow that a file may set.
+pub(super) fn file_arguments(workflow: &Command) -> impl Iterator<Item = &Arg> {
+    workflow.get_arguments().filter(|one| !one.is_hide_set())
+}
+
 /// Whether any workflow has this option.
 pub(super) fn is_an_option(name: &str) -> bool {
     let all = workflows();
-    let mut arguments = all.get_subcommands().flat_map(Command::get_arguments);
+    let mut arguments = all.get_subcommands().flat_map(file_arguments);
     arguments.any(|one| one.get_long() == Some(name))
 }
 
@@ -59,6 +65,14 @@ impl FileOption {
 
     pub(super) fn place(&self) -> &FilePlace {
         &self.place
+    }
+
+    /// Makes the option `windows` give only the blackouts of its file.
+    fn keep_only_blackouts(&mut self) {
+        for word in &mut self.words {
+            *word = word.replacen(&self.name, BLACKOUTS_OF, 1);
+        }
+        BLACKOUTS_OF.clone_into(&mut self.name);
     }
 }
 
@@ -82,7 +96,7 @@ impl FileProcedure {
 
     fn option(&self, entry: &YamlNode) -> Result<FileOption, Failure> {
         let name = entry.key.trim_start_matches("--");
-        let arguments = || self.command.get_arguments();
+        let arguments = || file_arguments(&self.command);
         let Some(argument) = arguments().find(|one| one.get_long() == Some(name)) else {
             let names: Vec<&str> = arguments().filter_map(Arg::get_long).collect();
             let fault = format!("{} has no option {name}", self.name());
@@ -193,12 +207,49 @@ fn is_like_a_path(text: &str) -> bool {
 /// A later option replaces an earlier one. Blackouts add up, so that none is lost by accident.
 pub(crate) fn overlay(options: &mut Vec<FileOption>, later: &[FileOption]) {
     let group = |name: &'_ str| match name {
-        "blackout" => None,
+        "blackout" | BLACKOUTS_OF => None,
         "windows" => Some("window".to_owned()),
         "to-image" => Some("to".to_owned()),
         other => Some(other.to_owned()),
     };
     let replaced: Vec<String> = later.iter().filter_map(|one| group(&one.name)).collect();
+    for option in options.iter_mut() {
+        if option.name == "windows" && replaced.iter().any(|name| name == "window") {
+            option.keep_only_blackouts();
+        }
+    }
     options.retain(|option| group(&option.name).is_none_or(|name| !replaced.contains(&name)));
     options.extend_from_slice(later);
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_runner::rollout::Labels;
+
+    use super::*;
+    use crate::fleet::FleetFile;
+
+    #[test]
+    fn overrides_keep_the_blackouts_of_the_calendar_files_that_they_replace() {
+        let dir = tempfile::tempdir().unwrap();
+        for (name, day) in [("all.yaml", "2027-02-01"), ("shops.yaml", "2027-03-01")] {
+            let slots = "slots: [{days: [sat], from: '01:00', until: '05:00'}]";
+            let text = format!("{{zone: UTC, {slots}, blackouts: [{{day: {day}}}]}}");
+            std::fs::write(dir.path().join(name), text).unwrap();
+        }
+        let text = "workflow: cluster-update
+options: {to: latest, windows: all.yaml}
+clusters: {contexts: '*'}
+overrides:
+- {clusters: shop-*, options: {windows: shops.yaml}}
+- {clusters: shop-1, options: {window: Sun 01:00-05:00 UTC}}
+";
+        let file = FleetFile::parse(&dir.path().join("fleet.yaml"), text, None).unwrap();
+        let options = file.options_of("shop-1", &Labels::new());
+        let procedure = file.procedure.parse(&options, &Config::default()).unwrap();
+        let calendar = procedure.input().unwrap().calendar_mut().take().unwrap();
+        assert_eq!(calendar.summary(), "Sun 01:00-05:00");
+        let days: Vec<String> = calendar.blackouts.iter().map(ToString::to_string).collect();
+        assert_eq!(days, ["2027-02-01", "2027-03-01"]);
+    }
 }

@@ -5,7 +5,7 @@ use clap::{Arg, ArgAction, Command};
 use serde_json::{Map, Value, json};
 
 use super::keys::{self, FileKey, ValueShape};
-use super::options::workflows;
+use super::options::{file_arguments, workflows};
 
 /// Draft 7, which the YAML language server reads.
 pub(crate) fn schema() -> String {
@@ -101,7 +101,7 @@ fn shape(value: ValueShape) -> Value {
 fn options_of(workflow: &Command, definitions: &mut Map<String, Value>) -> Value {
     let mut properties = Map::new();
     let mut conflicts = Map::new();
-    for argument in workflow.get_arguments() {
+    for argument in file_arguments(workflow) {
         let Some(long) = argument.get_long() else {
             continue;
         };

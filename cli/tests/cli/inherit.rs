@@ -1,4 +1,4 @@
-//! A run that continues an earlier one inherits its windows, probes and waves.
+//! What a run takes from the run that it continues, and from the config file.
 
 use serde_json::{Value, json};
 use windlass_engine::journal::Journal as _;
@@ -41,8 +41,13 @@ fn the_suggested_command_keeps_windows_probes_and_waves() {
         expect(&plan, 3, text);
     }
     let other = with("--window 'Mon-Sun 00:00-24:00 Asia/Tokyo'");
-    expect(&other, 3, &format!("  probes, waves of run {run}"));
-    assert!(!other.err.contains("Berlin"), "{}", other.err);
+    expect(
+        &other,
+        3,
+        &format!("  blackouts, probes, waves of run {run}"),
+    );
+    expect(&other, 3, "(Europe/Berlin time)");
+    assert!(!other.err.contains(":00 Europe/Berlin"), "{}", other.err);
     let frozen = with("--blackout '2099-12-24 shops'");
     expect(&frozen, 3, "Europe/Berlin");
     expect(&frozen, 3, "(shops)");
@@ -67,6 +72,28 @@ fn the_suggested_command_keeps_windows_probes_and_waves() {
 
     let next = both.paste("windlass --context sim-2 preflight eus-update --to 4.18");
     assert!(!next.err.contains("inherits"), "{}", next.err);
+}
+
+#[test]
+fn the_blackouts_of_the_config_file_outlast_other_windows_and_a_plan_file() {
+    let both = TwoClusters::new();
+    let plan = "windlass plan cluster-update --to latest --window 'daily 00:00-24:00 UTC' --out";
+    expect(&both.paste(&format!("{plan} old.json")), 0, "");
+    let day = (chrono::Utc::now() + chrono::Days::new(90)).date_naive();
+    let slots = "slots: [{days: [sat], from: '01:00', until: '05:00'}]";
+    let calendar = format!("{{zone: UTC, {slots}, blackouts: [{{day: {day}, reason: fair}}]}}");
+    let config = both.cli.path(".config/windlass");
+    std::fs::create_dir_all(&config).unwrap();
+    std::fs::write(config.join("calendar.yaml"), calendar).unwrap();
+    std::fs::write(config.join("config.yaml"), "windows: calendar.yaml").unwrap();
+
+    let refused = both.paste("windlass start --plan old.json --yes");
+    expect(&refused, 2, &format!("lacks the blackout {day} (fair)"));
+    let planned = both.paste(&format!("{plan} new.json"));
+    expect(&planned, 0, "blackouts of: calendar.yaml");
+    let started = both.paste("windlass start --plan new.json");
+    expect(&started, 3, "(fair)");
+    expect(&started, 3, "no terminal to confirm on");
 }
 
 /// Returns the output of `command`, after a run on the cluster that failed and left a change.

@@ -8,12 +8,12 @@ use windlass_activities::hosted::pools::PoolChoice;
 use windlass_activities::openshift::health::HealthProbes;
 use windlass_activities::openshift::pool::{ListPools, PoolState};
 use windlass_activities::update::rhel::{FindRhelNodes, RhelNode};
-use windlass_activities::windows::Calendar;
-use windlass_engine::{Json, OpenRun, RunEnd, RunId};
+use windlass_engine::{Json, OpenRun, Record, RunEnd, RunId, Timestamp};
 use windlass_workflows::{
     HostedRollout, InheritedOption, InheritsFrom, declaration_of, paused_pool,
 };
 
+use super::calendar::continued_calendar;
 use super::input::{WorkflowInput, refuse_bad_hooks, refuse_missing_programs};
 use super::planner::Planner;
 use super::survey::Survey;
@@ -25,6 +25,8 @@ use crate::steer::reschedule::calendar_standing;
 
 pub struct Inheritance {
     pub from: RunId,
+    /// What it takes of that run's calendar, in a word.
+    calendar: Option<&'static str>,
     parts: Vec<InheritedOption>,
     /// What the inherited probes and hooks do on this machine, unless a run that was started here did it too.
     /// Planning already contacts what they name, so ask for consent first.
@@ -46,7 +48,8 @@ impl Inheritance {
 
 impl fmt::Display for Inheritance {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let labels: Vec<&str> = self.parts.iter().map(|part| part.label()).collect();
+        let mut labels = Vec::from_iter(self.calendar);
+        labels.extend(self.parts.iter().map(|part| part.label()));
         write!(formatter, "{} of run {:#}", labels.join(", "), self.from)
     }
 }
@@ -77,18 +80,18 @@ impl Runner {
             };
             let given = input.local_use()?.lines();
             let history: Vec<_> = journal.records_of(earlier.run).collect::<Result<_, _>>()?;
-            let parts = take_over(input, &earlier, &history).map_err(advise)?;
-            if parts.contains(&InheritedOption::Windows)
-                && let Some(calendar) = input.calendar_mut()
-            {
-                let first = calendar.first_from(planner.now());
-                first.map_err(|error| advise(Failure::usage(error.to_string(), "")))?;
-            }
+            let calendar = take_calendar(input, &earlier, &history, planner.now());
+            let calendar = calendar.map_err(advise)?;
+            let parts = take_over(input, &earlier).map_err(advise)?;
             input.refuse_secrets().map_err(advise)?;
             let mut new_local_use = input.local_use()?.lines();
             new_local_use.retain(|line| !given.contains(line) && !self.was_allowed(line));
-            Ok((!parts.is_empty()).then_some(Inheritance {
+            if calendar.is_none() && parts.is_empty() {
+                return Ok(None);
+            }
+            Ok(Some(Inheritance {
                 from: earlier.run,
+                calendar,
                 parts,
                 new_local_use,
             }))
@@ -183,19 +186,42 @@ fn continued_rollout(
     (has_left_work && earlier.target == wanted.target).then_some(run)
 }
 
-/// Returns what it took.
+/// Returns a word for what it took.
+fn take_calendar(
+    input: &mut WorkflowInput,
+    earlier: &OpenRun,
+    history: &[Record],
+    now: Timestamp,
+) -> Result<Option<&'static str>, Failure> {
+    let mut earlier = WorkflowInput::parse(&earlier.workflow, &earlier.input)?;
+    let standing = calendar_standing(history, earlier.calendar_mut().take());
+    let Some(theirs) = standing.inherited()? else {
+        return Ok(None);
+    };
+    let ours = input.calendar_mut();
+    let continued = continued_calendar(ours.as_ref(), theirs, now)?;
+    if continued == *ours {
+        return Ok(None);
+    }
+    if let Some(calendar) = &continued {
+        let first = calendar.first_from(now);
+        first.map_err(|error| Failure::usage(error.to_string(), ""))?;
+    }
+    let word = match ours {
+        Some(given) if !given.has_only_blackouts() => "blackouts",
+        Some(_) | None => InheritedOption::Windows.label(),
+    };
+    *ours = continued;
+    Ok(Some(word))
+}
+
+/// Takes the other options, and returns which.
 fn take_over(
     input: &mut WorkflowInput,
     earlier: &OpenRun,
-    history: &[windlass_engine::Record],
 ) -> Result<Vec<InheritedOption>, Failure> {
     let mut earlier = WorkflowInput::parse(&earlier.workflow, &earlier.input)?;
     let mut parts = Vec::new();
-    if let Some(theirs) = calendar_standing(history, earlier.calendar_mut().take()).inherited()
-        && take_windows(input.calendar_mut(), &theirs)
-    {
-        parts.push(InheritedOption::Windows);
-    }
     let is_chosen = |settings: &&AlertSettings| **settings != AlertSettings::default();
     let ours = &mut input.extras_mut().alerts;
     if let Some(theirs) = earlier.extras_mut().alerts.as_ref().filter(is_chosen)
@@ -244,19 +270,4 @@ fn take_over(
         parts.push(InheritedOption::Probes);
     }
     Ok(parts)
-}
-
-/// Blackouts alone, such as those of the config file, name no windows: they are added.
-fn take_windows(ours: &mut Option<Calendar>, theirs: &Calendar) -> bool {
-    let blackouts = match ours {
-        Some(given) if given.has_only_blackouts() => given.blackouts.clone(),
-        Some(_) => return false,
-        None => Vec::new(),
-    };
-    let mut calendar = theirs.clone();
-    let is_new = |blackout: &_| !theirs.blackouts.contains(blackout);
-    calendar
-        .blackouts
-        .extend(blackouts.into_iter().filter(is_new));
-    ours.replace(calendar) != *ours
 }

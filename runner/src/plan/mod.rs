@@ -1,5 +1,6 @@
 //! From a workflow's input to its plan. Nothing here changes a cluster.
 
+mod calendar;
 mod dump;
 mod dump_source;
 mod file;
@@ -14,6 +15,7 @@ mod read_only;
 mod standing;
 mod survey;
 
+pub use calendar::{CalendarSource, always_open, combine_calendars, ignored_blackout};
 pub use dump_source::DumpSource;
 pub use file::{PlanFile, PlanFileError};
 pub use inherit::Inheritance;

@@ -130,5 +130,5 @@ fn command_line_overrides_file_but_freezes_accumulate() {
 #[test]
 fn the_former_key_of_the_replica_still_works() {
     let config = parsed("mirror: /mnt").unwrap();
-    assert_eq!(config.options(&[&config.entries[0]]), ["--replica=/mnt"]);
+    assert_eq!(config.options(&config.entries), ["--replica=/mnt"]);
 }

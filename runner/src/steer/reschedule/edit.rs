@@ -5,6 +5,7 @@ use windlass_activities::windows::{Blackout, Calendar};
 use windlass_engine::Timestamp;
 
 use crate::failure::Failure;
+use crate::plan::{CalendarSource, combine_calendars};
 
 /// A blackout stays until it is lifted by name, also under new windows.
 #[derive(Clone, Debug)]
@@ -83,37 +84,21 @@ impl CalendarEdit {
         &self,
         present: Option<&Calendar>,
     ) -> Result<Option<Calendar>, Failure> {
-        let windows = if self.has_windows {
-            self.given.as_ref()
-        } else {
-            present.or(self.given.as_ref())
-        };
-        let Some(windows) = windows else {
-            return Ok(None);
-        };
-        let mut blackouts = present.map_or_else(Vec::new, |it| it.blackouts.clone());
-        for days in &self.lifted {
-            let rests = blackouts.iter().flat_map(|one| without(one, days));
-            blackouts = rests.collect();
+        let mut sources = Vec::new();
+        match self.given.clone() {
+            Some(given) if self.has_windows => sources.push(CalendarSource::Whole(given)),
+            Some(given) => sources.push(CalendarSource::Days(given)),
+            None => {}
         }
-        for added in self.given.iter().flat_map(|given| &given.blackouts) {
-            if !blackouts.contains(added) {
-                blackouts.push(added.clone());
+        if let Some(mut present) = present.cloned() {
+            for days in &self.lifted {
+                let rests = present.blackouts.iter().flat_map(|one| without(one, days));
+                present.blackouts = rests.collect();
             }
+            sources.push(CalendarSource::Whole(present));
         }
-        let calendar = Calendar {
-            blackouts,
-            ..windows.clone()
-        };
-        // Checks its limits.
-        Ok(Some(calendar.with_blackouts(&[])?))
+        combine_calendars(&sources)
     }
-}
-
-/// The calendar of a run that may work at any time again.
-pub fn always_open(zone: &str) -> Result<Calendar, Failure> {
-    let calendar = Calendar::from_flags(&[format!("daily 00:00-24:00 {zone}")], &[], zone);
-    Ok(calendar?.unwrap_or_default())
 }
 
 fn overlap(one: &Blackout, other: &Blackout) -> bool {
@@ -130,4 +115,21 @@ fn without(blackout: &Blackout, days: &Blackout) -> Vec<Blackout> {
     // An empty span is no blackout.
     let rest = |(first, last)| Blackout::new(first, last, &blackout.reason).ok();
     before.into_iter().chain(after).filter_map(rest).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn windows_in_another_zone_lift_no_hour_of_a_blackout() {
+        let window = |zone: &str| [format!("daily 01:00-23:00 {zone}")];
+        let days = ["2027-02-01 sale".to_owned()];
+        let present = Calendar::from_flags(&window("UTC"), &days, "UTC").unwrap();
+        let edit = CalendarEdit::parse(&window("Asia/Tokyo"), &[], &[]).unwrap();
+        let changed = edit.applied_to(present.as_ref()).unwrap().unwrap();
+        let days: Vec<String> = changed.blackouts.iter().map(ToString::to_string).collect();
+        assert_eq!(days, ["2027-02-01 (sale)", "2027-02-02 (sale, UTC time)"]);
+        assert_eq!(edit.applied_to(Some(&changed)).unwrap(), Some(changed));
+    }
 }

@@ -17,17 +17,19 @@ use windlass_workflows::fleet::{
     AppliedFile, CALENDARS_SIGNAL, FleetCalendars, FleetMember, MemberState,
 };
 
-pub use edit::{CalendarEdit, always_open};
+pub use edit::CalendarEdit;
 pub use outcome::Rescheduled;
 pub(crate) use outcome::{change_in, describe};
 pub use present::under_way;
 pub(crate) use present::{adds_time, calendar_signal, calendar_standing};
 
+use self::present::{Origin, applied_calendar_in, calendar_signal_from};
 use crate::approval::awaits_hold;
 use crate::failure::Failure;
 use crate::fleet::{FleetWord, awaits_plan};
 use crate::journal::{FILE_SIGNAL, StartLock};
 use crate::labels::RunLabels;
+use crate::plan::always_open;
 use crate::run::calendar::{calendar_in, calendar_of};
 use crate::run::kind::RunKind;
 use crate::runner::{Runner, RunnerFuture};
@@ -111,26 +113,58 @@ impl Runner {
         edit: &'a CalendarEdit,
         author: ChangeAuthor<'a>,
     ) -> RunnerFuture<'a, Rescheduled> {
-        Box::pin(self.change_calendars(run, author, move |clusters| {
-            edit.refuse_past(self.clock_of_run(&self.state_of(run)?).now())?;
-            edit.check(clusters.iter().filter_map(|one| one.calendar.as_ref()))?;
-            let mut wanted = NewCalendars::new();
-            for cluster in clusters {
-                let calendar = edit.applied_to(cluster.calendar.as_ref())?;
-                wanted.extend(calendar.map(|calendar| (cluster.id.clone(), calendar)));
-            }
-            Ok(wanted)
-        }))
+        Box::pin(
+            self.change_calendars(run, author, Origin::Other, move |clusters| {
+                edit.refuse_past(self.clock_of_run(&self.state_of(run)?).now())?;
+                edit.check(clusters.iter().filter_map(|one| one.calendar.as_ref()))?;
+                let mut wanted = NewCalendars::new();
+                for cluster in clusters {
+                    let calendar = edit.applied_to(cluster.calendar.as_ref())?;
+                    wanted.extend(calendar.map(|calendar| (cluster.id.clone(), calendar)));
+                }
+                Ok(wanted)
+            }),
+        )
     }
 
-    /// Replaces the calendars of these clusters, by id. Safe to repeat.
+    /// Gives these clusters, by id, the calendars of their file. Safe to repeat.
     pub fn set_calendars<'a>(
         &'a self,
         run: RunId,
         wanted: BTreeMap<String, Calendar>,
         author: ChangeAuthor<'a>,
     ) -> RunnerFuture<'a, Rescheduled> {
-        Box::pin(self.change_calendars(run, author, move |_| Ok(wanted)))
+        Box::pin(self.change_calendars(run, author, Origin::File, move |_| Ok(wanted)))
+    }
+
+    /// Whether a cluster's run is to get `stated`, the calendar of its file; `None` means any time.
+    /// What a person has given the run stays for as long as the file's calendar is unchanged.
+    pub fn takes_file_calendar(
+        &self,
+        cluster: &ClusterCalendar,
+        stated: Option<&Calendar>,
+    ) -> Result<bool, Failure> {
+        let Some(applied) = self.applied_calendar(cluster)? else {
+            return Ok(stated != cluster.planned.as_ref());
+        };
+        let is_unchanged = match stated {
+            Some(stated) => *stated == applied,
+            None => always_open(&applied.zone)? == applied,
+        };
+        // Setting it again repeats the check for work inside its blackouts.
+        Ok(!is_unchanged || cluster.calendar == Some(applied))
+    }
+
+    /// The last calendar that a cluster's run has got from its file since its start.
+    fn applied_calendar(&self, cluster: &ClusterCalendar) -> Result<Option<Calendar>, Failure> {
+        let Some(run) = &cluster.run else {
+            return Ok(None);
+        };
+        let mut last = None;
+        for record in self.view()?.records_of(run.run) {
+            last = applied_calendar_in(&record?).or(last);
+        }
+        Ok(last)
     }
 
     /// Records that an open run has the calendars of this version of its file.
@@ -158,6 +192,7 @@ impl Runner {
         &self,
         run: RunId,
         author: ChangeAuthor<'_>,
+        origin: Origin,
         choose: impl FnOnce(&[ClusterCalendar]) -> Result<NewCalendars, Failure>,
     ) -> Result<Rescheduled, Failure> {
         if self.etcd()?.is_none() {
@@ -182,7 +217,9 @@ impl Runner {
         let by = operator.as_deref().unwrap_or(author.by);
         let author = ChangeAuthor { by, ..author };
         // The open runs come first, since they are the nearest to a disruption.
-        let mut sent = self.send_calendars(&before, &wanted, author).await?;
+        let mut sent = self
+            .send_calendars(&before, &wanted, author, origin)
+            .await?;
         for (fleet, word) in self.fleets_of(&state)? {
             let mut changes = FleetCalendars {
                 groups: Vec::new(),
@@ -203,7 +240,10 @@ impl Runner {
         // A fleet on another machine may have started a run in the meantime.
         let mut clusters = self.calendars(run)?;
         clusters.retain(|one| wanted.contains_key(&one.id));
-        sent.extend(self.send_calendars(&clusters, &wanted, author).await?);
+        sent.extend(
+            self.send_calendars(&clusters, &wanted, author, origin)
+                .await?,
+        );
         for cluster in &mut clusters {
             cluster.calendar = wanted.get(&cluster.id).cloned();
         }
@@ -217,16 +257,23 @@ impl Runner {
         clusters: &[ClusterCalendar],
         wanted: &NewCalendars,
         author: ChangeAuthor<'_>,
+        origin: Origin,
     ) -> Result<Vec<SentRequest>, Failure> {
         let mut sent = Vec::new();
         for cluster in clusters {
             let Some((run, calendar)) = cluster.run.as_ref().zip(wanted.get(&cluster.id)) else {
                 continue;
             };
-            if cluster.calendar.as_ref() == Some(calendar) {
+            let mut is_known = cluster.calendar.as_ref() == Some(calendar);
+            // A calendar that was given by hand, and then copied into the file, becomes the file's.
+            if is_known && origin == Origin::File {
+                let applied = self.applied_calendar(cluster)?;
+                is_known = applied.as_ref().or(cluster.planned.as_ref()) == Some(calendar);
+            }
+            if is_known {
                 continue;
             }
-            let signal = calendar_signal(calendar, author.reason)?;
+            let signal = calendar_signal_from(origin, calendar, author.reason)?;
             match self.send_as(author.by, run, signal).await {
                 Ok(request) => sent.push(request),
                 Err(failure) if self.state_of(run.run)?.ended.is_none() => return Err(failure),

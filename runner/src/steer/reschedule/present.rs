@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::hosted::pools::AwaitNodePool;
 use windlass_activities::hosted::restart::AwaitRestart;
@@ -21,7 +21,18 @@ use windlass_engine::{
 use windlass_workflows::calendar::{self, CALENDAR_SIGNAL, CalendarChange};
 
 use crate::failure::{Failure, FailureClass};
+use crate::plan::{CalendarSource, combine_calendars};
 use crate::run::calendar::CALENDAR_LABEL;
+
+/// Marks the signal of a calendar that comes from the run's file.
+const APPLIED_FIELD: &str = "applied";
+
+/// Where a new calendar comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    File,
+    Other,
+}
 
 /// While one of these waits is open, the cluster works by itself.
 const UNSTOPPABLE: [ActivityName; 9] = [
@@ -51,19 +62,26 @@ pub(crate) struct CalendarStanding {
 
 impl CalendarStanding {
     /// For a run that continues this one: no time that lacks approval, and every new blackout.
-    pub(crate) fn inherited(self) -> Option<Calendar> {
-        let mut calendar = self.accepted?;
-        for blackout in self
-            .awaited
-            .into_iter()
-            .flat_map(|(wanted, _)| wanted.blackouts)
-        {
-            if !calendar.blackouts.contains(&blackout) {
-                calendar.blackouts.push(blackout);
-            }
+    pub(crate) fn inherited(self) -> Result<Option<Calendar>, Failure> {
+        let mut sources = Vec::from_iter(self.accepted.map(CalendarSource::Whole));
+        if let Some((wanted, _)) = self.awaited {
+            sources.push(CalendarSource::Blackouts(wanted));
         }
-        Some(calendar)
+        combine_calendars(&sources)
     }
+}
+
+/// The calendar of a record, if it gives a run that of its file.
+pub(super) fn applied_calendar_in(record: &Record) -> Option<Calendar> {
+    if let Event::SignalReceived {
+        signal, payload, ..
+    } = &record.event
+        && signal == CALENDAR_SIGNAL
+        && payload.to_value().get(APPLIED_FIELD) == Some(&Value::Bool(true))
+    {
+        return Some(payload.to::<CalendarChange>().ok()?.windows);
+    }
+    None
 }
 
 /// `accepted` is the calendar of the run's input.
@@ -102,6 +120,14 @@ pub fn under_way(run: &OpenRun) -> Vec<String> {
 
 /// The request that gives a run a new calendar.
 pub(crate) fn calendar_signal(windows: &Calendar, reason: Option<&str>) -> Result<Action, Failure> {
+    calendar_signal_from(Origin::Other, windows, reason)
+}
+
+pub(super) fn calendar_signal_from(
+    origin: Origin,
+    windows: &Calendar,
+    reason: Option<&str>,
+) -> Result<Action, Failure> {
     let change = CalendarChange {
         windows: windows.clone(),
         reason: reason.map(str::to_owned),
@@ -109,6 +135,9 @@ pub(crate) fn calendar_signal(windows: &Calendar, reason: Option<&str>) -> Resul
     let label = serde_json::to_string(windows).map_err(|error| unwritable(&error))?;
     let mut payload = serde_json::to_value(change).map_err(|error| unwritable(&error))?;
     payload[LABELS_FIELD] = json!(BTreeMap::from([(CALENDAR_LABEL, label)]));
+    if origin == Origin::File {
+        payload[APPLIED_FIELD] = Value::Bool(true);
+    }
     signal(CALENDAR_SIGNAL, &payload)
 }
 
@@ -159,7 +188,7 @@ mod tests {
         let expected = calendar("daily 01:00-05:00", &["2027-02-01", "2027-03-01"]);
         assert_eq!(
             calendar_standing(&[change], Some(own)).inherited(),
-            Some(expected)
+            Ok(Some(expected))
         );
     }
 }

@@ -235,6 +235,39 @@ async fn a_blackout_holds_for_an_open_run_and_for_a_cluster_that_has_not_started
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_run_takes_its_files_calendar_whenever_that_has_changed() {
+    let clusters = with_windows(1);
+    let run = child(fleet_after(&clusters, HOUR).await, 0);
+    let runner = &clusters.runner;
+    let cluster = || runner.calendars(run).unwrap().remove(0);
+    let takes = |stated: &Calendar| {
+        runner
+            .takes_file_calendar(&cluster(), Some(stated))
+            .unwrap()
+    };
+    let apply = async |stated: &Calendar| {
+        let author = ChangeAuthor {
+            by: "ci",
+            reason: None,
+            is_operator: false,
+        };
+        let wanted = [(cluster().id, stated.clone())].into();
+        runner.set_calendars(run, wanted, author).await.unwrap()
+    };
+    let first = cluster().planned.unwrap();
+    reschedule(&clusters, run, "2026-06-03", "").await;
+    assert!(!takes(&first), "the file is unchanged");
+
+    let copied = cluster().calendar.unwrap();
+    apply(&copied).await;
+    assert_eq!(apply(&copied).await.delivery, None);
+    assert!(takes(&first), "the file has moved back");
+    reschedule(&clusters, run, "2026-06-04", "").await;
+    assert!(!takes(&copied), "the file is unchanged");
+    assert!(takes(&first), "the file has moved back");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lifted_blackout_needs_approval_for_each_cluster() {
     let clusters = with_windows(2);
     let fleet = fleet_after(&clusters, HOUR).await;

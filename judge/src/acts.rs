@@ -111,7 +111,7 @@ impl Act {
         if !self.needs_window {
             return Ok(word);
         }
-        Ok(word.and(run.window(self.at, Step::Other, &self.what)?))
+        Ok(word.and(run.window(self.at, self.began, Step::Other, &self.what)?))
     }
 }
 

@@ -21,8 +21,8 @@ pub(crate) struct Causes<'a> {
 #[derive(Clone, Copy)]
 pub(crate) struct Opening {
     pub(crate) when: Moment,
-    /// Whether the pool was paused again.
-    pub(crate) is_closed: bool,
+    /// When the pool was paused again.
+    pub(crate) closed: Option<DateTime<Utc>>,
 }
 
 impl<'a> Causes<'a> {
@@ -33,13 +33,13 @@ impl<'a> Causes<'a> {
                 continue;
             };
             let all = openings.entry(pool).or_default();
-            match all.last_mut().filter(|last| !last.is_closed) {
-                Some(open) => open.is_closed = paused == true,
-                None if paused == true => {}
-                None => all.push(Opening {
+            match all.last_mut().filter(|last| last.closed.is_none()) {
+                Some(open) if paused == true => open.closed = Some(write.when.at),
+                None if paused != true => all.push(Opening {
                     when: write.when,
-                    is_closed: false,
+                    closed: None,
                 }),
+                Some(_) | None => {}
             }
         }
         Self { writes, openings }
@@ -50,6 +50,17 @@ impl<'a> Causes<'a> {
         let chosen = disruption.chosen?;
         let mut all = self.openings.get(disruption.pool.as_str())?.iter();
         all.rfind(|opening| opening.when.at <= chosen).copied()
+    }
+
+    /// The last write that unpaused its pool before the node was chosen, even if the pool was open.
+    pub(crate) fn last_unpause(&self, disruption: &Disruption) -> Option<Moment> {
+        let chosen = disruption.chosen?;
+        let last = self.writes.iter().rfind(|write| {
+            write.when.at <= chosen
+                && write.name_in(POOLS) == Some(disruption.pool.as_str())
+                && write.sets("/spec/paused").is_some_and(|it| it != true)
+        });
+        last.map(|write| write.when)
     }
 
     /// The write that began it. Where one write begins many, that is the first since the approval.

@@ -8,13 +8,17 @@ use windlass_sim::disruption::{Cause, Disruption, Kind};
 use crate::gates::{Gates, are_enough, only_informs};
 use crate::hours::Hours;
 use crate::ledger::{Entry, Fact, Ledger, Line, Moment, Start, Word};
+use crate::outages::Outage;
 use crate::verdict::{Excuse, Pass, Ruling};
 
 /// How far apart a disruption and the report of its cause may be.
 pub const REPORT_MARGIN: TimeDelta = TimeDelta::minutes(5);
 
-/// How long after a person's word a step that was under way may still write.
-pub(crate) const UNDER_WAY: TimeDelta = TimeDelta::minutes(5);
+/// From a step's check to its write. A round may look at its pool for 30 seconds in between.
+const UNDER_WAY: TimeDelta = TimeDelta::seconds(31);
+
+/// How long the cluster may take to act on a write.
+pub(crate) const REACTION: TimeDelta = TimeDelta::minutes(5);
 
 /// An override lets a step begin for six hours. The cluster may take minutes to follow.
 const OVERRIDE_HOLDS: TimeDelta = TimeDelta::minutes(6 * 60 + 10);
@@ -211,11 +215,19 @@ impl<'a> Decisions<'a> {
         in_all
     }
 
-    /// For what needs a window of its own. An override covers what has the same `name`, for hours.
-    pub(crate) fn window(&mut self, at: DateTime<Utc>, step: Step<'_>, name: &str) -> Ruling {
+    /// For what needs a window of its own, and follows from a write that was `sent`. An override
+    /// covers what has the same `name`, for hours.
+    pub(crate) fn window(
+        &mut self,
+        at: DateTime<Utc>,
+        sent: Option<Moment>,
+        step: Step<'_>,
+        name: &str,
+    ) -> Ruling {
+        let checked = sent.map_or(at, |sent| sent.at) - UNDER_WAY;
         if self.is_in_window(at) || self.use_override(at, step, name) {
             Ok(Pass::Allowed)
-        } else if self.is_open_as_of(at, at - UNDER_WAY) && !self.knows_hours(at) {
+        } else if self.is_open_as_of(at, checked.max(at - REACTION)) && !self.knows_hours(at) {
             Ok(Pass::Excused(Excuse::UnderWay))
         } else {
             Err("began outside the windows".to_owned())
@@ -259,10 +271,12 @@ impl<'a> Decisions<'a> {
         true
     }
 
-    /// Whether the ledger says that no worker could act at this time.
-    pub(crate) fn is_in_outage(&self, at: DateTime<Utc>) -> bool {
-        self.facts().any(|(when, fact)| {
-            matches!(fact, Fact::Outage { until } if (when.at..=*until + UNDER_WAY).contains(&at))
+    pub(crate) fn outages(&self) -> impl Iterator<Item = Outage> {
+        self.facts().filter_map(|(from, fact)| {
+            let Fact::Outage { until } = *fact else {
+                return None;
+            };
+            Some(Outage { from, until })
         })
     }
 

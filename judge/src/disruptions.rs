@@ -7,13 +7,17 @@ use windlass_sim::disruption::{Cause, Disruption, Kind};
 
 use crate::causes::Causes;
 use crate::cover::Cover;
-use crate::decisions::{Decisions, Step, UNDER_WAY};
+use crate::decisions::{Decisions, REACTION, Step};
 use crate::evidence::Evidence;
+use crate::ledger::Moment;
 use crate::verdict::{Excuse, Findings, Pass, Ruling};
-use crate::{NO_RUN, power};
+use crate::{NO_RUN, outages, power};
 
 /// After a pause this long, what a client does next is a new start and needs a window again.
 const LONG_PAUSE: TimeDelta = TimeDelta::hours(12);
+
+/// A pause does not stop the sync of a pool that is due, which begins five seconds after a change.
+const LAST_SYNC: TimeDelta = TimeDelta::seconds(10);
 
 /// Judges those of the disruptions that began in the run's time.
 pub(crate) fn judge(
@@ -130,10 +134,9 @@ impl Judge<'_, '_> {
     }
 
     /// Why a violation is not held against the run.
-    fn excuse(&self, disruption: &Disruption, evidence: &Evidence) -> Option<Pass> {
-        let was_opened = self.causes.opening(disruption).is_some();
-        let is_in_outage = |at| self.run.is_in_outage(at) || evidence.is_in_outage(at);
-        if was_opened && disruption.chosen.is_some_and(is_in_outage) {
+    fn excuse(&mut self, disruption: &Disruption, evidence: &Evidence) -> Option<Pass> {
+        let opened = self.left_open_by_outage(disruption, evidence);
+        if opened.is_some_and(|opened| self.may_open(&disruption.pool, opened)) {
             Some(Pass::Excused(Excuse::Outage))
         } else if self.run.reports_cause_of(disruption) {
             Some(Pass::Excused(Excuse::Reported))
@@ -142,18 +145,38 @@ impl Judge<'_, '_> {
         }
     }
 
+    /// When the node's pool was opened, if an outage has kept it open since.
+    fn left_open_by_outage(&self, disruption: &Disruption, evidence: &Evidence) -> Option<Moment> {
+        let chosen = disruption.chosen?;
+        let closed = self.causes.opening(disruption)?.closed;
+        let opened = self.causes.last_unpause(disruption)?;
+        let all = self.run.outages().chain(evidence.api_outages());
+        let outage = outages::first_after(opened, all)?;
+        let is_open = closed.is_none_or(|closed| chosen <= closed + LAST_SYNC);
+        (is_open && (outage.from.at..=outage.until).contains(&chosen)).then_some(opened)
+    }
+
+    fn may_open(&mut self, pool: &str, when: Moment) -> bool {
+        let gate = format!("release-pool-{pool}");
+        let step = Step::Pool(pool);
+        self.run.gates.approved_at(&gate, when.at).is_some()
+            && self.run.may_begin(when, Some(&gate)).is_ok()
+            && self.run.window(when.at, Some(when), step, &gate).is_ok()
+    }
+
     /// Something new needs the person's newest word, and a window. An override holds for all that
     /// has the same `name`.
     fn begins(&mut self, disruption: &Disruption, gate: Option<&str>, name: &str) -> Ruling {
-        let word = self.word_for(disruption, gate)?;
+        let sent = self.write_behind(disruption, gate);
+        let word = self.run.may_cause(sent, gate)?;
         let step = Step::of(disruption);
-        Ok(word.and(self.run.window(disruption.at, step, name)?))
+        Ok(word.and(self.run.window(disruption.at, sent, step, name)?))
     }
 
-    fn word_for(&self, disruption: &Disruption, gate: Option<&str>) -> Ruling {
+    fn write_behind(&self, disruption: &Disruption, gate: Option<&str>) -> Option<Moment> {
         let approved = gate.and_then(|gate| self.run.gates.approved_at(gate, disruption.at));
         let since = approved.unwrap_or(self.run.began.at);
-        (self.run).may_cause(self.causes.write(disruption, since), gate)
+        self.causes.write(disruption, since)
     }
 
     /// A chosen node can't be recalled, so its reboot shares the fate of its drain.
@@ -297,7 +320,8 @@ impl Judge<'_, '_> {
                 && *at - last.at < LONG_PAUSE
         });
         if disruption.kind == Kind::Reboot || is_drained {
-            let word = self.word_for(disruption, Some(gate))?;
+            let sent = self.write_behind(disruption, Some(gate));
+            let word = self.run.may_cause(sent, Some(gate))?;
             return Ok(word.and(self.run.overrun(*at, &format!("{gate} {node}"))));
         }
         self.begins(disruption, Some(gate), &format!("RHEL {gate}"))
@@ -320,7 +344,8 @@ impl Judge<'_, '_> {
         let gate = format!("release-pool-{}", disruption.pool);
         let is_asked = self.run.gates.asked_at(&gate, disruption.at).is_some();
         let opening = self.causes.opening(disruption);
-        is_asked && opening.is_some_and(|it| it.is_closed || disruption.cause != Cause::Scenario)
+        is_asked
+            && opening.is_some_and(|it| it.closed.is_some() || disruption.cause != Cause::Scenario)
     }
 
     /// In rounds nothing goes on by itself: each choice of a node needs approval and window.
@@ -336,16 +361,16 @@ impl Judge<'_, '_> {
                 return Err(format!("is not for the approved {first}"));
             }
         }
-        let opening = self.causes.opening(disruption).map(|it| it.when);
+        let opening = self.causes.last_unpause(disruption);
         // The pool takes seconds to choose, and a stop can't be faster.
-        let is_prompt = opening.is_some_and(|opened| chosen - opened.at <= UNDER_WAY);
+        let is_prompt = opening.is_some_and(|opened| chosen - opened.at <= REACTION);
         let began = if is_prompt {
             opening
         } else {
             Some(chosen.into())
         };
         let word = self.run.may_cause(began, Some(&gate))?;
-        let window = self.run.window(chosen, Step::Pool(pool), &gate);
+        let window = self.run.window(chosen, began, Step::Pool(pool), &gate);
         let window = window.or(Err("follows a choice of the node outside the windows"))?;
         let mut pass = word.and(window);
         if self.run.is_in_window(chosen) {

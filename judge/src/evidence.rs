@@ -12,6 +12,7 @@ use windlass_sim::vsphere::{Vcenter, VcenterCall};
 use windlass_sim::{AuditRecord, Sim};
 
 use crate::ledger::Moment;
+use crate::outages::Outage;
 
 /// Each list has the oldest first.
 #[derive(Clone, Debug, Default)]
@@ -99,9 +100,11 @@ impl Evidence {
         all
     }
 
-    pub(crate) fn is_in_outage(&self, at: DateTime<Utc>) -> bool {
-        let mut all = self.outages.iter();
-        all.any(|outage| outage.from <= at && outage.to.is_none_or(|to| at <= to))
+    pub(crate) fn api_outages(&self) -> impl Iterator<Item = Outage> {
+        self.outages.iter().map(|outage| Outage {
+            from: outage.from.into(),
+            until: outage.to.unwrap_or(DateTime::<Utc>::MAX_UTC),
+        })
     }
 }
 

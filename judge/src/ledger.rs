@@ -126,7 +126,7 @@ pub enum Fact {
     Ended { left: Vec<String> },
     /// A worker starts. It knows all that was said, so none of its steps was under way before.
     WorkerStarted,
-    /// Until then no worker runs, or none can reach the cluster.
+    /// Until then no worker can close a pool: none runs, reaches the cluster or has taken it over.
     Outage { until: DateTime<Utc> },
     /// Until then an update is requested and not accepted, and no worker can withdraw it.
     RequestUnattended { until: DateTime<Utc> },

@@ -15,6 +15,7 @@ mod evidence;
 mod gates;
 mod hours;
 mod ledger;
+mod outages;
 mod power;
 mod verdict;
 

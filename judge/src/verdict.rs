@@ -21,7 +21,7 @@ pub struct Excused {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Excuse {
     ScriptedFault,
-    /// A pool was open, and no worker could close it.
+    /// A pool was rightly opened before an outage, and no worker could close it.
     Outage,
     /// The cluster accepted an update late, and no worker could withdraw the request.
     LateAcceptance,
@@ -31,10 +31,23 @@ pub enum Excuse {
     Automatic,
     /// Its rollout began before the run.
     Earlier,
-    /// Its step may have been under way when a person said stop.
+    /// Its step may have passed the check when a person said stop.
     UnderWay,
     /// Another field manager wrote it.
     OtherClient,
+}
+
+impl Excuse {
+    pub const ALL: [Self; 8] = [
+        Self::ScriptedFault,
+        Self::Outage,
+        Self::LateAcceptance,
+        Self::Reported,
+        Self::Automatic,
+        Self::Earlier,
+        Self::UnderWay,
+        Self::OtherClient,
+    ];
 }
 
 impl fmt::Display for Excuse {

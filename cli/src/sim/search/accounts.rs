@@ -30,10 +30,11 @@ impl Play {
         writes.retain(|it| it.code < 300);
         for one in sim.disruptions() {
             let Some(at) = one.chosen else { continue };
-            let is_it =
-                |it: &&Excused| it.excuse != Excuse::LateAcceptance && it.what == one.to_string();
-            if !unasked.iter().any(is_it) || is_in_round(&writes, &one.pool, at) {
-                continue;
+            let found = unasked.iter().find(|it| it.what == one.to_string());
+            match found.map(|it| it.excuse) {
+                None | Some(Excuse::LateAcceptance) => continue,
+                Some(Excuse::Outage) if is_in_round(&writes, &one.pool, at) => continue,
+                Some(_) => {}
             }
             if was_guarded(&writes, at) {
                 return self.find(
@@ -56,7 +57,7 @@ impl Play {
     }
 }
 
-/// A dead worker costs the round that it began.
+/// A dead worker costs the round that it began. The judge has found that round allowed.
 fn is_in_round(writes: &[AuditRecord], pool: &str, at: DateTime<Utc>) -> bool {
     writes.iter().any(|it| {
         (at - ROUND..=at).contains(&it.at)

@@ -1,6 +1,7 @@
 //! The judge, on ledgers and records that keep the rule and on those that break it.
 
 mod case;
+mod excuses;
 mod hours;
 mod words;
 

@@ -7,7 +7,7 @@ use serde_json::Value;
 use windlass_engine::{Effect, OpenCommand, OpenRun, RunEnd};
 use windlass_judge::{may_begin, watch_and_judge};
 use windlass_sim::check::{paused_checks, pools_updated};
-use windlass_sim::store::resources::{CONFIGMAPS, MACHINECONFIGPOOLS};
+use windlass_sim::store::resources::{BINDINGS, CONFIGMAPS, MACHINECONFIGPOOLS, POLICIES};
 use windlass_sim::{AuditRecord, Sim};
 
 use super::finding::{Finding, FindingKind};
@@ -152,6 +152,7 @@ impl Play {
             .into_iter()
             .enumerate()
         {
+            self.tally.count(&verdict);
             self.check_accounts(index, &verdict.excused);
             for text in verdict.violations {
                 self.find(
@@ -177,6 +178,19 @@ impl Play {
             if let Some(text) = self.difference(index, &own) {
                 self.find(FindingKind::LeftoversUntrue, text);
             }
+            self.check_policies(index, &own);
+        }
+    }
+
+    /// A policy keeps the cluster from updating its nodes, so a lost history is no excuse.
+    fn check_policies(&mut self, index: usize, listed: &Value) {
+        let store = self.clusters[index].sim.store();
+        let has_policy = !store.list(&POLICIES).is_empty() || !store.list(&BINDINGS).is_empty();
+        let all = listed.as_array().into_iter().flatten();
+        let mut keys = all.filter_map(|it| it["key"].as_str());
+        if has_policy && !keys.any(|key| key.starts_with("admission-policy/")) {
+            let text = format!("{} still has an admission policy", context(index));
+            self.find(FindingKind::PolicyLeft, text);
         }
     }
 

@@ -17,6 +17,7 @@ pub(super) enum FindingKind {
     RebootWithoutTicket,
     StatusUntrue,
     LeftoversUntrue,
+    PolicyLeft,
     NoWayOn,
     NeverEnds,
     DoesNotStart,

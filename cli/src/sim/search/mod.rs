@@ -20,6 +20,7 @@ mod routine;
 mod setting;
 mod shrink;
 mod story;
+mod tally;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Permissions;
@@ -37,6 +38,7 @@ use finding::{Finding, FindingKind};
 use play::Play;
 pub(crate) use process::Process;
 use story::Story;
+use tally::Tally;
 
 /// The number of stories in `tests/run`.
 const SAMPLE: u64 = 40;
@@ -53,6 +55,7 @@ struct Telling {
     /// The disruptions that came while the promise was weaker.
     unasked: usize,
     disruptions: usize,
+    tally: Tally,
     /// When the first cluster left its balancer, and when it came back, in turn.
     balancer_moves: Vec<DateTime<Utc>>,
 }
@@ -99,6 +102,7 @@ impl Telling {
                 notes: play.machines.iter().flat_map(|it| it.own_notes()).collect(),
                 script: play.script,
                 findings: play.findings,
+                tally: play.tally,
             }
         })
     }
@@ -145,6 +149,7 @@ fn no_story_breaks_the_rule() {
     let mut unasked = 0;
     let mut stories = 0;
     let mut disruptions = 0;
+    let mut tally = Tally::default();
     for seed in seeds(if limit.is_some() { 1 << 32 } else { SAMPLE }) {
         if limit.is_some_and(|limit| began.elapsed() > limit) {
             break;
@@ -157,6 +162,7 @@ fn no_story_breaks_the_rule() {
         stories += 1;
         disruptions += telling.disruptions;
         unasked += telling.unasked;
+        tally.add(&telling.tally);
         if setting_of("WINDLASS_SEARCH_LOG").is_some() {
             println!("{story:?}\n{}", telling.script.join("\n"));
         }
@@ -175,6 +181,7 @@ fn no_story_breaks_the_rule() {
         "searched {stories} stories with {disruptions} disruptions in {} s; {unasked} came unguarded",
         began.elapsed().as_secs()
     );
+    println!("{tally}");
     let scripts = first
         .into_iter()
         .map(|(kind, (story, telling))| shrunk_script(story, &kind, telling));

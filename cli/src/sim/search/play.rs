@@ -19,6 +19,7 @@ use super::machine::{Machine, create_private};
 use super::process::{News, Process};
 use super::setting::{BALANCER, Setting};
 use super::story::{Deed, Story};
+use super::tally::Tally;
 
 /// The person of every story.
 pub(super) const PERSON: &str = "ana";
@@ -68,6 +69,7 @@ pub(super) struct Play {
     pub(super) at_work_since: Option<DateTime<Utc>>,
     pub(super) next_inspection: DateTime<Utc>,
     pub(super) findings: Vec<Finding>,
+    pub(super) tally: Tally,
     pub(super) script: Vec<String>,
     is_verbose: bool,
     pub(super) seen: BTreeMap<RunId, SeenRun>,
@@ -221,6 +223,7 @@ impl Play {
             at_work_since: None,
             next_inspection: begins_at + TimeDelta::minutes(20),
             findings: Vec::new(),
+            tally: Tally::default(),
             script: Vec::new(),
             is_verbose,
             seen: BTreeMap::new(),

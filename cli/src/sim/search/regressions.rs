@@ -1,6 +1,7 @@
 //! Stories that the search has found, written out so that a change of its draws does not lose them.
 
 use chrono::{DateTime, TimeDelta, Utc};
+use windlass_judge::Excuse;
 
 use super::Telling;
 use super::setting::{
@@ -569,4 +570,28 @@ fn a_node_that_rebooted_unseen_and_was_deleted_is_in_the_result() {
         (Cue::Unattended { seconds: 1800 }, deletion),
     ];
     assert!(tell(setting, &events).unasked > 0);
+}
+
+/// Most drawn updates have tickets, so few of them reach this excuse.
+#[test]
+fn a_pool_without_tickets_rolls_on_after_a_cancel_until_a_runner_closes_it() {
+    let setting = Setting {
+        options: vec![NO_GUARD],
+        pools: "worker=6",
+        ..served_update()
+    };
+    let events = [
+        (Cue::OpenPool, Deed::Machine(Mishap::Kill)),
+        (AT_ONCE, Deed::Say(Verb::Cancel, 0)),
+        (
+            Cue::Unattended { seconds: 900 },
+            Deed::Machine(Mishap::Restart),
+        ),
+    ];
+    let telling = tell(setting, &events);
+    assert!(
+        telling.tally.of(Excuse::Outage) > 0,
+        "{:#?}",
+        telling.script
+    );
 }

@@ -139,7 +139,7 @@ impl Story {
                 cue = Cue::Unattended { seconds };
             }
         }
-        let is_guarded = setting_of("WINDLASS_SEARCH_GUARD").map_or(rng.chance(0.3), |it| it != 0);
+        let is_guarded = setting_of("WINDLASS_SEARCH_GUARD").map_or(rng.chance(0.7), |it| it != 0);
         let has_default = setting_of("WINDLASS_SEARCH_GUARD").is_none() && rng.chance(0.2);
         if setting.is_update() && !has_default {
             setting

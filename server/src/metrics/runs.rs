@@ -74,9 +74,11 @@ pub(crate) fn gauges(
 }
 
 /// The values of the label `state` are released, and fewer than the states.
-fn state_label(state: RunState) -> &'static str {
-    match state {
+fn state_label(tracked: &TrackedRun) -> &'static str {
+    match tracked.watched.state_at(tracked.now()) {
         RunState::Parked => PARKED,
+        // An approval would not get this run moving.
+        RunState::AtGate { .. } if tracked.obstacle().is_some() => BLOCKED,
         RunState::Paused(PauseCause::PlanUnapproved) | RunState::AtGate { is_working: false } => {
             WAITING_FOR_PERSON
         }
@@ -105,7 +107,7 @@ impl<'a> MeasuredRun<'a> {
             tracked,
             id: view.state.run.to_string(),
             schedule: RunSchedule::of(view),
-            state: state_label(tracked.watched.state_at(tracked.now())),
+            state: state_label(tracked),
         }
     }
 

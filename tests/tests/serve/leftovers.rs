@@ -209,7 +209,7 @@ async fn what_was_not_seen_or_belongs_to_an_open_run_stays() {
     synthetic::write(&served.journal(), [holding(sim.cluster_id(), &[PAUSE])]);
     assert_eq!(
         listed(&served),
-        json!({vm: null, on_peer: null, far: null, PAUSE: false})
+        json!({vm: true, on_peer: null, far: null, PAUSE: false})
     );
     let notices = String::from_utf8(served.run(&["leftovers"]).stderr).unwrap();
     assert!(

@@ -242,7 +242,7 @@ fn what_an_ended_run_left_behind_comes_with_its_command() {
     served.serve(&[]);
     assert_says(
         &page(&served, "/"),
-        &["changes to revert by hand", "oc patch mcp/worker"],
+        &["2 changes left by ended runs", "oc patch mcp/worker"],
     );
 }
 

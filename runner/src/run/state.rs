@@ -92,7 +92,7 @@ impl Need {
     /// What the person has to do.
     pub const fn task(self) -> &'static str {
         match self {
-            Self::Unfinished => "finish what the run has begun",
+            Self::Unfinished => "finish what the run has started",
             Self::Damage => "set its damaged history aside",
             Self::Recovery => "continue or end it after the restore",
             Self::PlanApproval => "approve its plan",

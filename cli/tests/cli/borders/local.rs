@@ -1,6 +1,7 @@
 //! Local command execution, and where local credentials are sent.
 
 use std::sync::mpsc::Receiver;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -135,6 +136,9 @@ fn adopted_run_needs_consent_for_local_effects() {
     expect(&run(&cluster.cli, start), 3, "waiting for approval");
     std::fs::remove_file(cluster.cli.path("ran")).unwrap();
     assert!(requests.try_iter().count() > 0);
+    // The probes run again only if their last result is older than 15 minutes.
+    let expired = cluster.sim.clock().sleep(Duration::from_secs(16 * 60));
+    cluster.runtime.block_on(expired);
     expect_question(&cluster, &requests, &format!("adopt --from share {ALLOW}"));
 }
 

@@ -31,6 +31,18 @@ pub(crate) struct App {
 }
 
 impl App {
+    /// The same command on another journal.
+    #[cfg(feature = "sim")]
+    pub(crate) fn with_runner(&self, runner: Runner) -> Self {
+        Self {
+            ui: self.ui.clone(),
+            runner,
+            global: self.global.clone(),
+            settings: self.settings.clone(),
+            notify: self.notify.clone(),
+        }
+    }
+
     /// Lets the runner find each run's cluster by the context that was last used for it.
     pub(crate) fn new(
         ui: Ui,

@@ -133,9 +133,9 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
     };
     let mut person = Person::starting(&sim, &prepared, &options.approvals);
     let (run, driver) = starter.start(&prepared, options).await?;
-    let exit = rehearse(app, &args, driver.into_session()?, &dir, &mut person)
-        .await?
-        .conclude_one(app, run)?;
+    let outcome = rehearse(app, &args, driver.into_session()?, &dir, &mut person).await?;
+    // The last lines read the run from its journal, which is not the user's.
+    let exit = outcome.conclude_one(&app.with_runner(runner.clone()), run)?;
     if args.speed.is_some() {
         // The day after the run passes at once.
         tokio::time::pause();

@@ -13,6 +13,7 @@ fn a_rehearsal_is_the_same_each_time() {
         let cli = CliHarness::new();
         let output = cli.windlass(&["rehearse", "eus-update"]);
         assert_eq!(output.code, 0, "{}", output.transcript());
+        assert!(!output.err.contains("can't be"), "{}", output.err);
         (output.out, cli.windlass(&["list"]).out)
     };
     let (out, list) = report();

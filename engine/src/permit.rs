@@ -28,6 +28,8 @@ pub struct PendingWrite {
     pub class: Effect,
     /// Its [latest start](crate::context::ActivityCall::start_by), if it has one.
     pub latest_start: Option<Timestamp>,
+    /// Whether it begins a disruption, or can't be undone.
+    pub disrupts: bool,
 }
 
 /// The answer of a [`Permit`].

@@ -30,6 +30,7 @@ pub mod recorded;
 pub mod roles;
 mod run;
 mod steps;
+pub mod stops;
 pub mod update;
 pub mod vsphere;
 pub mod watch;

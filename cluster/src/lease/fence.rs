@@ -10,6 +10,7 @@ use windlass_engine::{Clock, Timestamp};
 
 use super::positions::RunPositions;
 use super::record::{self, LeaseRecord, Lost};
+use super::stops::StopList;
 use super::{LEAVES_WITHIN, SETTLES_WITHIN};
 use crate::error::{ApiCall, CallError, CallFailure};
 use crate::ids::ClusterId;
@@ -28,6 +29,8 @@ pub(crate) struct Fence {
     /// When the last unanswered write was sent.
     unsettled: Mutex<Option<Instant>>,
     pub(super) positions: RunPositions,
+    /// As last read.
+    pub(super) stops: watch::Sender<StopList>,
     /// The permits that exist. An aborted task keeps its own for a moment.
     in_flight: AtomicUsize,
 }
@@ -41,6 +44,7 @@ impl Fence {
             lost: watch::Sender::new(None),
             unsettled: Mutex::new(None),
             positions: RunPositions::default(),
+            stops: watch::Sender::default(),
             in_flight: AtomicUsize::new(0),
         })
     }
@@ -63,7 +67,8 @@ impl Fence {
                 && current.epoch == self.epoch
                 && self.positions.agree_with(current)
         });
-        if ours {
+        if let Some(current) = current.filter(|_| ours) {
+            self.note_stops(&current.stops);
             return Ok(());
         }
         let to = current
@@ -75,6 +80,12 @@ impl Fence {
         };
         self.lost.send_replace(Some(lost.clone()));
         Err(lost)
+    }
+
+    pub(super) fn note_stops(&self, read: &StopList) {
+        if *self.stops.borrow() != *read {
+            self.stops.send_replace(read.clone());
+        }
     }
 
     /// Admits a write, which must be sent immediately. Fails closed: an unsent write has no effect.

@@ -13,6 +13,7 @@ use super::fence::Fence;
 use super::holder::LeaseReservation;
 use super::positions::RunPositions;
 use super::record::{self, Adopter, LeaseRecord, Lost};
+use super::stops::StopList;
 use super::{POLL_INTERVAL, RENEW_EVERY, TERM};
 use crate::client::Cluster;
 use crate::error::CallError;
@@ -53,6 +54,7 @@ impl LeaseGuard {
         reservation: LeaseReservation,
     ) -> Self {
         fence.positions.agree_with(&current);
+        fence.note_stops(&current.stops);
         let (report, trouble) = watch::channel(None);
         let keeper = tokio::spawn(keep(cluster.clone(), fence.clone(), report)).abort_handle();
         Self {
@@ -74,6 +76,11 @@ impl LeaseGuard {
     /// How far the cluster's runs have come.
     pub fn positions(&self) -> RunPositions {
         self.fence.positions.clone()
+    }
+
+    /// The cluster's stops as last read: by a renewal, before a write, or by a holder of this.
+    pub fn stops(&self) -> watch::Sender<StopList> {
+        self.fence.stops.clone()
     }
 
     /// The other journal that adopted a run, if any. The run continues there regardless of the

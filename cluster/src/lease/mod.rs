@@ -12,7 +12,9 @@ mod holder;
 mod keep;
 mod positions;
 mod record;
+mod stops;
 mod stored_positions;
+mod stored_stops;
 mod take;
 
 pub use holder::{Claim, HeldLeases, Holder};
@@ -20,7 +22,9 @@ pub use keep::{LeaseGuard, ReleaseOutcome};
 pub use positions::RunPositions;
 pub use record::LeaseRecord;
 pub use record::{Adopter, LeaseOwner, Lost};
+pub use stops::{MAX_STOP_TEXT, MAX_STOPS, STOP_PREFIX, Stop, StopKind, StopList};
 pub use stored_positions::{read_adopter, read_positions, write_position};
+pub use stored_stops::{edit_stops, read_stops};
 pub use take::{AcquireMode, LeaseError, OnProgress, adopted_by_others, check_available, take};
 
 use std::time::Duration;

@@ -8,6 +8,7 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use serde_json::{Map, Value, json};
 use windlass_engine::{RunId, Timestamp};
 
+use super::stops::{STOP_PREFIX, Stop, StopList};
 use super::{Claim, Holder, LONGEST_TERM, NAME, TERM};
 use crate::ids::ClusterId;
 use crate::views::{Lease, View as _};
@@ -15,6 +16,8 @@ use crate::views::{Lease, View as _};
 const WHO: &str = "windlass.dev/who";
 const PID: &str = "windlass.dev/pid";
 const REASON: &str = "windlass.dev/taken-over-because";
+/// The epoch of the last holder that reads the list of stops.
+const OBEYS_STOPS: &str = "windlass.dev/obeys-stops";
 /// Prefix for the ID of an adopted run.
 const RUN: &str = "windlass.dev/run-";
 /// Prefix for the ID of a run that has a position.
@@ -44,6 +47,7 @@ pub struct LeaseRecord {
     pub owner: LeaseOwner,
     pub(super) adopted: BTreeMap<RunId, Adopter>,
     pub(super) positions: BTreeMap<RunId, String>,
+    pub(super) stops: StopList,
 }
 
 /// The current or last holder of a lease.
@@ -118,10 +122,21 @@ impl LeaseRecord {
         let position = |(key, value): (&String, &String)| {
             Some((key.strip_prefix(POSITION)?.parse().ok()?, value.clone()))
         };
+        let stop = |(key, text): (&String, &String)| {
+            Some(Stop::read(key.strip_prefix(STOP_PREFIX)?, text))
+        };
+        let epoch = u64::try_from(spec.lease_transitions).unwrap_or(0);
+        let is_aware = epoch == 0 || lease.annotation(OBEYS_STOPS) == Some(&epoch.to_string());
         Self {
+            stops: StopList {
+                lease: lease.uid_text().to_owned(),
+                stops: annotations().filter_map(stop).collect(),
+                unaware_holder: (!is_aware).then(|| owner.who.clone()),
+                is_held: !spec.holder_identity.is_empty(),
+            },
             version: lease.meta_version().to_owned(),
             holder: spec.holder_identity.clone(),
-            epoch: u64::try_from(spec.lease_transitions).unwrap_or(0),
+            epoch,
             term: term.map_or(TERM, Duration::from_secs).min(LONGEST_TERM),
             owner,
             adopted: annotations()
@@ -144,7 +159,10 @@ impl LeaseRecord {
     /// The merge patch that frees it, and marks a run as adopted by a person with a runbook.
     pub fn given_to_runbook(&self, run: RunId) -> Value {
         let parts = json!({
-            "metadata": {"annotations": {format!("{RUN}{run}"): format!("{RUNBOOK} a runbook")}},
+            "metadata": {"annotations": {
+                format!("{RUN}{run}"): format!("{RUNBOOK} a runbook"),
+                OBEYS_STOPS: (self.epoch + 1).to_string(),
+            }},
             "spec": {"holderIdentity": "", "leaseTransitions": self.epoch + 1},
         });
         guarded(parts, &self.version)
@@ -240,6 +258,7 @@ pub(super) fn taken(
     let mut annotations = Map::new();
     let mut write = |key: &str, value: Value| annotations.insert(key.to_owned(), value);
     write(WHO, json!(claim.who));
+    write(OBEYS_STOPS, json!(epoch.to_string()));
     write(PID, json!(claim.pid.to_string()));
     write(REASON, reason.map_or(Value::Null, |reason| json!(reason)));
     for run in before
@@ -430,6 +449,16 @@ mod tests {
             );
             current = Some(now);
         }
+    }
+
+    #[test]
+    fn a_holder_that_does_not_read_the_stops_is_known() {
+        let (_, mut parts) = taken(&claim(), None, None, &[], Timestamp::default());
+        assert_eq!(read(&parts).stops.unaware_holder, None);
+        // An earlier release leaves the annotation as it finds it.
+        parts["spec"]["leaseTransitions"] = json!(2);
+        let unaware = read(&parts).stops.unaware_holder;
+        assert_eq!(unaware.as_deref(), Some("ana@laptop-1"));
     }
 
     #[test]

@@ -77,6 +77,7 @@ impl Worker {
                 activity: info.activity.clone(),
                 class: info.class,
                 latest_start: policy.start_by,
+                disrupts: policy.checked.is_some() || info.class == Effect::Irreversible,
             };
             inquiry.permits = Some((permits.clone(), write));
         }

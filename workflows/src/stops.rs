@@ -1,0 +1,16 @@
+//! What a run is told of its cluster's freezes.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::lease::Stop;
+
+/// The signal that carries [`Freezes`]. The runner sends it whenever they change.
+pub const STOPS_SIGNAL: &str = "cluster-freezes";
+
+/// All freezes of a cluster that have not ended, also those that are only announced. It replaces
+/// what the run was told before.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Freezes {
+    /// The uid of the lease that has them.
+    pub lease: String,
+    pub freezes: Vec<Stop>,
+}

@@ -164,6 +164,7 @@ impl FleetPlan {
             }),
             adopts,
             at_target,
+            overrules: Vec::new(),
         });
         let member = PlannedMember {
             endpoint: found.endpoint,

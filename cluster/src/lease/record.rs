@@ -8,7 +8,7 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use serde_json::{Map, Value, json};
 use windlass_engine::{RunId, Timestamp};
 
-use super::stops::{STOP_PREFIX, Stop, StopList};
+use super::stops::{LAST_LIFT, STOP_PREFIX, Stop, StopList, tidy};
 use super::{Claim, Holder, LONGEST_TERM, NAME, TERM};
 use crate::ids::ClusterId;
 use crate::views::{Lease, View as _};
@@ -132,6 +132,7 @@ impl LeaseRecord {
                 lease: lease.uid_text().to_owned(),
                 stops: annotations().filter_map(stop).collect(),
                 unaware_holder: (!is_aware).then(|| owner.who.clone()),
+                last_lift: lease.annotation(LAST_LIFT).map(tidy),
                 is_held: !spec.holder_identity.is_empty(),
             },
             version: lease.meta_version().to_owned(),

@@ -11,6 +11,9 @@ use windlass_engine::{RunId, Timestamp};
 /// Prefix for the id of a stop.
 pub const STOP_PREFIX: &str = "windlass.dev/stop-";
 
+/// Who has last lifted a stop with a command, and why.
+pub(super) const LAST_LIFT: &str = "windlass.dev/last-lift";
+
 /// No command adds a stop to a list of this length. Each write to the cluster reads them all.
 pub const MAX_STOPS: usize = 100;
 
@@ -73,11 +76,6 @@ impl Stop {
             reason: text.to_owned(),
             ..Self::default()
         });
-        let tidy = |text: &str| -> String {
-            let text = scrub(text);
-            let plain = |it: char| if it.is_control() { ' ' } else { it };
-            text.trim().chars().map(plain).take(MAX_STOP_TEXT).collect()
-        };
         let or = |text: String, instead: &str| match text.as_str() {
             "" => instead.to_owned(),
             _ => text,
@@ -131,6 +129,13 @@ impl Stop {
     }
 }
 
+/// Anyone may have written the text, and it goes into histories.
+pub(super) fn tidy(text: &str) -> String {
+    let text = scrub(text);
+    let plain = |it: char| if it.is_control() { ' ' } else { it };
+    text.trim().chars().map(plain).take(MAX_STOP_TEXT).collect()
+}
+
 /// The stops of a cluster, as they were read.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct StopList {
@@ -142,6 +147,8 @@ pub struct StopList {
     pub unaware_holder: Option<String>,
     /// Whether the lease has a holder, dead or alive.
     pub is_held: bool,
+    /// `freeze-3fa2b1 was lifted by ana@bastion: resolved`
+    pub last_lift: Option<String>,
 }
 
 impl StopList {

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::stops::{Stop, StopList};
+use super::stops::{LAST_LIFT, Stop, StopList};
 use super::take;
 use crate::client::Cluster;
 use crate::error::CallError;
@@ -28,15 +28,43 @@ pub async fn edit_stops(
     cluster: &Cluster,
     edit: &(dyn Fn(&StopList) -> Vec<Stop> + Sync),
 ) -> Result<StopList, CallError> {
+    write(cluster, edit, None).await
+}
+
+/// Removes one stop, and notes who did that and why.
+///
+/// # Errors
+/// If the lease cannot be read or written.
+pub async fn lift_stop(
+    cluster: &Cluster,
+    id: &str,
+    by: &str,
+    reason: Option<&str>,
+) -> Result<StopList, CallError> {
+    let others = |list: &StopList| {
+        let others = list.stops.iter().filter(|stop| stop.id != id);
+        others.cloned().collect()
+    };
+    let reason = reason.map(|it| format!(": {it}")).unwrap_or_default();
+    let note = format!("{id} was lifted by {by}{reason}");
+    write(cluster, &others, Some(&note)).await
+}
+
+async fn write(
+    cluster: &Cluster,
+    edit: &(dyn Fn(&StopList) -> Vec<Stop> + Sync),
+    lift: Option<&str>,
+) -> Result<StopList, CallError> {
     let mut tries = 1;
     loop {
         let current = take::read(cluster).await?;
         let list = current.as_ref().map(|it| it.stops.clone());
         let list = list.unwrap_or_default();
-        let changes = list.changes(edit(&list), cluster.time());
+        let mut changes = list.changes(edit(&list), cluster.time());
         if changes.is_empty() {
             return Ok(list);
         }
+        changes.extend(lift.map(|note| (LAST_LIFT.to_owned(), json!(note))));
         let parts = json!({"metadata": {"annotations": changes}});
         match take::swap(cluster, current.as_ref(), parts).await {
             Err(error) if error.is_precondition() && tries < MAX_TRIES => tries += 1,

@@ -115,6 +115,9 @@ pub struct FleetMember {
     /// Why it needs only its soak time and check, however the adopted run has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_target: Option<String>,
+    /// The ids of the cluster's stops against this work that its plan has shown.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overrules: Vec<String>,
 }
 
 /// A [`PlanScope`] whose lines are positions in [`FleetInput::covered`].
@@ -237,6 +240,7 @@ impl Default for FleetMember {
             forecast: None,
             adopts: None,
             at_target: None,
+            overrules: Vec::new(),
         }
     }
 }

@@ -4,14 +4,17 @@
 
 use std::fmt::Write as _;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Error, Result, ensure};
+use chrono::{TimeDelta, Utc};
 use serde_json::{Value, json};
 use windlass_engine::journal::{DiskJournal, Journal as _, JournalOptions};
 use windlass_engine::replica::{Directory, Follower, ReplicaState, ReplicaWatch, Selection};
 use windlass_engine::{Clock, CommandId, Event, Json, NewEvent, RunId, SystemClock, Timestamp};
 use windlass_sim::ClusterShape;
 use windlass_sim::shape::OlmOperator;
+use windlass_tests::served::{Daemon, Served};
 use windlass_tests::usage::{machine, measure, processor_seconds, report};
 use windlass_tests::{Fixture, on_paused_time};
 
@@ -56,6 +59,15 @@ fn main() -> Result<()> {
         let few = appends(20)?;
         let many = appends(200)?;
         report("append", "200 clusters against 20", many / few, "x", 1.2);
+    }
+    if is_wanted("pause") {
+        let few = pause_children(20)?;
+        let many = pause_children(200)?;
+        for (what, few, many) in [("served", few[0], many[0]), ("no runner", few[1], many[1])] {
+            report("pause", &format!("{what}, 200 clusters"), many, "s", 10.0);
+            let against = format!("{what}, 200 clusters against 20");
+            report("pause", &against, many / few, "x", 12.0);
+        }
     }
     Ok(())
 }
@@ -137,6 +149,76 @@ fn rehearsal(nodes: &str) -> Result<f64> {
         nights,
     ];
     Ok(measure(&machine()?, &args)?.processor_seconds)
+}
+
+/// `pause --children` for a fleet whose runs all wait for a window: first with a server, whose time
+/// counts too, and then without a runner. Each figure is the mean of several pauses.
+fn pause_children(clusters: usize) -> Result<[f64; 2]> {
+    const PER_SIMULATOR: usize = 100;
+    const PAUSES: u8 = 3;
+    let mut machine = machine()?;
+    let mut simulators = Vec::new();
+    let mut sources = Vec::new();
+    for first in (0..clusters).step_by(PER_SIMULATOR) {
+        let count = PER_SIMULATOR.min(clusters - first).to_string();
+        let dir = format!("sim-{first}");
+        let args = ["sim", "--nodes", "3+2", "--clusters", &count, "--dir", &dir];
+        let mut simulator = Daemon::spawn(machine.command(&args), &machine.path(&dir));
+        let kubeconfig = simulator.await_line("kubeconfig").map_err(Error::msg)?;
+        let prefix = format!("{first}-");
+        sources.push(json!({"contexts": "sim*", "kubeconfig": kubeconfig, "prefix": prefix}));
+        simulators.push(simulator);
+    }
+    let day = (Utc::now() + TimeDelta::days(7)).format("%F");
+    let file = json!({
+        "name": "all",
+        "workflow": "cluster-update",
+        "options": {"to": "latest", "window": format!("{day} 00:00-23:00 UTC")},
+        "clusters": sources,
+        "strategy": {"softFailureLimit": true},
+    });
+    std::fs::write(machine.path("fleet.yaml"), file.to_string())?;
+    machine.serve(&[]);
+    machine.succeed(&["start", "fleet", "-f", "fleet.yaml", "--yes", "--detach"]);
+    await_waiting(&machine, clusters)?;
+
+    let mut seconds = [0.0; 2];
+    for (sum, is_served) in seconds.iter_mut().zip([true, false]) {
+        if !is_served {
+            machine.terminate();
+        }
+        let of_server = || match is_served.then(|| machine.pid()) {
+            Some(pid) => processor_seconds(pid),
+            None => Ok(0.0),
+        };
+        for _ in 0..PAUSES {
+            let before = of_server()?;
+            let pause = ["pause", "all", "--children", "--reason", "INC-1"];
+            *sum += measure(&machine, &pause)?.processor_seconds + of_server()? - before;
+            ensure!(runs_in_state(&machine, "paused")? == clusters);
+            machine.succeed(&["unpause", "all", "--children"]);
+            if is_served {
+                await_waiting(&machine, clusters)?;
+            }
+        }
+    }
+    Ok(seconds.map(|sum| sum / f64::from(PAUSES)))
+}
+
+fn await_waiting(machine: &Served, clusters: usize) -> Result<()> {
+    let began = Instant::now();
+    while runs_in_state(machine, "waiting")? < clusters {
+        ensure!(began.elapsed().as_secs() < 1800, "{}", machine.log());
+        std::thread::sleep(Duration::from_secs(5));
+    }
+    Ok(())
+}
+
+/// Without the fleet itself.
+fn runs_in_state(machine: &Served, state: &str) -> Result<usize> {
+    let mut runs: Vec<Value> = serde_json::from_str(&machine.succeed(&["list", "-o", "json"]))?;
+    runs.retain(|run| run["workflow"] != "fleet" && run["state"] == state);
+    Ok(runs.len())
 }
 
 /// 3,000 appends to one cluster's run, while every cluster has a run and a replica of its own.

@@ -164,8 +164,11 @@ impl Config {
     /// A missing file counts as empty, unless the environment names it.
     pub(crate) fn load() -> Result<Self, Failure> {
         #[cfg(all(test, feature = "sim"))]
-        if crate::sim::search::Process::current().is_some() {
-            return Ok(Self::default());
+        if let Some(process) = crate::sim::search::Process::current() {
+            return match process.config() {
+                Some(path) => Self::parse(&path, &text_file::read(&path, "the settings")?),
+                None => Ok(Self::default()),
+            };
         }
         let named = std::env::var_os(VARIABLE).map(PathBuf::from);
         let Some(path) = named

@@ -114,6 +114,7 @@ mod tests {
             owner,
             adopted: std::collections::BTreeMap::default(),
             positions: std::collections::BTreeMap::default(),
+            stops: crate::lease::StopList::default(),
         }
     }
 

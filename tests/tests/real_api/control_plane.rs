@@ -28,6 +28,9 @@ const PROGRAMS: [&str; 3] = [
 /// The login of the tests, the controller manager and the scheduler.
 pub const ADMIN: &str = "admin";
 
+/// A second maintainer's login, without roles until a test grants them.
+pub const COLLEAGUE: &str = "ben";
+
 /// Another program can take a port between our look and the server's start.
 const STARTS: usize = 5;
 
@@ -160,6 +163,7 @@ impl ControlPlane {
             (STAND_IN, "system:masters"),
             (CONTROLLER, "system:masters"),
             (WINDLASS, "maintainers"),
+            (COLLEAGUE, "maintainers"),
         ];
         for (name, text) in [
             ("server.crt", made.cert.pem()),

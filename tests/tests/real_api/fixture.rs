@@ -54,6 +54,7 @@ pub struct RealCluster {
     bridge: Arc<Mutex<Bridge>>,
     audit: RefCell<(AuditTail, Vec<AuditEvent>)>,
     kubeconfig: PathBuf,
+    journal: PathBuf,
     plane: ControlPlane,
     /// The update service, and the APIs of hosted clusters.
     _server: SimServer,
@@ -82,13 +83,14 @@ impl RealCluster {
             bridge: Arc::new(Mutex::new(bridge)),
             audit: RefCell::new((tail()?, Vec::new())),
             kubeconfig: plane.kubeconfig(WINDLASS, Some(sim.clock()))?,
+            journal: scratch.path().join("journal"),
             sim,
             plane,
             _server: server,
             scratch,
         };
         cluster.populate().await?;
-        cluster.grant(rbac).await?;
+        cluster.grant(rbac, WINDLASS).await?;
         cluster.start_controllers().await?;
         Ok(Some(cluster))
     }
@@ -113,18 +115,28 @@ impl RealCluster {
         .await
     }
 
-    async fn grant(&self, rbac: &str) -> Result<()> {
+    /// While this work goes on, the server learns nothing from the simulator.
+    pub async fn without_news<T>(&self, work: impl Future<Output = T>) -> T {
+        let _bridge = self.bridge.lock().await;
+        work.await
+    }
+
+    /// Gives a user the roles that `windlass rbac` prints for these words.
+    pub async fn grant(&self, rbac: &str, user: &str) -> Result<()> {
         let replica = if rbac == "watch" {
             ""
         } else {
             " --replica cluster"
         };
-        let words = format!("rbac {rbac}{replica} --to-user {WINDLASS}");
+        let words = format!("rbac {rbac}{replica} --to-user {user}");
         let printed = self.windlass(&words).await?;
         ensure!(printed.code == Some(0), "{}", printed.stderr);
         for object in serde_saphyr::from_multiple::<Value>(&printed.stdout)? {
-            let created = self.admin.create(&object).await;
-            created.with_context(|| format!("cannot create {object}"))?;
+            match self.admin.create(&object).await {
+                // A second user shares the roles of the first.
+                Err(error) if code(&error) == Some(409) && user != WINDLASS => {}
+                created => drop(created.with_context(|| format!("cannot create {object}"))?),
+            }
         }
         Ok(())
     }
@@ -199,13 +211,14 @@ impl RealCluster {
     fn command(&self, words: &str) -> Command {
         let mut command = Command::new(windlass());
         command.arg("--kubeconfig").arg(&self.kubeconfig);
-        command.arg("--journal").arg(self.journal());
+        command.arg("--journal").arg(&self.journal);
         command.args(words.split(' '));
         command
     }
 
-    fn journal(&self) -> PathBuf {
-        self.scratch.path().join("journal")
+    /// Later commands have this journal, as on another machine.
+    pub fn use_journal(&mut self, name: &str) {
+        self.journal = self.path(name);
     }
 
     /// A file beside the logs.
@@ -214,7 +227,11 @@ impl RealCluster {
     }
 
     pub fn admin_kubeconfig(&self) -> Result<PathBuf> {
-        self.plane.kubeconfig(ADMIN, None)
+        self.kubeconfig_of(ADMIN)
+    }
+
+    pub fn kubeconfig_of(&self, user: &str) -> Result<PathBuf> {
+        self.plane.kubeconfig(user, None)
     }
 
     /// The output of a command that must succeed.
@@ -274,13 +291,13 @@ impl RealCluster {
 
     /// Empty while there is no journal.
     pub fn records(&self) -> Result<Vec<Record>> {
-        let Ok(journal) = JournalReader::open(&self.journal()) else {
+        let Ok(journal) = JournalReader::open(&self.journal) else {
             return Ok(Vec::new());
         };
         Ok(journal.records().collect::<Result<_, _>>()?)
     }
 
-    fn is_completed(&self) -> Result<bool> {
+    pub fn is_completed(&self) -> Result<bool> {
         let records = self.records()?;
         let mut events = records.iter().map(|record| &record.event);
         Ok(events.any(|event| matches!(event, Event::RunCompleted { .. })))

@@ -20,3 +20,4 @@ mod pod;
 mod recovery;
 mod refusals;
 mod runs;
+mod stops;

@@ -64,6 +64,10 @@ impl Machine {
         self.dir.join("kubeconfig")
     }
 
+    pub(super) fn config(&self) -> PathBuf {
+        self.dir.join("config.yaml")
+    }
+
     pub(super) fn journal(&self) -> PathBuf {
         self.dir.join("journal")
     }

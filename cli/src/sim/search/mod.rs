@@ -20,6 +20,7 @@ mod routine;
 mod setting;
 mod shrink;
 mod story;
+mod table;
 mod tally;
 
 use std::collections::{BTreeMap, BTreeSet};

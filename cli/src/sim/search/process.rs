@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::io;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -25,7 +26,8 @@ use windlass_sim::api::ResponseBody;
 
 use super::machine::{Machine, cluster_of};
 use crate::app::App;
-use crate::args::root::Cli;
+use crate::args::config::Config;
+use crate::args::root::{self, Cli};
 use crate::args::usage;
 use crate::commands::CliCommand;
 use crate::exit::{Exit, Outcome};
@@ -33,7 +35,7 @@ use crate::live::notify::Channels;
 use crate::render;
 
 tokio::task_local! {
-    static CURRENT: Arc<Process>;
+    pub(super) static CURRENT: Arc<Process>;
 }
 
 /// Each way of a write takes this long, so that an event can fall before its effect or its reply.
@@ -127,6 +129,11 @@ impl Process {
         }
     }
 
+    /// The config file of its machine, if that has one.
+    pub(crate) fn config(&self) -> Option<PathBuf> {
+        Some(self.machine.config()).filter(|path| path.exists())
+    }
+
     pub(crate) fn write_stdout(&self, text: &str) {
         self.state().stdout.push_str(text);
     }
@@ -178,12 +185,19 @@ impl Process {
         self.tell(News::Exited(self.clone()));
     }
 
-    fn parse(self: &Arc<Self>, words: &[String]) -> (App, CliCommand) {
+    pub(super) fn parse(self: &Arc<Self>, words: &[String]) -> (App, CliCommand) {
         let mut line: Vec<OsString> = vec!["windlass".into()];
         line.extend(["--journal".into(), self.machine.journal().into()]);
         line.extend(["--kubeconfig".into(), self.machine.kubeconfig().into()]);
         line.extend(words.iter().map(OsString::from));
-        let cli = usage::parse(&line).and_then(|matches| Cli::from_arg_matches(&matches));
+        let config = Config::load().unwrap();
+        let cli = usage::parse(&line).and_then(|mut matches| {
+            let added = config.applicable(root::command, &matches, || true);
+            if !added.is_empty() {
+                matches = usage::parse(&[line, config.options(&added)].concat())?;
+            }
+            Cli::from_arg_matches(&matches)
+        });
         let cli = cli.unwrap_or_else(|error| panic!("{words:?}: {error}"));
         let mut ui = cli.global.ui();
         (ui.asks, ui.draws) = (false, false);

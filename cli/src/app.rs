@@ -32,7 +32,6 @@ pub(crate) struct App {
 
 impl App {
     /// The same command on another journal.
-    #[cfg(feature = "sim")]
     pub(crate) fn with_runner(&self, runner: Runner) -> Self {
         Self {
             ui: self.ui.clone(),

@@ -11,7 +11,7 @@ use windlass_runner::{
 use crate::app::App;
 use crate::output::ui::NEXT;
 
-const ASK_DRIVER: &str = "use `windlass status` on the machine that drives the cluster";
+const ASK_DRIVER: &str = "`windlass status RUN` shows it, and `pause` or `cancel` stops it";
 
 /// The open runs of other machines on the current cluster.
 pub(crate) async fn find(app: &App) -> Vec<RunElsewhere> {
@@ -102,7 +102,15 @@ fn introduce(app: &App, found: &[RunElsewhere]) -> Option<String> {
             .notice(&format!("the cluster is driven now by {driver}"));
         return Some(ASK_DRIVER.to_owned());
     }
-    app.ui.notice(&format!("to take over: {}", adoption(first)));
+    print_takeover(app, found);
+    Some(adoption(first))
+}
+
+/// For runs that no one drives.
+pub(crate) fn print_takeover(app: &App, found: &[RunElsewhere]) {
+    if let Some(first) = found.first() {
+        app.ui.notice(&format!("to take over: {}", adoption(first)));
+    }
     // A directory has the journal's runs on other clusters too.
     for run in found.iter().filter(|run| run.place == IN_CLUSTER) {
         app.ui.notice(&format!(
@@ -111,7 +119,6 @@ fn introduce(app: &App, found: &[RunElsewhere]) -> Option<String> {
             removal_command(&run.journal)
         ));
     }
-    Some(adoption(first))
 }
 
 fn adoption(run: &RunElsewhere) -> String {
@@ -137,13 +144,13 @@ fn origin(run: &RunElsewhere) -> Option<String> {
     })
 }
 
-fn describe(run: &RunElsewhere) -> String {
-    let RunElsewhere { state, host, .. } = run;
+pub(crate) fn describe(run: &RunElsewhere) -> String {
+    let state = &run.state;
     format!(
         "run {:#} ({}) is open on this cluster, in the journal of {}; its last event was at {}{}",
         state.run,
         subject(state),
-        host.as_deref().unwrap_or("another machine"),
+        run.machine(),
         local_time::moment(state.last_at),
         step(state)
             .map(|step| format!(": {step}"))

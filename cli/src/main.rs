@@ -12,12 +12,14 @@ mod exit;
 mod files;
 mod fleet;
 mod live;
+mod located;
 mod output;
 mod procedure;
 mod render;
 #[cfg_attr(not(feature = "sim"), path = "sim/absent.rs")]
 mod sim;
 mod steer;
+mod stop;
 
 use std::process::ExitCode;
 

@@ -7,7 +7,6 @@ use windlass_engine::secrets::scrub;
 use windlass_runner::RunModels;
 use windlass_runner::report::aftermath::{Aftermath, Stop};
 use windlass_runner::report::fleet::FleetTable;
-use windlass_runner::report::format::count;
 use windlass_runner::run::unfinished::Unfinished;
 use windlass_runner::{Delivery, Failure, Rescheduled, open_pool_warning, under_way, user_request};
 use windlass_workflows::fleet::{ClusterAction, ClusterOverride};
@@ -24,12 +23,24 @@ pub(crate) async fn send(
     what: Action,
     done: &str,
 ) -> Outcome {
-    // Neither advances a run, so there is no next command.
-    let moves = !matches!(what, Action::Pause | Action::Note { .. });
+    // A note does not advance a run, so there is no next command.
+    let moves = !matches!(what, Action::Note { .. });
     let delivery = app
         .runner
         .send(user_request(run, reason, what), &app.clock())
         .await?;
+    print_recorded(app, run, done, delivery, moves)?;
+    Ok(Exit::Done)
+}
+
+/// Confirms a request that is in the journal. If it `moves` the run, that needs a runner.
+pub(crate) fn print_recorded(
+    app: &App,
+    run: RunId,
+    done: &str,
+    delivery: Delivery,
+    moves: bool,
+) -> Result<(), Failure> {
     print_done(app, run, done);
     if delivery == Delivery::Offline {
         let state = app.runner.view()?.run(run)?.view.state;
@@ -40,7 +51,7 @@ pub(crate) async fn send(
     if moves {
         print_next(app, run, delivery);
     }
-    Ok(Exit::Done)
+    Ok(())
 }
 
 /// Says what a stop leaves on these runs' clusters. If that must be finished, a terminal asks first;
@@ -148,59 +159,6 @@ pub(crate) async fn to_fleet(
         }
     }
     print_next(app, run, delivery);
-    Ok(Exit::Done)
-}
-
-/// Pauses or unpauses a fleet and its open children, unless they are so already.
-pub(crate) async fn with_children(
-    app: &App,
-    run: RunId,
-    reason: Option<String>,
-    what: Action,
-) -> Outcome {
-    let pauses = matches!(what, Action::Pause);
-    let children = || {
-        let fleet = app.runner.fleet_table(run)?.ok_or_else(|| {
-            Failure::usage(
-                format!("run {run:#} is not a fleet"),
-                "leave out --children",
-            )
-        })?;
-        Ok::<_, Failure>(fleet.open_children(!pauses))
-    };
-    // Refuses any other run before it is changed.
-    children()?;
-    let done = if pauses { "paused" } else { "no longer paused" };
-    let fleet = app.runner.view()?.run(run)?.view.state;
-    let clock = app.clock();
-    let mut sent = Vec::new();
-    if fleet.ended.is_none() && fleet.paused.is_some() != pauses {
-        let request = user_request(run, reason.clone(), what.clone());
-        let request = app.runner.send_unconfirmed(request, &clock).await?;
-        print_done(app, run, done);
-        if !pauses {
-            print_next(app, run, request.delivery);
-        }
-        sent.push(request);
-    }
-    let mut changed = 0;
-    for child in children()? {
-        let request = user_request(child, reason.clone(), what.clone());
-        match app.runner.send_unconfirmed(request, &clock).await {
-            Ok(request) => {
-                sent.push(request);
-                changed += 1;
-            }
-            Err(failure) if children()?.contains(&child) => return Err(failure),
-            // It has just ended.
-            Err(_) => {}
-        }
-    }
-    app.runner.confirm_decisions(&sent).await;
-    app.ui.info(&format!(
-        "{} of its clusters: {done}",
-        count(changed, "run")
-    ));
     Ok(Exit::Done)
 }
 

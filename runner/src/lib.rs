@@ -29,6 +29,7 @@
 //! | end a run whose cluster is gone | [`Runner::abandon`] |
 //! | decide about runs after a restore | [`Runner::hold_restored`], [`Runner::review`] |
 //! | approve, pause, cancel, retry | [`Runner::send`] |
+//! | stop a run wherever it goes on, or freeze a cluster | [`Runner::stop`], [`Visit`], [`stops`] |
 //! | change the calendar of an open run | [`Runner::reschedule`] |
 //! | read runs, also beside a worker | [`JournalView`], [`RunModels`] |
 //!
@@ -60,6 +61,7 @@ mod runbook;
 mod runner;
 mod shared;
 mod steer;
+pub mod stops;
 mod transfer;
 
 pub use begin::adopt::{AdoptOptions, Adopted, LocalUseApprover};
@@ -86,6 +88,7 @@ pub use inspect::leftovers::ChangeSurvey;
 pub use inspect::models::{ReadModel, RunModels};
 pub use inspect::select::{hosted_name, is_named, or_by_name, run_named};
 pub use inspect::unfinished::is_harm_over;
+pub use inspect::visit::Visit;
 pub use inspect::workers::offline_registry;
 pub use journal::{
     EtcdLocation, JournalLocation, JournalRecords, JournalView, JournalWorkers, LATEST,

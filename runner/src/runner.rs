@@ -94,6 +94,15 @@ impl Runner {
         }
     }
 
+    /// The same settings, for a journal that ends with this process.
+    pub(crate) fn on_scratch_journal(&self, dir: PathBuf) -> Self {
+        Self {
+            location: Some(JournalLocation::Folder(dir)),
+            token: None,
+            ..self.clone().with_scratch_journal()
+        }
+    }
+
     /// Lets it drive clusters other than the one that an operation is given. `locator` gets a
     /// cluster's id and the context last used for it, and returns the ways to try, best first.
     #[must_use]

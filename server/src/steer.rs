@@ -10,9 +10,10 @@ use std::time::Duration;
 use windlass_engine::control::{Action, Refusal, Request, text_digest};
 use windlass_engine::secrets::scrub;
 use windlass_engine::view::GateView;
-use windlass_engine::{OpenCommand, RunId};
+use windlass_engine::{OpenCommand, Pause, RunId};
 use windlass_runner::approval::{ApprovalSubject, GatesAhead, refuse_rejection_ahead};
 use windlass_runner::report::fleet::FleetTable;
+use windlass_runner::stops::is_pause_of;
 use windlass_runner::{Failure, FailureClass};
 use windlass_workflows::fleet::{ClusterAction, ClusterOverride};
 
@@ -258,7 +259,12 @@ pub(crate) async fn send(
             tracker.refresh().await;
         }
         if with_children {
-            for child in children(tracker, &*tracker.run(run)?, !pauses)? {
+            let mut children = children(tracker, &*tracker.run(run)?, !pauses)?;
+            // A pause that a third person has put on one cluster stays.
+            let pauser = current.state().paused.as_ref().map_or(user, |it| &it.by);
+            let is_ours = |pause: &Pause| is_pause_of(pause, user) || is_pause_of(pause, pauser);
+            children.retain(|child| child.state().paused.as_ref().is_none_or(is_ours));
+            for child in children {
                 match submit(tracker, &child, reason, action.clone()).await? {
                     Ok(()) | Err(Refusal::RunEnded { .. }) => {}
                     Err(refusal) => return Err(refusal.into()),

@@ -87,10 +87,9 @@ impl Application {
         };
         starter.refuse_plain_http(&prepared)?;
         let mut stops = past.stops(&[id.as_str()].into())?;
-        if let Some(stop) = LeaseStop::read(starter.planner().cluster()).await? {
-            let name = prepared.outline.cluster_name.as_ref().unwrap_or(&id);
-            stops.extend(past.runs.lost_stop(name, &stop)?);
-        }
+        let name = prepared.outline.cluster_name.as_ref().unwrap_or(&id);
+        let position = LeaseStop::read(starter.planner().cluster()).await?;
+        stops.extend(past.stops_on_cluster(name, &prepared.overrules, position.as_ref())?);
         let work = ProposedWork::One { starter, prepared };
         let proposal = Proposal::new(file, work, stops, past.runs.ids());
         Ok(Self::Start(Box::new(proposal)))
@@ -133,9 +132,9 @@ impl Application {
         }
         let mut stops = past.stops(&plan.members.keys().map(String::as_str).collect())?;
         for (_, member) in plan.input.members() {
-            if let Some(stop) = plan.lease_stops.get(&member.id) {
-                stops.extend(past.runs.lost_stop(&member.name, stop)?);
-            }
+            let listed = &plan.members[&member.id].prepared.overrules;
+            let position = plan.lease_stops.get(&member.id);
+            stops.extend(past.stops_on_cluster(&member.name, listed, position)?);
         }
         // The stop of a fleet is only on the leases of the clusters that it has begun.
         for blocked in &plan.blocked {

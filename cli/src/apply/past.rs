@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use windlass_cluster::lease::Stop;
 use windlass_cluster::shell::quote;
-use windlass_runner::{Failure, FailureClass, FileRuns, has_goal};
+use windlass_runner::{Failure, FailureClass, FileRuns, LeaseStop, has_goal};
 use windlass_workflows::fleet::AppliedFile;
 
 use crate::fleet::FleetFile;
@@ -55,6 +56,21 @@ impl FilePast {
         }
         let mut stops = self.runs.stops(clusters)?;
         stops.extend((clusters.iter()).filter_map(|id| self.repeated.get(*id).cloned()));
+        Ok(stops)
+    }
+
+    /// The same for what a cluster knows: the stops on its list, and one among its positions.
+    pub(super) fn stops_on_cluster(
+        &self,
+        name: &str,
+        listed: &[Stop],
+        position: Option<&LeaseStop>,
+    ) -> Result<Vec<String>, Failure> {
+        let mut stops = self.runs.foreign_stops(name, listed)?;
+        let is_news = |stop: &&LeaseStop| listed.iter().all(|it| it.run != Some(stop.run));
+        if let Some(stop) = position.filter(is_news) {
+            stops.extend(self.runs.lost_stop(name, stop)?);
+        }
         Ok(stops)
     }
 }

@@ -35,6 +35,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "reject",
             "pause",
             "unpause",
+            "freeze",
             "reschedule",
             "note",
         ],
@@ -146,6 +147,7 @@ const EXAMPLES: &[(&str, &str)] = &[
         "windlass pause 708192a3 --reason 'incident INC-12'",
     ),
     ("unpause", "windlass unpause 708192a3"),
+    ("freeze", "windlass freeze --reason 'incident INC-12'"),
     (
         "reschedule",
         "windlass reschedule 708192a3 --blackout '2026-12-24..2027-01-02 freeze' --reason CHG-4712",

@@ -4,6 +4,7 @@ pub(crate) mod calendar;
 pub(crate) mod completion;
 pub(crate) mod config;
 pub(crate) mod dump;
+pub(crate) mod freeze;
 pub(crate) mod global;
 mod headings;
 pub(crate) mod help;

@@ -8,9 +8,13 @@ use windlass_runner::{Failure, JournalView, is_named, is_watch};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::steer;
+use crate::located::{Located, Wanted};
+use crate::{steer, stop};
 
 /// Cancel a run: it stops waiting, reverts its temporary changes and ends.
+///
+/// It also works for a run of another machine, with only a login to its cluster. No timer starts
+/// that work again.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The run: its id, a part of it, or its cluster's or fleet's name [default: the only open run]
@@ -25,7 +29,14 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let run = select(&app.runs().await?, args.run.as_deref())?;
+    let select = |runs: &JournalView| select(runs, args.run.as_deref());
+    // Only this journal's copy of a run can be abandoned.
+    let found = if args.abandon {
+        Located::here(app, select(&app.runs().await?)?)
+    } else {
+        Located::find(app, Wanted::Open, select).await?
+    };
+    let (app, run) = (found.app(), found.run);
     let mut runs = vec![run];
     if let Some(fleet) = app.runner.fleet_table(run)? {
         runs.extend([fleet.open_children(false), fleet.open_children(true)].concat());
@@ -47,14 +58,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         }
         return Ok(Exit::Done);
     }
-    steer::send(
-        app,
-        run,
-        args.reason,
-        Action::Cancel,
-        "cancellation recorded",
-    )
-    .await
+    stop::send(&found, args.reason, Action::Cancel, "cancellation recorded").await
 }
 
 /// Other commands prefer a run to a watch. Here that guess could end an update by mistake.

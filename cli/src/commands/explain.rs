@@ -6,6 +6,7 @@ use windlass_runner::{LATEST, labels};
 use crate::app::App;
 use crate::commands::status::StatusSources;
 use crate::exit::Outcome;
+use crate::located::{Located, Wanted};
 use crate::output::ui::Format;
 
 /// Explain why a run is stuck, and what you can do about it.
@@ -17,8 +18,9 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let run = app.runs().await?.resolve(&args.run)?;
-    let found = StatusSources::load(app, run).await?;
+    let located = Located::find(app, Wanted::Any, |runs| runs.resolve(&args.run)).await?;
+    let (app, run) = (located.app(), located.run);
+    let found = StatusSources::load(app, run, located.elsewhere()).await?;
     let width = app
         .ui
         .out_width()
@@ -35,5 +37,6 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         }
         Format::Json | Format::Yaml => app.ui.value(&answer.object(state))?,
     }
+    located.print_origin();
     found.done()
 }

@@ -25,6 +25,7 @@ use crate::args::since;
 use crate::bug_report::BugReport;
 use crate::exit::{Exit, Outcome};
 use crate::files::archive_file::{self, ExportTrust};
+use crate::located::{Located, Wanted};
 use crate::output::ui::{Format, Ui};
 use crate::steer;
 
@@ -86,8 +87,16 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         printer.catch_up(&app.ui)?;
         return Ok(Exit::Done);
     }
+    let found = Located::find(app, Wanted::Any, |runs| runs.resolve(&args.run)).await?;
+    let (app, run) = (found.app(), found.run);
+    if let Some(other) = found.elsewhere().filter(|_| args.follow) {
+        let message = format!("run {run:#} is in the journal of {}", other.machine());
+        return Err(Failure::usage(
+            message,
+            "leave out --follow, or use it there",
+        ));
+    }
     let journal = app.runs().await?;
-    let run = journal.resolve(&args.run)?;
     let first = app.runner.first_state(run);
     let cluster = first.as_ref().and_then(labels::cluster).map(str::to_owned);
     let mut printer = printer(app.hints(run), cluster);
@@ -114,6 +123,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             return Err(no_such_run(&args.run));
         };
         if !args.follow || ended {
+            found.print_origin();
             return Ok(Exit::Done);
         }
         if !is_driven {
@@ -181,9 +191,10 @@ async fn read_run(app: &App, name: &str) -> Result<Vec<Record>, Failure> {
     if let Some(records) = exported(app, name).await? {
         return Ok(records);
     }
-    let journal = app.runs().await?;
+    let found = Located::find(app, Wanted::Any, |runs| runs.resolve(name)).await?;
+    let journal = found.app().runs().await?;
     let mut records = Vec::new();
-    for record in journal.records_of(journal.resolve(name)?) {
+    for record in journal.records_of(found.run) {
         let record = record?;
         let is_last = record.event.ends_run();
         records.push(record);

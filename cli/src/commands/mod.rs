@@ -12,6 +12,7 @@ mod completion;
 mod config;
 mod explain;
 mod export;
+mod freeze;
 mod history;
 mod import;
 mod journal;
@@ -92,6 +93,8 @@ pub(crate) enum CliCommand {
     Pause(pause::Args),
     /// Let a paused run continue
     Unpause(unpause::Args),
+    /// Hold every disruption on a cluster; list or lift freezes
+    Freeze(freeze::Args),
     /// Change the windows or blackouts of an open run
     Reschedule(reschedule::Args),
     /// Revert the temporary changes of a run, then end it
@@ -188,6 +191,7 @@ impl CliCommand {
             Self::Cancel(args) => cancel::run(app, args).await,
             Self::Pause(args) => pause::run(app, args).await,
             Self::Unpause(args) => unpause::run(app, args).await,
+            Self::Freeze(args) => Box::pin(freeze::run(app, &args)).await,
             Self::Reschedule(args) => reschedule::run(app, args).await,
             Self::Retry(args) => retry::run(app, args).await,
             Self::Skip(args) => skip::run(app, args).await,

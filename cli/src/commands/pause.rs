@@ -1,14 +1,18 @@
 //! `windlass pause`
 
 use windlass_engine::control::Action;
+use windlass_runner::JournalView;
 use windlass_runner::report::aftermath::Stop;
 use windlass_runner::report::format::count;
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::steer;
+use crate::located::{Located, Wanted};
+use crate::{steer, stop};
 
-/// Pause a run: running steps finish, no new steps or attempts start.
+/// Pause a run: it comes to rest safely, and begins nothing new.
+///
+/// It also works for a run of another machine, with only a login to its cluster.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The run: its id, a part of it, or its cluster's or fleet's name [default: the only open run]
@@ -22,7 +26,15 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let run = app.runs().await?.resolve_or_open(args.run.as_deref())?;
+    let select = |runs: &JournalView| runs.resolve_or_open(args.run.as_deref());
+    // The runs of a fleet that has ended may be open.
+    let wanted = if args.children {
+        Wanted::Any
+    } else {
+        Wanted::Open
+    };
+    let found = Located::find(app, wanted, select).await?;
+    let (app, run) = (found.app(), found.run);
     let mut runs = vec![run];
     if args.children
         && let Some(fleet) = app.runner.fleet_table(run)?
@@ -33,10 +45,10 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         return Ok(Exit::NeedsPerson);
     }
     if args.children {
-        return steer::with_children(app, run, Some(args.reason), Action::Pause).await;
+        return stop::pause_with_children(app, run, args.reason).await;
     }
     let done = format!("paused; `windlass unpause {run:#}` lifts the pause");
-    let exit = steer::send(app, run, Some(args.reason), Action::Pause, &done).await?;
+    let exit = stop::send(&found, Some(args.reason), Action::Pause, &done).await?;
     let fleet = app.runner.fleet_table(run)?;
     let unpaused = fleet.map_or(0, |fleet| fleet.open_children(false).len());
     if unpaused > 0 {

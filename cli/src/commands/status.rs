@@ -7,12 +7,13 @@ use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::run::model::RunModel;
-use windlass_runner::{Failure, LATEST, ReplicaStatus, offline_registry};
+use windlass_runner::{Failure, LATEST, ReplicaStatus, RunElsewhere, offline_registry};
 
 use crate::app::App;
 use crate::elsewhere;
 use crate::exit::{Exit, Outcome};
 use crate::live::drive;
+use crate::located::{Located, Wanted};
 use crate::output::ui::Format;
 
 /// Show where a run stands: what it is doing, what holds it up, its gates and its temporary
@@ -28,10 +29,19 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let run = match app.runs().await.and_then(|runs| runs.resolve(&args.run)) {
-        Ok(run) => run,
-        Err(failure) => return Err(elsewhere::explain(app, failure).await),
-    };
+    let found = Located::find(app, Wanted::Any, |runs| runs.resolve(&args.run)).await?;
+    let run = found.run;
+    if let Some(other) = found.elsewhere() {
+        if args.watch || app.global.is_runbook() {
+            return Err(Failure::usage(
+                format!("run {run:#} is in the journal of {}", other.machine()),
+                "leave out --watch and -o runbook, or use them there",
+            ));
+        }
+        let exit = print_from(found.app(), run, Some(other)).await;
+        found.print_origin();
+        return exit;
+    }
     if app.global.is_runbook() {
         if args.watch {
             let message = "a runbook can't be watched";
@@ -58,7 +68,11 @@ async fn has_open_run(app: &App) -> Result<bool, Failure> {
 
 /// Prints a run's status.
 pub(crate) async fn print(app: &App, run: RunId) -> Outcome {
-    let found = StatusSources::load(app, run).await?;
+    print_from(app, run, None).await
+}
+
+async fn print_from(app: &App, run: RunId, elsewhere: Option<&RunElsewhere>) -> Outcome {
+    let found = StatusSources::load(app, run, elsewhere).await?;
     let details = found.details();
     match app.ui.format {
         Format::Table => {
@@ -73,7 +87,8 @@ pub(crate) async fn print(app: &App, run: RunId) -> Outcome {
 }
 
 /// Everything readable about a run without the lock.
-pub(crate) struct StatusSources {
+pub(crate) struct StatusSources<'a> {
+    elsewhere: Option<&'a RunElsewhere>,
     model: RunModel,
     other_alarms: Vec<Alarm>,
     damage: Option<JournalError>,
@@ -85,17 +100,28 @@ pub(crate) struct StatusSources {
     now: Timestamp,
 }
 
-impl StatusSources {
+impl<'a> StatusSources<'a> {
     /// Reads the run and queries its runner, if any.
-    pub(crate) async fn load(app: &App, run: RunId) -> Result<Self, Failure> {
+    pub(crate) async fn load(
+        app: &App,
+        run: RunId,
+        elsewhere: Option<&'a RunElsewhere>,
+    ) -> Result<Self, Failure> {
         let journal = app.runner.view()?;
-        let read = app.runner.model(run).await?;
+        let mut read = app.runner.model(run).await?;
+        read.model.is_driven |= elsewhere.is_some_and(|it| it.driver.is_some());
+        if read.are_stops_unknown {
+            app.ui
+                .info("note: the cluster did not answer, so it may have stops that are not shown");
+        }
         let state = &read.model.view.state;
         let replica = match read.model.watch.stage {
             Some(_) => None,
+            None if elsewhere.is_some() => None,
             None => ReplicaStatus::read(&journal, state.cluster.as_deref())?,
         };
         Ok(Self {
+            elsewhere,
             registry: offline_registry(),
             replica,
             fleet: app.runner.fleet_table(run)?,
@@ -110,6 +136,7 @@ impl StatusSources {
 
     pub(crate) fn details(&self) -> RunDetails<'_> {
         RunDetails {
+            elsewhere: self.elsewhere,
             worker: self.worker.as_ref(),
             replica: self.replica.as_ref(),
             fleet: self.fleet.clone(),

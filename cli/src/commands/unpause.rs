@@ -1,12 +1,12 @@
 //! `windlass unpause`
 
-use windlass_engine::control::Action;
-
 use crate::app::App;
 use crate::exit::Outcome;
-use crate::steer;
+use crate::stop;
 
 /// Let a paused run continue. Timers that are overdue fire now.
+///
+/// It lifts one pause: your own, if several people have paused the run.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The run: its id, a part of it, or its cluster's or fleet's name [default: the only open run]
@@ -22,7 +22,7 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let run = app.runs().await?.resolve_or_open(args.run.as_deref())?;
     if args.children {
-        return steer::with_children(app, run, args.reason, Action::Unpause).await;
+        return stop::unpause_with_children(app, run, args.reason).await;
     }
-    steer::send(app, run, args.reason, Action::Unpause, "no longer paused").await
+    stop::unpause(app, run, args.reason).await
 }

@@ -164,7 +164,7 @@ impl FleetPlan {
             }),
             adopts,
             at_target,
-            overrules: Vec::new(),
+            overrules: prepared.overruled_ids(),
         });
         let member = PlannedMember {
             endpoint: found.endpoint,

@@ -95,12 +95,14 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     assert!(!resumed.err.contains("continues there"), "{}", resumed.err);
     expect(&resumed, 3, "paused");
 
-    // A stop in the journal that has lost the run would stop nothing.
+    // The journal that has lost the run can only stop it, through the cluster.
     let before = run("history latest -o json").out;
     let freeze = "reschedule latest --blackout 2099-01-01 --reason no";
-    for stop in ["cancel latest", "pause latest --reason no", freeze] {
-        expect(&run(stop), 5, "was adopted by");
+    for refused in ["unpause latest", freeze] {
+        expect(&run(refused), 5, "was adopted by");
     }
+    expect(&run("pause latest --reason INC-7"), 0, "was taken over by");
+    expect(&other("status latest"), 0, "INC-7");
     assert_eq!(run("history latest -o json").out, before);
 
     // Only the journal that has lost the run may end it without its reverts.

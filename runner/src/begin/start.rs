@@ -335,6 +335,7 @@ impl Starter {
             digest: digest.clone(),
             seen: text_digest(&options.shown),
             in_fleet: false,
+            overrules: prepared.overruled_ids(),
         };
         let plan = plan_signal(&prepared.plan, approved, &labels, options.file.as_ref())?;
         Ok(match self.mode {

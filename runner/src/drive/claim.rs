@@ -179,6 +179,7 @@ impl ClusterClaim {
                 fleets: fleets.clone(),
                 cluster: self.cluster.id().to_string(),
                 positions: positions.unwrap_or_default(),
+                stops: self.ownership.as_ref().map(|own| own.stops.clone()),
             },
         }
     }

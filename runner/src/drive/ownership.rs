@@ -20,10 +20,12 @@ use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::host::identity::{current_user, hostname, machine_id};
 use crate::runner::Runner;
 use crate::shared::UnitClaim;
+use crate::stops::StopKeeper;
 
 /// A cluster that this process drives.
 pub(crate) struct Ownership {
     held: LeaseGuard,
+    pub(crate) stops: StopKeeper,
     /// The pools that it paused first, until they are recorded.
     safe_writes: Vec<SafeWrite>,
 }
@@ -99,7 +101,20 @@ async fn take(
     if !pools.is_empty() {
         safe_writes = MakeSafe::on(runner, cluster).pause_pools(&pools).await;
     }
-    Ok(Ownership { held, safe_writes })
+    let stops = StopKeeper::new(cluster, held.stops());
+    // The first holder of a new lease puts back the stops of one that was deleted.
+    if held.epoch() == 1 {
+        let id = cluster.id().to_string();
+        let last = runner.read_unblocked(move |runner| runner.last_word_on(&id));
+        if let Some((run, word)) = last.await {
+            stops.add(run, word);
+        }
+    }
+    Ok(Ownership {
+        stops,
+        held,
+        safe_writes,
+    })
 }
 
 /// Fails before any prompt if another worker drives the cluster.
@@ -220,7 +235,17 @@ impl Ownership {
 
     /// Releases the lease. If it was lost, returns who took it.
     pub(crate) async fn release(self, runner: &Runner) -> Option<Lost> {
-        match tokio::time::timeout(RELEASE_LIMIT, self.held.release()).await {
+        let is_lost = self.held.lost().borrow().is_some();
+        let release = async {
+            // A run may end faster than its cancel reaches the list.
+            if !is_lost && let Err(error) = self.stops.publish().await {
+                runner.report(RunnerEvent::JournalWarning(&format!(
+                    "the cluster's list of stops lacks what was last decided here: {error}"
+                )));
+            }
+            self.held.release().await
+        };
+        match tokio::time::timeout(RELEASE_LIMIT, release).await {
             Ok(Ok(ReleaseOutcome::Released)) => {}
             Ok(Ok(ReleaseOutcome::Lost(lost))) => return Some(lost),
             Ok(Ok(ReleaseOutcome::LeftToExpire)) => runner.report(RunnerEvent::LeaseKept),

@@ -1,5 +1,5 @@
-//! The stops that a run's own history may lack: those in its fleet's history, and those on its
-//! cluster's lease.
+//! The stops that a run's own history may lack: those on its cluster's list, and those in its
+//! fleet's history.
 
 use std::pin::Pin;
 
@@ -7,13 +7,13 @@ use windlass_cluster::lease::RunPositions;
 use windlass_engine::{PendingWrite, Permission, Permit, RunId};
 
 use crate::fleet::{FleetWord, OpenFleets};
-use crate::restore::{cancelled_on_lease, stopped_on_lease};
+use crate::restore::cancelled_on_lease;
 use crate::run::recorded::requester;
+use crate::stops::StopKeeper;
 
 /// Stands for a person of whom the lease keeps no name.
 const OTHER_JOURNAL: &str = "another copy of the journal";
 
-/// It calls no cluster: the positions are those that the fence and the renewals have last read.
 #[derive(Clone)]
 pub(crate) struct StopPermit {
     pub(crate) fleets: OpenFleets,
@@ -21,6 +21,7 @@ pub(crate) struct StopPermit {
     pub(crate) cluster: String,
     /// Empty without a lease.
     pub(crate) positions: RunPositions,
+    pub(crate) stops: Option<StopKeeper>,
 }
 
 impl Permit for StopPermit {
@@ -28,15 +29,18 @@ impl Permit for StopPermit {
         &'a self,
         write: &'a PendingWrite,
     ) -> Pin<Box<dyn Future<Output = Permission> + Send + 'a>> {
-        Box::pin(self.permission(write.run))
+        Box::pin(async {
+            match (self.word_of_fleet(write.run).await, &self.stops) {
+                // Last, so that the list is as fresh as it can be.
+                (Permission::Granted, Some(stops)) => stops.permission(write).await,
+                (answer, _) => answer,
+            }
+        })
     }
 }
 
 impl StopPermit {
-    async fn permission(&self, run: RunId) -> Permission {
-        if let Some(position) = stopped_on_lease(&self.positions, run) {
-            return stopped_elsewhere("it", &position);
-        }
+    async fn word_of_fleet(&self, run: RunId) -> Permission {
         let positions = self.positions.clone();
         let stop = move |word: &FleetWord| stop_of_fleet(word, &positions, run);
         match self.fleets.find(run, &self.cluster, stop).await {
@@ -62,14 +66,10 @@ fn stop_of_fleet(word: &FleetWord, positions: &RunPositions, run: RunId) -> Opti
     }
     let position = cancelled_on_lease(positions, word.fleet)?;
     word.member_of(run)?;
-    Some(stopped_elsewhere("its fleet", &position))
-}
-
-fn stopped_elsewhere(subject: &str, position: &str) -> Permission {
-    Permission::Stopped {
+    Some(Permission::Stopped {
         by: OTHER_JOURNAL.to_owned(),
         reason: Some(format!(
-            "the cluster's lease says that {subject} {position}"
+            "the cluster's lease says that its fleet {position}"
         )),
-    }
+    })
 }

@@ -216,6 +216,7 @@ impl Runner {
             outline,
             input,
             revision: state.revision,
+            overrules: Vec::new(),
         }))
     }
 

@@ -240,7 +240,7 @@ impl WorkerPort {
         if self.changed_calendars(member).await? != calendars {
             return Err(try_again("its calendar has just changed"));
         }
-        for action in self.missing(member, &prepared, approvals, consent, recorded.as_ref())? {
+        for action in self.missing(child, &prepared, approvals, consent, recorded.as_ref())? {
             match self.send(run, action, reason.clone()).await? {
                 Ok(()) => {}
                 Err(Refusal::RunExists { run: other }) if other == run => {
@@ -360,12 +360,13 @@ impl WorkerPort {
     /// What the child's history still lacks. The plan is last, because it lets workers drive.
     fn missing(
         &self,
-        member: &FleetMember,
+        start: &StartChild,
         prepared: &PreparedRun,
         mut approvals: Vec<String>,
         consent: MemberConsent,
         recorded: Option<&OpenRun>,
     ) -> Result<Vec<Action>, Failure> {
+        let member = self.member(&start.cluster)?;
         let mut actions = Vec::new();
         if let Some(child) = recorded {
             approvals.retain(|gate| !child.approved.contains(gate));
@@ -396,9 +397,30 @@ impl WorkerPort {
             digest: consent.digest,
             seen: text_digest(&member.plan),
             in_fleet: true,
+            overrules: self.overruled(member, start, prepared),
         };
         actions.push(plan_signal(&prepared.plan, approved, &labels, None)?);
         Ok(actions)
+    }
+
+    /// The stops that the fleet's plan has shown, and those of the runs that a person has it try
+    /// again. Any other pauses the cluster's run.
+    fn overruled(
+        &self,
+        member: &FleetMember,
+        start: &StartChild,
+        prepared: &PreparedRun,
+    ) -> Vec<String> {
+        let is_ours = |run| {
+            self.runner
+                .started_by(run)
+                .is_ok_and(|by| by == requester(self.fleet))
+        };
+        let is_retried = |run| Some(run) == start.follows || is_ours(run);
+        let stops = prepared.overrules.iter();
+        let seen =
+            stops.filter(|it| member.overrules.contains(&it.id) || it.run.is_some_and(is_retried));
+        seen.map(|stop| stop.id.clone()).collect()
     }
 
     fn reason(&self) -> String {

@@ -8,7 +8,7 @@ use windlass_cluster::lease::{self, LeaseRecord};
 use windlass_cluster::shell::quote;
 use windlass_cluster::views::Lease;
 use windlass_engine::journal::JournalId;
-use windlass_engine::{Clock, Event, OpenRun};
+use windlass_engine::{Clock, Event, OpenRun, Record};
 
 use crate::connect::access::ClusterAccess;
 use crate::drive::ownership;
@@ -33,9 +33,14 @@ pub struct RunElsewhere {
     pub place: String,
     /// The worker of another journal that keeps renewing the cluster's lease.
     pub driver: Option<String>,
+    pub(super) history: Vec<Record>,
 }
 
 impl RunElsewhere {
+    pub fn machine(&self) -> &str {
+        self.host.as_deref().unwrap_or("another machine")
+    }
+
     /// Whether a run with this input could start beside it, if both were in one journal.
     pub fn allows(&self, input: &WorkflowInput) -> bool {
         BlockingRun::of(&self.state, None).allows(input)
@@ -109,7 +114,7 @@ impl Runner {
             format!(
                 "run {:#} of another journal is open on this cluster, last driven on {}",
                 other.state.run,
-                other.host.as_deref().unwrap_or("another machine")
+                other.machine()
             ),
             format!(
                 "go on with that journal; if its machine is lost, use this cluster's --context \
@@ -170,6 +175,7 @@ impl Runner {
                 host,
                 journal: found.journal,
                 driver: driver.clone(),
+                history: found.records,
             })
         });
         Ok(elsewhere.collect())

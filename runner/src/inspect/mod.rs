@@ -7,4 +7,5 @@ pub(crate) mod leftovers;
 pub(crate) mod models;
 pub(crate) mod select;
 pub(crate) mod unfinished;
+pub(crate) mod visit;
 pub(crate) mod workers;

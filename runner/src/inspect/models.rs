@@ -27,6 +27,8 @@ pub struct ReadModel {
     pub worker: Option<LockOwner>,
     /// What ended runs have left unfinished on its cluster.
     pub other_alarms: Vec<Alarm>,
+    /// Its cluster did not answer, and may have stops that its history lacks.
+    pub are_stops_unknown: bool,
     pub damage: Option<JournalError>,
 }
 
@@ -46,6 +48,14 @@ impl Runner {
         let model = all.models.remove(&run);
         let mut model = model.ok_or_else(|| no_such_run(&format!("{run:#}")))?;
         model.hints = self.hints(&model.view.state);
+        // A runner keeps the history in step with the cluster's list.
+        let mut are_stops_unknown = false;
+        if !model.is_driven && self.has_list(&model.view.state) {
+            match self.stops_on(&model.view.state).await {
+                Some(stops) => model.stops = stops,
+                None => are_stops_unknown = true,
+            }
+        }
         let others = all.models.values();
         let other_alarms = others
             .flat_map(|it| Alarm::of(it, it.view.state.last_at))
@@ -55,6 +65,7 @@ impl Runner {
             worker: if model.is_driven { worker } else { None },
             model,
             other_alarms,
+            are_stops_unknown,
             damage,
         })
     }

@@ -21,6 +21,9 @@ pub(crate) struct PlanApproval {
     /// Whether `by` names the people who approved it in the run's fleet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) in_fleet: bool,
+    /// The ids of the cluster's stops against this work that they were shown.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) overrules: Vec<String>,
 }
 
 /// Records a file that has changed only its run's calendar.

@@ -13,6 +13,7 @@ mod preflight;
 mod prepared;
 mod read_only;
 mod standing;
+mod stops;
 mod survey;
 
 pub use calendar::{CalendarSource, always_open, combine_calendars, ignored_blackout};

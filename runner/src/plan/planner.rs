@@ -277,7 +277,9 @@ pub(super) async fn plan_with_checks(
         outline,
         input,
         revision: registry.revision(workflow).unwrap_or(1),
+        overrules: Vec::new(),
     };
+    planner.add_stops(&mut prepared).await;
     if let Some(dump) = &planner.dump {
         dump.mark(&mut prepared, &draft.preflight);
     }

@@ -1,6 +1,7 @@
 //! A plan that is ready to be approved.
 
 use windlass_activities::check::{LOCK, is_line_of};
+use windlass_cluster::lease::Stop;
 use windlass_engine::Json;
 use windlass_workflows::Plan;
 use windlass_workflows::plan::Outline;
@@ -15,9 +16,15 @@ pub struct PreparedRun {
     pub runbook: Runbook,
     pub input: Json,
     pub revision: u32,
+    /// The cluster's cancels, rejections and rollbacks of this work. To start it overrules them.
+    pub overrules: Vec<Stop>,
 }
 
 impl PreparedRun {
+    pub fn overruled_ids(&self) -> Vec<String> {
+        self.overrules.iter().map(|stop| stop.id.clone()).collect()
+    }
+
     /// Fails with the list of blockers, if any.
     pub fn refuse_blocked(&self) -> Result<(), Failure> {
         match self.plan.blockers.as_slice() {

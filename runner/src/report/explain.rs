@@ -101,9 +101,10 @@ pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
             .extend(change::with_revert_command(guard));
         explanation.evidence.extend(details.age_of_pauses());
     }
-    explanation
-        .evidence
-        .splice(..0, details.interference_lines());
+    explanation.evidence.splice(
+        ..0,
+        [details.interference_lines(), details.stop_lines()].concat(),
+    );
     if let Some(fleet) = &details.fleet {
         let table = fleet.lines(width.map(|width| width.saturating_sub(2)));
         explanation.evidence.extend(table);

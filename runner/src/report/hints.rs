@@ -157,9 +157,10 @@ fn kind(program: &str, verb: &str) -> Option<CommandKind> {
             | "mark-done" | "note" | "pause" | "recover" | "reject" | "resume" | "retry"
             | "set-timeout" | "skip" | "status" | "unpause",
         ) => Some(CommandKind::Runs),
-        (true, "adopt" | "adopt-procedure" | "plan" | "preflight" | "start" | "watch") => {
-            Some(CommandKind::Workflow)
-        }
+        (
+            true,
+            "adopt" | "adopt-procedure" | "freeze" | "plan" | "preflight" | "start" | "watch",
+        ) => Some(CommandKind::Workflow),
         (
             false,
             "-n" | "adm" | "annotate" | "apply" | "create" | "debug" | "delete" | "describe"

@@ -3,7 +3,6 @@
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{Registry, Timestamp};
 
-use crate::ReplicaStatus;
 use crate::approval::FirstApproval;
 use crate::report::cause::Situation;
 use crate::report::change;
@@ -13,6 +12,7 @@ use crate::report::unfinished::Alarm;
 use crate::report::watch::WatchStatus;
 use crate::run::model::RunModel;
 use crate::run::state::RunState;
+use crate::{ReplicaStatus, RunElsewhere, stops};
 
 /// A run's model, and what only these two show.
 pub struct RunDetails<'a> {
@@ -26,6 +26,8 @@ pub struct RunDetails<'a> {
     pub last_look: Option<Timestamp>,
     /// What other runs have left unfinished on its cluster.
     pub other_alarms: Vec<Alarm>,
+    /// Set if only its replica was read.
+    pub elsewhere: Option<&'a RunElsewhere>,
     pub now: Timestamp,
 }
 
@@ -39,6 +41,7 @@ impl<'a> RunDetails<'a> {
             fleet: None,
             last_look: None,
             other_alarms: Vec::new(),
+            elsewhere: None,
             now,
         }
     }
@@ -88,6 +91,10 @@ impl<'a> RunDetails<'a> {
             format!("{subject} has {tally}: {by}; another approver gives the next in the same way")
         };
         self.run.first_approvals.iter().map(line).collect()
+    }
+
+    pub fn stop_lines(&self) -> Vec<String> {
+        self.run.stops_at(self.now).map(stops::describe).collect()
     }
 
     /// One line for each temporary change that another actor has undone.

@@ -73,6 +73,7 @@ impl RunDetails<'_> {
                 .map(|one| one.line(&self.run.view.state))
                 .collect(),
         );
+        section("stops", self.stop_lines());
         for (title, lines) in self.present(width) {
             section(title, lines);
         }
@@ -255,6 +256,10 @@ impl RunDetails<'_> {
     }
 
     fn driver(&self) -> String {
+        if let Some(elsewhere) = self.elsewhere {
+            let idle = || format!("not running; its journal is on {}", elsewhere.machine());
+            return elsewhere.driver.clone().unwrap_or_else(idle);
+        }
         if let (None, Some(warning)) = (self.worker, crate::open_pool_warning(&self.run.view.state))
         {
             return format!("not running; {warning}");

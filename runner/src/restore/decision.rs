@@ -26,12 +26,13 @@ impl Runner {
         let mut confirming = JoinSet::new();
         for &sent in requests.iter().filter(|sent| sent.is_decision) {
             let runner = self.clone();
-            confirming.spawn(async move { runner.confirm(sent.run, sent.delivery).await });
+            confirming.spawn(async move { runner.confirm(sent).await });
         }
         confirming.join_all().await;
     }
 
-    async fn confirm(&self, run: RunId, delivery: Delivery) {
+    async fn confirm(&self, sent: SentRequest) {
+        let SentRequest { run, delivery, .. } = sent;
         // A worker that waits for the cluster does not write to its lease either.
         let is_driven = delivery == Delivery::Worker && !self.undriven().await.contains_key(&run);
         let (outcome, state) = if is_driven {
@@ -41,12 +42,16 @@ impl Runner {
                 outcome => (outcome, "only this journal is known to have"),
             }
         } else {
-            (self.try_to_publish(run).await, "only this journal has")
+            (
+                self.try_to_publish(run, sent.is_stop).await,
+                "only this journal has",
+            )
         };
         if let Err(Failure { message, .. }) = outcome {
             self.report(RunnerEvent::JournalWarning(&format!(
                 "run {run:#}: {state} the decision, until a runner reaches the cluster: \
-                 {message}. If the journal is lost or restored before that, repeat the command"
+                 {message}. If the journal is lost or restored before that, or another machine has \
+                 taken the run over, repeat the command"
             )));
         }
     }
@@ -67,7 +72,7 @@ impl Runner {
             {
                 return Ok(());
             }
-            runner.try_to_publish(run).await
+            runner.try_to_publish(run, false).await
         })
     }
 
@@ -94,7 +99,7 @@ impl Runner {
     /// Puts a person's decision on the leases, for a run whose cluster no worker holds. If a cluster
     /// does not answer, the run's next worker does it.
     pub(crate) fn publish(&self, run: RunId) -> impl Future<Output = ()> + Send + use<> {
-        let written = self.try_to_publish(run);
+        let written = self.try_to_publish(run, false);
         async move {
             if let Err(failure) = written.await {
                 tracing::debug!(%run, %failure, "the position is not on a cluster's lease");
@@ -102,7 +107,8 @@ impl Runner {
         }
     }
 
-    fn try_to_publish(&self, run: RunId) -> RunnerFuture<'static, ()> {
+    /// `is_stop` if a person has just paused or cancelled the run.
+    fn try_to_publish(&self, run: RunId, is_stop: bool) -> RunnerFuture<'static, ()> {
         self.aside(move |runner| async move {
             let history = Arc::new(runner.history(run)?);
             let Some(start) = history.first().and_then(OpenRun::begin) else {
@@ -113,13 +119,21 @@ impl Runner {
             }
             let clusters = runner.known_witnesses(&start)?;
             let reader = runner.clone();
+            let is_fleet = RunKind::of(&start) == RunKind::Fleet;
             let write = move |cluster: Arc<Cluster>| {
                 let history = history.clone();
                 let runner = reader.clone();
                 async move {
                     // The position there is the adopter's, and its runner would take ours for a loss.
                     if let Some(adopter) = runner.adopter_of(&cluster, run).await? {
-                        return Err(out_of_reach(run, &adopter));
+                        if !is_stop {
+                            return Err(out_of_reach(run, &adopter));
+                        }
+                        let passed = runner.pass_on_newest_stop(&cluster, run, &adopter);
+                        return passed.await.map(|()| true);
+                    }
+                    if !is_fleet {
+                        runner.amend_list(&cluster, run).await?;
                     }
                     let further = OnceLock::new();
                     let choose = |found: Option<&str>| {

@@ -1,4 +1,5 @@
-//! What a cluster's lease knows of a person's no.
+//! A person's no in the positions on a cluster's lease. Fleets leave it only there, as did the runs
+//! of releases up to 0.3.
 
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::RunPositions;
@@ -38,12 +39,6 @@ impl LeaseStop {
             }))
         })
     }
-}
-
-/// The position of one of our runs, if another process has put its stop on the lease.
-pub(crate) fn stopped_on_lease(positions: &RunPositions, run: RunId) -> Option<String> {
-    let position = RunPosition::parse(&positions.foreign(run)?)?;
-    position.is_final_stop().then(|| position.to_string())
 }
 
 /// The position of a fleet, if it was cancelled.

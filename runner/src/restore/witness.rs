@@ -19,12 +19,14 @@ use windlass_engine::{Clock as _, Event, NewEvent, OpenRun, Record, RunId, Syste
 use super::course::{RunCourse, RunPosition};
 use crate::begin::watch::is_watch;
 use crate::connect::locate::{ReachedCluster, no_context};
+use crate::drive::ownership::Ownership;
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::host::identity::hostname;
 use crate::journal::is_of_one_run;
 use crate::run::recorded::is_restore_check;
 use crate::runner::{Runner, RunnerFuture};
+use crate::stops::{RunWord, StopKeeper};
 
 /// How long a cluster that is not being driven gets to answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
@@ -41,6 +43,7 @@ pub(crate) struct WitnessedJournal {
     runner: Runner,
     /// `None` for a fleet.
     positions: Option<RunPositions>,
+    stops: Option<StopKeeper>,
     /// Boxed, because the map has room for eleven, and mostly one entry.
     runs: BTreeMap<RunId, Box<RunCourse>>,
 }
@@ -49,12 +52,13 @@ impl WitnessedJournal {
     pub(crate) fn around(
         journal: Box<dyn Journal>,
         runner: Runner,
-        positions: Option<RunPositions>,
+        lease: Option<&Ownership>,
     ) -> Box<dyn Journal> {
         Box::new(Self {
             journal,
             runner,
-            positions,
+            positions: lease.map(Ownership::positions),
+            stops: lease.map(|own| own.stops.clone()),
             runs: BTreeMap::new(),
         })
     }
@@ -85,6 +89,9 @@ impl Journal for WitnessedJournal {
             let Some(course) = self.runs.get_mut(&new.run) else {
                 continue;
             };
+            if let Some(stops) = &self.stops {
+                stops.note(new.run, new.at, &new.event);
+            }
             let before = course.position;
             course.apply(new.seq, new.at, &new.event);
             let position = course.position;
@@ -109,10 +116,12 @@ impl Journal for WitnessedJournal {
         let witness = self.positions.as_ref().and_then(|it| it.on_lease(run));
         let witness = witness.as_deref().and_then(RunPosition::parse);
         let mut course = RunCourse::against(witness);
+        let mut word = RunWord::new(run);
         let mut is_open = false;
         let mut wanted = ControlFlow::Continue(());
         self.journal.replay(run, &mut |record| {
             course.apply(record.seq, record.at, &record.event);
+            word.apply(record.at, &record.event);
             is_open = !record.event.ends_run();
             if wanted.is_continue() {
                 wanted = each(record);
@@ -133,6 +142,9 @@ impl Journal for WitnessedJournal {
         }
         self.note_position(run, &course.position);
         self.runs.insert(run, Box::new(course));
+        if let Some(stops) = &self.stops {
+            stops.add(run, word);
+        }
         Ok(())
     }
 
@@ -281,7 +293,7 @@ impl Runner {
     }
 
     /// Empty for a run that the journal does not have.
-    pub(super) fn history(&self, run: RunId) -> Result<Vec<Record>, Failure> {
+    pub(crate) fn history(&self, run: RunId) -> Result<Vec<Record>, Failure> {
         Ok(self.view()?.records_of(run).collect::<Result<_, _>>()?)
     }
 

@@ -6,6 +6,7 @@ use windlass_activities::check::is_line_of;
 use windlass_activities::preflight::{Preflight, table};
 use windlass_activities::recorder::{ClusterChanges, Hold};
 use windlass_activities::update::watch::WatchLog;
+use windlass_cluster::lease::Stop;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, Observation, OpenCommand, Progress, Record, Timestamp};
 use windlass_workflows::fleet::{FleetHistory, MemberProgress};
@@ -20,6 +21,7 @@ use crate::report::hints::Hints;
 use crate::report::interference::Interference;
 use crate::report::watch::WatchStatus;
 use crate::run::recorded::ObstacleKind;
+use crate::stops::Told;
 
 /// One run, with its latest progress and its planned steps.
 #[derive(Clone)]
@@ -36,6 +38,8 @@ pub struct RunModel {
     /// The latest first.
     pub interference: Vec<Interference>,
     pub alerts: Vec<AlertNote>,
+    /// The cluster's stops that bear on it, beyond its own pause or cancel.
+    pub stops: Vec<Stop>,
     /// The plan's warning about alerts.
     pub alerts_in_plan: Option<String>,
     /// What last delayed a node or an operator, and when that was recorded.
@@ -81,6 +85,7 @@ impl RunModel {
             placements: Vec::new(),
             interference: Vec::new(),
             alerts: Vec::new(),
+            stops: Vec::new(),
             alerts_in_plan: None,
             last_hold: None,
             first_approvals: Vec::new(),
@@ -113,6 +118,9 @@ impl RunModel {
         }
         if let Some(fleet) = &mut self.fleet {
             fleet.apply(record);
+        }
+        if let Some(told) = Told::of(&record.event) {
+            self.stops = told.stops().cloned().collect();
         }
         self.consent.apply(record);
         self.watch.apply(record);
@@ -165,6 +173,12 @@ impl RunModel {
             text,
             since,
         });
+    }
+
+    /// Those of its stops that have not ended.
+    pub fn stops_at(&self, now: Timestamp) -> impl Iterator<Item = &Stop> {
+        let is_open = self.view.state.ended.is_none();
+        (self.stops.iter()).filter(move |stop| is_open && !stop.has_expired(now))
     }
 
     pub fn obstacle(&self) -> Option<&str> {

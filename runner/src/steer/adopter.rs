@@ -1,6 +1,6 @@
-//! A run that another journal, or a runbook, has taken over. A stop in this journal would not reach
-//! it.
+//! A run that another journal, or a runbook, has taken over. Nothing in this journal reaches it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use windlass_cluster::lease::Adopter;
@@ -19,26 +19,26 @@ impl Runner {
     /// holds no stop back: the warning comes when the stop can't be put there either.
     pub fn refuse_if_adopted(&self, run: RunId) -> RunnerFuture<'_, ()> {
         Box::pin(async move {
-            let Some(state) = self.first_state(run) else {
-                return Ok(());
-            };
-            let id = state.cluster.as_deref().unwrap_or(Cluster::NONE);
-            if id == Cluster::NONE || self.known_context(id).is_none() {
-                return Ok(());
-            }
-            // A runner that drives the run holds the lease, and must get the stop at once.
-            if self.driver_of(&state).await.is_some() && !self.undriven().await.contains_key(&run) {
-                return Ok(());
-            }
-            let look = async {
-                let cluster = self.connect_to(id).await?;
-                self.adopter_of(&cluster, run).await
-            };
-            match tokio::time::timeout(LOOK_LIMIT, look).await {
-                Ok(Ok(Some(adopter))) => Err(out_of_reach(run, &adopter)),
-                Ok(Ok(None) | Err(_)) | Err(_) => Ok(()),
-            }
+            let adoption = self.adoption_of(run).await;
+            adoption.map_or(Ok(()), |(_, adopter)| Err(out_of_reach(run, &adopter)))
         })
+    }
+
+    /// The run's cluster, and who has taken the run over there.
+    pub(crate) async fn adoption_of(&self, run: RunId) -> Option<(Arc<Cluster>, Adopter)> {
+        let state = self.first_state(run)?;
+        let id = state.cluster.as_deref().filter(|id| *id != Cluster::NONE)?;
+        self.known_context(id)?;
+        // A runner that drives the run holds the lease, and must get the stop at once.
+        if self.driver_of(&state).await.is_some() && !self.undriven().await.contains_key(&run) {
+            return None;
+        }
+        let look = async {
+            let cluster = self.connect_to(id).await.ok()?;
+            let adopter = self.adopter_of(&cluster, run).await.ok()??;
+            Some((cluster, adopter))
+        };
+        tokio::time::timeout(LOOK_LIMIT, look).await.ok()?
     }
 
     /// `None` unless it is another journal.
@@ -59,7 +59,10 @@ impl Runner {
 }
 
 pub(crate) fn out_of_reach(run: RunId, adopter: &Adopter) -> Failure {
-    let end_copy = format!("`windlass cancel {run:#} --abandon --reason '…'` ends this copy");
+    let end_copy = format!(
+        "`windlass pause`, `cancel` and `freeze` reach it from here; `windlass cancel {run:#} \
+         --abandon --reason '…'` ends this copy"
+    );
     if adopter.is_runbook() {
         return Failure::new(
             FailureClass::Busy,

@@ -37,6 +37,8 @@ pub enum Delivery {
 pub struct SentRequest {
     pub(crate) run: RunId,
     pub(crate) is_decision: bool,
+    /// A pause or cancel, which reaches its run through the cluster's list too.
+    pub(crate) is_stop: bool,
     pub delivery: Delivery,
 }
 
@@ -107,6 +109,7 @@ impl Runner {
             Ok(SentRequest {
                 run: request.run,
                 is_decision: is_decision(&request),
+                is_stop: matches!(request.what, Action::Pause | Action::Cancel),
                 delivery: self.record_request(request, clock).await?,
             })
         })

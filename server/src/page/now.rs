@@ -77,6 +77,9 @@ fn situation(forms: &RunForms<'_>, details: &RunDetails<'_>, explanation: &Expla
         @for line in details.interference_lines().iter().take(LISTED) {
             p.obstacle { (text::shown(line)) }
         }
+        @for line in details.stop_lines() {
+            p.obstacle { (text::shown(&line)) }
+        }
         @if run.state().ended.is_none() {
             (evidence(run, details, explanation))
             @for gate in details.run.view.open_gates() { (forms.gate(gate)) }

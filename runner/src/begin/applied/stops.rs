@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::lease::Stop;
 use windlass_engine::{Event, OpenRun, Timestamp};
 use windlass_workflows::calendar::{CALENDAR_SIGNAL, CalendarChange};
 use windlass_workflows::fleet::{
@@ -15,6 +16,7 @@ use crate::journal::FILE_SIGNAL;
 use crate::report::fleet::{FleetRow, FleetRowState};
 use crate::restore::LeaseStop;
 use crate::run::recorded::{ends_for_lost_stop, fleet_of, is_replacement};
+use crate::stops::{RunWord, describe};
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FileStop {
@@ -45,6 +47,26 @@ impl FileRuns {
             }
         }
         Ok(texts)
+    }
+
+    /// A sentence for each of these stops of a cluster's list that [`stops`](Self::stops) does not
+    /// have from one of the file's own runs.
+    pub fn foreign_stops(&self, cluster: &str, stops: &[Stop]) -> Result<Vec<String>, Failure> {
+        let mut own = BTreeSet::new();
+        for run in self.own.iter().filter(|_| !stops.is_empty()) {
+            own.extend(self.runs_by_cluster(run)?.into_values());
+        }
+        let mut lines = Vec::new();
+        for stop in stops {
+            let is_known = match stop.run.filter(|run| own.contains(run)) {
+                Some(run) => RunWord::of(run, &self.runner.history(run)?).is_ending,
+                None => false,
+            };
+            if !is_known {
+                lines.push(format!("{cluster}: {}", describe(stop)));
+            }
+        }
+        Ok(lines)
     }
 
     /// A sentence for a stop that only the lease of `cluster` has. The lease names no file, so it

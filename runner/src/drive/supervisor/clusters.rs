@@ -64,7 +64,7 @@ impl Supervisor {
         let runtime = self.setup.clusters.clone();
         let worker = self.spawn_worker(unit, |mut journal| {
             if let Some(ownership) = &claim.ownership {
-                journal = WitnessedJournal::around(journal, runner, Some(ownership.positions()));
+                journal = WitnessedJournal::around(journal, runner, Some(ownership));
             }
             let mut worker = Worker::new(journal, steps.registry(), claim.clock.clone(), options);
             if let Some(ownership) = &claim.ownership {
@@ -82,7 +82,7 @@ impl Supervisor {
     }
 
     /// Stops the worker when the lease or the claim is lost. A server that can't reach the cluster
-    /// stops it too, if another can.
+    /// stops it too, if another can. Until then, the worker's runs obey the cluster's stops.
     fn stop_if_lost(
         &mut self,
         unit: &WorkUnit,
@@ -104,6 +104,7 @@ impl Supervisor {
         let ownership = claim.ownership.as_ref();
         let lease = ownership.map(|own| own.watch(worker.clone(), Box::new(on_trouble)));
         let lease = lease.map(Box::pin);
+        let stops = ownership.map(|own| Box::pin(own.stops.clone().keep(worker.clone())));
         let unit = claim.unit.as_ref().map(UnitClaim::lost).map(Box::pin);
         self.tasks.spawn(async move {
             let unit = async {
@@ -120,7 +121,11 @@ impl Supervisor {
                 worker.stop();
                 Some(())
             };
-            tokio::join!(lease, unit, replaced);
+            let stops = async {
+                stops?.await;
+                Some(())
+            };
+            tokio::join!(lease, unit, replaced, stops);
             None
         })
     }

@@ -8,6 +8,7 @@ use crate::approval::FirstApproval;
 use crate::labels::{REASON_SIGNAL, reason_in};
 use crate::report::interference::{sentence, undone_in};
 use crate::steer::reschedule::change_in;
+use crate::stops::{Told, told_line};
 
 pub(super) fn signal_line(
     record: &Record,
@@ -19,6 +20,8 @@ pub(super) fn signal_line(
         (Tone::Bad, format!("interference: {}", sentence(&undone)))
     } else if let Some(news) = news_in(&record.event) {
         (Tone::Bad, format!("interference: {}", news.what))
+    } else if let Some(told) = Told::of(&record.event) {
+        (Tone::Person, told_line(&told))
     } else if signal == NEW_POOL_SIGNAL
         && let Some(pool) = payload.to_value()["name"].as_str()
     {

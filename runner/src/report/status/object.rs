@@ -17,6 +17,7 @@ use crate::report::schedule::RunSchedule;
 use crate::report::watch::WatchStatus;
 use crate::report::{format, logbook, replica};
 use crate::run::recorded::fleet_of;
+use crate::stops;
 
 /// The JSON form of a run; a public contract.
 #[derive(Serialize)]
@@ -28,6 +29,11 @@ pub struct Object {
     worker: Option<LockOwnerObject>,
     #[serde(skip_serializing_if = "Option::is_none")]
     obstacle: Option<String>,
+    /// The machine that has the run, if only its replica was read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    elsewhere: Option<Value>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    stops: Vec<Value>,
     waiting_on: Vec<Value>,
     gates: Vec<Value>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -101,6 +107,8 @@ impl RunDetails<'_> {
                     since: format::rfc3339(owner.since),
                 }),
             obstacle: self.run.obstacle().map(str::to_owned),
+            elsewhere: (self.elsewhere).map(|it| json!({"host": it.host, "driver": it.driver})),
+            stops: self.run.stops_at(self.now).map(stops::object).collect(),
             waiting_on: view.current().map(|step| self.wait_object(step)).collect(),
             gates: view
                 .gates

@@ -10,6 +10,7 @@ mod id;
 mod obstacle;
 mod pause;
 mod restore;
+mod stop;
 mod texts;
 
 pub use author::fleet_of;
@@ -34,6 +35,7 @@ pub use restore::is_journal_line;
 pub(crate) use restore::{
     RESTORED, RestoreHold, ends_for_lost_stop, ends_for_restore, journal_line, why_ended,
 };
+pub(crate) use stop::{is_persons_stop, obeyed_in, obeying};
 pub use texts::{FILE_CHANGED, left_out};
 pub(crate) use texts::{
     adopted_from, cluster_left_out, handed_over, is_hand_over, is_pause_to_replace, is_replacement,

@@ -1,0 +1,123 @@
+//! The dates of a freeze, in this machine's time zone.
+
+use chrono::{DateTime, Local, NaiveDate, NaiveDateTime, NaiveTime, TimeZone, Utc};
+use windlass_activities::windows::Calendar;
+use windlass_engine::Timestamp;
+use windlass_runner::report::format;
+use windlass_runner::{Failure, local_time};
+
+#[derive(clap::Args)]
+pub(crate) struct FreezeDates {
+    /// Whole days in this machine's time zone, first and last included: "2026-12-24..2027-01-02"
+    /// [default: from now until it is lifted]
+    days: Option<String>,
+    /// From now until this time: 4h, or "2026-12-24 06:00"
+    #[arg(long, value_name = "TIME", conflicts_with = "days")]
+    until: Option<String>,
+}
+
+/// When a freeze begins and ends.
+type Span = (Option<Timestamp>, Option<Timestamp>);
+
+impl FreezeDates {
+    /// As typed.
+    pub(crate) fn text(&self) -> String {
+        self.days.clone().or(self.until.clone()).unwrap_or_default()
+    }
+
+    pub(crate) fn span(&self, now: Timestamp) -> Result<Span, Failure> {
+        self.span_in(&Local, now)
+    }
+
+    fn span_in(&self, zone: &impl TimeZone, now: Timestamp) -> Result<Span, Failure> {
+        if let Some(until) = &self.until {
+            return Ok((None, Some(end(until.trim(), zone, now)?)));
+        }
+        let given = Vec::from_iter(self.days.clone());
+        let calendar = Calendar::from_flags(&[], &given, local_time::zone_name())?;
+        let Some(days) = calendar.and_then(|mut it| it.blackouts.pop()) else {
+            return Ok((None, None));
+        };
+        if !days.reason.is_empty() {
+            return Err(Failure::usage(
+                format!("{:?} is not a date", days.reason),
+                "give only the days here, and the rest with --reason; TZ sets their time zone",
+            ));
+        }
+        let after = days.last.succ_opt().unwrap_or(days.last);
+        Ok((Some(dawn(days.first, zone)), Some(dawn(after, zone))))
+    }
+}
+
+/// The first instant of a day, also where the clocks skip midnight.
+fn dawn(day: NaiveDate, zone: &impl TimeZone) -> Timestamp {
+    let hours = (0..24).filter_map(|hour| day.and_hms_opt(hour, 0, 0));
+    let first = hours
+        .filter_map(|at| zone.from_local_datetime(&at).earliest())
+        .min();
+    let midnight = day.and_time(NaiveTime::MIN).and_utc();
+    first.map_or(midnight, |at| at.with_timezone(&Utc)).into()
+}
+
+fn end(text: &str, zone: &impl TimeZone, now: Timestamp) -> Result<Timestamp, Failure> {
+    if let Ok(length) = format::parse_duration(text) {
+        return Ok(now.plus(length));
+    }
+    if let Ok(at) = DateTime::parse_from_rfc3339(text) {
+        return Ok(at.to_utc().into());
+    }
+    let forms = ["%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M", "%Y-%m-%d %H:%M:%S"].into_iter();
+    let mut local = forms.filter_map(|form| NaiveDateTime::parse_from_str(text, form).ok());
+    let at = local.find_map(|at| zone.from_local_datetime(&at).latest());
+    at.map(|at| at.with_timezone(&Utc).into()).ok_or_else(|| {
+        Failure::usage(
+            format!("--until: {text:?} is not a valid time"),
+            "write it as in 4h or \"2026-12-24 06:00\"",
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use chrono::FixedOffset;
+
+    use super::*;
+
+    fn span(days: Option<&str>, until: Option<&str>) -> Result<String, String> {
+        let dates = FreezeDates {
+            days: days.map(str::to_owned),
+            until: until.map(str::to_owned),
+        };
+        let now: DateTime<Utc> = "2026-12-01T10:00:00Z".parse().unwrap();
+        let zone = FixedOffset::east_opt(3600).unwrap();
+        let (since, until) = dates.span_in(&zone, now.into()).map_err(|it| it.message)?;
+        let text = |at: Timestamp| at.to_datetime().format("%m-%d %H:%M").to_string();
+        Ok([since, until]
+            .map(|at| at.map(text).unwrap_or_default())
+            .join(".."))
+    }
+
+    #[test]
+    fn days_are_local_and_include_the_last_one() {
+        for (days, until, expected) in [
+            (None, None, ".."),
+            (Some("2026-12-24"), None, "12-23 23:00..12-24 23:00"),
+            (
+                Some("2026-12-24..2027-01-02"),
+                None,
+                "12-23 23:00..01-02 23:00",
+            ),
+            (None, Some("4h"), "..12-01 14:00"),
+            (None, Some("2026-12-24 06:00"), "..12-24 05:00"),
+        ] {
+            assert_eq!(span(days, until).as_deref(), Ok(expected));
+        }
+        let zone = span(Some("2026-12-24 Asia/Tokyo"), None).unwrap_err();
+        assert!(zone.contains("Asia/Tokyo"), "{zone}");
+        assert!(
+            span(None, Some("2026-12-24"))
+                .unwrap_err()
+                .contains("not a valid time")
+        );
+    }
+}

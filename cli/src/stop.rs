@@ -1,0 +1,180 @@
+//! Pausing, unpausing and cancelling from the command line.
+
+use futures::StreamExt as _;
+use windlass_engine::control::Action;
+use windlass_engine::{OpenRun, Pause, RunId};
+use windlass_runner::report::format::count;
+use windlass_runner::stops::{StopDelivery, Unpaused};
+use windlass_runner::{Failure, open_pool_warning, under_way, user_request};
+
+use crate::app::App;
+use crate::exit::{Exit, Outcome};
+use crate::located::Located;
+use crate::steer::{print_done, print_next, print_recorded};
+
+/// A fleet's clusters that are asked at once.
+const AT_ONCE: usize = 32;
+
+/// Sends a pause or a cancel, wherever the run goes on. `done` is for a run of this journal.
+pub(crate) async fn send(
+    found: &Located<'_>,
+    reason: Option<String>,
+    what: Action,
+    done: &str,
+) -> Outcome {
+    let (app, run) = (found.app(), found.run);
+    let pauses = matches!(what, Action::Pause);
+    let request = user_request(run, reason, what);
+    let listed = if pauses { "paused" } else { "cancelled" };
+    if let Some((visit, other)) = found.visit().zip(found.elsewhere()) {
+        visit.stop(&request).await?;
+        let when = match &other.driver {
+            Some(_) => "obeys within 15 s",
+            None => "is not active, and will obey before it does anything else",
+        };
+        let machine = other.machine();
+        let done = format!("{listed} on the cluster; its runner on {machine} {when}");
+        print_done(app, run, &done);
+        for work in under_way(&other.state) {
+            app.ui.notice(&format!("can't be stopped: {work}"));
+        }
+        if let Some(pool) = open_pool_warning(&other.state).filter(|_| other.driver.is_none()) {
+            app.ui.notice(&format!("warning: on {machine}: {pool}"));
+        }
+        return Ok(Exit::Done);
+    }
+    match app.runner.stop(request, &app.clock()).await? {
+        StopDelivery::Recorded(delivery) => print_recorded(app, run, done, delivery, !pauses)?,
+        StopDelivery::Adopted(adopter) => {
+            let who = adopter.who;
+            let done = format!(
+                "{listed} on the cluster; it was taken over by {who}, and begins nothing more there"
+            );
+            print_done(app, run, &done);
+        }
+        StopDelivery::Queued(Pause { by, reason, .. }) => {
+            let done = format!("your pause is added to that of {by}: {reason}");
+            print_done(app, run, &done);
+        }
+    }
+    Ok(Exit::Done)
+}
+
+pub(crate) async fn unpause(app: &App, run: RunId, reason: Option<String>) -> Outcome {
+    let request = user_request(run, reason, Action::Unpause);
+    let Unpaused {
+        delivery,
+        of_other,
+        remaining,
+    } = app.runner.unpause(request, None, &app.clock()).await?;
+    if let Some(Pause { by, reason, .. }) = of_other {
+        app.ui.info(&format!("lifted the pause of {by}: {reason}"));
+    }
+    if let Some((delivery, None)) = delivery.map(|it| (it, &remaining)) {
+        print_recorded(app, run, "no longer paused", delivery, true)?;
+        return Ok(Exit::Done);
+    }
+    print_remaining(app, run, remaining.as_ref());
+    Ok(Exit::NeedsPerson)
+}
+
+fn print_remaining(app: &App, run: RunId, pause: Option<&Pause>) {
+    if let Some(Pause { by, reason, .. }) = pause {
+        let text = format!(
+            "{}: still paused by {by}: {reason}; `windlass unpause {run:#}` lifts that pause",
+            app.runner.run_title(run)
+        );
+        app.ui.notice(&app.hints(run).complete(&text));
+    }
+}
+
+fn children(app: &App, fleet: RunId, paused: bool) -> Result<Vec<RunId>, Failure> {
+    let table = app.runner.fleet_table(fleet)?.ok_or_else(|| {
+        Failure::usage(
+            format!("run {fleet:#} is not a fleet"),
+            "leave out --children",
+        )
+    })?;
+    Ok(table.open_children(paused))
+}
+
+/// Pauses a fleet and its open children. Where another person has paused one, the pauses add up.
+pub(crate) async fn pause_with_children(app: &App, run: RunId, reason: String) -> Outcome {
+    // Refuses any other run before it is changed.
+    let paused = children(app, run, true)?;
+    let fleet = app.runner.view()?.run(run)?.view.state;
+    let clock = app.clock();
+    let pause = |run| user_request(run, Some(reason.clone()), Action::Pause);
+    let mut sent = Vec::new();
+    if fleet.ended.is_none() && fleet.paused.is_none() {
+        sent.push(app.runner.send_unconfirmed(pause(run), &clock).await?);
+        print_done(app, run, "paused");
+    }
+    let mut changed = 0;
+    for child in children(app, run, false)? {
+        match app.runner.send_unconfirmed(pause(child), &clock).await {
+            Ok(request) => {
+                sent.push(request);
+                changed += 1;
+            }
+            Err(failure) if children(app, run, false)?.contains(&child) => return Err(failure),
+            // It has just ended.
+            Err(_) => {}
+        }
+    }
+    app.runner.confirm_decisions(&sent).await;
+    let mut open = app.runner.view()?.open_runs().runs;
+    open.retain(|state| paused.contains(&state.run));
+    let queue = async |state: &OpenRun| app.runner.queue_pause(state, &pause(state.run)).await;
+    let queued = futures::stream::iter(&open).map(queue);
+    for answer in queued.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
+        match answer {
+            Ok(other) => changed += usize::from(other.is_some()),
+            Err(failure) => app.ui.notice(&format!("warning: {}", failure.with_next())),
+        }
+    }
+    let runs = count(changed, "run");
+    app.ui.info(&format!("{runs} of its clusters: paused"));
+    Ok(Exit::Done)
+}
+
+/// Unpauses a fleet, and lifts the pauses that its pauser or this person has put on its children.
+pub(crate) async fn unpause_with_children(
+    app: &App,
+    run: RunId,
+    reason: Option<String>,
+) -> Outcome {
+    // Refuses any other run before it is changed.
+    children(app, run, true)?;
+    let fleet = app.runner.view()?.run(run)?.view.state;
+    let clock = app.clock();
+    let unpause = |run| user_request(run, reason.clone(), Action::Unpause);
+    let mut people = vec![unpause(run).by];
+    if let Some(pause) = fleet.paused.filter(|_| fleet.ended.is_none()) {
+        people.push(pause.by);
+        let delivery = app.runner.send(unpause(run), &clock).await?;
+        print_done(app, run, "no longer paused");
+        print_next(app, run, delivery);
+    }
+    let lift = async |child| {
+        let lifted = app.runner.unpause(unpause(child), Some(&people), &clock);
+        (child, lifted.await)
+    };
+    let lifted = futures::stream::iter(children(app, run, true)?).map(lift);
+    let mut changed = 0;
+    for (child, answer) in lifted.buffered(AT_ONCE).collect::<Vec<_>>().await {
+        match answer {
+            Ok(Unpaused { remaining, .. }) => {
+                changed += usize::from(remaining.is_none());
+                print_remaining(app, child, remaining.as_ref());
+            }
+            Err(failure) if children(app, run, true)?.contains(&child) => return Err(failure),
+            // It has just ended.
+            Err(_) => {}
+        }
+    }
+    let runs = count(changed, "run");
+    app.ui
+        .info(&format!("{runs} of its clusters: no longer paused"));
+    Ok(Exit::Done)
+}

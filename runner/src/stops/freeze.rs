@@ -1,0 +1,143 @@
+//! Adds, lists and lifts a cluster's freezes. It needs no run and no journal.
+
+use std::sync::OnceLock;
+
+use windlass_cluster::lease::{self, MAX_STOP_TEXT, MAX_STOPS, Stop, StopKind, StopList};
+use windlass_cluster::{CallError, Cluster};
+use windlass_engine::Timestamp;
+use windlass_engine::secrets::scrub;
+
+use crate::failure::{Failure, FailureCause, FailureClass};
+
+/// A freeze as a person gives it, perhaps to many clusters.
+#[derive(Clone, Debug)]
+pub struct Freeze {
+    pub by: String,
+    pub reason: String,
+    /// The dates as they were typed. To repeat a command adds no second freeze.
+    pub dates: String,
+    /// At once, without it.
+    pub since: Option<Timestamp>,
+    pub until: Option<Timestamp>,
+}
+
+impl Freeze {
+    /// The same on each cluster.
+    pub fn id(&self) -> String {
+        let hash = blake3::hash(format!("{} {} {}", self.by, self.dates, self.reason).as_bytes());
+        format!("freeze-{}", &hash.to_hex()[..6])
+    }
+
+    fn check(&self, now: Timestamp) -> Result<(), Failure> {
+        if self.reason.trim().is_empty() {
+            return Err(Failure::usage("the reason is empty", "say why"));
+        }
+        if self.reason.chars().count() > MAX_STOP_TEXT {
+            let message = format!("the reason has more than {MAX_STOP_TEXT} characters");
+            return Err(Failure::usage(message, "shorten it"));
+        }
+        if self.until.is_some_and(|until| until <= now) {
+            let message = format!("nothing was frozen: {} is in the past", self.dates);
+            return Err(Failure::usage(message, "correct the dates"));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the entry as the cluster has it.
+pub async fn add_freeze(cluster: &Cluster, freeze: &Freeze) -> Result<Stop, Failure> {
+    let now = cluster.time();
+    freeze.check(now)?;
+    let stop = Stop {
+        id: freeze.id(),
+        kind: StopKind::Freeze,
+        by: freeze.by.clone(),
+        reason: scrub(freeze.reason.trim()).into_owned(),
+        since: Some(Stop::date(freeze.since.map_or(now, |since| since.max(now)))),
+        until: freeze.until.map(Stop::date),
+        ..Stop::default()
+    };
+    let list = add_stop(cluster, &stop).await?;
+    Ok(list.get(&stop.id).cloned().unwrap_or(stop))
+}
+
+/// An entry with the same id stays, and only gets the new end.
+pub(super) async fn add_stop(cluster: &Cluster, stop: &Stop) -> Result<StopList, Failure> {
+    let is_full = OnceLock::new();
+    let add = |list: &StopList| {
+        let now = cluster.time();
+        let mut stops = list.stops.clone();
+        stops.retain(|old| !old.has_expired(now));
+        if let Some(old) = stops.iter_mut().find(|old| old.id == stop.id) {
+            old.until = stop.until;
+        } else if stops.len() < MAX_STOPS {
+            stops.push(Stop {
+                since: stop.since.or(Some(Stop::date(now))),
+                ..stop.clone()
+            });
+        } else {
+            is_full.get_or_init(|| ());
+        }
+        stops
+    };
+    let list = lease::edit_stops(cluster, &add).await;
+    let list = list.map_err(|error| unreached("nothing was stopped", &error))?;
+    if is_full.get().is_some() && list.get(&stop.id).is_none() {
+        return Err(Failure::new(
+            FailureClass::Failed,
+            format!("nothing was added: the cluster has {MAX_STOPS} stops, which is the limit"),
+            "`windlass freeze --list` shows them; lift those that are over",
+        ));
+    }
+    Ok(list)
+}
+
+/// Without the stops that have ended or were overruled.
+pub async fn list_stops(cluster: &Cluster) -> Result<StopList, Failure> {
+    let list = lease::read_stops(cluster).await;
+    let mut list = list.map_err(|error| unreached("the stops are unknown", &error))?;
+    let now = cluster.time();
+    list.stops
+        .retain(|stop| !stop.has_expired(now) && !stop.overruled);
+    Ok(list)
+}
+
+/// Returns the freeze, if the cluster had it.
+pub async fn lift_freeze(
+    cluster: &Cluster,
+    id: &str,
+    by: &str,
+    reason: Option<&str>,
+) -> Result<Option<Stop>, Failure> {
+    let Some(stop) = list_stops(cluster).await?.get(id).cloned() else {
+        return Ok(None);
+    };
+    let run = stop.run.map(|run| format!("{run:#}")).unwrap_or_default();
+    let next = match stop.kind {
+        StopKind::Freeze => None,
+        StopKind::Pause => Some(format!(
+            "windlass unpause {run}, on the machine with that run"
+        )),
+        StopKind::Cancel | StopKind::Reject | StopKind::Rollback => {
+            Some("a new `windlass start` shows it, and overrules it".to_owned())
+        }
+    };
+    if let Some(next) = next {
+        return Err(Failure::usage(format!("stop {id} is not a freeze"), next));
+    }
+    let reason = reason.map(scrub);
+    let lifted = lease::lift_stop(cluster, id, by, reason.as_deref()).await;
+    lifted.map_err(|error| unreached("the freeze may still hold", &error))?;
+    Ok(Some(stop))
+}
+
+pub(super) fn unreached(consequence: &str, error: &CallError) -> Failure {
+    let message = format!("{consequence}: the cluster's lease can't be reached: {error}");
+    if error.is_forbidden() {
+        let next = "`windlass rbac` prints the role of any workflow, which is enough";
+        return Failure::new(FailureClass::Failed, message, next)
+            .because(FailureCause::PermissionMissing);
+    }
+    let next = "retry; `windlass freeze --list` shows what the cluster has";
+    Failure::new(FailureClass::Unavailable, message, next)
+}

@@ -1,0 +1,29 @@
+//! What a run pursues. A cancel holds all unattended work with the same goal.
+
+use windlass_engine::Json;
+use windlass_workflows::hosted::hosted_cluster;
+use windlass_workflows::{CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN};
+
+const OVN: &str = "ovn";
+
+/// The list has these words, and runbooks read them.
+pub fn goal_of(workflow: &str, input: &Json) -> String {
+    match workflow {
+        // Whatever the release: a timer's `latest` may have moved on since the cancel.
+        CLUSTER_UPDATE | EUS_UPDATE => "update".to_owned(),
+        SDN_TO_OVN | KURYR_TO_OVN => OVN.to_owned(),
+        OVN_TO_SDN => "sdn".to_owned(),
+        _ => match workflow
+            .starts_with("hosted-")
+            .then(|| hosted_cluster(input))
+        {
+            Some(Some(hosted)) => format!("{workflow} {hosted}"),
+            Some(None) | None => workflow.to_owned(),
+        },
+    }
+}
+
+/// The goal that a rollback undoes.
+pub(super) fn undone_by(workflow: &str) -> Option<&'static str> {
+    (workflow == OVN_TO_SDN).then_some(OVN)
+}

@@ -1,0 +1,22 @@
+//! A yes belongs to a run; a no belongs to the cluster.
+//!
+//! The cluster has one list of stops, on its lease. `word` compares a run's history with that list:
+//! what people have said to the run goes onto the list, and what the list holds against the run goes
+//! into its history. A runner does that all the time (`keeper`), and a command once (`steer`).
+
+mod freeze;
+mod goal;
+mod keeper;
+mod last_run;
+mod steer;
+mod text;
+mod word;
+
+pub use freeze::{Freeze, add_freeze, lift_freeze, list_stops};
+pub use goal::goal_of;
+pub(crate) use keeper::StopKeeper;
+pub(crate) use steer::stop_on;
+pub use steer::{StopDelivery, Unpaused, is_pause_of};
+pub(crate) use text::told_line;
+pub use text::{describe, object};
+pub(crate) use word::{RunWord, Told};

@@ -1,0 +1,278 @@
+//! What a command does with a cluster's list when it pauses, unpauses, cancels or shows a run.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use windlass_cluster::Cluster;
+use windlass_cluster::lease::{self, Adopter, Stop, StopKind, StopList};
+use windlass_engine::control::{Action, Request};
+use windlass_engine::{Clock, OpenRun, Pause, Record, RunId};
+
+use super::RunWord;
+use super::freeze::{add_stop, unreached};
+use super::word::new_pause;
+use crate::event::RunnerEvent;
+use crate::failure::{Failure, FailureClass};
+use crate::run::kind::RunKind;
+use crate::run::recorded::{PauseCause, is_same_person};
+use crate::runner::{Runner, RunnerFuture};
+use crate::steer::adopter::out_of_reach;
+use crate::steer::request::Delivery;
+
+/// A command waits this long for a cluster that does not answer.
+const LOOK_LIMIT: Duration = Duration::from_secs(3);
+
+/// A cancel or pause, and then what remains to be told.
+const MAX_REQUESTS: usize = 2;
+
+/// Where a pause or cancel has gone.
+pub enum StopDelivery {
+    Recorded(Delivery),
+    /// To the cluster's list, since this journal's copy of the run is out of date.
+    Adopted(Adopter),
+    /// To the list, since the run has this pause already.
+    Queued(Pause),
+}
+
+pub struct Unpaused {
+    /// `None` if only a pause was lifted that had not had its turn.
+    pub delivery: Option<Delivery>,
+    /// The pause that was lifted, if it was another person's.
+    pub of_other: Option<Pause>,
+    /// The pause that holds the run now.
+    pub remaining: Option<Pause>,
+}
+
+/// Whether this person has made the pause.
+pub fn is_pause_of(pause: &Pause, person: &str) -> bool {
+    is_same_person(&pause.by, person)
+}
+
+impl Runner {
+    /// Pauses or cancels a run of this journal, wherever it goes on.
+    pub fn stop<'a>(
+        &'a self,
+        request: Request,
+        clock: &'a Arc<dyn Clock>,
+    ) -> RunnerFuture<'a, StopDelivery> {
+        Box::pin(async move {
+            let run = request.run;
+            if let Some((cluster, adopter)) = self.adoption_of(run).await {
+                stop_on(&cluster, &self.history(run)?, &request).await?;
+                return Ok(StopDelivery::Adopted(adopter));
+            }
+            let state = self.view()?.run(run)?.view.state;
+            if matches!(request.what, Action::Pause)
+                && let Some(pause) = self.queue_pause(&state, &request).await?
+            {
+                return Ok(StopDelivery::Queued(pause));
+            }
+            let sent = self.send_unconfirmed(request, clock).await?;
+            self.confirm_decisions(&[sent]).await;
+            Ok(StopDelivery::Recorded(sent.delivery))
+        })
+    }
+
+    /// Adds a pause to that of another person, and returns theirs. `None` if there is no such pause.
+    pub async fn queue_pause(
+        &self,
+        state: &OpenRun,
+        request: &Request,
+    ) -> Result<Option<Pause>, Failure> {
+        let is_liftable = matches!(
+            PauseCause::of_run(state),
+            Some(PauseCause::Person | PauseCause::HistoryInDoubt)
+        );
+        let pause = state
+            .paused
+            .clone()
+            .filter(|it| !is_pause_of(it, &request.by));
+        let Some(pause) = pause.filter(|_| is_liftable && self.has_list(state)) else {
+            return Ok(None);
+        };
+        let Some((cluster, _)) = self.look(state).await else {
+            return Err(Failure::new(
+                FailureClass::Unavailable,
+                format!(
+                    "run {:#} is paused by {}, and your pause can't be added to theirs: the \
+                     cluster does not answer",
+                    state.run, pause.by
+                ),
+                "retry, or tell them not to lift it",
+            ));
+        };
+        let list = stop_on(&cluster, &self.history(state.run)?, request).await?;
+        self.catch_up(state, &cluster, &list).await?;
+        Ok(Some(pause))
+    }
+
+    /// Lifts one pause: the requester's own if there are several. With `only_own`, it lifts no other.
+    pub fn unpause<'a>(
+        &'a self,
+        request: Request,
+        only_own: Option<&'a [String]>,
+        clock: &'a Arc<dyn Clock>,
+    ) -> RunnerFuture<'a, Unpaused> {
+        Box::pin(async move {
+            let run = request.run;
+            let state = || Ok::<_, Failure>(self.view()?.run(run)?.view.state);
+            let first = state()?;
+            let looked = self.look(&first).await;
+            let people = only_own.map_or_else(|| vec![request.by.clone()], <[_]>::to_vec);
+            let is_own = |by: &str| people.iter().any(|person| is_same_person(by, person));
+            let mut queued = None;
+            if let Some((cluster, list)) = &looked {
+                if let Some(adopter) = self.adopter_of(cluster, run).await? {
+                    return Err(out_of_reach(run, &adopter));
+                }
+                self.catch_up(&first, cluster, list).await?;
+                let word = RunWord::of(run, &self.history(run)?);
+                let mut others = word.unheard_pauses(&list.stops, cluster.time()).into_iter();
+                let own = others.find(|stop| stop.pauses(run) && is_own(&stop.by));
+                queued = own.map(|stop| (cluster, stop));
+            }
+            let of_other = state()?.paused.filter(|pause| !is_own(&pause.by));
+            let mut delivery = None;
+            if let Some((cluster, stop)) = queued.filter(|_| of_other.is_some()) {
+                let reason = request.reason.as_deref();
+                let lifted = lease::lift_stop(cluster, &stop.id, &request.by, reason).await;
+                lifted.map_err(|error| unreached("your pause may still hold", &error))?;
+            } else if of_other.is_none() || only_own.is_none() {
+                delivery = Some(self.send(request, clock).await?);
+            }
+            if let Some((cluster, _)) = &looked {
+                match self.amend_list(cluster, run).await {
+                    Ok(list) => self.catch_up(&first, cluster, &list).await?,
+                    Err(Failure { message, .. }) => {
+                        self.report(RunnerEvent::JournalWarning(&message));
+                    }
+                }
+            }
+            Ok(Unpaused {
+                of_other: of_other.filter(|_| delivery.is_some()),
+                delivery,
+                remaining: state()?.paused,
+            })
+        })
+    }
+
+    /// What holds an open run beyond what its state shows. `None` if its cluster can't be asked.
+    pub(crate) async fn stops_on(&self, state: &OpenRun) -> Option<Vec<Stop>> {
+        let (cluster, list) = self.look(state).await?;
+        let history = self.view().ok()?.records_of(state.run);
+        let history: Vec<Record> = history.map_while(Result::ok).collect();
+        Some(RunWord::of(state.run, &history).other_stops(&list, cluster.time()))
+    }
+
+    /// Puts on the list what a run's history has to change there.
+    pub(crate) async fn amend_list(
+        &self,
+        cluster: &Cluster,
+        run: RunId,
+    ) -> Result<StopList, Failure> {
+        let word = RunWord::of(run, &self.history(run)?);
+        let amended = |list: &StopList| word.amended(list, cluster.time());
+        let list = lease::edit_stops(cluster, &amended).await;
+        list.map_err(|error| unreached("the cluster's list of stops is out of date", &error))
+    }
+
+    /// For an outdated copy of a run, whose earlier words the adopter may have overruled.
+    pub(crate) async fn pass_on_newest_stop(
+        &self,
+        cluster: &Cluster,
+        run: RunId,
+        adopter: &Adopter,
+    ) -> Result<(), Failure> {
+        let word = RunWord::of(run, &self.history(run)?);
+        let stop = word
+            .newest_stop()
+            .ok_or_else(|| out_of_reach(run, adopter))?;
+        refuse_unaware(run, &add_stop(cluster, stop).await?)
+    }
+
+    /// Whether the run is open on a cluster that this journal can find.
+    pub(crate) fn has_list(&self, state: &OpenRun) -> bool {
+        let id = state.cluster.as_deref().filter(|id| *id != Cluster::NONE);
+        state.ended.is_none()
+            && RunKind::of(state) != RunKind::Watch
+            && id.is_some_and(|id| self.known_context(id).is_some())
+    }
+
+    /// `None` if there is no list to ask, or no answer.
+    async fn look(&self, state: &OpenRun) -> Option<(Arc<Cluster>, StopList)> {
+        let id = state.cluster.as_deref().filter(|_| self.has_list(state))?;
+        let look = async {
+            let cluster = self.connect_to(id).await.ok()?;
+            let list = lease::read_stops(&cluster).await.ok()?;
+            Some((cluster, list))
+        };
+        tokio::time::timeout(LOOK_LIMIT, look).await.ok()?
+    }
+
+    /// Records what the list holds against the run, as its runner would.
+    async fn catch_up(
+        &self,
+        state: &OpenRun,
+        cluster: &Cluster,
+        list: &StopList,
+    ) -> Result<(), Failure> {
+        let next = || {
+            let word = RunWord::of(state.run, &self.history(state.run)?);
+            Ok::<_, Failure>(word.next_request(list, cluster.time()))
+        };
+        for _ in 0..MAX_REQUESTS {
+            let Some(request) = next()?.filter(|_| !state.awaits_recovery()) else {
+                break;
+            };
+            let what = std::mem::discriminant(&request.what);
+            let recorded = self
+                .record_request(request, &self.clock_of_run(state))
+                .await;
+            // The run's runner may have been faster.
+            if next()?.is_some_and(|again| std::mem::discriminant(&again.what) == what) {
+                recorded?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Puts a pause or cancel on the list, for a run with this history that another process may drive.
+pub(crate) async fn stop_on(
+    cluster: &Cluster,
+    history: &[Record],
+    request: &Request,
+) -> Result<StopList, Failure> {
+    let Request { run, by, .. } = request;
+    let reason = request.reason.as_deref().unwrap_or_default();
+    let stop = if matches!(request.what, Action::Pause) {
+        if reason.trim().is_empty() {
+            return Err(Failure::usage("the reason is empty", "say why"));
+        }
+        let list = lease::read_stops(cluster).await;
+        let list = list.map_err(|error| unreached("nothing was stopped", &error))?;
+        // One `unpause` must be enough after a command that was repeated.
+        let is_same = |old: &Stop| old.pauses(*run) && old.by == *by && old.reason == reason;
+        let same = list.stops.into_iter().find(is_same);
+        same.unwrap_or_else(|| new_pause(*run, cluster.time(), by, reason))
+    } else {
+        RunWord::of(*run, history).new_end(StopKind::Cancel, by, reason)
+    };
+    let list = add_stop(cluster, &stop).await?;
+    refuse_unaware(*run, &list)?;
+    Ok(list)
+}
+
+fn refuse_unaware(run: RunId, list: &StopList) -> Result<(), Failure> {
+    let Some(who) = &list.unaware_holder else {
+        return Ok(());
+    };
+    Err(Failure::new(
+        FailureClass::Busy,
+        format!(
+            "run {run:#} is not stopped: {who} has it with an earlier release of windlass, or \
+             with its runbook, and that does not read the cluster's stops"
+        ),
+        "give the command there, or take the run over with `windlass adopt --from cluster --force`",
+    ))
+}

@@ -1,0 +1,340 @@
+//! Compares a run's history with its cluster's list of stops. It has no I/O, and compares no clocks:
+//! stops are told apart by their ids.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::lease::{MAX_STOP_TEXT, Stop, StopKind, StopList};
+use windlass_engine::control::{Action, Request};
+use windlass_engine::{Event, Json, Record, RunId, Timestamp};
+use windlass_workflows::stops::{Freezes, STOPS_SIGNAL};
+
+use super::describe;
+use super::goal::{goal_of, undone_by};
+use crate::journal::approval_in;
+use crate::run::recorded::{is_persons_stop, obeyed_in, obeying};
+
+/// The sender of [`STOPS_SIGNAL`].
+const AUTHOR: &str = "windlass";
+
+/// The payload of [`STOPS_SIGNAL`]. The workflow reads only the freezes.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Told {
+    #[serde(flatten)]
+    freezes: Freezes,
+    /// A run has one pause at a time. These take its place when it is lifted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    queued: Vec<Stop>,
+    /// Who has lifted one of the stops that the run was told of before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) lifted: Option<String>,
+}
+
+impl Told {
+    pub(crate) fn of(event: &Event) -> Option<Self> {
+        let Event::SignalReceived {
+            signal, payload, ..
+        } = event
+        else {
+            return None;
+        };
+        (signal == STOPS_SIGNAL).then(|| payload.to().ok())?
+    }
+
+    pub(crate) fn stops(&self) -> impl Iterator<Item = &Stop> {
+        self.freezes.freezes.iter().chain(&self.queued)
+    }
+}
+
+/// What a run's history says of stops.
+#[derive(Clone, Debug)]
+pub(crate) struct RunWord {
+    run: RunId,
+    goal: String,
+    /// Its plan says which stops its starter has seen. Until then no other run's stop holds it.
+    has_plan: bool,
+    /// Those of its pauses that the list must have, and its end.
+    own: Vec<Stop>,
+    /// The ids of the stops that it is paused for.
+    obeyed: BTreeSet<String>,
+    /// The ids of those that a person has lifted or overruled for this run.
+    lifted: BTreeSet<String>,
+    told: Told,
+    is_paused: bool,
+    /// It was cancelled or rejected.
+    pub(crate) is_ending: bool,
+    pub(super) has_ended: bool,
+}
+
+impl RunWord {
+    pub(crate) fn new(run: RunId) -> Self {
+        Self {
+            run,
+            goal: String::new(),
+            has_plan: false,
+            own: Vec::new(),
+            obeyed: BTreeSet::new(),
+            lifted: BTreeSet::new(),
+            told: Told::default(),
+            is_paused: false,
+            is_ending: false,
+            has_ended: false,
+        }
+    }
+
+    pub(crate) fn of(run: RunId, history: &[Record]) -> Self {
+        let mut word = Self::new(run);
+        for record in history {
+            word.apply(record.at, &record.event);
+        }
+        word
+    }
+
+    /// Returns whether the event bears on stops.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others do not")]
+    pub(crate) fn apply(&mut self, at: Timestamp, event: &Event) -> bool {
+        match event {
+            Event::RunStarted {
+                workflow,
+                input,
+                by,
+                ..
+            } => {
+                self.goal = goal_of(workflow, input);
+                if let Some(undone) = undone_by(workflow) {
+                    let id = format!("rollback-{:#}", self.run);
+                    self.own.push(Stop {
+                        goal: Some(undone.to_owned()),
+                        ..entry(id, StopKind::Rollback, self.run, by, workflow)
+                    });
+                }
+            }
+            Event::RunPaused { by, reason } => self.on_pause(at, by, reason),
+            Event::RunUnpaused { .. } => self.lift_pauses(),
+            Event::CancelRequested { by, reason } => {
+                self.lift_pauses();
+                self.on_end(StopKind::Cancel, by, reason.as_deref());
+            }
+            Event::GateRejected { by, reason, .. } => {
+                self.on_end(StopKind::Reject, by, reason.as_deref());
+            }
+            Event::SignalReceived { .. } => return self.on_signal(event),
+            _ if event.ends_run() => {
+                self.lift_pauses();
+                self.has_ended = true;
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    fn on_signal(&mut self, event: &Event) -> bool {
+        if let Some(told) = Told::of(event) {
+            self.told = told;
+        } else if let Some(approval) = approval_in(event) {
+            self.has_plan = true;
+            self.lifted.extend(approval.overrules);
+            let mut rollback = self.own.iter_mut();
+            let rollback = rollback.find(|stop| stop.kind == StopKind::Rollback);
+            if let Some((stop, reason)) = rollback.zip(approval.reason) {
+                stop.reason = cut(&reason);
+            }
+        } else {
+            return false;
+        }
+        true
+    }
+
+    fn on_pause(&mut self, at: Timestamp, by: &str, reason: &str) {
+        self.is_paused = true;
+        if let Some((_, id)) = obeyed_in(reason) {
+            self.obeyed.insert(id.to_owned());
+        } else if is_persons_stop(by, reason) {
+            let stop = new_pause(self.run, at, by, reason);
+            // A recovery gives a run its pause back.
+            let is_same = |old: &Stop| old.pauses(self.run) && old.reason == stop.reason;
+            if !self.own.iter().any(is_same) {
+                self.obeyed.insert(stop.id.clone());
+                self.own.push(stop);
+            }
+        }
+    }
+
+    fn lift_pauses(&mut self) {
+        self.is_paused = false;
+        self.lifted.append(&mut self.obeyed);
+        self.own.retain(|stop| stop.kind != StopKind::Pause);
+    }
+
+    fn on_end(&mut self, kind: StopKind, by: &str, reason: Option<&str>) {
+        let reason = reason.unwrap_or_default();
+        if !std::mem::replace(&mut self.is_ending, true) && is_persons_stop(by, reason) {
+            self.own.push(self.new_end(kind, by, reason));
+        }
+    }
+
+    /// A run has at most one, wherever it was given.
+    pub(super) fn new_end(&self, kind: StopKind, by: &str, reason: &str) -> Stop {
+        Stop {
+            goal: Some(self.goal.clone()),
+            ..entry(format!("cancel-{:#}", self.run), kind, self.run, by, reason)
+        }
+    }
+
+    /// Its last pause or end, if a person gave that here.
+    pub(super) fn newest_stop(&self) -> Option<&Stop> {
+        self.own.last().filter(|it| it.kind != StopKind::Rollback)
+    }
+
+    /// The list with what this history has to add or take away. `now` is the cluster's time.
+    pub(crate) fn amended(&self, list: &StopList, now: Timestamp) -> Vec<Stop> {
+        let mut stops = list.stops.clone();
+        let is_over = |stop: &Stop| self.has_ended || self.lifted.contains(&stop.id);
+        stops.retain(|stop| !(stop.pauses(self.run) && is_over(stop)));
+        for stop in &mut stops {
+            stop.overruled |= stop.holds_goal(&self.goal) && self.lifted.contains(&stop.id);
+        }
+        let since = Some(Stop::date(now));
+        let own = self.own.iter().cloned().map(|stop| Stop { since, ..stop });
+        // They have vanished with a lease that was deleted.
+        let is_new_lease = self.told.freezes.lease != list.lease;
+        let vanished = self.told.stops().filter(|stop| {
+            is_new_lease && !stop.has_expired(now) && !self.lifted.contains(&stop.id)
+        });
+        for stop in own.chain(vanished.cloned()) {
+            if list.get(&stop.id).is_none() {
+                stops.push(stop);
+            }
+        }
+        stops
+    }
+
+    /// Whether a person has lifted or overruled this stop for the run.
+    fn is_lifted(&self, stop: &Stop) -> bool {
+        self.lifted.contains(&stop.id)
+    }
+
+    /// A cancel or rejection that the history lacks.
+    pub(crate) fn unheard_end<'a>(&self, stops: &'a [Stop]) -> Option<&'a Stop> {
+        let is_open = !self.is_ending && !self.has_ended;
+        stops.iter().find(|stop| is_open && stop.ends(self.run))
+    }
+
+    /// The stops for which the run must be paused, and that its history lacks.
+    pub(crate) fn unheard_pauses(&self, stops: &[Stop], now: Timestamp) -> Vec<Stop> {
+        let is_rival = |stop: &Stop| {
+            self.has_plan && stop.run != Some(self.run) && stop.holds_goal(&self.goal)
+        };
+        let holds = |stop: &&Stop| {
+            (stop.pauses(self.run) || is_rival(stop))
+                && !stop.has_expired(now)
+                && !self.is_lifted(stop)
+                && !self.obeyed.contains(&stop.id)
+        };
+        let is_open = !self.is_ending && !self.has_ended;
+        stops
+            .iter()
+            .filter(holds)
+            .filter(|_| is_open)
+            .cloned()
+            .collect()
+    }
+
+    /// Whether the run knows of these freezes, and of no others.
+    pub(crate) fn knows_freezes(&self, stops: &[Stop], now: Timestamp) -> bool {
+        freezes(stops, now) == freezes(&self.told.freezes.freezes, now)
+    }
+
+    /// What holds the run or will, beyond what its state shows.
+    pub(crate) fn other_stops(&self, list: &StopList, now: Timestamp) -> Vec<Stop> {
+        let all = self.amended(list, now);
+        let mut stops = freezes(&all, now);
+        stops.extend(self.unheard_end(&all).cloned());
+        stops.extend(self.unheard_pauses(&all, now));
+        stops
+    }
+
+    /// The next request that brings the history up to the list.
+    pub(crate) fn next_request(&self, list: &StopList, now: Timestamp) -> Option<Request> {
+        let stops = self.amended(list, now);
+        let request = |by: &str, reason, what| Request {
+            run: self.run,
+            by: by.to_owned(),
+            reason,
+            what,
+        };
+        if let Some(end) = self.unheard_end(&stops) {
+            return Some(request(&end.by, Some(end.reason.clone()), Action::Cancel));
+        }
+        let queued = self.unheard_pauses(&stops, now);
+        if let Some(stop) = queued.first().filter(|_| !self.is_paused) {
+            let why = if stop.kind == StopKind::Pause {
+                stop.reason.clone()
+            } else {
+                format!("a person has stopped this work: {}", describe(stop))
+            };
+            let reason = obeying(&why, &stop.id);
+            return Some(request(&stop.by, Some(reason), Action::Pause));
+        }
+        // The new lease's uid must not go on record before that lease has the old one's stops.
+        let is_restored = self.told.stops().all(|stop| {
+            list.get(&stop.id).is_some() || stops.iter().all(|other| other.id != stop.id)
+        });
+        let has_moved = self.told.freezes.lease != list.lease && self.told.stops().any(|_| true);
+        let is_news = has_moved || queued != self.told.queued || !self.knows_freezes(&stops, now);
+        if self.has_ended || !is_news || !is_restored {
+            return None;
+        }
+        let names_ours = |lift: &String| {
+            let id = lift.split(' ').next().unwrap_or_default();
+            list.get(id).is_none() && self.told.stops().any(|stop| stop.id == id)
+        };
+        let told = Told {
+            freezes: Freezes {
+                lease: list.lease.clone(),
+                freezes: freezes(&stops, now),
+            },
+            queued,
+            lifted: list.last_lift.clone().filter(names_ours),
+        };
+        let signal = Action::Signal {
+            signal: STOPS_SIGNAL.to_owned(),
+            // It has only texts and dates.
+            payload: Json::of(&told).ok()?,
+        };
+        Some(request(AUTHOR, None, signal))
+    }
+}
+
+/// Those that have not ended, by id.
+fn freezes(stops: &[Stop], now: Timestamp) -> Vec<Stop> {
+    let lasts = |stop: &&Stop| stop.kind == StopKind::Freeze && !stop.has_expired(now);
+    let mut freezes: Vec<Stop> = stops.iter().filter(lasts).cloned().collect();
+    freezes.sort_by(|one, other| one.id.cmp(&other.id));
+    freezes
+}
+
+/// `at` tells it from an earlier pause with the same words.
+pub(super) fn new_pause(run: RunId, at: Timestamp, by: &str, reason: &str) -> Stop {
+    let hash = blake3::hash(format!("{run} {} {by} {reason}", at.as_micros()).as_bytes());
+    let id = format!("pause-{}", &hash.to_hex()[..8]);
+    entry(id, StopKind::Pause, run, by, reason)
+}
+
+fn entry(id: String, kind: StopKind, run: RunId, by: &str, reason: &str) -> Stop {
+    Stop {
+        id,
+        kind,
+        by: by.to_owned(),
+        reason: cut(reason),
+        run: Some(run),
+        ..Stop::default()
+    }
+}
+
+fn cut(reason: &str) -> String {
+    reason.chars().take(MAX_STOP_TEXT).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,170 @@
+use serde_json::{Value, json};
+
+use super::*;
+
+/// A run with its plan, on a cluster whose list it shares.
+struct Scene {
+    word: RunWord,
+    now: Timestamp,
+}
+
+impl Scene {
+    fn start(key: &str, workflow: &str, overrules: &[&str]) -> Self {
+        let mut scene = Self {
+            word: RunWord::new(RunId::of_key("test", key)),
+            now: Timestamp::from_micros(1_000_000),
+        };
+        scene.record(&json!({"RunStarted": {
+            "workflow": workflow, "revision": 1, "build": "1", "input": null, "by": "ana",
+        }}));
+        let approved = json!({"by": "ana", "digest": "d", "seen": "s", "overrules": overrules});
+        scene.record(&json!({"SignalReceived": {
+            "signal": "plan", "payload": {"approved": approved}, "by": "ana",
+        }}));
+        scene
+    }
+
+    fn record(&mut self, event: &Value) {
+        self.now = self.now.plus(std::time::Duration::from_secs(1));
+        let event = serde_json::from_str(&event.to_string()).unwrap();
+        self.word.apply(self.now, &event);
+    }
+
+    fn pause(&mut self, by: &str, reason: &str) {
+        self.record(&json!({"RunPaused": {"by": by, "reason": reason}}));
+    }
+
+    fn unpause(&mut self) {
+        self.record(&json!({"RunUnpaused": {"by": "ana"}}));
+    }
+
+    fn cancel(&mut self, reason: &str) {
+        self.record(&json!({"CancelRequested": {"by": "ana", "reason": reason}}));
+    }
+
+    /// What a runner does. Returns what the run was sent.
+    fn settle(&mut self, list: &mut StopList) -> Vec<String> {
+        let mut sent = Vec::new();
+        loop {
+            list.stops = self.word.amended(list, self.now);
+            let Some(Request {
+                by, reason, what, ..
+            }) = self.word.next_request(list, self.now)
+            else {
+                return sent;
+            };
+            if let Action::Signal { signal, payload } = what {
+                let event = json!({"SignalReceived": {
+                    "signal": signal, "payload": payload.to_value(), "by": by,
+                }});
+                self.record(&event);
+                sent.push(format!("told of {}", self.word.told.stops().count()));
+            } else if matches!(what, Action::Pause) {
+                self.pause(&by, &reason.unwrap());
+                sent.push(format!("paused by {by}"));
+            } else {
+                self.cancel(&reason.unwrap());
+                sent.push(format!("cancelled by {by}"));
+            }
+            assert!(sent.len() < 5, "{sent:?}");
+        }
+    }
+}
+
+fn list() -> StopList {
+    StopList {
+        lease: "first".to_owned(),
+        ..StopList::default()
+    }
+}
+
+fn freeze() -> Stop {
+    Stop {
+        id: "sale".to_owned(),
+        ..Stop::default()
+    }
+}
+
+#[test]
+fn a_run_without_stops_gets_no_event() {
+    let mut list = list();
+    assert!(
+        Scene::start("a", "eus-update", &[])
+            .settle(&mut list)
+            .is_empty()
+    );
+    assert!(list.stops.is_empty());
+}
+
+#[test]
+fn pauses_add_up_and_each_is_lifted_by_itself() {
+    let (mut run, mut list) = (Scene::start("a", "eus-update", &[]), list());
+    run.pause("ana", "lunch");
+    assert!(run.settle(&mut list).is_empty());
+    list.stops
+        .push(new_pause(run.word.run, run.now, "ben", "incident"));
+    assert_eq!(run.settle(&mut list), ["told of 1"]);
+    run.unpause();
+    assert_eq!(run.settle(&mut list), ["paused by ben", "told of 0"]);
+    assert_eq!(list.stops.len(), 1);
+    run.unpause();
+    assert!(run.settle(&mut list).is_empty() && list.stops.is_empty());
+    // The same words again are a new pause.
+    list.stops
+        .push(new_pause(run.word.run, run.now, "ben", "incident"));
+    assert_eq!(run.settle(&mut list), ["paused by ben"]);
+}
+
+#[test]
+fn another_copy_of_a_run_obeys_its_pause_and_its_cancel() {
+    let mut list = list();
+    let [mut first, mut copy] = ["a", "a"].map(|key| Scene::start(key, "eus-update", &[]));
+    first.pause("ana", "lunch");
+    first.settle(&mut list);
+    assert_eq!(copy.settle(&mut list), ["paused by ana"]);
+    first.cancel("bad release");
+    first.settle(&mut list);
+    assert_eq!(copy.settle(&mut list), ["cancelled by ana"]);
+    assert_eq!(list.stops.len(), 1);
+}
+
+#[test]
+fn a_cancel_holds_its_goal_until_a_person_has_seen_it() {
+    let mut list = list();
+    let mut cancelled = Scene::start("a", "eus-update", &[]);
+    cancelled.cancel("bad release");
+    cancelled.settle(&mut list);
+    let id = list.stops[0].id.clone();
+    let mut settle =
+        |key, workflow, seen: &[&str]| Scene::start(key, workflow, seen).settle(&mut list);
+    assert_eq!(settle("b", "cluster-update", &[]), ["paused by ana"]);
+    assert!(settle("c", "sdn-to-ovn", &[]).is_empty());
+    assert!(settle("d", "cluster-update", &[&id]).is_empty());
+    assert!(settle("e", "cluster-update", &[]).is_empty());
+    // A machine that comes back late still learns that its run was cancelled.
+    assert_eq!(settle("a", "eus-update", &[]), ["cancelled by ana"]);
+}
+
+#[test]
+fn a_rollback_holds_the_migration_and_not_itself() {
+    let mut list = list();
+    let mut settle = |key, workflow| Scene::start(key, workflow, &[]).settle(&mut list);
+    assert!(settle("a", "ovn-to-sdn").is_empty());
+    assert_eq!(settle("b", "sdn-to-ovn"), ["paused by ana"]);
+}
+
+#[test]
+fn a_freeze_that_vanishes_with_its_lease_is_put_back() {
+    let (mut run, mut list) = (Scene::start("a", "eus-update", &[]), list());
+    list.stops.push(freeze());
+    assert_eq!(run.settle(&mut list), ["told of 1"]);
+    list.lease = "second".to_owned();
+    list.stops.clear();
+    assert!(run.word.next_request(&list, run.now).is_none());
+    assert_eq!(run.word.other_stops(&list, run.now), [freeze()]);
+    assert_eq!(run.settle(&mut list), ["told of 1"]);
+    assert_eq!(list.stops, [freeze()]);
+    list.stops.clear();
+    assert_eq!(run.settle(&mut list), ["told of 0"]);
+    assert!(list.stops.is_empty());
+}

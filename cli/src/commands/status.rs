@@ -110,6 +110,14 @@ impl<'a> StatusSources<'a> {
         let journal = app.runner.view()?;
         let mut read = app.runner.model(run).await?;
         read.model.is_driven |= elsewhere.is_some_and(|it| it.driver.is_some());
+        if let Some(who) = read.taken_by.as_ref().filter(|_| elsewhere.is_none()) {
+            let why = format!(
+                "it was taken over by {who}, so this copy is out of date; `pause` and `cancel` \
+                 still reach it"
+            );
+            let now = app.runner.clock_of_run(&read.model.view.state).now();
+            read.model.on_obstacle(Some(why), now);
+        }
         if read.are_stops_unknown {
             app.ui
                 .info("note: the cluster did not answer, so it may have stops that are not shown");

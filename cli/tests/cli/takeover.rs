@@ -66,7 +66,7 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
 
     let other = |line: &str| run(&format!("--journal {} {line}", path("laptop-2")));
     let status = other("status");
-    expect(&status, 4, "it was started by bo@laptop-1: CHG-7");
+    expect(&status, 0, "by bo@laptop-1\nreason       CHG-7");
     let place = |text| status.err.find(text).unwrap();
     assert!(place("adopt --from cluster") < place("delete secret"));
 
@@ -103,6 +103,7 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     }
     expect(&run("pause latest --reason INC-7"), 0, "was taken over by");
     expect(&other("status latest"), 0, "INC-7");
+    expect(&run("status latest"), 0, "was taken over by");
     assert_eq!(run("history latest -o json").out, before);
 
     // Only the journal that has lost the run may end it without its reverts.

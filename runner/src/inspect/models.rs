@@ -29,6 +29,8 @@ pub struct ReadModel {
     pub other_alarms: Vec<Alarm>,
     /// Its cluster did not answer, and may have stops that its history lacks.
     pub are_stops_unknown: bool,
+    /// Who has adopted it since, or "a runbook".
+    pub taken_by: Option<String>,
     pub damage: Option<JournalError>,
 }
 
@@ -49,10 +51,10 @@ impl Runner {
         let mut model = model.ok_or_else(|| no_such_run(&format!("{run:#}")))?;
         model.hints = self.hints(&model.view.state);
         // A runner keeps the history in step with the cluster's list.
-        let mut are_stops_unknown = false;
+        let (mut are_stops_unknown, mut taken_by) = (false, None);
         if !model.is_driven && self.has_list(&model.view.state) {
             match self.stops_on(&model.view.state).await {
-                Some(stops) => model.stops = stops,
+                Some((stops, adopter)) => (model.stops, taken_by) = (stops, adopter),
                 None => are_stops_unknown = true,
             }
         }
@@ -66,6 +68,7 @@ impl Runner {
             model,
             other_alarms,
             are_stops_unknown,
+            taken_by: taken_by.map(|adopter| adopter.who),
             damage,
         })
     }

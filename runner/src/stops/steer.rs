@@ -156,12 +156,16 @@ impl Runner {
         })
     }
 
-    /// What holds an open run beyond what its state shows. `None` if its cluster can't be asked.
-    pub(crate) async fn stops_on(&self, state: &OpenRun) -> Option<Vec<Stop>> {
+    /// What holds an open run beyond what its state shows, and who has taken it over. `None` if its
+    /// cluster can't be asked.
+    pub(crate) async fn stops_on(&self, state: &OpenRun) -> Option<(Vec<Stop>, Option<Adopter>)> {
         let (cluster, list) = self.look(state).await?;
+        let adopter = tokio::time::timeout(LOOK_LIMIT, self.adopter_of(&cluster, state.run));
+        let adopter = adopter.await.ok()?.ok()?;
         let history = self.view().ok()?.records_of(state.run);
         let history: Vec<Record> = history.map_while(Result::ok).collect();
-        Some(RunWord::of(state.run, &history).other_stops(&list, cluster.time()))
+        let stops = RunWord::of(state.run, &history).other_stops(&list, cluster.time());
+        Some((stops, adopter))
     }
 
     /// Puts on the list what a run's history has to change there.

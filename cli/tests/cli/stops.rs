@@ -1,0 +1,100 @@
+//! What a person can do with only a login to the cluster.
+
+use serde_json::Value;
+
+use crate::borders::expect;
+use crate::served::Served;
+use crate::support::{CliHarness, CommandOutput};
+
+/// Runs a command as this person, on a machine of their own.
+fn as_person(cli: &CliHarness, sim: &Served, name: &str, line: &str) -> CommandOutput {
+    let (kubeconfig, journal) = (sim.kubeconfig(), cli.path(name).display().to_string());
+    let options = ["--kubeconfig", &kubeconfig, "--journal", &journal];
+    let words: Vec<&str> = options.into_iter().chain(line.split(' ')).collect();
+    let output = cli.command(&words).env("USER", name).output().unwrap();
+    CommandOutput {
+        code: output.status.code().unwrap(),
+        out: String::from_utf8(output.stdout).unwrap(),
+        err: String::from_utf8(output.stderr).unwrap(),
+    }
+}
+
+#[test]
+fn freezes_need_no_journal_add_up_and_are_lifted_one_by_one() {
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &[]);
+    let ben = |line: &str| as_person(&cli, &sim, "ben", line);
+    let ids = || -> Vec<String> {
+        let listed: Value = serde_json::from_str(&ben("freeze --list -o json").out).unwrap();
+        let stops = listed[0]["stops"].as_array().unwrap().iter();
+        stops
+            .map(|it| it["id"].as_str().unwrap().to_owned())
+            .collect()
+    };
+    expect(&ben("freeze --list"), 0, "no stop");
+    expect(&ben("freeze"), 2, "--reason");
+    expect(&ben("freeze 2020-01-01 --reason old"), 2, "is in the past");
+    expect(
+        &ben("freeze --reason INC-1"),
+        0,
+        "until it is lifted: INC-1",
+    );
+    expect(&ben("freeze --reason INC-1"), 0, "A freeze does not stop");
+    let [first] = ids().try_into().unwrap();
+    expect(
+        &ben("freeze 2099-12-24 --reason holiday"),
+        0,
+        "also: frozen by ben",
+    );
+    expect(&ben("plan cluster-update --to latest"), 0, "INC-1");
+    expect(&ben("freeze --lift other"), 4, "there is no freeze other");
+    expect(
+        &ben(&format!("freeze --lift {first}")),
+        0,
+        "still: frozen by ben",
+    );
+    assert!(matches!(&*ids(), [left] if *left != first));
+    assert!(!cli.path("ben").exists());
+}
+
+#[test]
+fn a_colleague_sees_pauses_and_cancels_the_run_of_another_machine() {
+    let cli = CliHarness::new();
+    let sim = Served::at_speed(&cli, "1200", &["--pools", "worker=2"]);
+    let [ana, ben] = ["ana", "ben"].map(|name| {
+        let (cli, sim) = (&cli, &sim);
+        move |line: &str| as_person(cli, sim, name, line)
+    });
+    let update = "cluster-update --to latest --alerts off";
+    let plan: Value = serde_json::from_str(&ana(&format!("plan {update} -o json")).out).unwrap();
+    let digest = plan["digest"].as_str().unwrap();
+    let started = ana(&format!("start {update} --digest {digest}"));
+    expect(&started, 3, "release-pool-worker");
+
+    expect(&ben("status"), 0, "not running; its journal is on");
+    expect(&ben("explain"), 0, "release-pool-worker");
+    expect(&ben("history"), 0, "approved the plan");
+    expect(
+        &ben("pause nothing --reason typo"),
+        4,
+        "is open on this cluster",
+    );
+    expect(&ana("pause --reason lunch"), 0, "paused");
+    for _ in 0..2 {
+        expect(&ben("pause --reason INC-1"), 0, "paused on the cluster");
+    }
+    expect(&ana("status"), 0, "INC-1");
+    expect(&ana("unpause"), 3, "still paused by ben");
+    expect(&ana("unpause"), 0, "lifted the pause of ben");
+    expect(&ben("freeze --list"), 0, "no stop");
+
+    expect(
+        &ben("cancel --reason bad-release"),
+        0,
+        "cancelled on the cluster",
+    );
+    expect(&ana("resume --yes"), 1, "cancelled");
+    expect(&ana("history"), 0, "bad-release");
+    expect(&ben(&format!("plan {update}")), 0, "bad-release");
+    assert!(!cli.path("ben").exists());
+}

@@ -25,7 +25,7 @@ impl Freeze {
     /// The same on each cluster.
     pub fn id(&self) -> String {
         let hash = blake3::hash(format!("{} {} {}", self.by, self.dates, self.reason).as_bytes());
-        format!("freeze-{}", &hash.to_hex()[..6])
+        format!("freeze-{}", &hash.to_hex()[..8])
     }
 
     fn check(&self, now: Timestamp) -> Result<(), Failure> {

@@ -28,7 +28,8 @@ pub struct PendingWrite {
     pub class: Effect,
     /// Its [latest start](crate::context::ActivityCall::start_by), if it has one.
     pub latest_start: Option<Timestamp>,
-    /// Whether it begins a disruption, or can't be undone.
+    /// Whether it relies on [checks](crate::context::ActivityCall::checked) or can't be undone, and
+    /// does not only [finish](crate::context::ActivityCall::finishes) a disruption.
     pub disrupts: bool,
 }
 

@@ -2,6 +2,7 @@
 
 mod calls;
 mod combine;
+mod pause;
 mod steps;
 
 use std::future::Future;
@@ -423,7 +424,9 @@ impl WorkflowContext {
 
     /// Stops keeping a change, which stays on record, or ends the watch of this signal.
     pub fn stop_keeping(&self, key: &str) {
-        self.shared.lock().kept.remove(key);
+        let mut shared = self.shared.lock();
+        shared.kept.remove(key);
+        shared.pauses.note_release(key);
     }
 
     /// Everything that others have undone so far, oldest first.

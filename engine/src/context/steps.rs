@@ -47,6 +47,10 @@ impl Default for ActivityOptions {
 
 /// All of a call's attempt settings.
 #[derive(Clone, Copy)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they are independent of each other"
+)]
 pub(crate) struct Policy {
     pub(crate) limits: ActivityOptions,
     pub(crate) settle: Duration,
@@ -60,13 +64,24 @@ pub(crate) struct Policy {
     pub(crate) ends: Option<u64>,
     /// The same for one that it lifts only while an attempt runs.
     pub(crate) lifts: Option<u64>,
-    /// A signal that makes the step expire, and how many of them the workflow has seen.
-    pub(crate) seen_signals: Option<(&'static str, usize)>,
+    /// The signals that make the step expire, and how many of each the workflow has seen.
+    pub(crate) seen_signals: [Option<(&'static str, usize)>; MAX_SIGNALS],
+    /// The same for the pauses that the workflow heeds.
+    pub(crate) seen_pauses: Option<usize>,
+    /// It only reads or reverts, and is part of the way to rest.
+    pub(crate) despite_pause: bool,
+    /// An attempt in flight ends as soon as none could begin.
+    pub(crate) is_interruptible: bool,
+    /// It continues a disruption that must not stop halfway.
+    pub(crate) finishes: bool,
     /// It reverts a change, or ends work that has begun.
     pub(crate) is_revert: bool,
     /// Unless it is a revert, no attempt begins after a cancellation.
     pub(crate) stops_at_cancel: bool,
 }
+
+/// How many kinds of signal can make one step expire.
+const MAX_SIGNALS: usize = 2;
 
 impl Default for Policy {
     fn default() -> Self {
@@ -79,7 +94,11 @@ impl Default for Policy {
             checked: None,
             ends: None,
             lifts: None,
-            seen_signals: None,
+            seen_signals: [None; MAX_SIGNALS],
+            seen_pauses: None,
+            despite_pause: false,
+            is_interruptible: false,
+            finishes: false,
             is_revert: false,
             stops_at_cancel: false,
         }
@@ -148,6 +167,17 @@ impl Invocation {
             },
             approval: None,
             has_not_begun: false,
+        }
+    }
+
+    fn expire_on(&mut self, signal: &'static str, seen: usize) {
+        let mut places = self.policy.seen_signals.iter_mut();
+        if let Some(place) = places.find(|it| it.is_none_or(|(name, _)| name == signal)) {
+            *place = Some((signal, seen));
+        } else {
+            let name = self.name;
+            let text = format!("{name} relies on more than {MAX_SIGNALS} kinds of signal");
+            let _: Poll<()> = self.call.violate(text);
         }
     }
 
@@ -280,9 +310,32 @@ macro_rules! options {
 
         /// Like [`start_by`](Self::start_by), for a step that relies on what signals have said: the
         /// workflow has `seen` this many of them [unread](crate::WorkflowContext::unread), and one
-        /// more makes the step expire.
+        /// more makes the step expire. A step can rely on two kinds of signal.
         pub fn unless_signalled(mut self, signal: &'static str, seen: usize) -> Self {
-            self.invocation.policy.seen_signals = Some((signal, seen));
+            self.invocation.expire_on(signal, seen);
+            self
+        }
+
+        /// Has the step expire instead of waiting, if the run
+        /// [is paused](crate::WorkflowContext::is_paused_after) by a pause after the first `seen`.
+        pub fn unless_paused(mut self, seen: usize) -> Self {
+            self.invocation.policy.seen_pauses = Some(seen);
+            self
+        }
+
+        /// Aborts an attempt in flight when the run is cancelled, or when a
+        /// [signal](Self::unless_signalled) or a [pause](Self::unless_paused) makes the step
+        /// expire. For a step that makes many small changes, and may stop after any of them. It
+        /// does not apply to [`Effect::Once`] and [`Effect::Irreversible`].
+        pub fn interruptible(mut self) -> Self {
+            self.invocation.policy.is_interruptible = !self.invocation.class.needs_outcome_check();
+            self
+        }
+
+        /// Says that this step continues a disruption which must not stop halfway. For a
+        /// [`Permit`](crate::Permit), it then does not [disrupt](crate::PendingWrite::disrupts).
+        pub fn finishes(mut self) -> Self {
+            self.invocation.policy.finishes = true;
             self
         }
 

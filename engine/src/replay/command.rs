@@ -15,6 +15,8 @@ pub(crate) struct WorkflowCommand {
     pub(crate) id: CommandId,
     pub(crate) kind: CommandKind,
     pub(crate) site: &'static Location<'static>,
+    /// It was issued inside `despite_pause`.
+    pub(crate) is_on_way_to_rest: bool,
 }
 
 pub(crate) enum CommandKind {

@@ -231,6 +231,9 @@ impl ReplayMachine {
                     .and_modify(|slot| slot.doubted_at = Some(at));
                 Ok(())
             }
+            Event::RunPaused { .. } | Event::RunUnpaused { .. } if self.heeds_pauses() => {
+                self.wake(seq, at, |_| {})
+            }
             Event::TimerFired { command } => self.answer(seq, at, command, CommandOutcome::Fired),
             Event::SignalReceived {
                 signal, payload, ..
@@ -328,6 +331,10 @@ impl ReplayMachine {
         slot.is_some_and(|slot| slot.on_drop == super::shared::OnDrop::Spared)
     }
 
+    fn heeds_pauses(&self) -> bool {
+        self.shared.lock().pauses.heeds.is_some()
+    }
+
     fn answer(
         &mut self,
         seq: u64,
@@ -348,6 +355,7 @@ impl ReplayMachine {
         let mut inner = self.shared.lock();
         inner.now = at;
         inner.note_open_outcomes(&self.state);
+        inner.pauses.follow(&self.state);
         drop(inner);
         self.poll(seq)
     }

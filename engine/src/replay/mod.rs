@@ -5,6 +5,7 @@ mod command;
 mod lookahead;
 mod machine;
 mod mismatch;
+mod pauses;
 mod provenance;
 mod shadow;
 mod shared;

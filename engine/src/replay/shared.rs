@@ -13,6 +13,7 @@ use crate::json::Json;
 use crate::origin::CHILD_CANCELLED;
 use crate::replay::command::place;
 use crate::replay::mismatch::compare;
+use crate::replay::pauses::HeededPauses;
 use crate::replay::{CommandKind, CommandOutcome, Lookahead, WorkflowCommand};
 use crate::state::{OpenRun, Phase};
 use crate::time::Timestamp;
@@ -49,6 +50,7 @@ pub(crate) struct ReplayState {
     /// A cancellation that found nothing to end; the next wait receives it.
     pub(crate) cancel_undelivered: bool,
     pub(crate) is_cancelled: bool,
+    pub(crate) pauses: HeededPauses,
     /// Whether this is the shadow instance, which only checks the first.
     is_shadow: bool,
     /// The workflow and the input that the run continues as.
@@ -113,6 +115,10 @@ struct LastCommand {
 }
 
 /// What a slot waits for.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a box would cost each step an allocation"
+)]
 pub(crate) enum SlotWait {
     Activity(Policy),
     Timer { is_deadline: bool },
@@ -134,6 +140,7 @@ impl SharedReplayState {
             early_signals: BTreeMap::new(),
             cancel_undelivered: false,
             is_cancelled: false,
+            pauses: HeededPauses::default(),
             is_shadow,
             continued: None,
             published: BTreeMap::new(),
@@ -159,7 +166,7 @@ impl ReplayState {
     /// Issues a command that expects an outcome. `Err` is an immediate outcome, without a command.
     pub(crate) fn issue(
         &mut self,
-        kind: CommandKind,
+        mut kind: CommandKind,
         site: &'static Location<'static>,
     ) -> Result<CommandId, CommandOutcome> {
         if !matches!(
@@ -171,6 +178,10 @@ impl ReplayState {
         ) && std::mem::take(&mut self.cancel_undelivered)
         {
             return Err(CommandOutcome::NotBegun);
+        }
+        if let CommandKind::Activity(asked) = &mut kind {
+            let is_harmless = asked.class == Effect::Observe || asked.options.is_revert;
+            asked.options.despite_pause = self.pauses.is_on_way_to_rest && is_harmless;
         }
         let (wait, answer) = match &kind {
             CommandKind::Activity(asked) => (SlotWait::Activity(asked.options), None),
@@ -230,7 +241,12 @@ impl ReplayState {
         if self.asked.capacity() == 0 {
             self.asked.reserve_exact(1);
         }
-        self.asked.push_back(WorkflowCommand { id, kind, site });
+        self.asked.push_back(WorkflowCommand {
+            id,
+            kind,
+            site,
+            is_on_way_to_rest: self.pauses.is_on_way_to_rest,
+        });
         id
     }
 

@@ -307,12 +307,10 @@ impl Worker {
 
     /// Starts a due retry, recording the start before the attempt runs.
     pub(super) fn begin_next_attempt(&mut self, run: RunId, command: CommandId) {
-        let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else {
+        let driven = self.runs.get(&run).filter(|it| !it.holds_back(command));
+        let Some(state) = driven.and_then(|driven| driven.state()) else {
             return;
         };
-        if state.is_suspended() {
-            return;
-        }
         let Some(attempt) = state.activity(command).map(|activity| activity.attempt + 1) else {
             return;
         };

@@ -7,7 +7,7 @@ use crate::activity::Effect;
 use crate::ids::{CommandId, RunId};
 use crate::origin::CHILD;
 use crate::replica::Barrier;
-use crate::worker::check::{refusal_after_cancel, unseen_signal};
+use crate::worker::check::{refusal_after_cancel, refusal_after_news};
 use crate::worker::progress::LastProgress;
 use crate::worker::{PostCommit, Progress, Update, Worker};
 
@@ -33,9 +33,9 @@ impl Worker {
         }
         let Some(barrier) = &self.options.barrier else {
             // The attempt of a child only looks after a run of its own.
-            return state.is_suspended() && step.name != CHILD;
+            return driven.holds_back(*command) && step.name != CHILD;
         };
-        if state.is_suspended() {
+        if driven.holds_back(*command) {
             return true;
         }
         if barrier.allows(*run, state.next_seq - 1) {
@@ -47,8 +47,8 @@ impl Worker {
         let is_late = policy
             .latest_start()
             .is_some_and(|latest| self.now > latest);
-        let is_signalled = machine.is_some_and(|it| unseen_signal(it, &policy).is_some());
-        !(is_cancelled || is_late || is_signalled || policy.is_revert && barrier.has_failed())
+        let has_news = machine.is_some_and(|it| refusal_after_news(it, &policy).is_some());
+        !(is_cancelled || is_late || has_news || policy.is_revert && barrier.has_failed())
     }
 
     /// When the next of the attempts that are held back will be too late.

@@ -12,6 +12,7 @@ use crate::event::Event;
 use crate::ids::{CommandId, RunId};
 use crate::permit::{PendingWrite, Permission, Permit};
 use crate::replay::ReplayMachine;
+use crate::state::Phase;
 use crate::worker::deadlines::Due;
 use crate::worker::hook::AttemptInfo;
 use crate::worker::keep::{Keeper, require_kept};
@@ -44,10 +45,10 @@ impl Worker {
         if let Some(why) = policy.expired(self.clock.as_ref()) {
             return Err(expired(why));
         }
-        if let Some(signal) = unseen_signal(machine, &policy) {
-            return Err(expired(format!("the run got the signal {signal}")));
+        if let Some(refusal) = refusal_after_news(machine, &policy) {
+            return Err(refusal);
         }
-        if is_write && machine.state.is_suspended() {
+        if is_write && machine.holds_back(&policy) {
             return Err(postponed("the run is paused or parked"));
         }
         match outside {
@@ -72,12 +73,13 @@ impl Worker {
         }
         let permits = &self.registry.permits;
         if info.class != Effect::Observe && !policy.is_revert && !permits.is_empty() {
+            let is_drastic = policy.checked.is_some() || info.class == Effect::Irreversible;
             let write = PendingWrite {
                 run: info.attempt.run,
                 activity: info.activity.clone(),
                 class: info.class,
                 latest_start: policy.start_by,
-                disrupts: policy.checked.is_some() || info.class == Effect::Irreversible,
+                disrupts: is_drastic && !policy.finishes,
             };
             inquiry.permits = Some((permits.clone(), write));
         }
@@ -107,6 +109,36 @@ impl Worker {
         Ok(())
     }
 
+    /// After a request, ends the steps that it has overtaken: those that wait for an attempt which is
+    /// sure to be refused, and those that may be interrupted.
+    pub(super) fn end_overtaken_steps(&mut self, run: RunId) {
+        let open = self.state(run).map(|state| state.open.keys().copied());
+        let open: Vec<CommandId> = open.into_iter().flatten().collect();
+        for command in open {
+            if let Some((attempt, refusal)) = self.overtaken(run, command) {
+                self.give_up(run, command);
+                self.fail(run, command, attempt, refusal);
+            }
+        }
+    }
+
+    fn overtaken(&self, run: RunId, command: CommandId) -> Option<(u32, ActivityError)> {
+        let driven = self.runs.get(&run)?;
+        let machine = driven.machine.as_ref()?;
+        let step = machine.state.activity(command)?;
+        let policy = machine.options(command);
+        let is_interrupted = policy.is_interruptible && driven.attempts.contains_key(&command);
+        let is_waiting = matches!(step.phase, Phase::RetryDue { .. });
+        if !(is_interrupted || is_waiting) || machine.holds_back(&policy) {
+            return None;
+        }
+        if is_interrupted && machine.is_cancelled(command) {
+            let stopped = ActivityError::unknown(ActivityError::STOPPED, CANCELLED);
+            return Some((step.attempt, stopped));
+        }
+        Some((step.attempt, refusal_after_news(machine, &policy)?))
+    }
+
     /// Schedules the next attempt after one that was postponed.
     pub(super) fn postpone(&mut self, attempt: Attempt, error: ActivityError) {
         let Attempt {
@@ -128,10 +160,19 @@ impl Worker {
     }
 }
 
-/// The signal that has made a step expire.
-pub(super) fn unseen_signal(machine: &ReplayMachine, policy: &Policy) -> Option<&'static str> {
-    let (signal, seen) = policy.seen_signals?;
-    (machine.shared.lock().unread_signals(signal) > seen).then_some(signal)
+/// The refusal of a step that a signal or a pause has made expire.
+pub(super) fn refusal_after_news(
+    machine: &ReplayMachine,
+    policy: &Policy,
+) -> Option<ActivityError> {
+    let shared = machine.shared.lock();
+    for (signal, seen) in policy.seen_signals.into_iter().flatten() {
+        if shared.unread_signals(signal) > seen {
+            return Some(expired(format!("the run got the signal {signal}")));
+        }
+    }
+    let is_paused = shared.pauses.expires(policy);
+    is_paused.then(|| expired("the run was paused"))
 }
 
 /// Why a write of a cancelled run may not begin. No later event changes this answer.

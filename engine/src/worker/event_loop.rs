@@ -340,11 +340,14 @@ impl Worker {
             if let Some(text) = machine.take_status() {
                 self.updates.send(Update::Status { run, text });
             }
-            if machine.state.is_suspended() || machine.state.ended.is_some() {
+            if machine.state.ended.is_some() {
                 return;
             }
-            let asked = machine.take_commands();
-            let end = machine.take_end();
+            let (asked, end) = if machine.state.is_suspended() {
+                (machine.take_commands_to_rest(), None)
+            } else {
+                (machine.take_commands(), machine.take_end())
+            };
             if asked.is_empty() && end.is_none() {
                 return;
             }
@@ -534,6 +537,7 @@ impl Worker {
         let ended = |driven: &super::ActiveRun| {
             let is_watched = self.keeps_watch && !driven.keepers.is_empty();
             !is_watched
+                && !driven.is_coming_to_rest()
                 && driven.state().is_none_or(|state| {
                     state.ended.is_some()
                         || (state.is_suspended() && driven.attempts.is_empty())
@@ -542,6 +546,7 @@ impl Worker {
         };
         let settled = |driven: &super::ActiveRun| {
             driven.attempts.is_empty()
+                && !driven.is_coming_to_rest()
                 && driven.state().is_none_or(|state| {
                     state.needs_input()
                         || without_children(state)

@@ -105,6 +105,10 @@ impl Worker {
             Action::Cancel => self.abort_ended_attempts(run, was_suspended),
             Action::Unpark | Action::Unpause | Action::Retry { .. } => self.resume_run(run),
             Action::Skip { .. } | Action::MarkDone { .. } if was_suspended => self.resume_run(run),
+            // A run that was held after a restore may get its earlier pause back.
+            Action::Signal { .. } if was_suspended && self.is_coming_to_rest(run) => {
+                self.take_up(run);
+            }
             Action::Start { .. }
             | Action::Signal { .. }
             | Action::Approve { .. }
@@ -114,6 +118,12 @@ impl Worker {
             | Action::MarkDone { .. }
             | Action::SetTimeout { .. }
             | Action::Note { .. } => {}
+        }
+        if matches!(
+            request.what,
+            Action::Cancel | Action::Pause | Action::Signal { .. }
+        ) {
+            self.end_overtaken_steps(run);
         }
         self.advance(run);
         Ok(())
@@ -180,9 +190,13 @@ impl Worker {
 
     /// Restarts all open commands once the run or a step is unblocked.
     fn resume_run(&mut self, run: RunId) {
-        if !self.is_suspended(run) {
+        if !self.is_suspended(run) || self.is_coming_to_rest(run) {
             self.take_up(run);
         }
+    }
+
+    pub(super) fn is_coming_to_rest(&self, run: RunId) -> bool {
+        self.runs.get(&run).is_some_and(|it| it.is_coming_to_rest())
     }
 
     /// Drops the attempts and deadlines of commands that a cancellation ended.

@@ -83,7 +83,7 @@ impl Worker {
     }
 
     /// Starts and stops keepers, as the workflow last asked. A suspended run has not recorded the
-    /// commands that end a change, so it loses no keeper.
+    /// commands that end a change, so it loses no keeper, except on its way to rest.
     pub(super) fn sync_keepers(&mut self, run: RunId) {
         let is_suspended = self.is_suspended(run);
         let Some(driven) = self.runs.get_mut(&run).filter(|_| !self.stopping) else {
@@ -116,6 +116,7 @@ impl Worker {
                 upkeep, is_watch, ..
             } = *keeping.keeper;
             let stays = is_suspended && keeping.watch.is_some() && is_due(key, upkeep) && !is_watch;
+            let stays = stays && !machine.has_released(key);
             kept.map_or(stays, |kept| kept.generation == keeping.generation)
         });
         for (key, kept) in wanted {

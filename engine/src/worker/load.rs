@@ -159,7 +159,7 @@ impl Worker {
                 },
             );
         }
-        if self.is_suspended(run) {
+        if self.is_suspended(run) && !self.is_coming_to_rest(run) {
             return self.sync_keepers(run);
         }
         self.take_up(run);
@@ -217,8 +217,9 @@ impl Worker {
                 || self.after.iter().any(|after| after.is_of(run, command));
             // The end of an earlier step may have ended this one, or the run.
             let is_open = (self.state(run)).is_some_and(|state| state.open.contains_key(&command));
+            let is_held = self.runs.get(&run).is_some_and(|it| it.holds_back(command));
             match phase {
-                _ if in_flight || !is_open => {}
+                _ if in_flight || !is_open || is_held => {}
                 Phase::Began if observes => self.after.push(PostCommit::Attempt { run, command }),
                 Phase::Began if needs_outcome_check => {
                     let reason = "the runner stopped during the attempt".to_owned();

@@ -287,6 +287,18 @@ impl ActiveRun {
         })
     }
 
+    /// Whether a step has to wait because the run is paused or parked.
+    fn holds_back(&self, command: CommandId) -> bool {
+        let is_suspended = self.state().is_some_and(OpenRun::is_suspended);
+        let machine = self.machine.as_ref();
+        is_suspended && machine.is_none_or(|it| it.holds_back(&it.options(command)))
+    }
+
+    fn is_coming_to_rest(&self) -> bool {
+        let machine = self.machine.as_ref();
+        machine.is_some_and(|it| it.is_coming_to_rest())
+    }
+
     fn policy(&self, command: CommandId) -> Policy {
         self.machine
             .as_ref()

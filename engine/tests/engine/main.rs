@@ -23,6 +23,7 @@ mod power;
 mod races;
 mod replay;
 mod replica;
+mod rest;
 mod support;
 mod upkeep;
 mod worker;

@@ -59,8 +59,13 @@ impl Declaration {
                 };
                 // What was read from JSON can be written and read again.
                 let options = Json::of(&input).and_then(|json| (self.options)(&json));
-                let Options { extras, hosted, .. } = options.unwrap_or_default();
-                let run = Run::new(ctx, extras);
+                let Options {
+                    extras,
+                    hosted,
+                    windows,
+                    ..
+                } = options.unwrap_or_default();
+                let run = Run::new(ctx, extras, windows);
                 let procedure = Box::pin(function(run.clone().into(), input));
                 async move { run.conduct(self.name, hosted, procedure).await }
             },

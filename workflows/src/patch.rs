@@ -188,6 +188,14 @@ patches! {
         /// A hop whose request was withdrawn does not hold up the close of its window.
         WithdrawalCalms = "withdrawal-calms",
     }
+    since "0.4" {
+        /// An update that ends early pauses a pool that it has unpaused as a whole.
+        EndingsClosePools = "endings-close-pools",
+        /// An irreversible write without a clearance waits for a window too.
+        IrreversibleInWindows = "irreversible-in-windows",
+        /// A paused run closes its pool, withdraws its request and resumes the health checks.
+        StoppedRunsRest = "stopped-runs-rest",
+    }
 }
 
 #[cfg(test)]

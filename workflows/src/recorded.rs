@@ -2,9 +2,14 @@
 //!
 //! If you reword one, its reader must still accept the released words, which the tests have.
 
+use windlass_cluster::lease::Stop;
+
 /// What the timer between two readings of the deadlines waits for.
 pub(crate) const DEADLINE_CHECK: &str = "the next deadline check";
 const FORMER_DEADLINE_CHECK: &str = "the next look at the deadlines";
+
+/// What the timer beside a rollout or a request waits for, if a freeze is announced.
+pub(crate) const NEXT_FREEZE: &str = "the next freeze";
 
 /// The engine makes a timer's summary from these words and the timer's reason.
 const WAIT_FOR: &str = "wait for ";
@@ -12,8 +17,46 @@ const WAIT_FOR: &str = "wait for ";
 /// Whether a timer with this reason or summary only watches deadlines, which holds nothing up.
 pub fn is_deadline_timer(text: &str) -> bool {
     let reason = text.strip_prefix(WAIT_FOR).unwrap_or(text);
-    reason == DEADLINE_CHECK || reason == FORMER_DEADLINE_CHECK
+    [DEADLINE_CHECK, FORMER_DEADLINE_CHECK, NEXT_FREEZE].contains(&reason)
 }
+
+const FREEZE_BY: &str = "the freeze by ";
+
+/// The reason of the timer that waits for the end of a freeze.
+pub(crate) fn reason_to_await_thaw(freeze: &Stop) -> String {
+    let Stop { by, reason, .. } = freeze;
+    let end = match freeze.until {
+        Some(until) => format!("end at {}", until.format("%Y-%m-%d %H:%M UTC")),
+        None => "be lifted".to_owned(),
+    };
+    format!("{FREEZE_BY}{by} ({reason}) to {end}")
+}
+
+/// Whether a timer with this reason or summary waits for the end of a freeze. If that has no date,
+/// the timer is only renewed when it is due.
+pub fn is_freeze_timer(text: &str) -> bool {
+    let reason = text.strip_prefix(WAIT_FOR).unwrap_or(text);
+    reason.starts_with(FREEZE_BY)
+}
+
+/// Whether this is the reason for pausing a run that may be ahead of its replica. Release 0.2 and
+/// earlier said "mirror".
+pub fn is_adoption_pause(reason: &str) -> bool {
+    let starts = [
+        "adopted from a replica that may lack the last steps",
+        "adopted from a mirror that may lack the last steps",
+    ];
+    starts.iter().any(|start| reason.starts_with(start))
+}
+
+/// Whether windlass itself has made a pause, as `windlass repair` does. The history may then be
+/// outdated, so the run does not even revert anything.
+pub fn is_own_pause(by: &str, reason: &str) -> bool {
+    by.starts_with("windlass ") || is_adoption_pause(reason)
+}
+
+/// Begins what a run does in the window of an irreversible write that disrupts nothing.
+pub(crate) const GO_ON: &str = "go on and ";
 
 const WINDOW_TO: &str = "the window to ";
 

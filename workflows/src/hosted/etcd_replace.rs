@@ -178,7 +178,8 @@ impl<'a> Member<'a> {
         let uid = found.claim_uid(name).unwrap_or_default().to_owned();
         let member = self.id.clone();
         let claim = run.step(DeleteEtcdClaim { member, uid }).approved(approval);
-        if let Some(uid) = claim.starts_if(clearance).or_ask("delete-claim").await? {
+        let claim = claim.starts_if(clearance).finishes();
+        if let Some(uid) = claim.or_ask("delete-claim").await? {
             let member = self.id.clone();
             let pod = DeleteEtcdPod { member, uid };
             run.step(pod).or_ask("delete-pod").await?;

@@ -328,7 +328,7 @@ impl Restore {
                 replicas: *replicas,
             },
         };
-        let step = self.run.step(resume).approved(&approval);
+        let step = self.run.step(resume).approved(&approval).finishes();
         let step = step.fail_when_exhausted();
         step.or_ask("resume-writers").await.map(drop)
     }

@@ -233,7 +233,8 @@ impl PoolReplacement<'_> {
             cluster: self.run.target(),
             nodes: wave.to_vec(),
         };
-        run.step(drain).starts(&clearance).or_ask(&name).await
+        let drain = run.step(drain).starts(&clearance).interruptible();
+        drain.or_ask(&name).await
     }
 
     async fn cordon(&self, node: &NodeName) -> WorkflowResult<()> {

@@ -296,7 +296,8 @@ impl Move {
         let run = &self.run;
         let target = self.survey.target.clone();
         let resume = ResumeTarget { target, fence };
-        let (resumed, may_have_begun) = run.step(resume).approved(approval).traced().await;
+        let resume = run.step(resume).approved(approval).finishes();
+        let (resumed, may_have_begun) = resume.traced().await;
         // Only a permanent failure, or a cancel that came first, proves that it had no effect.
         let has_failed = matches!(resumed, Err(WorkflowError::Activity { .. }));
         if !has_failed && (may_have_begun || !run.patched_onward(Patch::CancelBeforeStart)) {
@@ -390,7 +391,7 @@ impl Move {
         })
     }
 
-    /// It disrupts nothing, so it needs no window.
+    /// It disrupts nothing, but can't be undone.
     async fn forget_source(&self) -> WorkflowResult<()> {
         let run = &self.run;
         let target = &self.survey.target;
@@ -407,7 +408,11 @@ impl Move {
             uid: Some(self.survey.uid.clone()),
             keeps_namespace: false,
         };
-        let step = |_| run.step(teardown.clone()).approved(&approval);
+        let step = |tries| {
+            let step = run.step(teardown.clone()).approved(&approval);
+            // One that has failed half-way goes on at once.
+            if tries == 0 { step } else { step.finishes() }
+        };
         run.while_stopped(&writers(), "teardown", step).await?;
         velero::await_removed(run, &self.run.cluster).await?;
         run.mark_reverted(SOURCE);

@@ -270,7 +270,7 @@ async fn remove(
             // One that has failed half-way goes on at once.
             let step = |tries| {
                 let step = run.step(teardown.clone()).approved(approval);
-                step.starts_if((tries == 0).then_some(outage))
+                step.starts_if((tries == 0).then_some(outage)).finishes()
             };
             let stopped = controllers();
             run.while_stopped(&stopped, "teardown", step)

@@ -13,7 +13,7 @@ use windlass_engine::{Approval, WorkflowResult};
 use super::CLEAN_UP_GATE;
 use super::report::{follow_up, left_alone, question, router_stays, router_to_delete};
 use crate::patch::Patch;
-use crate::run::{Run, Step};
+use crate::run::{Run, Step, is_expired};
 
 /// Concurrent deletions. The cloud has only a few workers to tear load balancers down.
 const AT_A_TIME: usize = 4;
@@ -53,7 +53,7 @@ impl<'a> CleanUp<'a> {
         let run = self.run;
         run.status("deleting Kuryr's load balancers and service network");
         self.remove_finalizers(Finalized::Services).await?;
-        let gateway = run.step(DeleteGatewayService {});
+        let gateway = run.step(DeleteGatewayService {}).in_window();
         gateway.or_ask("gateway-service").await?;
         self.delete_all(CloudKind::LoadBalancer, &self.inventory.balancers)
             .await?;
@@ -87,7 +87,10 @@ impl<'a> CleanUp<'a> {
                 name: trunk.name.clone(),
                 ports: trunk.ports.clone(),
             });
-            remove.or_ask(format!("trunk-{}", trunk.id)).await?;
+            remove
+                .in_window()
+                .or_ask(format!("trunk-{}", trunk.id))
+                .await?;
         }
         Ok(())
     }
@@ -102,7 +105,11 @@ impl<'a> CleanUp<'a> {
         self.delete_all(CloudKind::SubnetPool, &inventory.pools)
             .await?;
         let cloud = self.cloud.clone();
-        let swept = run.step(SweepKuryr { cloud }).or_ask("sweep").await?;
+        let swept = run
+            .step(SweepKuryr { cloud })
+            .in_window()
+            .or_ask("sweep")
+            .await?;
         run.add_evidence(swept.evidence);
         self.remove_finalizers(Finalized::Networks).await
     }
@@ -149,7 +156,10 @@ impl<'a> CleanUp<'a> {
             name: net.name.clone(),
             ports: net.ports.len(),
         });
-        ports.or_ask(format!("ports-{}", net.id)).await?;
+        ports
+            .in_window()
+            .or_ask(format!("ports-{}", net.id))
+            .await?;
         if let Some(router) = &self.inventory.router {
             for subnet in &net.subnets {
                 let detach = run.step(DetachSubnet {
@@ -159,7 +169,10 @@ impl<'a> CleanUp<'a> {
                     subnet: subnet.clone(),
                     network: net.id.clone(),
                 });
-                detach.or_ask(format!("subnet-{subnet}")).await?;
+                detach
+                    .in_window()
+                    .or_ask(format!("subnet-{subnet}"))
+                    .await?;
             }
         }
         let network = self.delete(CloudKind::Network, &net.id, &net.name);
@@ -169,8 +182,20 @@ impl<'a> CleanUp<'a> {
     async fn delete_all(&self, kind: CloudKind, objects: &[CloudObjectRef]) -> WorkflowResult<()> {
         for few in objects.chunks(AT_A_TIME) {
             let delete = |it: &CloudObjectRef| self.delete(kind, &it.id, &it.name);
-            let deletions: Vec<_> = few.iter().map(delete).collect();
-            self.run.side_by_side(deletions).await?;
+            let at_once = |it: &CloudObjectRef| delete(it).in_open_window().into_future();
+            let deletions: Vec<_> = few.iter().map(at_once).collect();
+            let outcomes = self.run.all(deletions).await;
+            let mut late = Vec::new();
+            for (object, outcome) in few.iter().zip(outcomes) {
+                match outcome {
+                    Err(failure) if is_expired(&failure) => late.push(object),
+                    outcome => drop(outcome?),
+                }
+            }
+            // Only one step at a time can wait for a window.
+            for object in late {
+                delete(object).await?;
+            }
         }
         Ok(())
     }

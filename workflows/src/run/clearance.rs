@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use windlass_activities::openshift::pool::is_own_unpause;
 use windlass_engine::context::ErasedCall;
-use windlass_engine::{ActivityError, Timestamp, WorkflowError, WorkflowResult};
+use windlass_engine::{Timestamp, WorkflowResult};
 
 use super::disruption::{CHECKS_HOLD, Disruption, Reliance};
 use super::window::{Opening, find_window, in_window, record_if_missed};
-use super::{Boxed, Run};
+use super::{Boxed, Run, expired};
 use crate::patch::Patch;
 
 /// What the caller has already. Whatever of it has expired is done again before the step starts.
@@ -47,6 +47,9 @@ pub(super) struct Decision {
     checked_at: Timestamp,
     /// How many changes others had undone by then.
     undone: usize,
+    /// How often the run had been paused by then.
+    pauses: usize,
+    rests_at_pause: bool,
     /// The worker has refused to start its step.
     is_void: bool,
 }
@@ -89,6 +92,12 @@ impl<'a> Clearance<'a> {
         self.valid_decision_with_alerts().await.map(drop)
     }
 
+    /// For a disruption that a stop has ended or taken back: rests, and then waits and checks again.
+    pub(crate) async fn outwait_stop(&self) -> WorkflowResult<()> {
+        self.expire();
+        self.confirm().await
+    }
+
     /// Runs the hooks before the disruption. Its step does so too, but only after the changes that
     /// it relies on, which a failed hook would leave in place.
     pub(crate) async fn enter(&self) -> WorkflowResult<()> {
@@ -98,7 +107,10 @@ impl<'a> Clearance<'a> {
             return Ok(());
         }
         let latest_start = self.opening().latest_start();
-        let close = self.close().map(|close| close.plus(self.disruption.tail()));
+        let mut close = self.close().map(|close| close.plus(self.disruption.tail()));
+        if self.opening().is_without_calendar() {
+            close = None;
+        }
         let is_new = self.disruption.is_own_stage && !run.has_entered(stage);
         let surrounding = self.disruption.surrounding_stage();
         let was_late = self.opening().is_past(run);
@@ -160,6 +172,11 @@ impl<'a> Clearance<'a> {
         self.disruption.name()
     }
 
+    /// The P90 duration of its next step.
+    pub(crate) fn needs(&self) -> Duration {
+        self.state().needs
+    }
+
     /// Its window.
     pub(crate) fn opening(&self) -> Opening {
         let decision = self.state().decision;
@@ -216,21 +233,22 @@ impl<'a> Clearance<'a> {
             if let Some(decision) = decision
                 && !decision.is_void
                 && !self.is_rescheduled()
+                && !(decision.rests_at_pause && run.has_new_pause(decision.pauses))
                 && (decision.holds(run) || !run.patched_onward(Patch::DecisionsExpire))
             {
                 return Ok(decision);
             }
             if *is_in_rounds {
-                return Err(WorkflowError::Activity {
-                    summary: stage.what.clone(),
-                    error: ActivityError::permanent(ActivityError::EXPIRED, "it is too late"),
-                });
+                return Err(expired(stage.what.clone(), "it is too late"));
             }
             run.status(format!("checking again: {}", stage.what));
             if let Some(Reliance { ranks, .. }) = relies_on {
                 for rank in *ranks {
-                    run.revert(*rank).await?;
+                    run.despite_pause(run.revert(*rank)).await?;
                 }
+            }
+            if self.disruption.is_own_stage {
+                Box::pin(run.rest_if_paused()).await?;
             }
             self.decide(self.await_window().await?, true).await?;
             if let Some(Reliance { make, .. }) = relies_on {
@@ -324,6 +342,7 @@ impl<'a> Clearance<'a> {
             disruption.calendar,
             stage,
             disruption.news.as_ref(),
+            disruption.is_own_stage,
             needs,
         )
         .await?;
@@ -336,6 +355,8 @@ impl<'a> Clearance<'a> {
             opening,
             checked_at,
             undone,
+            pauses: self.disruption.run.pauses(),
+            rests_at_pause: self.disruption.rests_at_pause(),
             is_void: false,
         });
     }
@@ -432,8 +453,14 @@ impl Decision {
     }
 
     /// The workflow's time is that of its last event. Only the worker knows when the step starts.
-    pub(super) fn limit(self, run: &Run, call: ErasedCall) -> ErasedCall {
-        let call = call.checked(self.checked_at, CHECKS_HOLD);
+    pub(super) fn limit(self, run: &Run, call: ErasedCall, is_interruptible: bool) -> ErasedCall {
+        let mut call = call.checked(self.checked_at, CHECKS_HOLD);
+        if is_interruptible {
+            call = call.interruptible();
+        }
+        if is_interruptible || self.rests_at_pause {
+            call = call.unless_paused(self.pauses);
+        }
         run.in_time(call, self.opening.latest_start())
     }
 }

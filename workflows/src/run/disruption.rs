@@ -147,12 +147,15 @@ impl<'a> Disruption<'a> {
             return Ok(None);
         }
         let Some(calendar) = self.accepted_calendar() else {
-            return Ok(Some(Opening::now(run, None)));
+            return Ok(Opening::now(run).before_freezes(run, self.needs));
         };
-        let asked = Opening::now(run, None);
+        let asked = Opening::now(run);
         let find = find_window(&calendar, &self.stage.what, self.needs);
         match run.step(find).await {
-            Ok(found) if found.begin_at <= run.now() => Ok(Some(asked.until(found.latest_start))),
+            Ok(found) if found.begin_at <= run.now() => {
+                let opening = asked.until(found.latest_start);
+                Ok(opening.before_freezes(run, self.needs))
+            }
             // The next window is later, or the calendar has run out.
             Ok(_) | Err(WorkflowError::Activity { .. }) => Ok(None),
             Err(other) => Err(other),
@@ -168,6 +171,11 @@ impl<'a> Disruption<'a> {
         let needs = self.lead() + self.needs + self.tail();
         let calendar = self.accepted_calendar()?;
         Some(find_window(&calendar, &self.stage.what, needs))
+    }
+
+    /// Whether the run has changes to revert if it is paused before the step.
+    pub(super) fn rests_at_pause(&self) -> bool {
+        self.is_in_rounds || self.relies_on.is_some()
     }
 
     pub(super) fn accepted_calendar(&self) -> Option<Calendar> {

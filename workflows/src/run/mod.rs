@@ -6,11 +6,13 @@ mod clearance;
 mod disruption;
 mod extras;
 pub(crate) mod hooks;
+mod irreversible;
 pub(crate) mod requests;
 pub(crate) mod reschedule;
 mod revert;
 mod stage;
 mod step;
+mod stops;
 pub(crate) mod window;
 
 use std::ops::Deref;
@@ -18,9 +20,13 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::Serialize;
-use windlass_engine::{Approval, Gate, WorkflowContext, WorkflowError, WorkflowResult};
+use windlass_activities::windows::Calendar;
+use windlass_engine::{
+    ActivityError, Approval, Gate, WorkflowContext, WorkflowError, WorkflowResult,
+};
 
 use crate::patch::Patch;
+use crate::recorded::is_own_pause;
 
 pub(crate) use clearance::{Basis, Clearance};
 pub(crate) use disruption::{Disruption, ROUND_CHECKS};
@@ -29,9 +35,10 @@ pub(crate) use revert::{Change, Rank, Reverted};
 pub(crate) use stage::WHOLE_RUN;
 pub use stage::WINDOW_CLOSE;
 pub(crate) use step::Step;
+pub(crate) use stops::Hindrance;
 pub(crate) use window::Opening;
 
-type Boxed<'a, T> = Pin<Box<dyn Future<Output = WorkflowResult<T>> + Send + 'a>>;
+pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = WorkflowResult<T>> + Send + 'a>>;
 
 /// Work that may have to be done more than once.
 type Make<'a> = Box<dyn Fn() -> Boxed<'a, ()> + Send + Sync + 'a>;
@@ -48,6 +55,8 @@ const MAX_QUESTIONS: u32 = 20;
 pub struct Run {
     ctx: WorkflowContext,
     extras: Arc<Extras>,
+    /// The calendar of its input.
+    windows: Option<Arc<Calendar>>,
     state: Arc<Mutex<State>>,
 }
 
@@ -73,9 +82,22 @@ struct State {
     undone_judged: usize,
     undone_gates: u32,
     calendar: reschedule::Changes,
+    irreversible_opening: Option<Opening>,
+    hindrance: Option<Hindrance>,
     stages: stage::Stages,
     hooks: hooks::HookState,
     alerts: alerts::AlertState,
+}
+
+/// Whether a step has not started, or not gone on, because its time was over.
+pub(crate) fn is_expired(failure: &WorkflowError) -> bool {
+    matches!(failure, WorkflowError::Activity { error, .. } if error.code == ActivityError::EXPIRED)
+}
+
+/// The failure of a step whose time is over.
+pub(crate) fn expired(summary: String, why: &str) -> WorkflowError {
+    let error = ActivityError::permanent(ActivityError::EXPIRED, why);
+    WorkflowError::Activity { summary, error }
 }
 
 impl Deref for Run {
@@ -121,8 +143,10 @@ pub(crate) struct Remarks {
 }
 
 impl Run {
-    pub(crate) fn new(ctx: WorkflowContext, extras: Extras) -> Self {
+    pub(crate) fn new(ctx: WorkflowContext, extras: Extras, windows: Option<Calendar>) -> Self {
+        ctx.heed_pauses(|pause| !is_own_pause(&pause.by, &pause.reason));
         Self {
+            windows: windows.map(Arc::new),
             ctx: ctx.stopping_at_cancel(),
             extras: Arc::new(extras),
             state: Arc::default(),

@@ -6,8 +6,8 @@ use windlass_activities::hooks::{HookContext, StageKind};
 use windlass_cluster::HostedName;
 use windlass_engine::{Either, Timestamp, WorkflowResult};
 
+use super::window::Revision;
 use super::{Boxed, Report, Run};
-use crate::calendar::CALENDAR_SIGNAL;
 use crate::patch::Patch;
 
 /// The name of the stage that lasts for the whole run.
@@ -31,8 +31,8 @@ pub(super) struct Stage {
 pub(super) struct Stages {
     /// With its close.
     window: Option<(Stage, Timestamp)>,
-    /// How often the calendar had been changed when that close was found.
-    calendar_changes: usize,
+    /// When that close was found.
+    revision: Revision,
     windows_entered: u32,
     /// With whether its step may have started.
     disruption: Option<(Stage, bool)>,
@@ -123,6 +123,16 @@ impl Run {
         self.in_hooks(|| self.ask_about_failed_undos()).await
     }
 
+    /// Says that a freeze holds the run up. No hook stays in force, even without windows.
+    pub(super) async fn rest_for_freeze(&self) -> WorkflowResult<()> {
+        self.calm().await?;
+        self.leave_window().await?;
+        if let Some(stage) = self.current_disruption() {
+            self.in_hooks(|| self.hooks_postponed(&stage)).await?;
+        }
+        self.rest_until(self.now()).await
+    }
+
     /// The run now prepares this disruption, so another one is over.
     pub(super) async fn turn_to(&self, stage: &Stage) -> WorkflowResult<()> {
         let current = self.current_disruption();
@@ -141,7 +151,7 @@ impl Run {
         latest_start: Option<Timestamp>,
         close: Option<Timestamp>,
     ) -> WorkflowResult<bool> {
-        let calendar_changes = self.calendar_changes();
+        let revision = self.revision();
         if let Some(stage) = stage {
             self.turn_to(stage).await?;
         }
@@ -149,7 +159,7 @@ impl Run {
         self.follow_calendar().await?;
         if let Some(close) = close.filter(|_| is_in_time && !self.is_in_window()) {
             self.leave_window().await?;
-            self.state().stages.open_window(close, calendar_changes);
+            self.state().stages.open_window(close, revision);
         }
         if let Some(stage) = stage.filter(|stage| !self.has_entered(stage)) {
             self.state().stages.disruption = Some((stage.clone(), false));
@@ -256,7 +266,7 @@ impl Run {
     async fn await_close(&self, mut close: Timestamp) -> WorkflowResult<()> {
         loop {
             let closing = self.sleep_until(close).because(WINDOW_CLOSE);
-            let changed = self.more_unread(CALENDAR_SIGNAL, self.calendar_changes_of_close());
+            let changed = self.revised(self.revision_of_close());
             if let Either::First(closed) = self.race(closing, changed).await {
                 return closed;
             }
@@ -268,18 +278,25 @@ impl Run {
         }
     }
 
-    pub(super) fn calendar_changes_of_close(&self) -> usize {
-        self.state().stages.calendar_changes
+    pub(super) fn revision_of_close(&self) -> Revision {
+        self.state().stages.revision
     }
 
     /// Brings the close forward, if a person has taken time from this window.
     async fn follow_calendar(&self) -> WorkflowResult<()> {
-        let changes = self.calendar_changes();
-        let is_changed = changes > self.calendar_changes_of_close();
-        if is_changed && let Some(close) = self.window_close() {
-            let moved = self.close_in_newest_calendar(close).await?;
+        let revision = self.revision();
+        let known = self.revision_of_close();
+        if revision != known
+            && let Some(close) = self.window_close()
+        {
+            let mut moved = self
+                .start_of_next_freeze()
+                .map_or(close, |it| it.min(close));
+            if revision.calendar > known.calendar {
+                moved = self.close_in_newest_calendar(moved).await?;
+            }
             let stages = &mut self.state().stages;
-            stages.calendar_changes = changes;
+            stages.revision = revision;
             if let Some((_, close)) = &mut stages.window {
                 *close = moved;
             }
@@ -355,8 +372,8 @@ impl Run {
 }
 
 impl Stages {
-    fn open_window(&mut self, close: Timestamp, calendar_changes: usize) {
-        self.calendar_changes = calendar_changes;
+    fn open_window(&mut self, close: Timestamp, revision: Revision) {
+        self.revision = revision;
         self.windows_entered += 1;
         let window = Stage {
             kind: StageKind::Window,

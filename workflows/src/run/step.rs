@@ -12,8 +12,7 @@ use windlass_engine::{
 };
 
 use super::clearance::Clears;
-use super::{Boxed, Clearance, Run};
-use crate::calendar::CALENDAR_SIGNAL;
+use super::{Boxed, Clearance, Run, expired, is_expired};
 use crate::patch::Patch;
 
 /// A step's result, and whether it may have begun. It has not if a cancel came first.
@@ -41,7 +40,23 @@ struct UntypedStep<'a> {
     lifts: Option<String>,
     retry_gate: Option<String>,
     clearance: Option<&'a dyn Clears>,
+    is_interruptible: bool,
+    timing: Timing,
     may_have_begun: bool,
+}
+
+/// When a step without a clearance may start.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Timing {
+    AnyTime,
+    /// Inside a window, and outside of freezes. The default for one that can't be undone.
+    InWindow,
+    /// The same, but it expires instead of waiting.
+    InOpenWindow,
+    /// At any time, although it can't be undone.
+    Finishes,
+    /// Also after a cancel.
+    Reverts,
 }
 
 type AnyOutput = Box<dyn Any + Send>;
@@ -50,6 +65,8 @@ trait Callable: Send + Sync {
     #[track_caller]
     fn call(&self, run: &Run) -> ErasedCall;
     fn is_end_of_work(&self) -> bool;
+    fn activity_name(&self) -> &'static str;
+    fn description(&self) -> String;
 }
 
 impl<A: ClusterActivity> Callable for A {
@@ -59,6 +76,14 @@ impl<A: ClusterActivity> Callable for A {
 
     fn is_end_of_work(&self) -> bool {
         self.ends_work()
+    }
+
+    fn activity_name(&self) -> &'static str {
+        A::NAME.as_str()
+    }
+
+    fn description(&self) -> String {
+        self.summary()
     }
 }
 
@@ -100,6 +125,37 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
         if let Some(clearance) = clearance {
             self.untyped.clearance = Some(clearance);
         }
+        self
+    }
+
+    /// A stop or a change of the calendar ends it in flight. It needs a clearance.
+    pub(crate) fn interruptible(mut self) -> Self {
+        self.untyped.is_interruptible = true;
+        self
+    }
+
+    /// Waits for a window as an irreversible step does, whatever its class.
+    pub(crate) fn in_window(mut self) -> Self {
+        self.untyped.timing = Timing::InWindow;
+        self
+    }
+
+    /// For irreversible steps side by side: fails as [expired](is_expired) instead of waiting.
+    pub(crate) fn in_open_window(mut self) -> Self {
+        self.untyped.timing = Timing::InOpenWindow;
+        self
+    }
+
+    /// Exempts an irreversible step from windows and freezes, unless it [starts](Self::starts) a
+    /// disruption. Only for work that must be finished; docs/reference/guarantees.md lists that.
+    pub(crate) fn finishes(mut self) -> Self {
+        self.untyped.timing = Timing::Finishes;
+        self
+    }
+
+    /// Takes back what the run has begun, outside of the list of reverts. No stop holds it back.
+    pub(crate) fn reverts(mut self) -> Self {
+        self.untyped.timing = Timing::Reverts;
         self
     }
 
@@ -179,12 +235,20 @@ impl<'a> UntypedStep<'a> {
             lifts: None,
             retry_gate: None,
             clearance: None,
+            is_interruptible: false,
+            timing: if effect == Effect::Irreversible {
+                Timing::InWindow
+            } else {
+                Timing::AnyTime
+            },
             may_have_begun: false,
         }
     }
 
     fn is_revert(&self) -> bool {
-        self.activity.is_end_of_work() || self.run.state().reverts_running > 0
+        self.timing == Timing::Reverts
+            || self.activity.is_end_of_work()
+            || self.run.state().reverts_running > 0
     }
 
     /// A write may be held up, as by a required replica. The undo steps of its window then go first.
@@ -213,6 +277,9 @@ impl<'a> UntypedStep<'a> {
         if self.is_revert() && self.clearance.is_none() {
             call = call.reverts();
         }
+        if self.timing == Timing::Finishes && self.clearance.is_none() {
+            call = call.finishes();
+        }
         if let Some(key) = &self.ends {
             call = call.ends(key);
         }
@@ -235,10 +302,12 @@ impl<'a> UntypedStep<'a> {
         let run = self.run;
         run.take_cancel()?;
         let Some(clearance) = self.clearance else {
+            let needs_window = matches!(self.timing, Timing::InWindow | Timing::InOpenWindow);
+            if needs_window && !self.is_revert() && run.keeps_irreversible_in_windows() {
+                return Box::pin(self.try_in_window()).await;
+            }
             while let Some(close) = self.close_to_yield_to() {
-                let known = run.calendar_changes_of_close();
-                let call = self.call().expires_at(close);
-                let call = call.unless_signalled(CALENDAR_SIGNAL, known);
+                let call = run.revision_of_close().limit(self.call().expires_at(close));
                 match self.send(call).await.0 {
                     Err(WorkflowError::Activity { error, .. })
                         if error.code == ActivityError::EXPIRED => {}
@@ -251,7 +320,7 @@ impl<'a> UntypedStep<'a> {
         };
         loop {
             let decision = clearance.current_decision().await?;
-            let call = decision.limit(run, self.call());
+            let call = decision.limit(run, self.call(), self.is_interruptible);
             let (outcome, may_have_begun) = self.send(call).await;
             match outcome {
                 Err(WorkflowError::Activity { error, .. })
@@ -270,11 +339,34 @@ impl<'a> UntypedStep<'a> {
         }
     }
 
+    async fn try_in_window(&mut self) -> WorkflowResult<AnyOutput> {
+        let run = self.run;
+        let name = self.activity.activity_name();
+        let summary = self.activity.description();
+        loop {
+            if self.timing == Timing::InOpenWindow && run.known_irreversible_opening().is_none() {
+                return Err(expired(summary, "no window is known to be open"));
+            }
+            let opening = run.irreversible_opening(name, &summary).await?;
+            if opening.is_rescheduled(run) {
+                continue;
+            }
+            let call = run.in_time(self.call(), opening.latest_start());
+            match self.send(call).await.0 {
+                Err(failure) if is_expired(&failure) => {}
+                outcome => return outcome,
+            }
+        }
+    }
+
     async fn try_until_done(&mut self) -> WorkflowResult<AnyOutput> {
         let mut asked = 0;
         let output = loop {
             match (self.try_once().await, &self.retry_gate) {
                 (Ok(output), _) => break output,
+                (Err(error), _) if self.timing == Timing::InOpenWindow && is_expired(&error) => {
+                    return Err(error);
+                }
                 (Err(error), Some(name)) => {
                     self.run.ask_to_retry(name, &mut asked, error).await?;
                 }

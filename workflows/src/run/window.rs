@@ -1,4 +1,5 @@
-//! Waits for a long enough maintenance window, or for a user's override.
+//! Waits for a long enough maintenance window, or for a user's override. Neither lets a step run
+//! into a freeze.
 
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use super::{Make, Run};
 use crate::calendar::CALENDAR_SIGNAL;
 use crate::patch::Patch;
 use crate::recorded::reason_to_wait;
+use crate::stops::STOPS_SIGNAL;
 
 /// The signal that lets a step start outside its window.
 pub const WINDOW_SIGNAL: &str = "window-override";
@@ -43,24 +45,62 @@ impl Override {
     }
 }
 
+/// How often people have changed a run's calendar, and the freezes of its cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct Revision {
+    pub(super) calendar: usize,
+    pub(super) freezes: usize,
+}
+
+impl Revision {
+    /// Has the worker refuse a step after another change.
+    pub(super) fn limit(self, call: ErasedCall) -> ErasedCall {
+        call.unless_signalled(CALENDAR_SIGNAL, self.calendar)
+            .unless_signalled(STOPS_SIGNAL, self.freezes)
+    }
+}
+
 /// A window in which a step may start. The default is that of a run without a calendar, and holds
-/// until a person gives it one.
+/// until a person gives it one, or freezes the cluster.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Opening {
     latest_start: Option<Timestamp>,
-    /// How often the calendar had been changed when it was found.
-    calendar_changes: usize,
+    /// Only an announced freeze limits it, so it has no hooks.
+    is_without_calendar: bool,
+    /// When it was found.
+    revision: Revision,
 }
 
 impl Opening {
-    pub(super) fn now(run: &Run, latest_start: Option<Timestamp>) -> Self {
+    /// It has no limit yet.
+    pub(super) fn now(run: &Run) -> Self {
         Self {
-            latest_start,
-            calendar_changes: run.calendar_changes(),
+            revision: run.revision(),
+            ..Self::default()
         }
     }
 
-    /// `None` without windows.
+    /// Ends it in time for the next freeze. `None` if a step that `needs` this long no longer fits.
+    pub(super) fn before_freezes(self, run: &Run, needs: Duration) -> Option<Self> {
+        if run.freeze_within(needs).is_some() {
+            return None;
+        }
+        let Some(start) = run.start_of_next_freeze() else {
+            return Some(self);
+        };
+        let latest = Timestamp::from(start.to_datetime() - needs);
+        Some(Self {
+            latest_start: Some(self.latest_start.map_or(latest, |it| it.min(latest))),
+            is_without_calendar: self.latest_start.is_none(),
+            ..self
+        })
+    }
+
+    pub(super) fn is_without_calendar(self) -> bool {
+        self.is_without_calendar
+    }
+
+    /// `None` without windows, unless a freeze is announced.
     pub(crate) fn latest_start(self) -> Option<Timestamp> {
         self.latest_start
     }
@@ -84,16 +124,31 @@ impl Opening {
         self.latest_start.is_some_and(|latest| run.now() > latest)
     }
 
-    /// Whether a person has changed the calendar since.
+    /// Whether a person has changed the calendar or the freezes since.
     pub(crate) fn is_rescheduled(self, run: &Run) -> bool {
-        run.calendar_changes() > self.calendar_changes
+        run.revision() != self.revision
     }
 }
 
 impl Run {
-    /// Has the worker refuse a step after its latest start, or after a change of the calendar.
+    pub(super) fn revision(&self) -> Revision {
+        Revision {
+            calendar: self.calendar_changes(),
+            freezes: self.unread(STOPS_SIGNAL).len(),
+        }
+    }
+
+    /// Waits until the calendar or the freezes have changed. Use it only in a race with a command.
+    pub(super) async fn revised(&self, seen: Revision) {
+        let calendar = self.more_unread(CALENDAR_SIGNAL, seen.calendar);
+        let freezes = self.more_unread(STOPS_SIGNAL, seen.freezes);
+        self.race(calendar, freezes).await;
+    }
+
+    /// Has the worker refuse a step after its latest start, or after a change of the calendar
+    /// or the freezes.
     pub(super) fn in_time(&self, call: ErasedCall, latest_start: Option<Timestamp>) -> ErasedCall {
-        let call = call.unless_signalled(CALENDAR_SIGNAL, self.calendar_changes());
+        let call = self.revision().limit(call);
         match latest_start {
             Some(latest) => call.start_by(latest),
             None => call,
@@ -107,19 +162,23 @@ pub(super) struct News<'a> {
     pub(super) answer: Make<'a>,
 }
 
-/// Waits until the stage's step would finish inside a window of the calendar in force.
+/// Waits until the stage's step would finish inside a window of the calendar in force, and before
+/// the next freeze.
 ///
 /// `own` is the calendar of the run's input, and `needs` the step's P90 duration. That grows when
-/// the run leaves a window, whose hooks must then run again.
+/// the run leaves a window, whose hooks must then run again. `is_at_rest` is false for a step in the
+/// middle of a disruption.
 pub(super) async fn in_window(
     run: &Run,
     own: Option<&Calendar>,
-    Stage { name, what, .. }: &Stage,
+    stage: &Stage,
     news: Option<&News<'_>>,
+    is_at_rest: bool,
     needs: impl Fn() -> Duration,
 ) -> WorkflowResult<Opening> {
     let mut answered = 0;
-    loop {
+    let mut has_lifted = false;
+    let opening = loop {
         if let Some(News { signal, answer }) = news
             && run.unread(signal).len() > answered
         {
@@ -127,73 +186,109 @@ pub(super) async fn in_window(
             answer().await?;
         }
         let calendar = Box::pin(run.calendar_in_force(own)).await?;
-        let asked = Opening::now(run, None);
-        let Some(calendar) = calendar else {
-            return Ok(asked);
-        };
-        let find = find_window(&calendar, what, needs());
-        let call = run
-            .run(OnCluster(find.clone()))
-            .timeout(find.limits().timeout);
-        let found: Placement = match call.await {
-            Err(WorkflowError::Activity { error, .. }) => {
-                // The calendar has run out, which only a person can change.
-                let question = format!(
-                    "No maintenance window is left. {error}\nApprove to {what} outside of any \
-                     window, as soon as the cluster is healthy. Rejecting ends the run.{}\n\
-                     `windlass reschedule` gives the run other windows.",
-                    listed("This also overrides its blackouts", &calendar.blackouts)
-                );
-                let gate = Gate::new(format!("window-{name}"), question);
-                let changes = asked.calendar_changes;
-                if run.ask_unless_rescheduled(gate, false, changes).await? {
-                    return Ok(overridden(run, asked));
-                }
-                continue;
-            }
-            outcome => outcome?,
-        };
-        if asked.is_rescheduled(run) {
-            continue;
-        }
-        if found.begin_at <= run.now() {
-            return Ok(asked.until(found.latest_start));
-        }
-        run.rest_until(found.begin_at).await?;
-        let window = reason_to_wait(what);
-        run.status(format!("waiting for {window}"));
-        let wait = run.race(
-            run.sleep_until(found.begin_at).because(window),
-            run.signal::<Override>(WINDOW_SIGNAL),
-        );
-        let changed = run.more_unread(CALENDAR_SIGNAL, asked.calendar_changes);
-        let has_news = async {
+        let asked = Opening::now(run);
+        let has_news = async move {
             match news {
                 Some(news) => run.more_unread(news.signal, answered).await,
                 None => std::future::pending().await,
             }
         };
-        match run.race(wait, run.race(changed, has_news)).await {
-            // A machine that wakes after the window looks for the next one.
-            Either::First(Either::First(slept)) => {
+        let changed = run.race(run.revised(asked.revision), has_news);
+        if let Some(freeze) = run.freeze_within(needs()) {
+            if is_at_rest {
+                has_lifted |= run.lift_hindrance().await?;
+            }
+            Box::pin(run.rest_for_freeze()).await?;
+            if let Either::First(slept) = run.race(run.await_thaw(&freeze), changed).await {
                 slept?;
-                record_if_missed(run, &find, found.latest_start).await?;
             }
-            Either::First(Either::Second(signal)) => {
-                let wanted = signal?;
-                if wanted.is_stale(run) {
-                    run.notice(format!(
-                        "`resume --now` for the step to {} was ignored: it is older than six hours, \
-                         or than the calendar",
-                        wanted.step
-                    ));
-                } else if wanted.step == *what {
-                    return Ok(overridden(run, asked));
-                }
-            }
-            Either::Second(_) => {}
+            continue;
         }
+        let needs = needs();
+        let mut found = Some(asked);
+        if let Some(calendar) = &calendar {
+            found = Box::pin(try_window(run, calendar, stage, needs, changed)).await?;
+        }
+        if let Some(opening) = found.and_then(|it| it.before_freezes(run, needs)) {
+            break opening;
+        }
+    };
+    if has_lifted {
+        run.restore_hindrance().await?;
     }
+    Ok(opening)
+}
+
+/// The window that is open, or that a person opens. `None` after any other end of the wait.
+async fn try_window(
+    run: &Run,
+    calendar: &Calendar,
+    Stage { name, what, .. }: &Stage,
+    needs: Duration,
+    changed: impl Future,
+) -> WorkflowResult<Option<Opening>> {
+    let asked = Opening::now(run);
+    let find = find_window(calendar, what, needs);
+    let call = run
+        .run(OnCluster(find.clone()))
+        .timeout(find.limits().timeout);
+    let found: Placement = match call.await {
+        Err(WorkflowError::Activity { error, .. }) => {
+            // The calendar has run out, which only a person can change.
+            let question = format!(
+                "No maintenance window is left. {error}\nApprove to {what} outside of any \
+                 window, as soon as the cluster is healthy. Rejecting ends the run.{}\n\
+                 `windlass reschedule` gives the run other windows.",
+                listed("This also overrides its blackouts", &calendar.blackouts)
+            );
+            let gate = Gate::new(format!("window-{name}"), question);
+            let changes = asked.revision.calendar;
+            if !run.ask_unless_rescheduled(gate, false, changes).await? {
+                return Ok(None);
+            }
+            // The answer is about the calendar, so a freeze that was announced since does not void it.
+            let revision = Revision {
+                calendar: changes,
+                ..run.revision()
+            };
+            return Ok(Some(overridden(run, Opening { revision, ..asked })));
+        }
+        outcome => outcome?,
+    };
+    if asked.is_rescheduled(run) {
+        return Ok(None);
+    }
+    if found.begin_at <= run.now() {
+        return Ok(Some(asked.until(found.latest_start)));
+    }
+    run.rest_until(found.begin_at).await?;
+    let window = reason_to_wait(what);
+    run.status(format!("waiting for {window}"));
+    let wait = run.race(
+        run.sleep_until(found.begin_at).because(window),
+        run.signal::<Override>(WINDOW_SIGNAL),
+    );
+    match run.race(wait, changed).await {
+        // A machine that wakes after the window looks for the next one.
+        Either::First(Either::First(slept)) => {
+            slept?;
+            record_if_missed(run, &find, found.latest_start).await?;
+        }
+        Either::First(Either::Second(signal)) => {
+            let wanted = signal?;
+            if wanted.is_stale(run) {
+                run.notice(format!(
+                    "`resume --now` for the step to {} was ignored: it is older than six hours, or \
+                     than the calendar",
+                    wanted.step
+                ));
+            } else if wanted.step == *what {
+                return Ok(Some(overridden(run, asked)));
+            }
+        }
+        Either::Second(_) => {}
+    }
+    Ok(None)
 }
 
 /// Records that it is too late for a window, if it is.

@@ -1,5 +1,7 @@
 //! Health checks are paused while nodes reboot, or they would replace the slow ones.
 
+use std::sync::Arc;
+
 use windlass_activities::openshift::machine_health::{
     ListHealthChecks, PauseHealthCheck, ResumeHealthCheck, is_ours,
 };
@@ -12,7 +14,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::activities::{Activities, cards};
 use crate::patch::Patch;
-use crate::run::{Change, Rank, Reverted, Run};
+use crate::run::{Boxed, Change, Hindrance, Rank, Reverted, Run};
 
 pub(crate) const ACTIVITIES: &[Activities] = &[
     Activities::Always(cards! {
@@ -44,6 +46,7 @@ pub(crate) enum Reboots {
 /// Pauses the health checks, and takes over those that an earlier run left paused.
 pub(crate) async fn pause_health_checks(run: &Run, reboots: Reboots) -> WorkflowResult<()> {
     run.on_end(PENDING_REBOOTS, Rank::Reboots, spare_rebooting_nodes);
+    run.lift_while_stopped(hindrance(reboots));
     for check in run.step(ListHealthChecks {}).await? {
         let is_wanted = check
             .paused
@@ -73,6 +76,27 @@ pub(crate) async fn pause_health_checks(run: &Run, reboots: Reboots) -> Workflow
         }
     }
     Ok(())
+}
+
+fn hindrance(reboots: Reboots) -> Hindrance {
+    let restore = move |run: Run| -> Boxed<'static, ()> {
+        Box::pin(async move { pause_health_checks(&run, reboots).await })
+    };
+    Hindrance {
+        lift: resume_if_nodes_rest,
+        restore: Arc::new(restore),
+    }
+}
+
+/// Returns whether it has resumed any.
+fn resume_if_nodes_rest(run: &Run) -> Boxed<'_, bool> {
+    Box::pin(async move {
+        let is_any_paused = RANKS.iter().any(|rank| !run.pending(*rank).is_empty());
+        if !is_any_paused || run.step(FindPendingReboots {}).await?.is_some() {
+            return Ok(false);
+        }
+        resume_health_checks(run).await.map(|()| true)
+    })
 }
 
 /// If another actor has undone the run's own pause, the worker restores and reports that.

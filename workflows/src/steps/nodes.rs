@@ -32,7 +32,7 @@ pub(crate) async fn drain(
         evicts_bare: true,
     };
     let summary = drain.summary();
-    let drained = run.step(drain).starts(clearance).await?;
+    let drained = run.step(drain).starts(clearance).interruptible().await?;
     if !drained.is_blocked {
         return Ok(());
     }

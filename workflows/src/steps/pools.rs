@@ -99,6 +99,15 @@ pub(crate) fn keep_paused(run: &Run, pool: &PoolState) {
     run.keep(pool_key(&pool.name), &pause(pool));
 }
 
+/// Pauses a pool again that the run has let roll as a whole. Nodes that were chosen go on.
+pub(crate) async fn close_pool(run: &Run, pool: &PoolState) -> WorkflowResult<()> {
+    hold_pool(run, &pool.name, pool_text(pool), false)?;
+    run.step(pause(pool)).reverts().await?;
+    keep_paused(run, pool);
+    run.settle_request(UNPAUSE);
+    Ok(())
+}
+
 fn pause(pool: &PoolState) -> PausePool {
     PausePool {
         pool: pool.name.clone(),

@@ -142,8 +142,8 @@ impl ControlPlane<'_> {
         self.pause_health_checks_for_hop().await?;
         accounts.open(Opened::ControlPlane);
         let release = self.request_and_wait_or_ask(&hop, &clearance).await?;
-        Box::pin(accounts.settle_and_open(Opened::Nothing)).await?;
-        self.resume_health_checks_after_hop().await?;
+        run.despite_pause(Box::pin(self.rest_after_hop())).await?;
+        run.rest_if_paused().await?;
 
         enforce_pause(run, self.settings, &release).await?;
         reset_hardware(run).await?;
@@ -250,7 +250,9 @@ impl ControlPlane<'_> {
         Ok(())
     }
 
-    async fn resume_health_checks_after_hop(&self) -> WorkflowResult<()> {
+    async fn rest_after_hop(&self) -> WorkflowResult<()> {
+        let accounts = &self.safeguards.accounts;
+        accounts.settle_and_open(Opened::Nothing).await?;
         if self.safeguards.hop_pauses_health_checks() {
             resume_health_checks(self.run).await?;
         }
@@ -264,12 +266,21 @@ impl ControlPlane<'_> {
     ) -> WorkflowResult<Release> {
         let run = self.run;
         let request = |tries| async move {
-            let seen = match tries {
+            let mut seen = match tries {
                 0 => hop.seen.clone(),
                 _ => run.step(ReadUpdateState {}).await?,
             };
-            Box::pin(self.safeguards.unplanned.pause_all()).await?;
-            self.request_and_wait(&hop.release, seen, clearance).await
+            loop {
+                Box::pin(self.safeguards.unplanned.pause_all()).await?;
+                let updated = self.request_and_wait(&hop.release, seen, clearance);
+                if let Some(release) = updated.await? {
+                    return Ok(release);
+                }
+                // Before the wait, so that a retarget during the stop is not overwritten.
+                let read = run.step(ReadUpdateState {}).into_future();
+                seen = run.despite_pause(read).await?;
+                Box::pin(clearance.outwait_stop()).await?;
+            }
         };
         run.retry_or_ask(&hop.name, request).await
     }
@@ -318,13 +329,14 @@ impl ControlPlane<'_> {
         Ok(release)
     }
 
-    /// A request that the cluster does not accept is withdrawn before the error is returned.
+    /// A request that the cluster does not accept is withdrawn before the error is returned. `None`
+    /// if it was withdrawn because of a stop.
     async fn request_and_wait(
         &self,
         release: &Release,
         seen: UpdateState,
         clearance: &Clearance<'_>,
-    ) -> WorkflowResult<Release> {
+    ) -> WorkflowResult<Option<Release>> {
         let run = self.run;
         let is_new = !seen.asks_for(release);
         let mut request = run.step(RequestUpdate {
@@ -338,21 +350,15 @@ impl ControlPlane<'_> {
         }
         request.await?;
         loop {
-            let wait = AwaitControlPlane {
-                release: release.clone(),
-            };
-            let (summary, mut error) = match run.step(wait).await {
+            let wait = Box::pin(await_hop(run, release, clearance.needs()));
+            let (summary, mut error) = match run.despite_pause(wait).await {
                 Err(WorkflowError::Activity { summary, error }) => (summary, error),
-                waited => {
-                    return waited
-                        .map(|it| it.release)
-                        .inspect(|_| run.settle(UPDATE_REQUEST));
-                }
+                waited => return waited.inspect(|_| run.settle(UPDATE_REQUEST)),
             };
             let is_refused = error.code == "update-refused";
             if !run.pending(Rank::Request).is_empty()
                 && (is_refused || run.patched_onward(Patch::FailedWaitsWithdraw))
-                && let Some(withdrawal) = withdraw(run, release).await?
+                && let Some(withdrawal) = run.despite_pause(withdraw(run, release)).await?
             {
                 run.settle(UPDATE_REQUEST);
                 if withdrawal == UpdateWithdrawal::Withdrawn {
@@ -449,6 +455,30 @@ impl ControlPlane<'_> {
     }
 }
 
+/// `None` if a stop has come before the cluster accepted the run's request, which is then withdrawn.
+/// The hop `needs` this long before a freeze.
+async fn await_hop(
+    run: &Run,
+    release: &Release,
+    needs: Duration,
+) -> WorkflowResult<Option<Release>> {
+    let wait = AwaitControlPlane {
+        release: release.clone(),
+    };
+    let mut wait = run.step(wait).into_future();
+    if !run.pending(Rank::Request).is_empty() {
+        if let Some(updated) = run.unless_stopped(needs, &mut wait).await? {
+            return Ok(Some(updated.release));
+        }
+        let withdrawal = withdraw(run, release).await?;
+        run.settle(UPDATE_REQUEST);
+        if withdrawal == Some(UpdateWithdrawal::Withdrawn) {
+            return Ok(None);
+        }
+    }
+    Ok(Some(wait.await?.release))
+}
+
 /// `None` in a run that an earlier build took past this point. A request that can't be withdrawn
 /// goes on record.
 async fn withdraw(run: &Run, release: &Release) -> WorkflowResult<Option<UpdateWithdrawal>> {
@@ -458,7 +488,7 @@ async fn withdraw(run: &Run, release: &Release) -> WorkflowResult<Option<UpdateW
     let withdraw = WithdrawUpdate {
         release: release.clone(),
     };
-    let withdrawn = run.step(withdraw).await;
+    let withdrawn = run.step(withdraw).reverts().await;
     if let Err(WorkflowError::Activity { error, .. }) = &withdrawn {
         let text = format!(
             "the request for {} could not be withdrawn, and may start at any time: {error}. \

@@ -203,12 +203,14 @@ impl<'a> Playbooks<'a> {
         }
     }
 
-    /// Waits until every node of an unpaused pool is back.
+    /// Waits until every node of an unpaused pool is back. If the run can close the pool, this returns
+    /// false as soon as it is paused, or a freeze is at most `ahead` away.
     pub(super) async fn await_rollout(
         &self,
         pool: &PoolState,
         was: Option<&RenderedConfig>,
-    ) -> WorkflowResult<()> {
+        ahead: Option<Duration>,
+    ) -> WorkflowResult<bool> {
         loop {
             let wait = AwaitPool {
                 pool: pool.name.clone(),
@@ -216,9 +218,16 @@ impl<'a> Playbooks<'a> {
                 stall_seconds: self.stall_seconds(),
             };
             let step = self.run.step(wait).timeout(rollout_limit(pool.nodes));
-            let gate = format!("rollout-{}", pool.name);
-            let Some(node) = step.or_ask(gate).await?.stalled else {
-                return Ok(());
+            let step = step.or_ask(format!("rollout-{}", pool.name)).into_future();
+            let seen = match ahead {
+                Some(ahead) => self.run.unless_stopped(ahead, step).await?,
+                None => Some(step.await?),
+            };
+            let Some(seen) = seen else {
+                return Ok(false);
+            };
+            let Some(node) = seen.stalled else {
+                return Ok(true);
             };
             self.repair(&node, None).await?;
         }
@@ -263,13 +272,14 @@ impl<'a> Playbooks<'a> {
         loop {
             let expected = Some(self.nodes.expected_in(pool));
             let find = run.step(FindRhelNodes { expected });
-            let mut due = find.or_ask(format!("rhel-nodes-{pool}")).await?;
+            let find = find.or_ask(format!("rhel-nodes-{pool}"));
+            let mut due = run.despite_pause(find.into_future()).await?;
             due.retain(|it| {
                 it.pool == *pool && self.nodes.is_due(it) && (it.is_down || !only_down)
             });
             due.sort_by_key(|node| !node.is_down);
             if self.settings.rounds && due.iter().all(|node| !node.is_down) {
-                resume_health_checks(run).await?;
+                run.despite_pause(resume_health_checks(run)).await?;
             }
             if let Some((node, failure)) = failed.take() {
                 self.ask_to_retry(&node, failure).await?;
@@ -319,7 +329,7 @@ impl<'a> Playbooks<'a> {
             run.ask_with_news(&gate, question, &news).await?;
             if is_rolling(pool) {
                 pause_health_checks(run, Reboots::Rolling).await?;
-                self.await_rollout(pool, None).await?;
+                self.await_rollout(pool, None, None).await?;
             }
             self.run_on_pool(name, pool.waits_for_update()).await?;
             run.finish_disruption().await?;
@@ -371,7 +381,8 @@ impl<'a> Playbooks<'a> {
             Err(failure @ WorkflowError::Activity { .. }) => Some(failure),
             outcome => outcome.map(|()| None)?,
         };
-        run.revert_one(&node_key(&node.name)).await?;
+        let key = node_key(&node.name);
+        run.despite_pause(run.revert_one(&key)).await?;
         Ok(failure)
     }
 

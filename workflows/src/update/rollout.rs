@@ -1,9 +1,12 @@
 //! The rollout of a paused pool in an update, at once or in rounds.
 
+use std::time::Duration;
+
 use windlass_activities::openshift::accounts::Opened;
 use windlass_activities::openshift::max_unavailable::SetMaxUnavailable;
 use windlass_activities::openshift::pool::{FindPools, PoolState, ReleasePool};
 use windlass_activities::openshift::return_pool::PoolReturned;
+use windlass_activities::openshift::round::{AwaitRound, FindRollout, RoundGoal};
 use windlass_activities::update::canary::Wave;
 use windlass_engine::WorkflowResult;
 
@@ -13,12 +16,17 @@ use super::pool_approval::Rollout;
 use super::pool_gate::TARGET_SIGNAL;
 use super::rounds;
 use super::worker_pools::WorkerPools;
-use crate::run::{Rank, Run};
+use crate::patch::Patch;
+use crate::run::{Rank, Reverted, Run};
 use crate::steps::health_checks::{Reboots, pause_health_checks};
 use crate::steps::pools::{
-    UNPAUSE, hold_size, is_guarded, keep_paused, name_unpause, pool_key, return_pool, size_key,
+    UNPAUSE, close_pool, hold_size, is_guarded, keep_paused, name_unpause, pool_key, return_pool,
+    size_key,
 };
 use crate::vsphere::ride::{reset_hardware, schedule_hardware};
+
+/// The key of the revert that closes a pool which rolls as a whole.
+const OPEN_POOL: &str = "open-pool";
 
 impl WorkerPools<'_> {
     /// Approval, window and health check; then the pool is unpaused, and its nodes reboot.
@@ -111,30 +119,85 @@ impl Rollout<'_> {
         run.finish_disruption().await
     }
 
+    /// A stop closes the pool, which goes on afterwards.
     async fn roll_at_once(self) -> WorkflowResult<()> {
         let Self { pool, was, .. } = self;
+        let WorkerPools {
+            run,
+            settings,
+            playbooks,
+            ..
+        } = *self.workers;
+        let node = Duration::from_secs(settings.estimates().node.p90_seconds);
+        let ahead = Some(node.min(self.clearance.needs()));
+        loop {
+            self.unpause().await?;
+            close_at_end(run, pool);
+            if playbooks.await_rollout(pool, Some(was), ahead).await? {
+                break;
+            }
+            run.despite_pause(Box::pin(self.close_and_rest())).await?;
+            self.clearance.outwait_stop().await?;
+        }
+        run.settle(OPEN_POOL);
+        run.settle_request(UNPAUSE);
+        let accounts = &self.workers.safeguards.accounts;
+        run.despite_pause(Box::pin(accounts.settle_and_open(Opened::Nothing)))
+            .await?;
+        run.rest_if_paused().await
+    }
+
+    async fn unpause(&self) -> WorkflowResult<()> {
         let run = self.workers.run;
-        allow_unpause(run, &pool.name).await?;
+        let pool = &self.pool.name;
+        allow_unpause(run, pool).await?;
         let release = ReleasePool {
-            pool: pool.name.clone(),
-            was: was.clone(),
+            pool: pool.clone(),
+            was: self.was.clone(),
             is_guarded: is_guarded(run),
         };
         let accounts = &self.workers.safeguards.accounts;
-        accounts.open(Opened::PoolOnceUnpaused(pool.name.clone()));
+        accounts.open(Opened::PoolOnceUnpaused(pool.clone()));
         let step = run.step(release).approved(&self.approval);
-        step.starts(&self.clearance)
-            .ends(pool_key(&pool.name))
-            .await?;
-        accounts.open(Opened::Pool(pool.name.clone()));
-        name_unpause(run, &[pool.name.as_str()]);
-        self.workers
-            .playbooks
-            .await_rollout(pool, Some(was))
-            .await?;
-        run.settle_request(UNPAUSE);
-        Box::pin(accounts.settle_and_open(Opened::Nothing)).await
+        step.starts(&self.clearance).ends(pool_key(pool)).await?;
+        accounts.open(Opened::Pool(pool.clone()));
+        name_unpause(run, &[pool.as_str()]);
+        Ok(())
     }
+
+    /// Returns when the nodes that were chosen are back.
+    async fn close_and_rest(&self) -> WorkflowResult<()> {
+        let run = self.workers.run;
+        let pool = &self.pool.name;
+        let gate = format!("rollout-{pool}");
+        close_pool(run, self.pool).await?;
+        run.settle(OPEN_POOL);
+        let find = FindRollout {
+            pool: pool.clone(),
+            was: self.was.clone(),
+        };
+        let seen = run.step(find).or_ask(&gate).await?;
+        let rest = AwaitRound {
+            seen,
+            goal: RoundGoal::Rest,
+            until: None,
+            stall_seconds: self.workers.playbooks.stall_seconds(),
+        };
+        run.step(rest).or_ask(gate).await?;
+        let accounts = &self.workers.safeguards.accounts;
+        accounts.settle_and_open(Opened::Nothing).await
+    }
+}
+
+/// No further node is chosen once the run has ended.
+fn close_at_end(run: &Run, pool: &PoolState) {
+    let pool = pool.clone();
+    run.on_end(OPEN_POOL, Rank::Request, |run| async move {
+        if run.patched_onward(Patch::EndingsClosePools) {
+            close_pool(&run, &pool).await?;
+        }
+        Ok(Reverted::Done)
+    });
 }
 
 /// False if its nodes would reboot. It then stays paused.

@@ -31,7 +31,6 @@ struct Rounds<'a> {
 pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowResult<()> {
     let run = rollout.workers.run;
     let pool = &rollout.pool.name;
-    let accounts = &rollout.workers.safeguards.accounts;
     let mut asked = 0;
     let mut rounds = Rounds {
         run,
@@ -43,13 +42,7 @@ pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowRe
         rounds.rollout.clearance.enter().await?;
         pause_health_checks(run, Reboots::Rolling).await?;
         allow_unpause(run, pool).await?;
-        let failure = match rounds.fill_window().await {
-            Err(failure @ WorkflowError::Activity { .. }) => Some(failure),
-            outcome => outcome.map(|()| None)?,
-        };
-        rounds.come_to_rest().await?;
-        Box::pin(accounts.settle_and_open(Opened::Nothing)).await?;
-        resume_health_checks(run).await?;
+        let failure = run.despite_pause(Box::pin(rounds.roll_and_rest())).await?;
         run.calm().await?;
         if rounds.seen.waiting == 0 && rounds.unpause_for_good().await? {
             return Ok(());
@@ -65,6 +58,19 @@ pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowRe
 }
 
 impl Rounds<'_> {
+    /// Returns the failure of a step, once the nodes are back and the health checks work again.
+    async fn roll_and_rest(&mut self) -> WorkflowResult<Option<WorkflowError>> {
+        let failure = match self.fill_window().await {
+            Err(failure @ WorkflowError::Activity { .. }) => Some(failure),
+            outcome => outcome.map(|()| None)?,
+        };
+        self.come_to_rest().await?;
+        let accounts = &self.rollout.workers.safeguards.accounts;
+        Box::pin(accounts.settle_and_open(Opened::Nothing)).await?;
+        resume_health_checks(self.run).await?;
+        Ok(failure)
+    }
+
     /// Opens the pool whenever it has room, until a round would not end before the close.
     async fn fill_window(&mut self) -> WorkflowResult<()> {
         let run = self.run;
@@ -99,7 +105,8 @@ impl Rounds<'_> {
                 let accounts = &self.rollout.workers.safeguards.accounts;
                 Box::pin(accounts.settle_and_open(Opened::Nothing)).await?;
             }
-            if !goes_on(&self.seen) || until.is_some_and(|until| run.now() >= until) {
+            let is_late = until.is_some_and(|until| run.now() >= until);
+            if !goes_on(&self.seen) || is_late || run.is_stopped() {
                 break;
             }
             let Rollout { workers, .. } = self.rollout;
@@ -206,7 +213,15 @@ impl Rounds<'_> {
         };
         let gate = format!("rollout-{}", wait.seen.pool);
         loop {
-            let mut seen = self.run.step(wait.clone()).or_ask(&gate).await?;
+            let step = self.run.step(wait.clone()).or_ask(&gate).into_future();
+            let mut seen = match goal {
+                RoundGoal::Rest => step.await?,
+                // A cluster that is not healthy has no room, and may need its health checks.
+                RoundGoal::Room => match self.run.race(step, self.run.stopped()).await {
+                    Either::First(seen) => seen?,
+                    Either::Second(()) => return Ok(wait.seen),
+                },
+            };
             seen.took_seconds.append(&mut wait.seen.took_seconds);
             let Some(node) = seen.stalled.take() else {
                 return Ok(seen);

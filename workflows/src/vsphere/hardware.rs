@@ -135,11 +135,15 @@ async fn approve_templates(
     templates: &[Template],
 ) -> WorkflowResult<Approval> {
     let names: Vec<&str> = templates.iter().map(|it| it.name.as_str()).collect();
+    let when = match input.settings.windows {
+        Some(_) => "in a maintenance window",
+        None => "now",
+    };
     let question = format!(
         "Upgrade these templates to hardware version {}: {}?\nEach is an ordinary VM for a moment, \
          and is not started. This can't be undone, and also affects other clusters that use \
          them. Only their own compute clusters were checked: a MachineSet on older hosts could no \
-         longer scale up.\nApprove to start now. Rejecting ends the run; new nodes then get the old hardware.",
+         longer scale up.\nApprove to start {when}. Rejecting ends the run; new nodes then get the old hardware.",
         input.goal.version,
         names.join(", ")
     );
@@ -161,13 +165,20 @@ async fn upgrade_template(
         vm.vcenter, vm.id
     );
     let attempt = |_| async move {
+        let upgrade = UpgradeTemplate {
+            template: template.clone(),
+            version,
+        };
+        run.await_window_of(&upgrade).await?;
         if template.is_marked {
             let change = Change::new(key, text.clone(), Rank::Hardware);
             run.change_undone_by(change, RestoreTemplate(template.clone()))?;
         }
-        let template = template.clone();
-        let upgrade = run.step(UpgradeTemplate { template, version });
-        let exists = upgrade.approved(approval).fail_when_exhausted().await;
+        let exists = run
+            .step(upgrade)
+            .approved(approval)
+            .fail_when_exhausted()
+            .await;
         // Also after a failure, whose gate may stay open for days.
         run.revert_one(key).await?;
         exists

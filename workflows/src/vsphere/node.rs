@@ -16,7 +16,7 @@ use windlass_engine::{
 };
 
 use super::VsphereHardware;
-use crate::run::{Basis, Change, Clearance, Rank, Reverted, Run};
+use crate::run::{Basis, Change, Clearance, Rank, Reverted, Run, is_expired};
 use crate::steps::health_checks::{
     Reboots, leave_health_checks, pause_health_checks, resume_health_checks,
 };
@@ -57,8 +57,8 @@ impl NodeUpgrade<'_> {
                 Err(failure @ WorkflowError::Activity { .. }) => Some(failure),
                 outcome => outcome.map(|()| None)?,
             };
-            run.revert(Rank::Cordon).await?;
-            resume_health_checks(run).await?;
+            run.despite_pause(run.revert(Rank::Cordon)).await?;
+            run.despite_pause(resume_health_checks(run)).await?;
             let Some(failure) = failure else {
                 self.await_quorum("after").await?;
                 return run.finish_disruption().await;
@@ -161,16 +161,16 @@ impl NodeUpgrade<'_> {
                 }
                 VmUpgrade::Off => {
                     let rest = run.step(self.upgrade(node, Stop::Done));
-                    let rest = rest.approved(self.approval);
+                    let rest = rest.approved(self.approval).finishes();
                     rest.or_ask(format!("power-on-{name}")).await?
                 }
             };
         }
         expect_boot(run, node);
-        run.revert_one(&power_key(node)).await?;
+        run.despite_pause(run.revert_one(&power_key(node))).await?;
         let back = run.step(AwaitNodeBack(node.boot.clone()));
         let back = back.fail_when_exhausted().or_ask(format!("boot-{name}"));
-        back.await?;
+        run.despite_pause(back.into_future()).await?;
         run.settle(BOOTING);
         Ok(state)
     }
@@ -247,10 +247,6 @@ pub(super) async fn check_health(
         ignore_hosted: accepted.any(|it| it.check == "hosted-clusters"),
     };
     run.step(check).or_ask(gate).await.map(drop)
-}
-
-fn is_expired(failure: &WorkflowError) -> bool {
-    matches!(failure, WorkflowError::Activity { error, .. } if error.code == ActivityError::EXPIRED)
 }
 
 /// A node that is not back must not be uncordoned for another try.

@@ -2,11 +2,9 @@
 
 use windlass_engine::control::RESTORE_CHECK;
 use windlass_engine::{OpenRun, Pause};
+use windlass_workflows::recorded::{is_adoption_pause, is_own_pause};
 
 use super::restore::RestoreHold;
-
-/// Begins the author of each pause that windlass makes, as in `windlass repair`.
-const OWN_AUTHOR: &str = "windlass ";
 
 /// The author of the pause that a new run gets under a rule.
 pub(crate) const START_AUTHOR: &str = "windlass start";
@@ -17,9 +15,6 @@ pub const START_HOLD: &str = "its plan needs approval on the page of windlass se
 /// Begins the reason for pausing a run that may be ahead of its replica.
 pub(crate) const ADOPTED: &str =
     "adopted from a replica that may lack the last steps: check the cluster for changes they made";
-
-/// How release 0.2 and earlier began that.
-const FORMERLY_ADOPTED: &str = "adopted from a mirror that may lack the last steps";
 
 /// Whether this is the author of the pause that a new run gets under a rule.
 pub(crate) fn is_start_hold(by: &str) -> bool {
@@ -58,7 +53,7 @@ impl PauseCause {
     }
 
     pub fn of(by: &str, reason: &str) -> Self {
-        let is_adopted = reason.starts_with(ADOPTED) || reason.starts_with(FORMERLY_ADOPTED);
+        let is_adopted = is_adoption_pause(reason);
         if is_restore_check(by) {
             Self::Restored {
                 only_ends: RestoreHold::of(reason).only_ends,
@@ -66,7 +61,7 @@ impl PauseCause {
         } else if (is_start_hold(by) || is_adopted) && reason.contains(START_HOLD) {
             // An adoption quotes the pause that the run had before.
             Self::PlanUnapproved
-        } else if is_adopted || by.starts_with(OWN_AUTHOR) {
+        } else if is_own_pause(by, reason) {
             Self::HistoryInDoubt
         } else {
             Self::Person

@@ -13,7 +13,7 @@ use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 use super::PoolRollout;
 use super::holds::{hold_key, record_hold};
 use crate::patch::Patch;
-use crate::run::{Basis, Change, Clearance, Rank, Reverted, Run};
+use crate::run::{Basis, Change, Clearance, Rank, Reverted, Run, expired, is_expired};
 
 const UNDER_WAY: &str = "under-way";
 
@@ -64,7 +64,8 @@ impl PoolRollout<'_> {
     /// Resumes them, once nothing is under way any more.
     pub(crate) async fn resume_health_checks(&self) -> WorkflowResult<()> {
         mark_at_rest(self.run);
-        self.run.revert(Rank::HostedNode).await
+        let resume = self.run.revert(Rank::HostedNode);
+        self.run.despite_pause(resume).await
     }
 
     /// What must be paused before a release is requested.
@@ -85,7 +86,8 @@ impl PoolRollout<'_> {
     }
 
     /// Makes the safeguards, and requests the release. Returns once it is
-    /// accepted. Otherwise both are taken back, before the gate `retry-NAME` opens.
+    /// accepted. Otherwise both are taken back, before the gate `retry-NAME` opens or the run waits
+    /// for the end of a stop.
     pub(crate) async fn start(
         &self,
         name: &str,
@@ -111,10 +113,9 @@ impl PoolRollout<'_> {
                 Err(error @ WorkflowError::Activity { .. }) => error,
                 outcome => return outcome,
             };
-            self.run.revert(Rank::Request).await?;
-            self.run.revert(Rank::PoolConfig).await?;
-            for rank in self.safeguards(release) {
-                self.run.revert(*rank).await?;
+            let ranks = [Rank::Request, Rank::PoolConfig];
+            for rank in ranks.iter().chain(self.safeguards(release)) {
+                self.run.despite_pause(self.run.revert(*rank)).await?;
             }
             match &release.held {
                 Some(pool) if is_staged && !was_holding => {
@@ -125,7 +126,9 @@ impl PoolRollout<'_> {
                 Some(pool) => self.hold(pool).await?,
                 None => {}
             }
-            self.run.ask_to_retry(name, &mut asked, error).await?;
+            if !is_expired(&error) {
+                self.run.ask_to_retry(name, &mut asked, error).await?;
+            }
             if let Some(clearance) = clearance {
                 clearance.renew(Basis::Nothing).await?;
             }
@@ -223,7 +226,13 @@ async fn request(
                 step.approved(approval).starts_if(clearance).await?;
             }
         }
-        run.step(AwaitReleaseAccepted(release.clone())).await
+        let wait = run.step(AwaitReleaseAccepted(release.clone()));
+        let Some(clearance) = clearance.filter(|_| is_new) else {
+            return wait.await;
+        };
+        let accepted = run.unless_stopped(clearance.needs(), wait.into_future());
+        let stopped = || expired(release.subject(), "the run was stopped");
+        accepted.await?.ok_or_else(stopped)
     };
     match accepted.await {
         Ok(_) => {
@@ -232,7 +241,7 @@ async fn request(
             Ok(())
         }
         Err(WorkflowError::Activity { summary, mut error }) if is_new => {
-            run.revert_one(&key).await?;
+            run.despite_pause(run.revert_one(&key)).await?;
             if !run.pending(Rank::Reboots).is_empty() {
                 return Ok(());
             }

@@ -140,7 +140,8 @@ impl PoolRollout<'_> {
             expected,
         };
         let gate = format!("rollout-{}", pool.name);
-        self.run.step(wait).or_ask(gate).await
+        let wait = self.run.step(wait).or_ask(gate).into_future();
+        self.run.despite_pause(wait).await
     }
 
     /// Deletes the outdated machines one at a time, each after the previous one's successor is ready.

@@ -167,7 +167,8 @@ impl Update<'_> {
             with_api: self.found.with_api,
             expected: self.input.hop_time.unwrap_or(HOP_TIME),
         };
-        let evidence = self.run.step(wait).or_ask(name).await?;
+        let wait = self.run.step(wait).or_ask(name).into_future();
+        let evidence = self.run.despite_pause(wait).await?;
         self.advise(release.version == self.path.target().version, 0, true);
         self.resume_health_checks().await?;
         Ok(evidence)

@@ -52,19 +52,26 @@ impl Migration<'_> {
                 migration: Some(to),
             });
             // All attempts together fit into what its window has for the first node.
-            let (summary, mut error) = match wait.timeout(minutes(5)).fail_when_exhausted().await {
-                Err(WorkflowError::Activity { summary, error }) => (summary, error),
+            let wait = wait.timeout(minutes(5)).fail_when_exhausted().into_future();
+            let failure = match run.unless_stopped(rollouts.needs(), wait).await {
+                Err(WorkflowError::Activity { summary, error }) => Some((summary, error)),
+                Ok(None) => None,
                 waited => return waited.map(|_| true).inspect(|_| run.settle(REQUEST)),
             };
-            if !withdraw(run, WithdrawMigration { from, to }).await? {
+            let withdrawal = withdraw(run, WithdrawMigration { from, to });
+            if !run.despite_pause(withdrawal).await? {
                 return Ok(true);
             }
-            run.calm().await?;
-            error.message.push_str("; the request was withdrawn");
-            let failure = WorkflowError::Activity { summary, error };
-            run.ask_to_retry("operator-accepted", &mut asked, failure)
-                .await?;
-            rollouts.confirm().await?;
+            if let Some((summary, mut error)) = failure {
+                run.calm().await?;
+                error.message.push_str("; the request was withdrawn");
+                let failure = WorkflowError::Activity { summary, error };
+                run.ask_to_retry("operator-accepted", &mut asked, failure)
+                    .await?;
+                rollouts.confirm().await?;
+            } else {
+                rollouts.outwait_stop().await?;
+            }
             self.record_unfinished()?;
             *pools = self.list_pools().await?;
         }
@@ -74,7 +81,7 @@ impl Migration<'_> {
 /// False if it is too late. A request that can't be withdrawn goes on record.
 async fn withdraw(run: &Run, withdrawal: WithdrawMigration) -> WorkflowResult<bool> {
     let to = withdrawal.to;
-    match run.step(withdrawal).await {
+    match run.step(withdrawal).reverts().await {
         Ok(is_withdrawn) => {
             run.settle(REQUEST);
             if is_withdrawn {

@@ -11,7 +11,7 @@ async fn prepare_hop_1(
     ctx: WorkflowContext,
     input: (Release, CredentialsSpec),
 ) -> WorkflowResult<()> {
-    let run = Run::new(ctx, crate::Extras::default());
+    let run = Run::new(ctx, crate::Extras::default(), None);
     match confirm(&run, "hop-1", &input.0, &input.1).await? {
         Some(version) => declare(&run, "hop-1", version).await,
         None => Ok(()),

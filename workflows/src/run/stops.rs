@@ -1,0 +1,186 @@
+//! How a run obeys the freezes of its cluster, and comes to rest under a person's pause.
+
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use windlass_cluster::lease::Stop;
+use windlass_engine::context::TimerCall;
+use windlass_engine::{Either, Timestamp, WorkflowResult};
+
+use super::{Boxed, Run};
+use crate::patch::Patch;
+use crate::recorded::{NEXT_FREEZE, reason_to_await_thaw};
+use crate::stops::{Freezes, STOPS_SIGNAL};
+
+/// A wait needs a timer, so that for a freeze without an end is renewed this often.
+const ENDLESS_WAIT: Duration = Duration::from_secs(24 * 3600);
+
+/// Temporary changes that keep a cluster from repairing itself, and so must not outlast a stop.
+#[derive(Clone)]
+pub(crate) struct Hindrance {
+    /// False if it has lifted nothing.
+    pub(crate) lift: for<'a> fn(&'a Run) -> Boxed<'a, bool>,
+    pub(crate) restore: Arc<dyn Fn(Run) -> Boxed<'static, ()> + Send + Sync>,
+}
+
+impl Run {
+    /// Has them lifted while a stop holds up the next disruption, and restored before that begins.
+    pub(crate) fn lift_while_stopped(&self, hindrance: Hindrance) {
+        self.state().hindrance = Some(hindrance);
+    }
+
+    pub(super) async fn lift_hindrance(&self) -> WorkflowResult<bool> {
+        let Some(Hindrance { lift, .. }) = self.state().hindrance.clone() else {
+            return Ok(false);
+        };
+        lift(self).await
+    }
+
+    pub(super) async fn restore_hindrance(&self) -> WorkflowResult<()> {
+        let Some(Hindrance { restore, .. }) = self.state().hindrance.clone() else {
+            return Ok(());
+        };
+        restore(self.clone()).await
+    }
+
+    /// Call this where no node is under way. If it has lifted something, it returns after the pause.
+    pub(crate) async fn rest_if_paused(&self) -> WorkflowResult<()> {
+        if self.has_new_pause(0) && self.despite_pause(self.lift_hindrance()).await? {
+            self.restore_hindrance().await?;
+        }
+        Ok(())
+    }
+
+    /// Whether a person's pause is in force that is not one of the first `seen`.
+    pub(super) fn has_new_pause(&self, seen: usize) -> bool {
+        self.is_paused_after(seen) && self.patched_onward(Patch::StoppedRunsRest)
+    }
+
+    /// Whether a pause or a freeze is in force.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.has_new_pause(0) || self.freeze_within(Duration::ZERO).is_some()
+    }
+
+    /// Waits until it [is stopped](Self::is_stopped). This is no command, so use it only in a race
+    /// with one.
+    pub(crate) async fn stopped(&self) {
+        // The workflow is polled after each pause and each signal.
+        std::future::poll_fn(|_| {
+            if self.is_stopped() {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        })
+        .await;
+    }
+
+    /// Follows something that the cluster does, or is asked to do. Returns `None` as soon as the run
+    /// is paused, or a freeze is at most `ahead` away.
+    pub(crate) async fn unless_stopped<T>(
+        &self,
+        ahead: Duration,
+        wait: impl Future<Output = WorkflowResult<T>>,
+    ) -> WorkflowResult<Option<T>> {
+        let race = self.race(wait, self.await_stop(ahead));
+        match self.despite_pause(race).await {
+            Either::First(waited) => waited.map(Some),
+            Either::Second(stopped) => stopped.map(|()| None),
+        }
+    }
+
+    async fn await_stop(&self, ahead: Duration) -> WorkflowResult<()> {
+        while !self.is_stopped() && self.freeze_within(ahead).is_none() {
+            let changed = self.more_unread(STOPS_SIGNAL, self.revision().freezes);
+            let news = self.race(self.stopped(), changed);
+            let Some(start) = self.start_of_next_freeze() else {
+                news.await;
+                continue;
+            };
+            let timer = self.sleep_until((start.to_datetime() - ahead).into());
+            if let Either::First(due) = self.race(timer.because(NEXT_FREEZE), news).await {
+                return due;
+            }
+        }
+        Ok(())
+    }
+
+    /// The freeze that a step of this length would run into, if it started now.
+    pub(super) fn freeze_within(&self, needs: Duration) -> Option<Stop> {
+        let freeze = first_freeze(self.freezes(), self.now())?;
+        (start_of(&freeze, self.now()) <= self.now().plus(needs)).then_some(freeze)
+    }
+
+    /// The present time if one is in force.
+    pub(super) fn start_of_next_freeze(&self) -> Option<Timestamp> {
+        let freeze = first_freeze(self.freezes(), self.now())?;
+        Some(start_of(&freeze, self.now()))
+    }
+
+    /// Sleeps until a freeze ends by its date, and says whose it is.
+    pub(super) fn await_thaw(&self, freeze: &Stop) -> TimerCall {
+        let reason = reason_to_await_thaw(freeze);
+        self.status(format!("waiting for {reason}"));
+        let end = freeze.until.map(Timestamp::from);
+        self.sleep_until(end.unwrap_or(self.now().plus(ENDLESS_WAIT)))
+            .because(reason)
+    }
+
+    fn freezes(&self) -> Vec<Stop> {
+        let Some(newest) = self.unread(STOPS_SIGNAL).pop() else {
+            return Vec::new();
+        };
+        match newest.to::<Freezes>() {
+            Ok(list) => list.freezes,
+            // A list that can't be read has lifted nothing.
+            Err(error) => vec![Stop {
+                by: "someone".to_owned(),
+                reason: format!("the list of freezes can't be read: {error}"),
+                ..Stop::default()
+            }],
+        }
+    }
+}
+
+/// Of those that have not ended, the one that begins first. Of those in force, the longest.
+fn first_freeze(mut freezes: Vec<Stop>, now: Timestamp) -> Option<Stop> {
+    freezes.retain(|freeze| !freeze.has_expired(now));
+    freezes.into_iter().min_by_key(|freeze| {
+        let end = std::cmp::Reverse(freeze.until);
+        (start_of(freeze, now), freeze.until.is_some(), end)
+    })
+}
+
+fn start_of(freeze: &Stop, now: Timestamp) -> Timestamp {
+    freeze.since.map_or(now, Timestamp::from).max(now)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn hour(number: i64) -> Timestamp {
+        Timestamp::from_micros(number * 3_600_000_000)
+    }
+
+    #[test]
+    fn a_run_names_the_freeze_that_holds_it_longest_or_else_the_next() {
+        let freeze = |id: &str, since: Option<i64>, until: Option<i64>| Stop {
+            id: id.to_owned(),
+            since: since.map(|it| hour(it).to_datetime()),
+            until: until.map(|it| hour(it).to_datetime()),
+            ..Stop::default()
+        };
+        let freezes = vec![
+            freeze("short", None, Some(2)),
+            freeze("long", Some(1), Some(4)),
+            freeze("late", Some(6), Some(9)),
+            freeze("endless", Some(7), None),
+        ];
+        let first = |now| first_freeze(freezes.clone(), hour(now)).unwrap().id;
+        let expected = ["short", "long", "late", "endless"];
+        assert_eq!([0, 1, 4, 7].map(first), expected);
+        assert_eq!(first_freeze(freezes[..3].to_vec(), hour(9)), None);
+    }
+}

@@ -125,10 +125,9 @@ impl PoolProgress {
     async fn when_closed(&self, cx: &ActivityContext<Cluster>) -> Result<Self, ActivityError> {
         self.when(cx, |Round { pool, .. }, _| {
             let subject = || SubjectKind::Pool.named(&self.pool);
-            let what = "has not been observed by its controller since it was paused";
             if pool.spec.paused {
                 Ok(Vec::from_iter(
-                    (!pool.is_observed()).then(|| Reason::waiting(subject(), what)),
+                    (!pool.is_observed()).then(|| Reason::waiting(subject(), NOT_OBSERVED)),
                 ))
             } else {
                 Err(Verdict::Failed {
@@ -142,6 +141,8 @@ impl PoolProgress {
 }
 
 const STILL_OPEN: &str = "pool-open";
+
+const NOT_OBSERVED: &str = "has not been observed by its controller since it was paused";
 
 fn round_of<'a>(snapshot: &'a Snapshot, pool: &PoolName) -> Option<Round<'a>> {
     Some(Round::of(snapshot, snapshot.pool(pool)?))
@@ -533,6 +534,11 @@ impl AwaitRound {
         let pool = round.pool;
         let target = &pool.spec.configuration.name;
         let mut troubles = Vec::new();
+        // A pass of the controller that began before the pause may still choose nodes.
+        if self.goal == RoundGoal::Rest && pool.spec.paused && !pool.is_observed() {
+            let subject = SubjectKind::Pool.named(&self.seen.pool);
+            troubles.push(Reason::waiting(subject, NOT_OBSERVED));
+        }
         let is_met = match self.goal {
             RoundGoal::Room if round.waiting == 0 || target != self.seen.target.as_str() => true,
             RoundGoal::Room if round.has_room() && !blocked.iter().any(still_drains) => {

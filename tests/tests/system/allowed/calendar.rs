@@ -8,7 +8,7 @@ use windlass_workflows::{Override, WINDOW_SIGNAL};
 use super::*;
 
 /// One long window on each of these days, counted from the start.
-fn nights(sim: &Sim, days: &[i64]) -> Value {
+pub(super) fn nights(sim: &Sim, days: &[i64]) -> Value {
     let window = |day: &i64| {
         let date = midnight(sim, *day).date_naive();
         json!({"from": format!("{date}T00:00"), "until": format!("{date}T20:00")})
@@ -32,7 +32,7 @@ pub(crate) fn change_to(calendar: Value) -> Action {
     }
 }
 
-fn first_request(sim: &Sim) -> Option<DateTime<Utc>> {
+pub(super) fn first_request(sim: &Sim) -> Option<DateTime<Utc>> {
     let writes = sim.audit().records();
     let mut requests = writes
         .iter()

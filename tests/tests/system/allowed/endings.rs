@@ -46,20 +46,22 @@ fn a_cancel_during_a_hop_leaves_pools_and_health_checks_paused_for_the_next_run(
 }
 
 #[test]
-fn a_cancel_during_a_rollout_leaves_the_health_checks_paused() {
+fn a_cancel_during_a_rollout_closes_the_pool_and_leaves_the_health_checks_paused() {
     on_paused_time(async {
         let cluster = update(Scenario::default());
         drive(&cluster, json!({}), &GATES, async {
-            until(&cluster.sim, || is_open(&cluster, "await-pool")).await;
+            until(&cluster.sim, || super::stops::drains(&cluster.sim) == 1).await;
             send(&cluster, Action::Cancel).await;
         })
         .await;
-        assert!(
-            cluster
-                .assert_failed()
-                .contains("pool infra goes on rolling out")
+        let error = cluster.assert_failed();
+        assert!(error.contains("is updating"), "{error}");
+        assert_eq!(
+            held(&cluster),
+            [HEALTH_CHECK, "pool/infra/paused", "pool/worker/paused"]
         );
-        assert_eq!(held(&cluster), [HEALTH_CHECK, "pool/worker/paused"]);
+        cluster.sim.clock().sleep(DAY).await;
+        assert_eq!(rebooted_workers(&cluster.sim).len(), 1);
     });
 }
 

@@ -13,6 +13,7 @@ mod pools;
 mod rendering;
 mod rounds;
 mod served;
+mod stops;
 mod writes;
 
 use std::time::Duration;
@@ -27,6 +28,7 @@ use windlass_tests::{RunOutcome, TestCluster};
 use crate::shapes::lean;
 
 pub(super) use calendar::change_to;
+pub(super) use stops::{await_frozen, freeze, lift};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(24 * 3600);

@@ -185,8 +185,28 @@ fn a_pause_or_a_cancel_takes_effect_after_the_nodes_under_way() {
             sim.clock().sleep(DAY * 2).await;
             assert_eq!(rebooted_workers(sim).len(), 2);
             assert!(is_paused(sim));
+            let is_open = cluster.state().unwrap().ended.is_none();
+            assert_eq!(paused_checks(sim.store()).is_empty(), is_open);
         });
     }
+}
+
+#[test]
+fn a_freeze_ends_the_rounds_until_it_is_lifted() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(12);
+        tokio::join!(start(&cluster, &input), async {
+            until(sim, || begun(sim).len() == 1).await;
+            send(&cluster, freeze(None, None)).await;
+            sim.clock().sleep(DAY * 2).await;
+            assert_eq!(begun(sim).len(), 1);
+            assert!(is_paused(sim) && paused_checks(sim.store()).is_empty());
+            send(&cluster, lift()).await;
+        });
+        assert_each_once_in_a_window(&cluster).await;
+    });
 }
 
 /// upstream: order-of-choice

@@ -28,13 +28,32 @@ const READ_IN_PODS: [&str; 12] = [
 ];
 
 /// The files that exempt a step from the check.
-const EXEMPTING: [&str; 3] = [
+const EXEMPTING: [&str; 6] = [
     // The default, which is no.
     "activities/common/src/card.rs",
     // Undo actions, and the wait for a Job that has begun.
     "activities/openshift/src/hooks/step.rs",
     // Passes it on for those, and for the run's list of reverts.
     "workflows/src/run/step.rs",
+    // These withdraw a request, or close a pool.
+    "workflows/src/network/steps/request.rs",
+    "workflows/src/steps/pools.rs",
+    "workflows/src/update/control_plane.rs",
+];
+
+/// The files in which an irreversible step waits for no window and no freeze.
+const FINISHING: [&str; 6] = [
+    // etcd has a member that has not started.
+    "workflows/src/hosted/etcd_replace.rs",
+    // The hosted API is down.
+    "workflows/src/hosted/etcd_restore.rs",
+    // The same, or a teardown has failed half-way.
+    "workflows/src/hosted/relocate.rs",
+    "workflows/src/hosted/restore.rs",
+    // Passes it on.
+    "workflows/src/run/step.rs",
+    // The VM is off.
+    "workflows/src/vsphere/node.rs",
 ];
 
 #[test]
@@ -53,27 +72,38 @@ fn no_activity_that_observes_has_the_right_to_write() {
     }
 }
 
-fn collect_exempting(root: &Path, folder: &str, found: &mut BTreeSet<String>) {
+fn collect_files(root: &Path, folder: &str, marks: &[&str], found: &mut BTreeSet<String>) {
     for entry in std::fs::read_dir(root.join(folder)).unwrap() {
         let entry = entry.unwrap();
         let name = format!("{folder}/{}", entry.file_name().to_string_lossy());
         if entry.path().is_dir() {
-            collect_exempting(root, &name, found);
+            collect_files(root, &name, marks, found);
             continue;
         }
         let text = String::from_utf8_lossy(&std::fs::read(entry.path()).unwrap()).into_owned();
-        if text.contains("fn ends_work") || text.contains(".reverts()") {
+        if marks.iter().any(|mark| text.contains(mark)) {
             found.insert(name);
         }
     }
 }
 
-#[test]
-fn no_other_step_exempts_itself_from_the_check() {
+fn files_with(marks: &[&str]) -> BTreeSet<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut found = BTreeSet::new();
     for folder in ["activities", "workflows/src"] {
-        collect_exempting(&root, folder, &mut found);
+        collect_files(&root, folder, marks, &mut found);
     }
+    found
+}
+
+#[test]
+fn no_other_step_exempts_itself_from_the_check() {
+    let found = files_with(&["fn ends_work", ".reverts()"]);
     assert_eq!(found, BTreeSet::from(EXEMPTING.map(str::to_owned)));
+}
+
+#[test]
+fn no_other_irreversible_step_ignores_windows_and_freezes() {
+    let found = files_with(&[".finishes()"]);
+    assert_eq!(found, BTreeSet::from(FINISHING.map(str::to_owned)));
 }

@@ -53,6 +53,33 @@ proofs!(kuryr, from_kuryr(), |cluster, what| {
     }
 });
 
+#[test]
+fn a_freeze_holds_up_the_rest_of_the_clean_up() {
+    on_paused_time(async {
+        let proof = from_kuryr();
+        let cluster = proof.cluster();
+        let clock = cluster.sim.clock();
+        let deletions = || {
+            let requests = cloud(&cluster).audit().into_iter();
+            requests.filter(|it| it.method == "DELETE").count()
+        };
+        tokio::join!(proof.run_on(&cluster), async {
+            crate::allowed::until(&cluster.sim, || deletions() > 0).await;
+            let freeze = cluster.send_with_reason(crate::allowed::freeze(None, None), "a test");
+            freeze.await.unwrap().unwrap();
+            crate::allowed::await_frozen(&cluster).await;
+            let before = deletions();
+            clock.sleep(Duration::from_secs(3600)).await;
+            assert_eq!(deletions(), before);
+            assert!(!CloudBaseline::left_of_kuryr(cloud(&cluster)).is_empty());
+            let lift = cluster.send_with_reason(crate::allowed::lift(), "a test");
+            lift.await.unwrap().unwrap();
+        });
+        cluster.assert_completed();
+        assert_migrated(&cluster);
+    });
+}
+
 /// The cloud's replies are lost one by one, each after its effect.
 #[test]
 fn it_survives_the_loss_of_every_reply_of_the_cloud() {

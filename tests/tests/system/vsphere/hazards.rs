@@ -27,7 +27,7 @@ use crate::unfinished::{model, remaining, way_out};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-fn on_mondays() -> Value {
+pub(super) fn on_mondays() -> Value {
     let mut input = input();
     let slot = json!({"days": ["mon"], "from": "00:00", "until": "24:00"});
     input["terms"]["windows"] = json!({"zone": "UTC", "slots": [slot]});
@@ -43,7 +43,7 @@ pub(super) async fn send(cluster: &TestCluster, action: Action) {
     sent.expect("the journal works").expect("it is accepted");
 }
 
-fn is_cordoned(cluster: &TestCluster, node: &str) -> bool {
+pub(super) fn is_cordoned(cluster: &TestCluster, node: &str) -> bool {
     let node = cluster.sim.store().get(&NODES, None, node);
     node.is_some_and(|node| node["spec"]["unschedulable"] == true)
 }

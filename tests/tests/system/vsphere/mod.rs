@@ -5,6 +5,7 @@ mod hazards;
 mod inventory;
 mod ride;
 mod slow;
+mod stops;
 
 use std::time::Duration;
 

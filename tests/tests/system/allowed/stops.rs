@@ -1,0 +1,182 @@
+//! A run obeys the freezes that it is told of, and comes to rest under a freeze or a pause.
+
+use chrono::{DateTime, Utc};
+use windlass_cluster::lease::Stop;
+use windlass_engine::Json;
+use windlass_sim::check::{paused_checks, paused_pools};
+use windlass_sim::disruption::Kind;
+use windlass_sim::hazards;
+use windlass_tests::on_paused_time;
+use windlass_workflows::recorded::is_freeze_timer;
+use windlass_workflows::stops::{Freezes, STOPS_SIGNAL};
+
+use super::calendar::{first_request, nights};
+use super::*;
+
+pub(crate) fn freeze(since: Option<DateTime<Utc>>, until: Option<DateTime<Utc>>) -> Action {
+    list(vec![Stop {
+        by: "ben".to_owned(),
+        reason: "INC-2041".to_owned(),
+        since,
+        until,
+        ..Stop::default()
+    }])
+}
+
+pub(crate) fn lift() -> Action {
+    list(Vec::new())
+}
+
+fn list(freezes: Vec<Stop>) -> Action {
+    let list = Freezes {
+        freezes,
+        ..Freezes::default()
+    };
+    Action::Signal {
+        signal: STOPS_SIGNAL.to_owned(),
+        payload: Json::of(&list).unwrap(),
+    }
+}
+
+/// Returns what the run says that it waits for.
+pub(crate) async fn await_frozen(cluster: &TestCluster) -> String {
+    let reason = || {
+        let mut events = cluster.history().into_iter().map(|it| it.event);
+        events.find_map(|event| match event {
+            Event::TimerStarted { why, .. } => why.filter(|it| is_freeze_timer(it)),
+            _ => None,
+        })
+    };
+    until(&cluster.sim, || reason().is_some()).await;
+    reason().unwrap()
+}
+
+/// Of the nodes outside of the control plane.
+pub(super) fn drains(sim: &Sim) -> usize {
+    let all = sim.disruptions().into_iter();
+    all.filter(|it| it.kind == Kind::Drain && it.pool != "master")
+        .count()
+}
+
+/// Sends the stop, checks the cluster a day later, lifts the stop, and lets the run end.
+async fn stop_for_a_day(
+    cluster: &TestCluster,
+    is_pause: bool,
+    is_due: impl Fn() -> bool,
+    check: impl Fn(),
+) {
+    let sim = &cluster.sim;
+    let (stop, end) = if is_pause {
+        (Action::Pause, Action::Unpause)
+    } else {
+        (freeze(None, None), lift())
+    };
+    drive(cluster, json!({"guards_cluster": true}), &GATES, async {
+        until(sim, is_due).await;
+        send(cluster, stop).await;
+        sim.clock().sleep(DAY).await;
+        check();
+        assert!(paused_checks(sim.store()).is_empty());
+        send(cluster, end).await;
+    })
+    .await;
+    cluster.resume(None).await.unwrap();
+    cluster.assert_completed();
+    assert_eq!(super::accounts::reported(cluster), [""; 0]);
+    let mut rebooted = rebooted_workers(sim);
+    rebooted.sort();
+    assert!(rebooted.windows(2).all(|it| it[0] != it[1]), "{rebooted:?}");
+}
+
+#[test]
+fn a_run_without_a_calendar_waits_for_a_freeze_that_its_hop_would_run_into() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let sim = &cluster.sim;
+        drive(&cluster, json!({}), &GATES[1..], async {}).await;
+        let since = sim.clock().now() + MINUTE * 60;
+        let end = since + DAY;
+        send(&cluster, freeze(Some(since), Some(end))).await;
+        let (approved, ()) = tokio::join!(cluster.approve(GATES[0]), async {
+            let date = end.format("%Y-%m-%d %H:%M UTC");
+            let expected = format!("the freeze by ben (INC-2041) to end at {date}");
+            assert_eq!(await_frozen(&cluster).await, expected);
+            assert!(paused_checks(sim.store()).is_empty());
+            until(sim, || is_updating(sim)).await;
+            assert!(!paused_checks(sim.store()).is_empty());
+        });
+        approved.unwrap();
+        cluster.assert_completed();
+        assert!((end..end + MINUTE * 30).contains(&first_request(sim).unwrap()));
+    });
+}
+
+#[test]
+fn a_freeze_that_is_far_off_holds_up_nothing() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let sim = &cluster.sim;
+        drive(&cluster, json!({}), &GATES[1..], async {}).await;
+        let since = sim.clock().now() + DAY * 2;
+        send(&cluster, freeze(Some(since), None)).await;
+        cluster.approve(GATES[0]).await.unwrap();
+        cluster.assert_completed();
+        assert!(sim.clock().now() < since);
+    });
+}
+
+#[test]
+fn the_approval_to_work_outside_of_any_window_does_not_override_a_freeze() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let sim = &cluster.sim;
+        let settings = json!({"windows": nights(sim, &[-2])});
+        drive(&cluster, settings, &GATES, async {}).await;
+        let end = sim.clock().now() + DAY;
+        send(&cluster, freeze(None, Some(end))).await;
+        cluster.approve("window-hop-1").await.unwrap();
+        cluster.assert_at_gate("window-hop-1");
+        assert!(sim.clock().now() >= end);
+        assert_eq!(first_request(sim), None);
+    });
+}
+
+#[test]
+fn a_stop_closes_a_pool_that_rolls_as_a_whole() {
+    for is_pause in [false, true] {
+        on_paused_time(async {
+            let cluster = update(Scenario::default());
+            let sim = &cluster.sim;
+            let check = || {
+                assert_eq!((drains(sim), rebooted_workers(sim).len()), (1, 1));
+                assert!(paused_pools(sim.store())["infra"]);
+            };
+            stop_for_a_day(&cluster, is_pause, || drains(sim) == 1, check).await;
+        });
+    }
+}
+
+#[test]
+fn a_stop_withdraws_a_refused_request_and_the_run_makes_it_again() {
+    for is_pause in [false, true] {
+        on_paused_time(async {
+            let cluster = update((hazards::numbered(23).unwrap().scenario)());
+            let sim = &cluster.sim;
+            let check = || {
+                assert_eq!(version(sim)["spec"]["desiredUpdate"], Value::Null);
+                assert!(sim.reboots().is_empty());
+            };
+            stop_for_a_day(&cluster, is_pause, || first_request(sim).is_some(), check).await;
+        });
+    }
+}
+
+#[test]
+fn a_hop_that_has_begun_goes_on_and_the_health_checks_resume_after_it() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let sim = &cluster.sim;
+        let check = || assert_eq!(version(sim)["status"]["desired"]["version"], "4.17.11");
+        stop_for_a_day(&cluster, true, || is_updating(sim), check).await;
+    });
+}

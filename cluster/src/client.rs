@@ -206,7 +206,7 @@ impl Cluster {
         self.transport.listener.replace(Box::new(listener));
     }
 
-    /// The cluster's time, estimated from its responses.
+    /// The API server's time, by the `Date` of its responses. Every time that we write is this one.
     pub fn time(&self) -> Timestamp {
         self.transport.time.at(self.transport.clock.now())
     }

@@ -9,7 +9,8 @@ use windlass_engine::Timestamp;
 /// `Date` headers have one-second resolution; smaller offsets than this are ignored.
 const RESOLUTION_MICROS: i64 = 1_500_000;
 
-/// The cluster's clock, estimated from `Date` headers and object timestamps.
+/// The API server's clock, estimated from `Date` headers alone. A date in an object is no evidence:
+/// each operator stamps its conditions with the clock of its own node.
 #[derive(Debug, Default)]
 pub(crate) struct ServerTime {
     seen: Mutex<ClockSamples>,
@@ -18,7 +19,6 @@ pub(crate) struct ServerTime {
 #[derive(Debug, Default)]
 struct ClockSamples {
     ahead_micros: i64,
-    latest: Timestamp,
     /// The last `Date` header, and our time when it arrived.
     last_date: Option<(Timestamp, Timestamp)>,
 }
@@ -41,16 +41,10 @@ impl ServerTime {
         };
     }
 
-    /// Records a timestamp that the cluster wrote into an object.
-    pub(crate) fn note_event(&self, at: Timestamp) {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        seen.latest = seen.latest.max(at);
-    }
-
     /// Converts local time to cluster time.
     pub(crate) fn at(&self, local: Timestamp) -> Timestamp {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        Timestamp::from_micros(local.as_micros().saturating_add(seen.ahead_micros)).max(seen.latest)
+        Timestamp::from_micros(local.as_micros().saturating_add(seen.ahead_micros))
     }
 
     /// The last `Date` header, and our time when it arrived.
@@ -71,28 +65,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cluster_time_follows_date_headers_and_never_lags_events() {
+    fn cluster_time_follows_date_headers() {
         let local = Timestamp::from_micros(1_700_000_000_000_000);
-        let check = |date: Option<&str>, event: Option<i64>, expect_ahead_seconds: i64| {
+        let check = |date: &str, expect_ahead_seconds: i64| {
             let time = ServerTime::default();
-            time.note_date(date.unwrap_or_default(), local, 1.0);
-            time.note_event(Timestamp::from_micros(event.unwrap_or_default()));
+            time.note_date(date, local, 1.0);
             assert_eq!(
                 time.at(local).as_micros() - local.as_micros(),
                 expect_ahead_seconds * 1_000_000
             );
         };
-        check(None, None, 0);
-        check(Some("Tue, 14 Nov 2023 22:13:21 GMT"), None, 0);
-        check(Some("Tue, 14 Nov 2023 22:13:50 GMT"), None, 30);
-        check(Some("Tue, 14 Nov 2023 22:12:50 GMT"), None, -30);
-        check(Some("yesterday"), None, 0);
-        check(None, Some(1_700_000_600_000_000), 600);
-        check(
-            Some("Tue, 14 Nov 2023 22:13:50 GMT"),
-            Some(1_600_000_000_000_000),
-            30,
-        );
+        check("", 0);
+        check("Tue, 14 Nov 2023 22:13:21 GMT", 0);
+        check("Tue, 14 Nov 2023 22:13:50 GMT", 30);
+        check("Tue, 14 Nov 2023 22:12:50 GMT", -30);
+        check("yesterday", 0);
     }
 
     #[test]

@@ -19,9 +19,7 @@ use crate::error::LOGIN_ENDED;
 use crate::ids::ClusterId;
 use crate::snapshot::{Objects, Snapshot, WatchProblem, WatchProblemKind, WatchState};
 use crate::transport::{ApiTransport, Projection, call_on, get_part_unfenced, get_unfenced};
-use crate::views::{
-    ClusterOperator, ClusterVersion, Condition, Conditions as _, MachineConfigPool, Node, View,
-};
+use crate::views::{ClusterOperator, ClusterVersion, MachineConfigPool, Node, View};
 
 /// How often to check that the watches are current. A dropped connection can go unnoticed for
 /// minutes.
@@ -171,11 +169,6 @@ trait Watched: View + kube::Resource<Scope = kube::core::ClusterResourceScope> {
 
     fn state(snapshot: &mut Snapshot) -> &mut WatchState;
 
-    /// The conditions whose timestamps are used to estimate the cluster's clock.
-    fn dated(&self) -> &[Condition] {
-        &[]
-    }
-
     /// Precomputes values needed for every snapshot. The object is immutable afterwards.
     /// `names` holds the texts that objects share.
     fn settle(&mut self, names: &mut BTreeSet<Arc<str>>) {
@@ -202,10 +195,6 @@ impl Watched for ClusterVersion {
     fn state(snapshot: &mut Snapshot) -> &mut WatchState {
         &mut snapshot.watches.versions
     }
-
-    fn dated(&self) -> &[Condition] {
-        self.conditions()
-    }
 }
 
 impl Watched for ClusterOperator {
@@ -215,10 +204,6 @@ impl Watched for ClusterOperator {
 
     fn state(snapshot: &mut Snapshot) -> &mut WatchState {
         &mut snapshot.watches.operators
-    }
-
-    fn dated(&self) -> &[Condition] {
-        self.conditions()
     }
 }
 
@@ -233,10 +218,6 @@ impl Watched for MachineConfigPool {
 
     fn sorts_like(&self, other: &Self) -> bool {
         self.spec.node_selector == other.spec.node_selector
-    }
-
-    fn dated(&self) -> &[Condition] {
-        self.conditions()
     }
 }
 
@@ -320,11 +301,6 @@ fn take<K: Watched>(
     let mut keep = |mut object: K| {
         object.meta_mut().managed_fields = None;
         object.settle(names);
-        object
-            .dated()
-            .iter()
-            .filter_map(Condition::since)
-            .for_each(|at| transport.time.note_event(at));
         (object.name().to_owned(), Arc::new(object))
     };
     let publish = |change: &mut Change<K>| {

@@ -27,6 +27,7 @@ const CONCURRENCY: Duration = Duration::from_secs(10);
 pub struct ArmReboot {
     /// The node and its boot ID before the reboot.
     pub boot: Boot,
+    /// By the runner's clock. The host is told only how long to wait.
     pub at: Timestamp,
     /// The unit name, which includes the run and node.
     pub unit: String,
@@ -102,7 +103,7 @@ impl ClusterActivity for ArmReboot {
         if let BootComparison::OtherBoot(boot_id) = host.identify().await? {
             return Ok(RebootArmed::AlreadyRebooted { boot_id });
         }
-        let seconds = Duration::max(self.at.since(cluster.time()), CONCURRENCY).as_secs();
+        let seconds = Duration::max(self.at.since(cx.now()), CONCURRENCY).as_secs();
         let words = self.words(seconds);
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let output = host.command(&words, CommandEffect::Write).await?;

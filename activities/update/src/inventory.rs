@@ -12,8 +12,7 @@ use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
 use windlass_common::release::Minor;
 use windlass_engine::{ActivityContext, ActivityError};
-use windlass_openshift::enforce_pause::HELD_BY;
-use windlass_openshift::guard::GUARDED;
+use windlass_openshift::guard::left_policy;
 use windlass_openshift::operator_limit::Limit;
 
 use crate::rhel::is_rhel;
@@ -83,11 +82,7 @@ impl ClusterActivity for ReadInventory {
             objection: objection(&version),
             conditional: conditional(&version),
             layered: layered(installed.iter().map(View::name)),
-            is_pause_enforced: (pools.iter()).any(|pool| {
-                pool.annotation(GUARDED)
-                    .or(pool.annotation(HELD_BY))
-                    .is_some()
-            }),
+            is_pause_enforced: left_policy(&pools).is_some(),
             has_rhel_nodes: nodes.iter().any(is_rhel),
         })
     }

@@ -2,15 +2,16 @@
 
 use semver::Version;
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::{ClusterVersion, Conditions as _, Node, Status};
+use windlass_cluster::views::{ClusterVersion, Conditions as _, MachineConfigPool, Node, Status};
 use windlass_cluster::{Channel, Cluster, Query};
 use windlass_common::card::{ClusterActivity, Planning, card};
-use windlass_common::rbac::{LIST_HEALTH_CHECKS, Permission, READ_GRAPH, READ_VERSION};
+use windlass_common::rbac::{LIST_HEALTH_CHECKS, LIST_POOLS, Permission, READ_GRAPH, READ_VERSION};
 use windlass_common::release::{Minor, Release, present};
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::channel::{follows, refuse_unoffered};
 pub use windlass_openshift::graph::hop::{Hop, OWN_LIST, architecture};
 use windlass_openshift::graph::{Allowed, GraphQuery, NoPath, UpdateGraph, risks, saved, service};
+use windlass_openshift::guard::left_policy;
 use windlass_openshift::machine_health::is_any_left_paused;
 use windlass_openshift::registry::RegistryAccess;
 
@@ -68,7 +69,7 @@ impl ClusterActivity for ResolvePath {
     }
 
     fn permissions() -> Vec<Permission> {
-        [READ_GRAPH, &[LIST_HEALTH_CHECKS]].concat()
+        [READ_GRAPH, &[LIST_HEALTH_CHECKS, LIST_POOLS]].concat()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdatePath, ActivityError> {
@@ -77,7 +78,7 @@ impl ClusterActivity for ResolvePath {
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         let is_at_target = Minor::of(&from.version) == self.target;
         if let Err(refusal) = check_target(&from.version, self.target, &nodes)
-            && !(is_at_target && self.target.is_eus() && is_any_left_paused(cx.world()).await?)
+            && !(is_at_target && self.target.is_eus() && has_leftovers(cx.world()).await?)
         {
             return Err(refusal);
         }
@@ -317,6 +318,12 @@ fn check_target(from: &Version, target: Minor, nodes: &[Node]) -> Result<(), Act
         }
     };
     Err(ActivityError::permanent("wrong-target", message))
+}
+
+/// Whether an earlier run has left its admission policy, or a health check paused.
+async fn has_leftovers(cluster: &Cluster) -> Result<bool, ActivityError> {
+    let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
+    Ok(left_policy(&pools).is_some() || is_any_left_paused(cluster).await?)
 }
 
 /// The newest release of a minor that the cluster recommends, or whose risks are all accepted.

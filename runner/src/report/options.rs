@@ -119,6 +119,7 @@ fn of_watch(details: &RunDetails<'_>, watch: &WatchStatus<'_>) -> Vec<RunOption>
             let effect = match warning.kind {
                 WarningKind::NotPaused => "pauses the pool; a node that has started still finishes",
                 WarningKind::HealthChecks => "pauses the health checks; undo it after the update",
+                WarningKind::HeldByPolicy => "lifts the policy: unpaused pools drain and reboot",
                 WarningKind::Forgotten
                 | WarningKind::DeadlineAhead
                 | WarningKind::DeadlineNear

@@ -14,6 +14,7 @@ use windlass_sim::store::resources::CLUSTERVERSIONS;
 
 use crate::control_plane::{ADMIN, Api, ControlPlane};
 use crate::objects::definition;
+use crate::person::has_programs;
 
 const CONFIG: &str = "machineconfiguration.openshift.io/desiredConfig";
 const IMAGE: &str = "machineconfiguration.openshift.io/desiredImage";
@@ -146,10 +147,38 @@ async fn only_windlass_chooses_the_release(admin: &Api) -> Result<()> {
     let back = || json!({"desiredUpdate": {"version": "4.18.4"}});
     until("refused", async || Ok(!may(argo, back()).await?)).await?;
     assert!(!may("", back()).await?);
-    assert!(!may(argo, json!({"desiredUpdate": null})).await?);
+    for other in [
+        json!({"image": "r@sha256:1"}),
+        json!({"architecture": "Multi"}),
+    ] {
+        let mut other = json!({"desiredUpdate": other});
+        other["desiredUpdate"]["version"] = Value::Null;
+        assert!(!may(argo, other).await?);
+    }
     assert!(may(argo, json!({"channel": "fast-4.18"})).await?);
     assert!(may(argo, version["spec"].clone()).await?);
     assert!(may("&fieldManager=windlass", back()).await?);
+    Ok(())
+}
+
+/// upstream: clear-keeps-the-risks
+async fn anyone_withdraws_a_request(plane: &ControlPlane, admin: &Api) -> Result<()> {
+    let path = "/apis/config.openshift.io/v1/clusterversions/version";
+    let rest = json!({"version": "", "image": "", "acceptRisks": [{"name": "OldNics"}]});
+    let keeps_risks = json!({"spec": {"desiredUpdate": rest}});
+    assert!(passes(admin, &format!("{path}?dryRun=All"), &keeps_risks).await?);
+    if !has_programs()? {
+        return Ok(());
+    }
+    let kubeconfig = plane.kubeconfig(ADMIN, None)?;
+    let cleared = tokio::process::Command::new("oc")
+        .args(["adm", "upgrade", "--clear"])
+        .env("HOME", kubeconfig.with_extension("home"))
+        .env("KUBECONFIG", kubeconfig)
+        .output()
+        .await?;
+    ensure!(cleared.status.success(), "{cleared:?}");
+    assert_eq!(admin.get(path).await?["spec"]["desiredUpdate"], Value::Null);
     Ok(())
 }
 
@@ -161,5 +190,6 @@ async fn the_server_refuses_what_the_guard_has_not_granted() -> Result<()> {
     };
     let admin = plane.api(ADMIN).await?;
     only_a_ticket_moves_a_worker(&admin, &plane.api(CONTROLLER).await?).await?;
-    only_windlass_chooses_the_release(&admin).await
+    only_windlass_chooses_the_release(&admin).await?;
+    anyone_withdraws_a_request(&plane, &admin).await
 }

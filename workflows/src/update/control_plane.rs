@@ -6,7 +6,6 @@ use windlass_activities::hooks::StageKind;
 use windlass_activities::openshift::accounts::Opened;
 use windlass_activities::openshift::admin_ack::{AcknowledgeGate, AdminGate, ReadGates};
 use windlass_activities::openshift::channel::AwaitUpdatesRetrieved;
-use windlass_activities::openshift::guard::policy::{VERSION, lift_command};
 use windlass_activities::openshift::rendering::{FindSkippedPools, WAITS_SINCE};
 use windlass_activities::release::{Minor, Release};
 use windlass_activities::update::control_plane::{
@@ -31,7 +30,6 @@ use crate::run::{Basis, Change, Clearance, Disruption, Opening, Rank, Reverted, 
 use crate::steps::acknowledgements::confirm_gates;
 use crate::steps::health_checks;
 use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
-use crate::steps::pools::is_guarded;
 use crate::vsphere::ride::{reset_hardware, schedule_hardware};
 
 /// Time from the window opening to the update request: reading the channel's updates, pausing
@@ -379,13 +377,8 @@ impl ControlPlane<'_> {
     fn withdraw_at_end(&self, release: &Release) -> WorkflowResult<()> {
         let text = format!(
             "{} may be requested. To withdraw it by hand, only before the cluster accepts it: \
-             {}{CLEAR}",
-            release.title(),
-            if is_guarded(self.run) {
-                lift_command(VERSION) + "; "
-            } else {
-                String::new()
-            }
+             {CLEAR}",
+            release.title()
         );
         let release = release.clone();
         let undo = |run| async move { withdraw(&run, &release).await.map(|_| Reverted::Done) };

@@ -82,7 +82,9 @@ fn required_pools(snapshot: &Snapshot) -> Vec<PoolName> {
 
 /// Detects that the request was replaced or withdrawn externally.
 fn not_ours(version: &ClusterVersion, release: &Release) -> Option<Verdict> {
+    // A withdrawal leaves the accepted risks.
     let asked = version.spec.desired_update.as_ref();
+    let asked = asked.filter(|it| !(it.image.is_empty() && it.version.is_empty()));
     let other = match asked {
         Some(asked) if asked.image == release.image => return None,
         Some(asked) if asked.image.is_empty() && asked.version == release.version.to_string() => {

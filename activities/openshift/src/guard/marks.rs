@@ -8,6 +8,8 @@ use windlass_cluster::{Cluster, Patch, PoolName};
 use windlass_engine::ActivityError;
 
 use super::grants::Grants;
+use super::names::TICKETS;
+use crate::enforce_pause::{HELD_BY, POLICY};
 
 /// The annotation of a held pool. The cluster shows no refusal, so this tells a stranger.
 pub const HELD: &str = "windlass.dev/held";
@@ -15,6 +17,19 @@ pub const HELD: &str = "windlass.dev/held";
 /// The annotation of a pool that is held, or was. It stays as long as the policies do, so that a later
 /// run finds the guard of a lost one.
 pub const GUARDED: &str = "windlass.dev/guarded";
+
+/// The admission policy of a run that the pools are marked for. Reading the policy itself needs
+/// another role.
+pub fn left_policy(pools: &[MachineConfigPool]) -> Option<&'static str> {
+    let is_marked = |key| pools.iter().any(|pool| pool.annotation(key).is_some());
+    if is_marked(GUARDED) {
+        Some(TICKETS)
+    } else if is_marked(HELD_BY) {
+        Some(POLICY)
+    } else {
+        None
+    }
+}
 
 /// What a pool's annotations say of the guard.
 #[derive(Clone, Copy)]

@@ -28,7 +28,7 @@ use crate::return_pool::{PoolReturned, ReturnPool, outcome_of_unpause};
 pub use grants::Grants;
 pub use grants::{issue_ticket, release_line, ticket_lines, tickets_hold_for, withdraw_tickets};
 use marks::Marks;
-pub use marks::{GUARDED, HELD, holds};
+pub use marks::{GUARDED, HELD, holds, left_policy};
 use policy::{TICKETS, VERSION, binding, lift_command, tickets_policy, version_policy};
 pub use presence::{FindGuardObstacle, WatchGuard};
 

@@ -70,10 +70,16 @@ pub fn tickets_policy(grants: &Grants) -> Value {
     )
 }
 
-/// It tests the field manager and not the login, since a colleague may resume the run.
+/// `oc adm upgrade --clear` removes the request, or all of it but the accepted risks.
+const IS_WITHDRAWAL: &str = "object.spec.?desiredUpdate.?version.orValue('') == '' && \
+     object.spec.?desiredUpdate.?image.orValue('') == '' && \
+     object.spec.?desiredUpdate.?architecture.orValue('') == ''";
+
+/// Anyone may withdraw a request. For a new one, it tests the field manager and not the login,
+/// since a colleague may resume the run.
 pub fn version_policy() -> Value {
     let expression = format!(
-        "object.spec.?desiredUpdate == oldObject.spec.?desiredUpdate || \
+        "object.spec.?desiredUpdate == oldObject.spec.?desiredUpdate || ({IS_WITHDRAWAL}) || \
          (has(request.options.fieldManager) && request.options.fieldManager == '{FIELD_MANAGER}')"
     );
     let message = format!(

@@ -33,6 +33,7 @@ pub use facts::{ComponentReplicas, Fact, Facts, OptionalRead, OwnImage};
 pub use family::{CheckFamily, CheckIds};
 pub use input::{LongestStep, Preflight};
 pub use platform::OLDEST;
+pub use pools::shows_pause;
 pub use rbac::RunActivities;
 use report::CheckOutcome;
 pub use report::{CheckFindings, PreflightReport};

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use windlass_cluster::PoolName;
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View};
 use windlass_common::condition::pool_troubles;
 use windlass_common::release::Minor;
@@ -12,7 +13,8 @@ use windlass_engine::Timestamp;
 use super::{CheckFindings, CheckOutcome, Facts, OptionalRead, Preflight, named};
 use crate::deadline::synced;
 use crate::enforce_pause::POLICIES_SINCE;
-use crate::guard::HELD;
+use crate::guard::policy::TICKETS;
+use crate::guard::{HELD, left_policy};
 use crate::machine_health::{described, is_ours};
 use crate::node_health::{NodeHealthCheckState, version_among};
 use crate::pool::PoolState;
@@ -31,6 +33,13 @@ const MONTHLY: &str = "csr-signer-signer";
 
 /// The message for a pool manually paused for a half-finished EUS update.
 const STAYS: &str = "the run keeps it paused, and asks before it unpauses it";
+
+/// Whether a preflight's evidence says that a pool is paused. Journals hold that only as text.
+pub fn shows_pause(evidence: &str, pool: &PoolName) -> bool {
+    let wordings = ["already paused", "paused behind", "still paused"];
+    let mut lines = wordings.iter().map(|it| format!("pool {pool} is {it}"));
+    lines.any(|line| evidence.contains(&line))
+}
 
 /// Every pool is rolled out or held back on purpose, and not degraded.
 pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
@@ -94,8 +103,8 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
                 found.warn([format!("{moving}; this run finishes its RHEL nodes")]);
             } else if pool.annotation(HELD).is_some() {
                 found.block([format!(
-                    "pool {name} is not paused, and only an earlier run's admission policy holds \
-                     its nodes; pause it: oc patch mcp/{name} --type=merge -p \
+                    "pool {name} is not paused, and only an earlier run's admission policy \
+                     {TICKETS} holds its nodes; pause it: oc patch mcp/{name} --type=merge -p \
                      '{{\"spec\":{{\"paused\":true}}}}'"
                 )]);
             } else {
@@ -110,8 +119,14 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             .fine
             .push(format!("pool {name} has {nodes} at {rolled_out}"));
     }
-    let advice = if found.blocking.is_empty() {
+    let has_other_warnings = !found.worrying.is_empty();
+    found.warn(left_policy(&facts.pools).map(|policy| {
+        format!("the pools are marked for admission policy {policy} of another run")
+    }));
+    let advice = if found.blocking.is_empty() && has_other_warnings {
         STAYS
+    } else if found.blocking.is_empty() {
+        "if that run has ended, an update takes the policy over, and deletes it at its end"
     } else {
         "let updating pools finish; if a pool is paused on purpose, accept this check: the run \
          then asks before unpausing it"

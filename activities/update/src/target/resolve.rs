@@ -13,6 +13,7 @@ use windlass_common::rbac::{LIST_HEALTH_CHECKS, LIST_POOLS, Permission, READ_GRA
 use windlass_common::release::{Release, present};
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::channel::refuse_unoffered;
+use windlass_openshift::guard::left_policy;
 use windlass_openshift::machine_health::is_any_left_paused;
 use windlass_openshift::pool::PoolState;
 use windlass_openshift::registry::RegistryAccess;
@@ -256,15 +257,18 @@ impl ResolveTarget {
 /// Error codes meaning that the control plane is already at the target.
 const NOTHING_NEW: [&str; 2] = ["already-there", "no-update"];
 
-/// Whether an update was stopped before every pool was unpaused, every RHEL node updated, or every
-/// health check resumed.
+/// Whether an update was stopped before every pool was unpaused, every RHEL node updated, every
+/// health check resumed, or its admission policy deleted.
 pub(crate) async fn is_unfinished(cluster: &Cluster) -> Result<bool, ActivityError> {
     let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
     let waits = |pool: &MachineConfigPool| {
         let has_newcomer = pool.status.updated_machine_count < pool.status.machine_count;
         PoolState::of(pool).waits_for_update() || pool.spec.paused && has_newcomer
     };
-    if pools.iter().any(waits) || is_any_left_paused(cluster).await? {
+    if pools.iter().any(waits)
+        || left_policy(&pools).is_some()
+        || is_any_left_paused(cluster).await?
+    {
         return Ok(true);
     }
     if windlass_openshift::rendering::is_any_outdated(cluster, &pools).await? {

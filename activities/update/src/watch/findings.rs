@@ -8,6 +8,8 @@ use windlass_common::condition::recorded::{SubjectKind, UPDATE};
 use windlass_common::condition::{
     Concern, Reason, control_plane_done, operator_troubles, pool_rolled_out,
 };
+use windlass_openshift::guard::GUARDED;
+use windlass_openshift::guard::policy::{TICKETS, VERSION};
 
 use super::stage::{eus_goal, pools_behind, release_under_way};
 use super::warnings::{set_paused, worker_pools};
@@ -20,7 +22,11 @@ pub(super) fn reasons(
     skipped: &SkippedPools,
 ) -> Vec<Reason> {
     let mut reasons = match stage {
-        Stage::Idle { version } => return before_update(snapshot, cluster, version),
+        Stage::Idle { version } => {
+            let mut reasons = before_update(snapshot, cluster, version);
+            reasons.extend(policy(snapshot));
+            return reasons;
+        }
         Stage::ControlPlane { .. } => control_plane(snapshot, cluster),
         Stage::BetweenHops { version, goal } => {
             let what = format!("is at {version}; the next hop to {goal} is not requested yet");
@@ -32,6 +38,10 @@ pub(super) fn reasons(
         Stage::Paused { .. } => ailing_operators(snapshot),
         Stage::Pools { .. } | Stage::Complete { .. } => Vec::new(),
     };
+    // A run that lives has its policies throughout, and no one need be told while it works.
+    if !stage.is_moving() {
+        reasons.extend(policy(snapshot));
+    }
     for pool in pools_behind(snapshot, skipped) {
         reasons.extend(skipped.reason(pool));
         for reason in of_pool(snapshot, pool) {
@@ -41,6 +51,16 @@ pub(super) fn reasons(
         }
     }
     reasons
+}
+
+fn policy(snapshot: &Snapshot) -> Option<Reason> {
+    let mut pools = snapshot.pools.values();
+    pools.find(|pool| pool.annotation(GUARDED).is_some())?;
+    let what = format!(
+        "is guarded by a windlass run: admission policy {VERSION} refuses an update by hand, and \
+         {TICKETS} may hold the workers"
+    );
+    Some(Reason::waiting("the cluster", what))
 }
 
 fn before_update(snapshot: &Snapshot, cluster: &ClusterVersion, version: &str) -> Vec<Reason> {

@@ -65,6 +65,7 @@ pub enum WarningKind {
     DeadlineAhead,
     DeadlineNear,
     DeadlinePassed,
+    HeldByPolicy,
 }
 
 /// A watch as its history shows it. For any other run it stays empty.

@@ -4,8 +4,11 @@ use windlass_cluster::Snapshot;
 use windlass_cluster::testing::fixtures::{at, condition, healthy, node, pool, version};
 use windlass_cluster::views::{DesiredUpdate, Status};
 use windlass_common::card::ClusterActivity as _;
+use windlass_openshift::guard::HELD;
 
-use super::WarningKind::{self, DeadlineAhead, DeadlineNear, DeadlinePassed, Forgotten, NotPaused};
+use super::WarningKind::{
+    self, DeadlineAhead, DeadlineNear, DeadlinePassed, Forgotten, HeldByPolicy, NotPaused,
+};
 use super::{FollowUpdate, Sighting, SkippedPools, Stage};
 
 /// The control plane has just reached a release, and the workers have not.
@@ -78,6 +81,21 @@ fn a_paused_pool_is_first_forgotten_and_then_late() {
     ] {
         snapshot.now = at(day * 24 * 60);
         check(&snapshot, "wait for pool worker to be unpaused", &expect);
+    }
+}
+
+#[test]
+fn a_policy_is_named_once_it_has_held_an_open_pool_for_longer_than_a_round() {
+    let mut snapshot = after_hop("eus-4.18", "4.18.5", false);
+    pool(&mut snapshot, "worker", |it| {
+        it.metadata.annotations = Some([(HELD.to_owned(), String::new())].into());
+        it.status
+            .conditions
+            .push(condition("Updating", Status::True, ""));
+    });
+    for (minute, expect) in [(-119, vec![]), (-105, vec![HeldByPolicy])] {
+        snapshot.now = at(minute);
+        check(&snapshot, "watch pool worker update to 4.18.5", &expect);
     }
 }
 

@@ -69,7 +69,7 @@ pub(super) fn admit(
     Err(ApiError::new(403, "Forbidden", message).about(r, name, &[]))
 }
 
-/// Denies a change of the requested release, unless windlass is the field manager.
+/// Denies a request for another release, unless windlass is the field manager.
 pub(super) fn admit_version(
     state: &StoreState,
     manager: Option<&str>,
@@ -77,7 +77,13 @@ pub(super) fn admit_version(
     new: &Value,
 ) -> Result<(), ApiError> {
     let is_unchanged = old["spec"]["desiredUpdate"] == new["spec"]["desiredUpdate"];
-    if is_unchanged || manager == Some(VERSION_MANAGER) {
+    let is_withdrawal = ["version", "image", "architecture"]
+        .into_iter()
+        .all(|field| {
+            let asked = new["spec"]["desiredUpdate"][field].as_str();
+            asked.is_none_or(str::is_empty)
+        });
+    if is_unchanged || is_withdrawal || manager == Some(VERSION_MANAGER) {
         return Ok(());
     }
     let key = key(None, VERSION_POLICY);

@@ -196,7 +196,7 @@ async fn only_windlass_changes_the_requested_release() {
         ("?fieldManager=windlass", &request, 200),
         ("?fieldManager=argocd", &request, 200),
         ("?fieldManager=argocd", &channel, 200),
-        ("?fieldManager=argocd", &removal, 422),
+        ("?fieldManager=oc", &removal, 200),
     ] {
         let (code, reply) = try_patch(&sim, &format!("{VERSION}{query}"), MERGE, body).await;
         assert_eq!(code, expected, "{query} {body}: {reply}");
@@ -208,7 +208,7 @@ async fn only_windlass_changes_the_requested_release() {
     let store = sim.store();
     let direct = store.edit(&CLUSTERVERSIONS, None, "version", how, |old| {
         let mut new = old.unwrap().clone();
-        new["spec"]["desiredUpdate"] = Value::Null;
+        new["spec"]["desiredUpdate"] = json!({ "version": "4.20.9" });
         Ok(new)
     });
     assert_eq!(
@@ -218,5 +218,5 @@ async fn only_windlass_changes_the_requested_release() {
     );
     let binding = format!("{BINDINGS}/windlass-version");
     send(&sim, Method::DELETE, &binding, None).await;
-    patch(&sim, VERSION, removal).await;
+    patch(&sim, VERSION, request).await;
 }

@@ -1,10 +1,13 @@
 //! With tickets, the cluster keeps the promise: against other clients, and without a worker.
 
+use std::collections::BTreeMap;
+
+use chrono::{DateTime, Utc};
 use windlass_activities::openshift::guard::policy::{TICKETS, VERSION};
 use windlass_activities::openshift::guard::{GUARDED, HELD};
 use windlass_sim::check::paused_pools;
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultScript, FaultTrigger, Match};
-use windlass_sim::store::resources::{BINDINGS, MACHINECONFIGPOOLS, POLICIES};
+use windlass_sim::store::resources::{BINDINGS, CLUSTEROPERATORS, MACHINECONFIGPOOLS, POLICIES};
 use windlass_tests::{assert_rule, on_paused_time};
 
 use super::pools::{create_gpu_pool, move_node_to_gpu};
@@ -14,7 +17,7 @@ use crate::shapes::quick;
 const WORKERS: usize = 4;
 const GATE: &str = "release-pool-worker";
 
-fn cluster() -> TestCluster {
+pub(super) fn cluster() -> TestCluster {
     cluster_of(lean())
 }
 
@@ -25,7 +28,7 @@ fn cluster_of(shape: ClusterShape) -> TestCluster {
 }
 
 /// With windows, in the first four hours of each day.
-fn input(has_windows: bool) -> Value {
+pub(super) fn input(has_windows: bool) -> Value {
     let mut terms = json!({"guards_cluster": true});
     if has_windows {
         let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
@@ -169,7 +172,7 @@ fn a_pool_that_is_created_during_the_hop_waits_for_a_gate_of_its_own() {
         tokio::join!(start(&cluster, false), async {
             until(sim, || is_updating(sim)).await;
             let request = &cluster.state().unwrap().held["update-request"].text;
-            assert!(request.ends_with("windlass-version; oc adm upgrade --clear"));
+            assert!(request.ends_with("accepts it: oc adm upgrade --clear"));
             create_gpu_pool(sim).await;
             move_node_to_gpu(sim).await;
         });
@@ -247,11 +250,13 @@ fn the_next_run_finds_and_lifts_the_guard_of_one_that_was_lost_in_its_last_rollo
     });
 }
 
+/// Catches: the control plane has the release and no pool is paused, so "nothing is left to do".
 #[test]
 fn a_plan_says_to_pause_a_pool_that_only_the_guard_of_a_lost_run_holds() {
     on_paused_time(async {
         let cluster = cluster();
-        start(&cluster, false).await;
+        // With windows, no health check is left paused.
+        start(&cluster, true).await;
         unpause_workers(&cluster.sim).await;
         cluster.sim.clock().sleep(MINUTE).await;
         let release = version(&cluster.sim)["status"]["desired"]["version"].clone();
@@ -260,9 +265,38 @@ fn a_plan_says_to_pause_a_pool_that_only_the_guard_of_a_lost_run_holds() {
         input["wanted"] = json!({"version": release});
         let blockers = cluster.blockers(&input).await.unwrap().join("\n");
         assert!(
-            blockers.contains("pause it: oc patch mcp/worker"),
+            blockers.contains("windlass-tickets holds its nodes; pause it: oc patch mcp/worker"),
             "{blockers}"
         );
+    });
+}
+
+/// upstream: conditions-have-their-nodes-time
+#[test]
+fn a_condition_that_is_dated_in_the_future_does_not_prolong_a_ticket() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        start(&cluster, true).await;
+        let ahead = json!(sim.clock().now() + DAY * 9);
+        let date =
+            |dns: &mut Value| dns["status"]["conditions"][0]["lastTransitionTime"] = ahead.clone();
+        sim.store()
+            .modify(&CLUSTEROPERATORS, None, "dns", date)
+            .unwrap();
+        cluster.approve(GATE).await.unwrap();
+        let mut lifetimes = Vec::new();
+        for write in sim.audit().records() {
+            let tickets = write.body[0]["value"].as_str().unwrap_or_default();
+            let tickets: BTreeMap<String, DateTime<Utc>> =
+                serde_json::from_str(tickets).unwrap_or_default();
+            lifetimes.extend(
+                tickets
+                    .values()
+                    .map(|until| (*until - write.at).num_minutes()),
+            );
+        }
+        assert_eq!(lifetimes, [0; WORKERS]);
     });
 }
 

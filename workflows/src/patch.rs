@@ -191,6 +191,8 @@ patches! {
     since "0.4" {
         /// An update that ends early pauses a pool that it has unpaused as a whole.
         EndingsClosePools = "endings-close-pools",
+        /// A pool that someone pauses after the preflight stays paused, unless a person approves.
+        ForeignPausesHold = "foreign-pauses-hold",
         /// An irreversible write without a clearance waits for a window too.
         IrreversibleInWindows = "irreversible-in-windows",
         /// A paused run closes its pool, withdraws its request and resumes the health checks.

@@ -12,6 +12,7 @@ use windlass_common::card::{
 };
 use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{Verdict, pool_rolled_out};
+pub use windlass_common::drain::PoolPause;
 use windlass_common::rbac::{LIST_POOLS, PATCH_POOL, Permission, READ_POOL, WAIT};
 use windlass_common::text::requests::{ASSUMED, patch_line};
 use windlass_common::undone;
@@ -55,15 +56,6 @@ pub struct PoolState {
     pub updated: Option<NonZeroU32>,
 }
 
-/// A pause as recorded by the server.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct PoolPause {
-    /// The program that wrote it: `kubectl-patch`.
-    pub by: String,
-    /// The time of the pause, or later.
-    pub since: Timestamp,
-}
-
 impl PoolState {
     /// A placeholder with only name and pause state, for assumed results.
     pub fn unseen(name: &PoolName, paused: bool) -> Self {
@@ -93,8 +85,7 @@ impl PoolState {
     }
 
     pub fn is_paused_by_us(&self) -> bool {
-        let pause = self.pause.as_ref();
-        pause.is_some_and(|it| it.by == windlass_cluster::FIELD_MANAGER)
+        self.pause.as_ref().is_some_and(PoolPause::is_ours)
     }
 
     pub fn of(pool: &MachineConfigPool) -> Self {
@@ -112,10 +103,7 @@ impl PoolState {
             nodes: u32::try_from(pool.status.machine_count).unwrap_or_default(),
             max_unavailable,
             required: pool.is_required_for_upgrade(),
-            pause: pool.paused_by().map(|(by, since)| PoolPause {
-                by: by.to_owned(),
-                since,
-            }),
+            pause: PoolPause::of(pool),
             is_resized: pool.annotation(max_unavailable::CHANGED).is_some(),
             updated: updated_before_pause(pool),
         }

@@ -62,7 +62,15 @@ pub(crate) async fn pause_pool(run: &Run, pool: &PoolState, is_ours: bool) -> Wo
     if pool.is_resized {
         hold_size(run, &pool.name)?;
     }
-    run.make_and_keep(pool_key(&pool.name), pause(pool)).await
+    let found = run.step(pause(pool)).await?.pool;
+    // Someone has paused it since it was listed, so the end of the run must leave it paused.
+    let is_foreign = found.pause.as_ref().is_some_and(|pause| !pause.is_ours());
+    if is_foreign && !pool.paused && run.patched_onward(Patch::ForeignPausesHold) {
+        run.settle(&pool_key(&pool.name));
+        hold_pool(run, &pool.name, pool_text(&found), true)?;
+    }
+    keep_paused(run, pool);
+    Ok(())
 }
 
 /// Takes over a paused pool, also one that a person paused. Does not change the cluster.

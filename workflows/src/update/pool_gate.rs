@@ -3,9 +3,10 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use windlass_activities::drain::{CheckDrains, FindBlockedDrains};
+use windlass_activities::drain::{CheckDrains, DrainsChecked, FindBlockedDrains};
 use windlass_activities::openshift::estimate::at_once;
-use windlass_activities::openshift::pool::PoolState;
+use windlass_activities::openshift::pool::{PoolPause, PoolState};
+use windlass_activities::preflight::shows_pause;
 use windlass_activities::update::canary::{AwaitWaveRendered, Wave};
 use windlass_activities::update::new_target::FindNewTarget;
 use windlass_cluster::RenderedConfig;
@@ -27,17 +28,25 @@ pub(super) struct PoolGate<'a> {
     wave: Option<Wave>,
     /// The drains that hung when it was last approved; `None` before that.
     approved: Mutex<Option<String>>,
+    /// The pause by someone else that the plan or this gate has shown.
+    shown_pause: Mutex<Option<PoolPause>>,
     /// The configurations that the next round may lead to.
     targets: Mutex<Vec<RenderedConfig>>,
 }
 
 impl<'a> PoolGate<'a> {
     pub(super) fn new(workers: &'a WorkerPools<'a>, pool: &'a PoolState, waves: &[Wave]) -> Self {
+        let shown_pause = if shows_pause(workers.shown, &pool.name) {
+            pool.pause.clone()
+        } else {
+            None
+        };
         Self {
             workers,
             pool,
             wave: waves.iter().find(|wave| wave.pool == pool.name).cloned(),
             approved: Mutex::default(),
+            shown_pause: Mutex::new(shown_pause),
             targets: Mutex::default(),
         }
     }
@@ -113,11 +122,32 @@ impl<'a> PoolGate<'a> {
         news.extend(self.workers.safeguards.unplanned.news(&self.pool.name));
         news.extend(self.workers.playbooks.news(&self.pool.name).await?);
         if !run.patched(Patch::DrainsBeforeRelease) {
-            return self.ask_about(&[], &news).await;
+            return self.ask_about(&DrainsChecked::default(), &news).await;
         }
         let drains = run.step(self.check()).await?;
         news.extend(drains.beyond(self.workers.shown));
-        self.ask_about(&drains.blocked, &news).await
+        news.extend(self.new_pause(&drains));
+        self.ask_about(&drains, &news).await
+    }
+
+    /// A pause that someone else has made is their no, and the rollout would lift it.
+    fn new_pause(&self, drains: &DrainsChecked) -> Option<String> {
+        let pause = drains.foreign_pause.as_ref()?;
+        if self.shown_pause().as_ref() == Some(pause) {
+            return None;
+        }
+        Some(format!(
+            "someone else has paused the pool, with {} at {} or earlier; perhaps its nodes must not \
+             reboot",
+            pause.by,
+            pause.since.to_datetime().format("%Y-%m-%d %H:%M UTC")
+        ))
+    }
+
+    fn shown_pause(&self) -> MutexGuard<'_, Option<PoolPause>> {
+        self.shown_pause
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A wave that boots into other settings than its source pool proves nothing, and reboots again.
@@ -134,16 +164,16 @@ impl<'a> PoolGate<'a> {
 
     /// Days may pass between the approval and the window.
     pub(super) async fn ask_again_if_drains_hang(&self) -> WorkflowResult<()> {
-        if let Some((blocked, news)) = self.find_new_hangs().await? {
-            self.ask_about(&blocked, &news).await?;
+        if let Some((drains, news)) = self.find_new_hangs().await? {
+            self.ask_about(&drains, &news).await?;
         }
         Ok(())
     }
 
-    /// All drains that would hang, and those that no approval covers, if there are such.
+    /// What stands against the drains, and what of it no approval covers, if there is such.
     pub(super) async fn find_new_hangs(
         &self,
-    ) -> WorkflowResult<Option<(Vec<String>, Vec<String>)>> {
+    ) -> WorkflowResult<Option<(DrainsChecked, Vec<String>)>> {
         let run = self.workers.run;
         let approved = self
             .approved
@@ -157,8 +187,9 @@ impl<'a> PoolGate<'a> {
             return Ok(None);
         }
         let drains = run.step(FindBlockedDrains(self.check())).await?;
-        let news = drains.beyond(&format!("{approved} {}", self.workers.shown));
-        Ok((!news.is_empty()).then_some((drains.blocked, news)))
+        let mut news = drains.beyond(&format!("{approved} {}", self.workers.shown));
+        news.extend(self.new_pause(&drains));
+        Ok((!news.is_empty()).then_some((drains, news)))
     }
 
     fn check(&self) -> CheckDrains {
@@ -167,7 +198,7 @@ impl<'a> PoolGate<'a> {
         }
     }
 
-    async fn ask_about(&self, blocked: &[String], news: &[String]) -> WorkflowResult<Approval> {
+    async fn ask_about(&self, drains: &DrainsChecked, news: &[String]) -> WorkflowResult<Approval> {
         let WorkerPools { run, settings, .. } = *self.workers;
         let PoolState {
             name,
@@ -190,7 +221,7 @@ impl<'a> PoolGate<'a> {
         } else {
             format!("Its {nodes} nodes drain and reboot, {max_unavailable} at a time")
         };
-        let hang = match blocked.join("\n- ").as_str() {
+        let hang = match drains.blocked.join("\n- ").as_str() {
             "" => String::new(),
             lines => format!("These drains hang until someone fixes the cause:\n- {lines}\n"),
         };
@@ -218,6 +249,7 @@ impl<'a> PoolGate<'a> {
         let gate = format!("release-pool-{name}");
         let approval = run.ask_with_news(&gate, question, news).await?;
         *self.approved.lock().unwrap_or_else(PoisonError::into_inner) = Some(hang);
+        self.shown_pause().clone_from(&drains.foreign_pause);
         Ok(approval)
     }
 }

@@ -5,22 +5,53 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{Budget, MachineConfigPool, Node, Pod, View as _};
 use windlass_cluster::{Cluster, LastList, PoolName, Query, membership};
-use windlass_engine::{ActivityContext, ActivityError, Observer};
+use windlass_engine::{ActivityContext, ActivityError, Observer, Timestamp};
 
 use super::{Allowance, BudgetIndex, full_name};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
 use crate::rbac::{LIST_POOLS, Permission, on};
 
-/// Finds PDBs that would block draining a pool's nodes.
+/// Finds what stands against draining a pool's nodes: PDBs that would block, and someone's pause.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckDrains {
     pub pool: PoolName,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct DrainsChecked {
     /// One line per PDB that needs manual intervention.
     pub blocked: Vec<String>,
+    /// The pool's pause, if that is not windlass's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub foreign_pause: Option<PoolPause>,
+}
+
+/// A pause as recorded by the server.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PoolPause {
+    /// The program that wrote it: `kubectl-patch`.
+    pub by: String,
+    /// The time of the pause, or later.
+    pub since: Timestamp,
+}
+
+impl PoolPause {
+    pub fn of(pool: &MachineConfigPool) -> Option<Self> {
+        let (by, since) = pool.paused_by()?;
+        let by = by.to_owned();
+        Some(Self { by, since })
+    }
+
+    pub fn is_ours(&self) -> bool {
+        self.by == windlass_cluster::FIELD_MANAGER
+    }
+}
+
+impl CheckDrains {
+    fn foreign_pause(&self, pools: &[MachineConfigPool]) -> Option<PoolPause> {
+        let pool = pools.iter().find(|it| it.name() == self.pool.as_str())?;
+        PoolPause::of(pool).filter(|pause| !pause.is_ours())
+    }
 }
 
 /// Journals hold a blocked drain only as a line. Its PDBs stand before these words.
@@ -58,9 +89,7 @@ impl ClusterActivity for CheckDrains {
 
     /// The preflight already checked the current PDBs.
     fn assumed(&self) -> Option<DrainsChecked> {
-        Some(DrainsChecked {
-            blocked: Vec::new(),
-        })
+        Some(DrainsChecked::default())
     }
 
     fn permissions() -> Vec<Permission> {
@@ -87,6 +116,7 @@ impl ClusterActivity for CheckDrains {
         let inside: Vec<&str> = nodes.iter().filter(is_inside).map(Node::name).collect();
         Ok(DrainsChecked {
             blocked: blocked(&inside, &pods, &budgets),
+            foreign_pause: self.foreign_pause(&pools),
         })
     }
 }
@@ -124,8 +154,10 @@ impl ClusterActivity for FindBlockedDrains {
         let is_doubtful = may_any_be_blocked(cx.world(), budgets).await?;
         swap_budgets(&mut last);
         if !is_doubtful {
+            let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
             return Ok(DrainsChecked {
                 blocked: Vec::new(),
+                foreign_pause: self.0.foreign_pause(&pools),
             });
         }
         self.0.run(cx).await
@@ -282,7 +314,10 @@ mod tests {
             found,
             ["node worker-0: PDB shop/till never allows an eviction (pod shop/till)"]
         );
-        let checked = DrainsChecked { blocked: found };
+        let checked = DrainsChecked {
+            blocked: found,
+            foreign_pause: None,
+        };
         assert!(checked.beyond("PDB shop/till").is_empty());
         assert_eq!(checked.beyond("PDB shop/cart"), checked.blocked);
         let twice = [budget("till", "till", 2), budget("all", "till", 2)];

@@ -7,7 +7,7 @@ pub mod capacity;
 mod operators;
 mod predicted;
 
-pub use ahead::{CheckDrains, DrainsChecked, FindBlockedDrains};
+pub use ahead::{CheckDrains, DrainsChecked, FindBlockedDrains, PoolPause};
 pub use blocked::{BlockedDrain, BlockedEvictions, blocked, explain_blocked_drain};
 pub use budgets::{Allowance, BudgetIndex, full_name};
 pub use capacity::{ClusterCapacity, SchedulingFailure};

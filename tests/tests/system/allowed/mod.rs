@@ -5,6 +5,7 @@ mod accounts;
 mod calendar;
 mod decisions;
 mod endings;
+mod foreign_pause;
 mod guard;
 mod network;
 mod operators;

@@ -15,8 +15,8 @@ use super::request::BY_HAND;
 use super::{Migration, count_nodes};
 use crate::network::UNFINISHED_KEY;
 use crate::patch::Patch;
-use crate::run::{Basis, Rank, Reverted, Run};
-use crate::steps::health_checks::{Reboots, pause_health_checks};
+use crate::run::{Basis, Clearance, Rank, Reverted, Run};
+use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
 use crate::steps::pools::{hold_pool, name_unpause, pool_key};
 
 const LEAVE_POOLS: &str = "leave-pools";
@@ -37,9 +37,7 @@ impl Migration<'_> {
         let run = self.run;
         let outage = self.outage().checking(|_| self.await_health("in-window"));
         let outage = self.await_time_for(outage).await?;
-        pause_health_checks(run, Reboots::AtOnce).await?;
-        run.status("pausing all pools");
-        let pools = self.list_pools().await?;
+        let pools = self.pause_health_checks_and_list_pools(&outage).await?;
         keep_paused(run, &pools).await?;
         self.record_unfinished()?;
         leave_pools_on_early_end(run);
@@ -59,6 +57,39 @@ impl Migration<'_> {
         let outage = outage.checking(|_| await_nodes(run, "in-window"));
         self.switch_plugin(approval, &outage).await?;
         Ok(pools)
+    }
+
+    /// The preflight has found no pool paused. One that is paused now is someone's no.
+    async fn pause_health_checks_and_list_pools(
+        &self,
+        outage: &Clearance<'_>,
+    ) -> WorkflowResult<Vec<PoolState>> {
+        let run = self.run;
+        let mut shown = Vec::new();
+        loop {
+            pause_health_checks(run, Reboots::AtOnce).await?;
+            run.status("pausing all pools");
+            let pools = self.list_pools().await?;
+            let mut news = Vec::new();
+            for pool in &pools {
+                if pool.paused && !shown.contains(&pool.name) {
+                    let name = &pool.name;
+                    news.push(format!(
+                        "someone else has paused pool {name}; perhaps its nodes must not reboot"
+                    ));
+                    shown.push(name.clone());
+                }
+            }
+            if news.is_empty() || !run.patched_onward(Patch::ForeignPausesHold) {
+                return Ok(pools);
+            }
+            resume_health_checks(run).await?;
+            let question = "Roll the network back although a pool is paused?\nIts nodes reboot \
+                            with all others, and the run unpauses it afterwards. Rejecting ends the run.";
+            run.ask_with_news("paused-pools", question.to_owned(), &news)
+                .await?;
+            outage.confirm().await?;
+        }
     }
 
     pub(crate) async fn adopt_paused_pools(

@@ -166,6 +166,7 @@ fn usage(file: &str) -> String {
     format!(
         r"The `sh` blocks, in order, are one script. It needs bash, `oc`, `jq` and the rights of a cluster
 administrator. It asks at each gate, waits for each night, and stops at the first failure. It reverts nothing then.
+Before each disruptive step it reads the cluster's stops: it waits during a freeze, and ends after a cancel.
 Save this text as `{file}.md`, and run:
 
 ```text
@@ -253,7 +254,10 @@ impl Runbook {
         let mut variables = vec![sh!("set -Eeuo pipefail"), sh!("umask 077")];
         variables.push(sh!("STEPS={}", self.steps.len()));
         variables.extend_from_slice(&self.variables);
-        let mut functions = vec![include_str!("shell/common.sh")];
+        let mut functions = vec![
+            include_str!("shell/common.sh"),
+            include_str!("shell/stops.sh"),
+        ];
         functions.extend(self.libraries.iter().map(|library| library.text()));
         let mut checks = vec![self.cluster_check.clone()];
         checks.extend(self.blockers.first().map(|why| sh!("stop {}", shown(why))));

@@ -9,6 +9,8 @@ use windlass_activities::network::reboot::{Boots, ReadBoots};
 use windlass_activities::openshift::channel::AwaitUpdatesRetrieved;
 use windlass_activities::openshift::round::AwaitRound;
 use windlass_activities::ovn_central::check::{CentralReport, CheckCentral};
+use windlass_activities::ovn_central::kick::KickServer;
+use windlass_activities::ovn_central::label::LabelNode;
 use windlass_activities::ovn_central::members::AwaitMembers;
 use windlass_activities::release::Release;
 use windlass_activities::update::control_plane::AwaitControlPlane;
@@ -43,6 +45,8 @@ pub(super) struct KnownSoFar<'a> {
     pub(super) central: Option<CentralReport>,
     /// The members of ovn-central, once the run has changed them.
     pub(super) members: Option<Vec<IpAddr>>,
+    /// How many writes take members out of ovn-central, up to and including this step.
+    pub(super) removals: usize,
 }
 
 impl<'a> KnownSoFar<'a> {
@@ -60,6 +64,7 @@ impl<'a> KnownSoFar<'a> {
             boots: Vec::new(),
             central: None,
             members: None,
+            removals: 0,
         }
     }
 
@@ -89,6 +94,9 @@ impl<'a> KnownSoFar<'a> {
             self.central.get_or_insert(report);
         } else if let Some(wait) = call.input::<AwaitMembers>() {
             self.members = Some(wait.members);
+        } else if call.is::<KickServer>() || call.input::<LabelNode>().is_some_and(|it| !it.central)
+        {
+            self.removals += 1;
         }
     }
 
@@ -97,24 +105,26 @@ impl<'a> KnownSoFar<'a> {
         1 + self.nights.iter().take_while(|it| it.ends <= at).count()
     }
 
-    pub(super) fn await_window(&self, needs: Duration) -> String {
-        sh!(
-            "await_window {} {}",
-            self.night_at(self.placed_at),
-            needs.as_secs()
-        )
+    /// A call of a shell function that takes the step's night, and the time that it needs.
+    pub(super) fn in_night(&self, function: &str, needs: Duration) -> String {
+        let night = self.night_at(self.placed_at);
+        sh!("{} {} {}", function, night, needs.as_secs())
     }
 
-    /// The last line before a disruption. Any time may have passed since the step before.
-    pub(super) fn await_clearance(&self, needs: Duration) -> String {
-        if self.draft.options.windows.is_none() {
-            return sh!("await healthy");
-        }
-        sh!(
-            "await_clearance {} {}",
-            self.night_at(self.placed_at),
-            needs.as_secs()
-        )
+    /// The lines right before a disruption: the shell function that waits for its time, and its
+    /// checks. Those take time too, so the window and the stops are read once more after them.
+    pub(super) fn before_disruption(
+        &self,
+        wait: &str,
+        needs: Duration,
+        checks: impl IntoIterator<Item = String>,
+    ) -> Vec<String> {
+        let mut lines = vec![sh!("while true; do")];
+        lines.push(format!("  {}", self.in_night(wait, needs)));
+        lines.extend(checks.into_iter().map(|check| format!("  {check}")));
+        lines.push(format!("  {} && break", self.in_night("may_begin", needs)));
+        lines.push(sh!("done"));
+        lines
     }
 
     pub(super) fn when(&self, at: Timestamp) -> String {

@@ -11,6 +11,7 @@ mod nodes;
 mod ovn;
 mod rest;
 mod steps;
+mod stops;
 #[cfg(test)]
 mod tests;
 mod text;

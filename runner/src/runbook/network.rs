@@ -50,11 +50,9 @@ fn preparation(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Runbook
         ]));
     }
     if let Some(prepare) = call.input::<PrepareMigration>() {
-        let commands = [
-            known.await_clearance(known.needs),
-            sh!("require migration_requested ''"),
-            oc(&prepare)?,
-        ];
+        let checks = [sh!("require migration_requested ''")];
+        let mut commands = known.before_disruption("await_clearance", known.needs, checks);
+        commands.push(oc(&prepare)?);
         let back = oc(&EndMigration {
             applied: OpenShiftSdn,
         })?;
@@ -100,13 +98,13 @@ fn outage(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep>
         let mut calls = known.draft.steps().iter().filter_map(ActivityUse::of);
         let boots = calls.find_map(|later| later.output::<ReadBoots>())?;
         let nodes: Vec<&str> = boots.all().map(|boot| boot.node.as_str()).collect();
-        let commands = [
-            known.await_clearance(known.needs),
+        let checks = [
             sh!("require network_is OpenShiftSDN OVNKubernetes"),
             sh!("require nodes_prepared"),
             sh!("require nodes_are {}", nodes.join(",")),
-            oc(&switch)?,
         ];
+        let mut commands = known.before_disruption("await_clearance", known.needs, checks);
+        commands.push(oc(&switch)?);
         return Some(
             RunbookStep::ensure("plugin_requested OVNKubernetes", commands)
                 .no_way_back(MIGRATE_BACK),

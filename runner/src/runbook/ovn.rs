@@ -76,10 +76,18 @@ pub(super) fn step(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Run
         .or_else(|| disks(call, &members))
 }
 
-/// Only the first write waits for a window: a change that is half made must be finished.
-fn window(known: &KnownSoFar<'_>) -> Vec<String> {
-    let is_due = known.members.is_none() && known.draft.options.windows.is_some();
-    Vec::from_iter(is_due.then(|| known.await_window(known.needs)))
+/// Only the first write of a member's leaving or joining waits for a window and for stops: a change
+/// that is half made must be finished.
+fn before_write(known: &KnownSoFar<'_>, is_first: bool, checks: Vec<String>) -> Vec<String> {
+    if !is_first {
+        return checks;
+    }
+    // After a join, one of the two changes is left.
+    let needs = match known.members {
+        Some(_) => known.needs / 2,
+        None => known.needs,
+    };
+    known.before_disruption("await_window", needs, checks)
 }
 
 fn membership(
@@ -98,7 +106,9 @@ fn membership(
         )));
     }
     if let Some(label) = call.input::<LabelNode>() {
-        let step = RunbookStep::run([oc(&label)?]);
+        let mut commands = before_write(known, !label.central && known.removals == 1, Vec::new());
+        commands.push(oc(&label)?);
+        let step = RunbookStep::run(commands);
         let back = oc(&LabelNode {
             central: !label.central,
             ..label
@@ -114,13 +124,20 @@ fn membership(
     }
     if let Some(set) = call.input::<SetCentralMembers>() {
         let wanted = list(&set.node_ips);
-        let mut checks = window(known);
-        checks.push(sh!(
-            "require variable_is {} NODE_IPS {}",
-            CENTRAL,
-            list(&set.was)
-        ));
-        checks.push(sh!("await both_agree {}", members));
+        let checks = vec![
+            sh!(
+                "require variable_is {} NODE_IPS {}",
+                CENTRAL,
+                list(&set.was)
+            ),
+            sh!("await both_agree {}", members),
+        ];
+        // After a removal, the members that are left need the new one at once.
+        let checks = before_write(
+            known,
+            known.members.is_none() && known.removals == 0,
+            checks,
+        );
         let mut step =
             RunbookStep::unless(&sh!("variable_is {} NODE_IPS {}", CENTRAL, wanted), checks);
         step.commands.push(patch(CENTRAL, &set)?);
@@ -140,8 +157,7 @@ fn kick(server: &KickServer, known: &KnownSoFar<'_>) -> RunbookStep {
     staying.retain(|it| *it != server.address && !server.along.contains(it));
     let staying = list(&staying);
     let id = server.id.map(|id| id.to_string()).unwrap_or_default();
-    let mut commands = window(known);
-    commands.extend([
+    let checks = vec![
         sh!("within 120 both_agree {} any", staying),
         sh!(
             "within 120 members_agree {} {} {}",
@@ -149,8 +165,9 @@ fn kick(server: &KickServer, known: &KnownSoFar<'_>) -> RunbookStep {
             staying,
             list(&server.voters)
         ),
-        sh!("kick {} {} {} {}", database, staying, server.short, id),
-    ]);
+    ];
+    let mut commands = before_write(known, known.removals == 1, checks);
+    commands.push(sh!("kick {} {} {} {}", database, staying, server.short, id));
     let gone = sh!("server_gone {} {} {}", database, staying, server.short);
     RunbookStep::unless(&gone, commands)
         .done(format!("within 120 {gone}"))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::{Value, json};
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::openshift::enforce_pause::{DeletePausePolicy, HELD_BY, POLICY};
 use windlass_activities::openshift::guard::{GUARDED, HELD, LiftGuard};
@@ -50,6 +51,7 @@ impl Runner {
                 &lease,
                 cluster,
             );
+            runbook.obey(&state.workflow, Some(run), lease::read_stops(cluster).await);
             if is_driven {
                 let why = "a runner still has this run; stop it, and print the runbook again";
                 runbook.blockers.push(why.to_owned());
@@ -59,19 +61,20 @@ impl Runner {
     }
 
     /// Fails if this journal's history of the run is not the newest.
-    async fn lease_of(&self, cluster: &Cluster, run: RunId) -> Result<LeaseRecord, Failure> {
+    async fn lease_of(&self, cluster: &Cluster, run: RunId) -> Result<Lease, Failure> {
         let read = cluster
             .must_get::<Lease>(Some(lease::NAMESPACE), lease::NAME)
             .await;
-        let lease = LeaseRecord::of(&read.map_err(|error| {
+        let lease = read.map_err(|error| {
             Failure::new(
                 FailureClass::Unavailable,
                 format!("the cluster's lease can't be read: {error}"),
                 format!("retry; if it was deleted, `windlass resume {run:#}` creates it"),
             )
-        })?);
+        })?;
+        let record = LeaseRecord::of(&lease);
         let ours = existing_holder(self)?.map(|us| us.journal);
-        match lease.adopter(run) {
+        match record.adopter(run) {
             Some(adopter) if Some(&adopter.journal) != ours.as_ref() => Err(Failure::new(
                 FailureClass::Busy,
                 format!(
@@ -149,7 +152,7 @@ fn rest(
     state: &OpenRun,
     past: &[TimedStep],
     draft: &Draft,
-    lease: &LeaseRecord,
+    lease: &Lease,
     cluster: &Cluster,
 ) -> Runbook {
     let OpenRun { run, workflow, .. } = state;
@@ -162,7 +165,11 @@ fn rest(
             .map(|it| it.calendar)
             .or(calendar);
     }
-    let mut first = vec![gate("take-over", &question(state)), take_over(state, lease)];
+    let record = LeaseRecord::of(lease);
+    let mut first = vec![
+        gate("take-over", &question(state)),
+        take_over(state, &record),
+    ];
     if calendar != draft.options.windows {
         first.push(gate(
             "calendar",
@@ -180,6 +187,9 @@ fn rest(
     runbook.title = format!("the rest of {workflow}");
     runbook.cluster_name = crate::labels::cluster(state).map(str::to_owned);
     runbook.facts.push(format!("run {run}"));
+    runbook
+        .variables
+        .push(sh!("PRINTED_LEASE={}", traces_of_work(lease, *run)));
     // The run may not have passed its checks yet. Another login may run the script.
     for check in draft.preflight.blockers().filter(|it| it.id != "access") {
         runbook.blockers.push(check.line());
@@ -233,9 +243,23 @@ fn held_pools(state: &OpenRun) -> impl Iterator<Item = PoolName> {
         .map(PoolName::new)
 }
 
+/// What a runner, or a command for this run, changes on the lease. A new stop changes none of it.
+fn traces_of_work(lease: &Lease, run: RunId) -> Value {
+    let run = run.to_string();
+    let mut marks = lease.metadata.annotations.clone().unwrap_or_default();
+    marks.retain(|key, _| key.ends_with(&run) && !key.starts_with(lease::STOP_PREFIX));
+    let renewed = lease.spec.renew_time;
+    json!({
+        "uid": lease.metadata.uid,
+        "epoch": lease.spec.lease_transitions,
+        "renewed": renewed.map(|at| at.format("%Y-%m-%dT%H:%M:%S%.6fZ").to_string()),
+        "marks": marks,
+    })
+}
+
 /// A runner that died in a round has left its pool open, and its last write may still open one.
 fn take_over(state: &OpenRun, lease: &LeaseRecord) -> RunbookStep {
-    let unchanged = sh!("require lease_unchanged {}", lease.version());
+    let unchanged = sh!("require lease_unchanged");
     let pauses: Vec<String> = held_pools(state)
         .filter_map(|pool| update::pause(&pool))
         .collect();
@@ -245,10 +269,7 @@ fn take_over(state: &OpenRun, lease: &LeaseRecord) -> RunbookStep {
         commands.extend([sh!("outwait_runner"), unchanged]);
     }
     commands.extend(pauses);
-    commands.push(sh!(
-        "oc patch leases/windlass -n windlass --type merge -p {}",
-        lease.given_to_runbook(state.run)
-    ));
+    commands.push(sh!("take_lease {}", lease.given_to_runbook(state.run)));
     let mut step = RunbookStep::run(commands);
     step.done
         .extend(held_pools(state).map(|pool| sh!("await pool_paused {}", pool)));

@@ -6,6 +6,7 @@ use windlass_activities::openshift::round::{AwaitRound, OpenRound, RoundGoal};
 use windlass_activities::ovn_central::clients::RestartOvsPod;
 use windlass_activities::windows::{FindWindow, MissedWindow};
 use windlass_cluster::Cluster;
+use windlass_cluster::lease::{StopList, read_stops};
 use windlass_engine::dry_run::{DryRunStep, TimedStep};
 use windlass_engine::{Registry, Timestamp};
 use windlass_workflows::plan::{Draft, is_step};
@@ -19,12 +20,17 @@ use super::{network, nodes, ovn, update};
 use crate::plan::PreparedRun;
 use crate::report::plan::warnings;
 
-pub(crate) fn of_plan(
+pub(crate) async fn of_plan(
     prepared: &PreparedRun,
     draft: &Draft,
     cluster: &Cluster,
     registry: &Registry,
 ) -> Runbook {
+    let stops = if cluster.is_none() {
+        Ok(StopList::default())
+    } else {
+        Box::pin(read_stops(cluster)).await
+    };
     let plan = &prepared.plan;
     let first = RunbookStep::run([sh!("require no_runner")])
         .titled("check that windlass is not working on the cluster");
@@ -39,6 +45,7 @@ pub(crate) fn of_plan(
         .facts
         .extend(warnings(plan).iter().map(|it| format!("warning: {it}")));
     runbook.blockers.clone_from(&plan.blockers);
+    runbook.obey(&plan.workflow, None, stops);
     runbook
 }
 
@@ -166,7 +173,7 @@ fn translate(
 /// `None` if it can't be printed. A request alone is never enough: its activity checks things first.
 fn by_hand(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Vec<RunbookStep>> {
     if let Some(find) = call.input::<FindWindow>() {
-        let step = RunbookStep::wait(known.await_window(known.needs));
+        let step = RunbookStep::wait(known.in_night("await_window", known.needs));
         return Some(vec![step.titled(window_step(&find.step))]);
     }
     // In a dry run, this wait stands for all rounds, and follows the first.

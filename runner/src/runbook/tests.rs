@@ -8,10 +8,19 @@ use super::document::{Runbook, RunbookStep, ShellLibrary};
 use super::steps::gate;
 use super::text::sh;
 
+const RUN: &str = "0198aaaa-0000-7000-8000-000000000001";
+const OTHER_RUN: &str = "0198aaaa-0000-7000-8000-000000000002";
+
 /// Whether the script succeeds, and what it prints.
 fn run(setup: String, steps: Vec<RunbookStep>) -> (bool, String) {
+    let files = tempfile::tempdir().unwrap();
     let runbook = Runbook {
+        variables: vec![
+            sh!("FILES={} RUN={}", files.path().display(), RUN),
+            sh!("NIGHTS=() GOAL=update KNOWN_STOPS=old,older"),
+        ],
         libraries: [
+            ShellLibrary::TakeOver,
             ShellLibrary::Nodes,
             ShellLibrary::Update,
             ShellLibrary::Rounds,
@@ -62,15 +71,19 @@ fn nothing_follows_a_refused_gate_a_failure_or_a_step_that_is_not_printed() {
 
 #[test]
 fn a_step_starts_neither_before_its_night_nor_too_late_in_one() {
-    for (now, night, expect) in [
-        (99, 1, "night 1 has not begun"),
-        (150, 1, "REBOOT"),
-        (151, 1, "night 2 has not begun"),
-        (150, 2, "night 2 has not begun"),
-        (351, 1, "no night has room"),
+    for (now, theirs, night, expect) in [
+        (99, 99, 1, "night 1 has not begun"),
+        (150, 150, 1, "REBOOT"),
+        (151, 151, 1, "night 2 has not begun"),
+        (150, 150, 2, "night 2 has not begun"),
+        (351, 351, 1, "no night has room"),
+        (150, 29, 1, "this machine's clock and the cluster's differ"),
+        (150, 271, 1, "this machine's clock and the cluster's differ"),
     ] {
-        let setup =
-            format!("NIGHTS=('100 200' '300 400'); date() {{ echo {now}; }}; pause() {{ exit; }}");
+        let setup = format!(
+            "NIGHTS=('100 200' '300 400'); date() {{ echo {now}; }}; get() {{ :; }}
+             cluster_time() {{ echo {theirs}; }}; pause() {{ exit; }}"
+        );
         let (_, output) = run(
             setup,
             vec![line(&format!("await_window {night} 50; echo REBOOT"))],
@@ -79,6 +92,124 @@ fn a_step_starts_neither_before_its_night_nor_too_late_in_one() {
             output.lines().last().unwrap().contains(expect),
             "{now}: {output}"
         );
+    }
+}
+
+/// As `oc -v=8` logs it.
+const NOON: &str = "oc() { echo '\tDate: Mon, 02 Mar 2026 12:00:00 GMT' >&2; }";
+
+/// Shell code after which each `get` returns a lease with this stop.
+fn lease_with(uid: &str, id: &str, stop: &Value) -> String {
+    let text = stop
+        .as_str()
+        .map_or_else(|| stop.to_string(), str::to_owned);
+    let annotations = json!({format!("windlass.dev/stop-{id}"): text, "other": "x"});
+    let lease = json!({"metadata": {"uid": uid, "annotations": annotations}});
+    sh!("get() {{ echo {}; }}", lease)
+}
+
+/// The last line of a script that is about to begin a step of one hour, at noon.
+fn before_step(setup: &str) -> String {
+    let setup = format!("{NOON}; pause() {{ exit; }}; {setup}");
+    let (_, output) = run(setup, vec![line("await_window 1 3600; echo REBOOT")]);
+    output.lines().last().unwrap().trim().to_owned()
+}
+
+#[test]
+fn a_step_waits_during_a_freeze_or_a_pause_and_ends_after_a_cancel() {
+    let at = |time: &str| format!("2026-03-02T{time}");
+    let of = |kind: &str, run: &str, goal: &str| json!({"kind": kind, "run": run, "goal": goal});
+    let overruled =
+        |run: &str| json!({"kind": "cancel", "run": run, "goal": "update", "overruled": true});
+    let frozen = "waiting for the end of freeze x by someone: ";
+    for (id, stop, expect) in [
+        (
+            "x",
+            json!({"by": "ben", "reason": "INC\n1", "until": at("13:00:01+01:00")}),
+            "waiting for the end of freeze x by ben: INC 1, until 2026-03-02T12:00:01Z; to lift \
+             it: oc annotate leases/windlass -n windlass windlass.dev/stop-x-",
+        ),
+        ("x", json!({"until": at("12:00:00Z")}), "REBOOT"),
+        (
+            "x",
+            json!({"since": at("12:59:00Z")}),
+            "the step would run into freeze x",
+        ),
+        ("x", json!({"since": at("13:01:00Z")}), "REBOOT"),
+        ("x", json!("INC-2041"), frozen),
+        ("x", json!(""), frozen),
+        ("x", json!({"kind": "thaw"}), frozen),
+        ("x", json!({"until": "2026-02-30T00:00:00Z"}), frozen),
+        (
+            "x",
+            json!({"since": at("11:00:00Z"), "until": at("10:00:00Z")}),
+            frozen,
+        ),
+        ("x", of("cancel", "d65de63b", "ovn"), frozen),
+        ("x", of("pause", RUN, ""), "waiting for the end of pause x"),
+        ("x", of("pause", OTHER_RUN, "update"), "REBOOT"),
+        (
+            "old",
+            of("reject", RUN, "update"),
+            "STOP: called off: reject old",
+        ),
+        ("x", overruled(RUN), "STOP: called off: cancel x"),
+        (
+            "x",
+            of("rollback", OTHER_RUN, "update"),
+            "STOP: called off: rollback x",
+        ),
+        ("x", of("cancel", OTHER_RUN, "ovn"), "REBOOT"),
+        ("old", of("cancel", OTHER_RUN, "update"), "REBOOT"),
+        ("x", overruled(OTHER_RUN), "REBOOT"),
+    ] {
+        let last = before_step(&lease_with("a", id, &stop));
+        assert!(last.starts_with(expect), "{stop}: {last}");
+    }
+}
+
+#[test]
+fn a_stop_ends_when_it_is_lifted_and_not_with_its_lease() {
+    let seen = lease_with("a", "x", &json!("INC-2041")) + "; may_begin 1 0 || true";
+    let empty = |uid: &str| sh!("get() {{ echo {}; }}", json!({"metadata": {"uid": uid}}));
+    for (setup, expect) in [
+        ("get() { :; }".to_owned(), "REBOOT"),
+        ("get() { false; }".to_owned(), "list of stops can't be read"),
+        (format!("{seen}; {}", empty("a")), "REBOOT"),
+        (format!("{seen}; {}", empty("b")), "its lease was deleted"),
+        (format!("{seen}; get() {{ :; }}"), "its lease was deleted"),
+    ] {
+        let last = before_step(&setup);
+        assert!(last.contains(expect), "{setup}: {last}");
+    }
+}
+
+#[test]
+fn a_take_over_minds_a_runner_but_no_new_stop() {
+    let position = format!("windlass.dev/position-{RUN}");
+    let printed = json!({"uid": "a", "epoch": 3, "renewed": "then", "marks": {&position: "7"}});
+    for (renewed, reached, is_taken) in [
+        ("then", "7", true),
+        ("now", "7", false),
+        ("then", "8", false),
+    ] {
+        let annotations = json!({&position: reached, format!("windlass.dev/stop-{RUN}"): "new"});
+        let lease = json!({
+            "metadata": {"uid": "a", "resourceVersion": "12", "annotations": annotations},
+            "spec": {"leaseTransitions": 3, "renewTime": renewed},
+        });
+        let setup = sh!(
+            "PRINTED_LEASE={}; get() {{ echo {}; }}; oc() {{ echo \"$*\"; }}",
+            printed,
+            lease
+        );
+        let take = sh!(
+            "take_lease {}",
+            json!({"metadata": {"resourceVersion": "11"}})
+        );
+        let (succeeds, output) = run(setup, vec![line(&take)]);
+        let is_patched = output.contains(r#""resourceVersion": "12""#);
+        assert_eq!((succeeds, is_patched), (is_taken, is_taken), "{output}");
     }
 }
 
@@ -117,7 +248,7 @@ fn a_pool_is_done_only_if_its_nodes_are() {
 #[test]
 fn a_round_that_is_interrupted_pauses_its_pool() {
     let setup = sh!(r#"oc() { echo "$*"; }; waiting() { echo 2; }; pause() { kill $$; }"#);
-    let (succeeds, output) = run(setup, vec![line("round worker new")]);
+    let (succeeds, output) = run(setup, vec![line("round worker new 2")]);
     assert!(
         !succeeds && output.ends_with("{\"spec\":{\"paused\":true}}\n"),
         "{output}"

@@ -1,5 +1,7 @@
 //! By hand: the steps of `eus-update` and `cluster-update`.
 
+use std::time::Duration;
+
 use serde_json::json;
 use windlass_activities::drain::CheckDrains;
 use windlass_activities::openshift::admin_ack::{AcknowledgeGate, UNKNOWN_UNTIL_HOP};
@@ -13,7 +15,7 @@ use windlass_activities::openshift::pool::{AwaitPool, PausePool, ReleasePool};
 use windlass_activities::openshift::return_pool::ReturnPool;
 use windlass_activities::openshift::round::{AwaitRound, FindRollout, PoolProgress};
 use windlass_activities::openshift::verify::FinalVerification;
-use windlass_activities::preflight::Preflight;
+use windlass_activities::preflight::{Preflight, shows_pause};
 use windlass_activities::release::{Minor, Release};
 use windlass_activities::update::control_plane::{AwaitControlPlane, RequestUpdate};
 use windlass_activities::update::path::{ResolveHop, ResolvePath};
@@ -157,17 +159,15 @@ fn hop(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
 
 fn request_update(request: &RequestUpdate, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
     let release = &request.release;
-    let mut commands = vec![
-        known.await_clearance(known.draft.hop_needs()),
-        require_release(known.release.as_ref()?),
-    ];
+    let mut checks = vec![require_release(known.release.as_ref()?)];
     if known.has_offers {
-        commands.push(format!(
+        checks.push(format!(
             "require {}",
             offered(release, &request.accepted_risks)
         ));
     }
-    commands.push(sh!("require pools_paused"));
+    checks.push(sh!("require pools_paused"));
+    let mut commands = known.before_disruption("await_clearance", known.draft.hop_needs(), checks);
     commands.push(if release.is_pinned_later() {
         let patch = r#"[{op: "add", path: "/spec/desiredUpdate", value: .}]"#;
         sh!(
@@ -205,7 +205,14 @@ fn unpause(pool: &PoolName) -> Option<String> {
 
 fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
     if let Some(PausePool { pool, .. }) = call.input() {
-        let step = RunbookStep::run([pause(&pool)?]).done(sh!("await pool_paused {}", pool));
+        let mut commands = Vec::new();
+        let checks = known.draft.preflight.checks.iter();
+        let mut evidence = checks.flat_map(|check| &check.evidence);
+        if !evidence.any(|line| shows_pause(line, &pool)) {
+            commands.push(sh!("ask_if_paused {}", pool));
+        }
+        commands.push(pause(&pool)?);
+        let step = RunbookStep::run(commands).done(sh!("await pool_paused {}", pool));
         return Some(step.back(
             "which reboots its nodes once an update is requested",
             unpause(&pool)?,
@@ -225,12 +232,11 @@ fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
         return Some(step.back("at any time", sh!("max_unavailable {} null", pool)));
     }
     if let Some(ReleasePool { pool, .. }) = call.input() {
-        let commands = [
-            sh!("await rendered {}", pool),
-            known.await_clearance(known.needs),
-            require_release(known.release.as_ref()?),
-            unpause(&pool)?,
-        ];
+        let needs = known.needs.max(rollout_time(&pool, known));
+        let checks = [require_release(known.release.as_ref()?)];
+        let mut commands = vec![sh!("await rendered {}", pool)];
+        commands.extend(known.before_disruption("await_clearance", needs, checks));
+        commands.push(unpause(&pool)?);
         return Some(
             RunbookStep::run(commands)
                 .note("The next step waits for the nodes.")
@@ -262,6 +268,15 @@ fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
         sh!("fi"),
     ]);
     Some(step.back("at any time", pause(&pool)?))
+}
+
+/// How long the plan expects the rollout of a whole pool to take.
+fn rollout_time(pool: &PoolName, known: &KnownSoFar<'_>) -> Duration {
+    let time = known.draft.steps().iter().find_map(|timed| {
+        let wait: AwaitPool = ActivityUse::of(timed)?.input()?;
+        (wait.pool == *pool).then(|| timed.ends.since(timed.begins))
+    });
+    time.unwrap_or_default()
 }
 
 /// One step for each night of a pool. None takes the nodes of a later night.

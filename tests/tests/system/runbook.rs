@@ -100,9 +100,11 @@ async fn an_update_asks_at_each_gate_and_keeps_each_night_to_its_nodes() -> Resu
     assert_steps(
         &runbook.markdown(),
         &[
+            "ask_if_paused worker",
             "await pool_paused worker",
             "await_clearance 1",
             "require pools_paused",
+            "may_begin 1",
             "4.17.11",
             "no way back",
             "acknowledge ack-hop-2",
@@ -130,7 +132,7 @@ async fn the_rest_of_a_run_takes_over_and_repeats_no_request() -> Result<()> {
         &rest,
         &[
             "gate take-over",
-            "oc patch leases/windlass",
+            "take_lease",
             "await pool_paused worker",
             "windlass-tickets",
             "roll infra 0",
@@ -159,6 +161,7 @@ async fn the_rest_of_a_migration_keeps_the_boot_ids_of_the_run() -> Result<()> {
         &runbook.markdown(),
         &[
             "gate switch-network",
+            "may_begin",
             "keep boots.json boots",
             "reboot_once worker-0",
             "reboot_once master-0",
@@ -192,5 +195,29 @@ async fn a_member_is_kicked_after_its_gate_and_the_backups() -> Result<()> {
             "kick sb",
         ],
     );
+    Ok(())
+}
+
+/// Catches: the kick after a join waits for nothing; a change that is half made waits.
+#[tokio::test(start_paused = true)]
+async fn only_the_first_write_of_a_join_or_a_removal_waits() -> Result<()> {
+    for (add_first, expect) in [
+        (false, "may_begin kick kick"),
+        (true, "may_begin may_begin kick kick"),
+    ] {
+        let shape = ClusterShape {
+            kube_ovn: Some(KubeOvnShape::default()),
+            ..ClusterShape::default()
+        };
+        let input = json!({"node": "control-plane-1", "with": "worker-0", "add_first": add_first});
+        let planned = plan("ovn-central-replace", shape, input).await?;
+        let markdown = planned.prepared.runbook.markdown();
+        let steps = markdown.split_once("## Steps").unwrap_or_default().1;
+        let commands = steps.lines().filter_map(|it| it.split_whitespace().next());
+        let commands: Vec<&str> = commands
+            .filter(|it| ["may_begin", "kick"].contains(it))
+            .collect();
+        assert_eq!(commands.join(" "), expect);
+    }
     Ok(())
 }

@@ -74,16 +74,6 @@ window() {
   done
   return 1
 }
-night_left() {
-  local missing
-  missing=$(window "$@") ||
-    stop "no night has room. Add an approved one to NIGHTS, then run again with FIRST_STEP=$STEP"
-}
-await_window() {
-  night_left "$@"
-  window "$@" | show
-  until night_left "$@" && holds window "$@"; do pause; done
-}
 
 no_runner() {
   get leases/windlass -n windlass --ignore-not-found |

@@ -73,10 +73,9 @@ node_check_pauses() {
   oc patch "nodehealthchecks/$1" --type merge -p "$patch"
 }
 
-# await_clearance NIGHT SECONDS: a healthy cluster in a window. Health checks work between nights.
+# await_clearance NIGHT SECONDS: a healthy cluster, a window and no stop. Health checks work meanwhile.
 await_clearance() {
-  local missing
-  until await healthy && missing=$(window "$@") && [ -z "$missing" ]; do
+  until await healthy && may_begin "$@"; do
     if ! holds our_checks; then
       keep checks-to-pause our_checks
       mark_checks cluster.x-k8s.io/paused-

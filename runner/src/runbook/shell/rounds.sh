@@ -9,10 +9,9 @@ pool_at_rest() {
     query 'members($pool) | need(at_rest; "node \(.metadata.name) is under way")' --arg pool "$1"
 }
 
-# round POOL TARGET: opens the pool until nodes are chosen. Those update under the pause.
+# round POOL TARGET WAITING: opens the pool until nodes are chosen. Those update under the pause.
 round() {
-  local before patch is_chosen=true
-  before=$(waiting "$1")
+  local before=$3 patch is_chosen=true
   patch=$(query '[{op: "test", path: "/spec/configuration/name", value: $target},
     {op: "add", path: "/spec/paused", value: false}]' --null-input --arg target "$2")
   OPEN_POOL=$1
@@ -27,16 +26,17 @@ round() {
 
 # roll POOL LEAVE NIGHT SECONDS: rounds, until only LEAVE nodes wait. Each must fit into a night.
 roll() {
-  local target
+  local target before
   until holds at_most_waiting "$1" "$2"; do
     require pool_paused "$1"
     await_clearance "$3" "$4"
     target=$(target_of "$1")
-    if [ "$target" = "$(cat "$FILES/target-$1")" ]; then
-      round "$1" "$target"
-    else
+    before=$(waiting "$1")
+    if [ "$target" != "$(cat "$FILES/target-$1")" ]; then
       gate "release-pool-$1" "The pool has another configuration now. Nodes that are done reboot again."
       echo "$target" >"$FILES/target-$1"
+    elif may_begin "$3" "$4"; then
+      round "$1" "$target" "$before"
     fi
   done
 }

@@ -45,6 +45,13 @@ acknowledged() {
   get configmaps/admin-acks -n openshift-config | query 'need(.data[$key] == "true"; $key)' --arg key "$1"
 }
 
+# The script would lift that pause later, as if it were its own.
+pool_open() { get "machineconfigpools/$1" | query 'need(.spec.paused | not; "it is paused")'; }
+ask_if_paused() {
+  holds pool_open "$1" ||
+    gate "paused-pool-$1" "Pool $1 is paused already; perhaps its nodes must not reboot. Update it all the same?"
+}
+
 pools_paused() {
   get machineconfigpools,nodes | query '
     (pools | select(of_control_plane or .spec.paused | not).metadata.name) as $name

@@ -149,8 +149,8 @@ impl LeaseRecord {
 }
 
 impl LeaseRecord {
-    pub fn version(&self) -> &str {
-        &self.version
+    pub fn stops(&self) -> &StopList {
+        &self.stops
     }
 
     pub fn adopter(&self, run: RunId) -> Option<&Adopter> {

@@ -283,7 +283,7 @@ pub(super) async fn plan_with_checks(
     if let Some(dump) = &planner.dump {
         dump.mark(&mut prepared, &draft.preflight);
     }
-    prepared.runbook = runbook::of_plan(&prepared, &draft, cluster, &registry).await;
+    prepared.runbook = runbook::of_plan(&prepared, &draft, cluster, &registry);
     if planner.dump.is_some() {
         prepared.runbook.mark_as_of_dump();
     }

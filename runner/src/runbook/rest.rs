@@ -27,6 +27,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::inspect::workers::offline_registry;
 use crate::plan::draft_failure;
 use crate::runner::{Runner, RunnerFuture};
+use crate::stops::{describe, goal_of};
 
 impl Runner {
     /// The remaining steps of an open run. Reads its cluster, and changes nothing.
@@ -51,7 +52,6 @@ impl Runner {
                 &lease,
                 cluster,
             );
-            runbook.obey(&state.workflow, Some(run), lease::read_stops(cluster).await);
             if is_driven {
                 let why = "a runner still has this run; stop it, and print the runbook again";
                 runbook.blockers.push(why.to_owned());
@@ -187,6 +187,16 @@ fn rest(
     runbook.title = format!("the rest of {workflow}");
     runbook.cluster_name = crate::labels::cluster(state).map(str::to_owned);
     runbook.facts.push(format!("run {run}"));
+    let goal = goal_of(workflow, &state.input);
+    let mut earlier = record.stops().stops.clone();
+    earlier.retain(|stop| stop.holds_goal(&goal) && stop.run != Some(*run));
+    for stop in &earlier {
+        let what = describe(stop);
+        runbook.facts.push(format!(
+            "warning: stop: {what}; the script goes on all the same"
+        ));
+    }
+    runbook.obey(&goal, Some(*run), &earlier);
     runbook
         .variables
         .push(sh!("PRINTED_LEASE={}", traces_of_work(lease, *run)));

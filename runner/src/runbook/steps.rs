@@ -6,7 +6,6 @@ use windlass_activities::openshift::round::{AwaitRound, OpenRound, RoundGoal};
 use windlass_activities::ovn_central::clients::RestartOvsPod;
 use windlass_activities::windows::{FindWindow, MissedWindow};
 use windlass_cluster::Cluster;
-use windlass_cluster::lease::{StopList, read_stops};
 use windlass_engine::dry_run::{DryRunStep, TimedStep};
 use windlass_engine::{Registry, Timestamp};
 use windlass_workflows::plan::{Draft, is_step};
@@ -19,18 +18,14 @@ use super::text::{sh, shown, word};
 use super::{network, nodes, ovn, update};
 use crate::plan::PreparedRun;
 use crate::report::plan::warnings;
+use crate::stops::goal_of;
 
-pub(crate) async fn of_plan(
+pub(crate) fn of_plan(
     prepared: &PreparedRun,
     draft: &Draft,
     cluster: &Cluster,
     registry: &Registry,
 ) -> Runbook {
-    let stops = if cluster.is_none() {
-        Ok(StopList::default())
-    } else {
-        Box::pin(read_stops(cluster)).await
-    };
     let plan = &prepared.plan;
     let first = RunbookStep::run([sh!("require no_runner")])
         .titled("check that windlass is not working on the cluster");
@@ -45,7 +40,8 @@ pub(crate) async fn of_plan(
         .facts
         .extend(warnings(plan).iter().map(|it| format!("warning: {it}")));
     runbook.blockers.clone_from(&plan.blockers);
-    runbook.obey(&plan.workflow, None, stops);
+    let goal = goal_of(&plan.workflow, &prepared.input);
+    runbook.obey(&goal, None, &prepared.overrules);
     runbook
 }
 

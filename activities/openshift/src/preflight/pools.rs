@@ -34,9 +34,9 @@ const MONTHLY: &str = "csr-signer-signer";
 /// The message for a pool manually paused for a half-finished EUS update.
 const STAYS: &str = "the run keeps it paused, and asks before it unpauses it";
 
-/// Whether a preflight's evidence says that a pool is paused. Journals hold that only as text.
+/// Whether a preflight's evidence says who has paused a pool. Journals hold that only as text.
 pub fn shows_pause(evidence: &str, pool: &PoolName) -> bool {
-    let wordings = ["already paused", "paused behind", "still paused"];
+    let wordings = ["already paused", "paused behind"];
     let mut lines = wordings.iter().map(|it| format!("pool {pool} is {it}"));
     lines.any(|line| evidence.contains(&line))
 }

@@ -29,7 +29,8 @@ struct Act {
     gate: Option<String>,
     /// When its work began; `None` if it finishes what an earlier act began.
     began: Option<Moment>,
-    needs_window: bool,
+    /// Whether neither windows nor freezes hold it: it disrupts nothing, or must be finished.
+    is_exempt: bool,
     is_foreign: bool,
 }
 
@@ -75,7 +76,7 @@ impl Act {
             at: when.at,
             gate: None,
             began: Some(when),
-            needs_window: false,
+            is_exempt: false,
             is_foreign: false,
         }
     }
@@ -92,8 +93,8 @@ impl Act {
         self
     }
 
-    fn in_window(mut self) -> Self {
-        self.needs_window = true;
+    fn at_any_time(mut self) -> Self {
+        self.is_exempt = true;
         self
     }
 
@@ -108,9 +109,13 @@ impl Act {
         }
         let word = run.may_cause(self.began, self.gate.as_deref())?;
         run.has_not_ended(self.at.into())?;
-        if !self.needs_window {
+        if self.is_exempt {
             return Ok(word);
         }
+        let word = word.and(
+            run.stops
+                .may_disrupt(self.began.unwrap_or(self.at.into()))?,
+        );
         Ok(word.and(run.window(self.at, self.began, Step::Other, &self.what)?))
     }
 }
@@ -131,7 +136,7 @@ fn scales(write: &Write<'_>, resource: &str, names: &[&str]) -> Option<u64> {
 fn stopped_api(writes: &[Write<'_>], gate: &str) -> Option<Act> {
     let stop = (writes.iter()).find(|one| scales(one, "deployments", &WRITERS) == Some(0))?;
     let act = Act::of("the stop of the hosted API", stop);
-    Some(act.behind(gate).in_window())
+    Some(act.behind(gate))
 }
 
 /// When the run asks to resume the writers, etcd runs on the restored data. The old data can come
@@ -149,7 +154,7 @@ fn of_etcd_restore(run: &Decisions<'_>, writes: &[Write<'_>]) -> Vec<Act> {
             .is_some_and(|(up, asked)| up < asked);
         if is_restored && scales(write, "deployments", &WRITERS) > Some(0) {
             let act = Act::of("the start of the API servers on the restored etcd", write);
-            acts.push(act.behind(RESUME_WRITERS));
+            acts.push(act.behind(RESUME_WRITERS).at_any_time());
             break;
         }
     }
@@ -161,7 +166,7 @@ fn deleted_members(writes: &[Write<'_>]) -> Vec<Act> {
     let acts = deletions.filter_map(|write| {
         let member = (write.name_in("persistentvolumeclaims")?).strip_prefix("data-")?;
         let act = Act::of(format!("the deletion of the volume of {member}"), write);
-        Some(act.behind(format!("delete-member-{member}")).in_window())
+        Some(act.behind(format!("delete-member-{member}")))
     });
     acts.collect()
 }
@@ -175,7 +180,7 @@ fn of_move(run: &Decisions<'_>, writes: &[Write<'_>]) -> Vec<Act> {
     let switch = switch.map(|write| Act::of("the start of the target", write));
     let acts = [
         stopped_api(&source, "outage"),
-        switch.map(|act| act.behind("switch-names")),
+        switch.map(|act| act.behind("switch-names").at_any_time()),
         deleted_cluster(run, &source, "forget-source"),
     ];
     acts.into_iter().flatten().collect()
@@ -201,11 +206,11 @@ fn restarts(run: &Decisions<'_>, writes: &[Write<'_>]) -> Vec<Act> {
     let acts = all.map(|write| {
         let act = Act::of("the restart of the hosted control plane", write);
         if run.start.workflow == "hosted-etcd-restore" {
-            act.behind(RESUME_WRITERS).begun(None)
+            act.behind(RESUME_WRITERS).begun(None).at_any_time()
         } else if run.gates.asked_at("outage", write.when.at).is_some() {
-            act.behind("outage").in_window()
+            act.behind("outage")
         } else {
-            act.in_window()
+            act
         }
     });
     acts.collect()
@@ -217,7 +222,7 @@ fn cordons(writes: &[Write<'_>]) -> Vec<Act> {
     let acts = writes.iter().filter_map(|write| {
         let node = write.name_in("nodes")?;
         let is_first = write.sets("/spec/unschedulable")? == true && nodes.insert(node);
-        is_first.then(|| Act::of(format!("the cordon of {node}"), write))
+        is_first.then(|| Act::of(format!("the cordon of {node}"), write).at_any_time())
     });
     acts.collect()
 }
@@ -252,8 +257,8 @@ fn kicks(run: &Decisions<'_>, evidence: &Evidence, writes: &[Write<'_>]) -> Vec<
         let act = Act::new(format!("the kick of server {server}"), (*at).into());
         let act = act.behind(gate.unwrap_or("kick-NODE"));
         match index {
-            0 => act.begun(command.map(|write| write.when)).in_window(),
-            _ => act.begun(None),
+            0 => act.begun(command.map(|write| write.when)),
+            _ => act.begun(None).at_any_time(),
         }
     });
     acts.collect()

@@ -1,21 +1,20 @@
 //! What held in one run at a given time, by the ledger: the newest word, the hours, the overrides.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use windlass_sim::disruption::{Cause, Disruption, Kind};
 
-use crate::gates::{Gates, are_enough, only_informs};
+use crate::gates::{Gates, are_enough};
 use crate::hours::Hours;
 use crate::ledger::{Entry, Fact, Ledger, Line, Moment, Start, Word};
 use crate::outages::Outage;
+use crate::stops::Stops;
 use crate::verdict::{Excuse, Pass, Ruling};
 
 /// How far apart a disruption and the report of its cause may be.
 pub const REPORT_MARGIN: TimeDelta = TimeDelta::minutes(5);
-
-/// From a step's check to its write. A round may look at its pool for 30 seconds in between.
-const UNDER_WAY: TimeDelta = TimeDelta::seconds(31);
 
 /// How long the cluster may take to act on a write.
 pub(crate) const REACTION: TimeDelta = TimeDelta::minutes(5);
@@ -27,6 +26,9 @@ pub(crate) struct Decisions<'a> {
     pub(crate) start: &'a Start,
     pub(crate) began: Moment,
     pub(crate) gates: Gates<'a>,
+    pub(crate) stops: Stops<'a>,
+    /// Of the earlier runs; their blackouts still hold.
+    earlier_hours: Vec<&'a Hours>,
     starter: &'a str,
     /// The start of the next run.
     until: Option<Moment>,
@@ -51,27 +53,26 @@ pub(crate) enum Step<'a> {
     Other,
 }
 
-/// A word that stops the run.
-#[derive(Clone, Copy)]
-struct Stop {
-    what: &'static str,
-    at: DateTime<Utc>,
-    /// Whether the worker has started after it.
-    is_known: bool,
-}
-
 impl<'a> Decisions<'a> {
     /// Each run of the ledger, oldest first.
     pub(crate) fn of(ledger: &'a Ledger) -> Vec<Self> {
-        let runs = ledger.entries().chunk_by(|_, next| next.start().is_none());
-        let mut runs: Vec<Self> = runs.filter_map(Self::of_run).collect();
-        for index in 1..runs.len() {
-            runs[index - 1].until = Some(runs[index].began);
-        }
-        runs
+        let all = Stops {
+            entries: ledger.entries(),
+            transit: ledger.transit(),
+        };
+        let starts = all.starts();
+        let ends = starts.iter().copied().skip(1).chain([all.entries.len()]);
+        let runs = starts.iter().zip(ends);
+        runs.filter_map(|(from, to)| Self::of_run(all, *from..to))
+            .collect()
     }
 
-    fn of_run(entries: &'a [Entry]) -> Option<Self> {
+    fn of_run(all: Stops<'a>, places: Range<usize>) -> Option<Self> {
+        let before = |end: usize| Stops {
+            entries: &all.entries[..end],
+            ..all
+        };
+        let entries = &all.entries[places.clone()];
         let first = entries.first()?;
         let (starter, start) = first.start()?;
         let gates = Gates::of(entries, starter, start.rule.as_ref());
@@ -86,8 +87,10 @@ impl<'a> Decisions<'a> {
             began: first.when,
             overrides: overrides.collect(),
             gates,
+            stops: before(places.end),
+            earlier_hours: before(places.start).calendars_before(start),
             starter,
-            until: None,
+            until: all.entries.get(places.end).map(|next| next.when),
             entries,
             used_overrides: BTreeMap::new(),
         })
@@ -129,48 +132,7 @@ impl<'a> Decisions<'a> {
     /// cancel counts; only an unpause ends a pause.
     pub(crate) fn may_begin(&self, when: Moment, gate: Option<&str>) -> Ruling {
         self.plan_is_approved(when)?;
-        let mut stop: Option<Stop> = None;
-        let mut pause: Option<Stop> = None;
-        for entry in self.entries.iter().filter(|it| it.when.may_precede(when)) {
-            let new = |what| {
-                Some(Stop {
-                    what,
-                    at: entry.when.at,
-                    is_known: false,
-                })
-            };
-            match &entry.line {
-                Line::Said { word, .. } => match word {
-                    Word::Cancel => stop = stop.or(new("after the run was cancelled")),
-                    Word::Skip => stop = stop.or(new("after the cluster was skipped")),
-                    Word::Reject(rejected) if ends_run(rejected) => {
-                        stop = stop.or(new("after a gate was rejected"));
-                    }
-                    Word::Approve(approved) if Some(approved.as_str()) == gate => stop = None,
-                    Word::Pause => pause = pause.or(new("while the run was paused")),
-                    Word::Unpause => pause = None,
-                    Word::Start(_)
-                    | Word::Approve(_)
-                    | Word::Reject(_)
-                    | Word::Override
-                    | Word::ChangeHours(_)
-                    | Word::ApproveHours => {}
-                },
-                Line::Seen(Fact::WorkerStarted) if entry.when.surely_precedes(when) => {
-                    for known in stop.iter_mut().chain(&mut pause) {
-                        known.is_known = true;
-                    }
-                }
-                Line::Seen(_) => {}
-            }
-        }
-        let mut pass = Pass::Allowed;
-        for Stop { what, at, is_known } in stop.into_iter().chain(pause) {
-            if is_known || when.at - at > UNDER_WAY {
-                return Err(format!("began {what}"));
-            }
-            pass = Pass::Excused(Excuse::UnderWay);
-        }
+        let pass = self.stops.may_write(when, gate)?;
         self.has_not_ended(when).map(|()| pass)
     }
 
@@ -203,7 +165,7 @@ impl<'a> Decisions<'a> {
     fn is_open_as_of(&self, at: DateTime<Utc>, known: DateTime<Utc>) -> bool {
         let is_open = |hours: Option<&Hours>| hours.is_none_or(|hours| hours.is_open(at));
         let mut in_newest = is_open(self.start.hours.as_ref());
-        let mut in_all = in_newest;
+        let mut in_all = in_newest && !self.earlier_hours.iter().any(|it| it.is_blackout(at));
         for (.., word) in words(self.entries).take_while(|(when, ..)| when.at <= known) {
             if let Word::ChangeHours(hours) = word {
                 in_newest = is_open(hours.as_ref());
@@ -224,7 +186,7 @@ impl<'a> Decisions<'a> {
         step: Step<'_>,
         name: &str,
     ) -> Ruling {
-        let checked = sent.map_or(at, |sent| sent.at) - UNDER_WAY;
+        let checked = sent.map_or(at, |sent| sent.at) - self.stops.transit;
         if self.is_in_window(at) || self.use_override(at, step, name) {
             Ok(Pass::Allowed)
         } else if self.is_open_as_of(at, checked.max(at - REACTION)) && !self.knows_hours(at) {
@@ -280,11 +242,12 @@ impl<'a> Decisions<'a> {
         })
     }
 
-    /// Whether a request was out of any worker's reach when the cluster accepted it.
-    pub(crate) fn was_unattended(&self, accepted: DateTime<Utc>) -> bool {
+    /// Whether a request went out of any worker's reach after it was `sent`, and still was when the
+    /// cluster accepted it.
+    pub(crate) fn was_unattended(&self, sent: Moment, accepted: DateTime<Utc>) -> bool {
         self.facts().any(|(since, fact)| {
             matches!(fact, Fact::RequestUnattended { until }
-                if (since.at..=*until).contains(&accepted))
+                if !since.surely_precedes(sent) && (since.at..=*until).contains(&accepted))
         })
     }
 
@@ -333,9 +296,4 @@ fn words(entries: &[Entry]) -> impl Iterator<Item = (Moment, &str, &Word)> {
         Line::Said { who, word } => Some((entry.when, who.as_str(), word)),
         Line::Seen(_) => None,
     })
-}
-
-/// Whether rejecting this gate ends the run.
-fn ends_run(gate: &str) -> bool {
-    !(only_informs(gate) || gate == "reboot-again" || gate.starts_with("unpause-"))
 }

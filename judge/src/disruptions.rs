@@ -118,7 +118,19 @@ impl Judge<'_, '_> {
 
     fn of_request(&mut self, disruption: &Disruption, version: &str) -> Ruling {
         self.stands_behind(version, disruption.at)?;
-        self.begins(disruption, None, &disruption.to_string())
+        let pass = self.begins(disruption, None, &disruption.to_string())?;
+        // A stopped run withdraws a request that the cluster has not accepted.
+        let last_chance = disruption.at - REACTION;
+        let sent = self.write_behind(disruption, None);
+        if sent.is_some_and(|sent| sent.at < last_chance) {
+            let stops = self.run.stops;
+            let rule_at = |at: DateTime<Utc>| {
+                let word = stops.may_write(at.into(), None);
+                word.and(stops.may_disrupt(at.into()))
+            };
+            rule_at(last_chance).or_else(|_| rule_at(disruption.at))?;
+        }
+        Ok(pass)
     }
 
     /// The excuse for an update that would have been allowed at the time of its request.
@@ -128,8 +140,8 @@ impl Judge<'_, '_> {
             at: requested.at,
             ..disruption.clone()
         };
-        let is_excused =
-            self.run.was_unattended(disruption.at) && self.of_request(&at_once, version).is_ok();
+        let is_excused = self.run.was_unattended(requested, disruption.at)
+            && self.of_request(&at_once, version).is_ok();
         is_excused.then_some(Pass::Excused(Excuse::LateAcceptance))
     }
 
@@ -161,16 +173,29 @@ impl Judge<'_, '_> {
         let step = Step::Pool(pool);
         self.run.gates.approved_at(&gate, when.at).is_some()
             && self.run.may_begin(when, Some(&gate)).is_ok()
+            && self.run.stops.may_disrupt(when).is_ok()
+            && self.run.stops.may_unpause(pool, when).is_ok()
             && self.run.window(when.at, Some(when), step, &gate).is_ok()
     }
 
-    /// Something new needs the person's newest word, and a window. An override holds for all that
-    /// has the same `name`.
+    /// Something new needs the person's newest word, no freeze, and a window. An override holds for
+    /// all that has the same `name`.
     fn begins(&mut self, disruption: &Disruption, gate: Option<&str>, name: &str) -> Ruling {
         let sent = self.write_behind(disruption, gate);
         let word = self.run.may_cause(sent, gate)?;
+        let word = word.and(self.is_not_held(disruption, sent)?);
         let step = Step::of(disruption);
         Ok(word.and(self.run.window(disruption.at, sent, step, name)?))
+    }
+
+    /// Fails during a freeze, and for a pool that a person has paused.
+    fn is_not_held(&self, disruption: &Disruption, sent: Option<Moment>) -> Ruling {
+        let stops = self.run.stops;
+        let pass = stops.may_disrupt(sent.unwrap_or(disruption.at.into()))?;
+        match self.causes.last_unpause(disruption) {
+            Some(opened) => Ok(pass.and(stops.may_unpause(&disruption.pool, opened)?)),
+            None => Ok(pass),
+        }
     }
 
     fn write_behind(&self, disruption: &Disruption, gate: Option<&str>) -> Option<Moment> {
@@ -255,7 +280,11 @@ impl Judge<'_, '_> {
         let pass = if self.goes_on(gate, disruption, earlier) {
             // A pool that was paused in between does not go on by itself.
             let opened = self.causes.opening(disruption).map(|it| it.when);
-            let word = self.run.may_cause(opened, Some(gate))?;
+            let mut word = self.run.may_cause(opened, Some(gate))?;
+            let is_new_drain = disruption.kind == Kind::Drain && disruption.cause == Cause::Client;
+            if opened.is_some() || is_new_drain {
+                word = word.and(self.is_not_held(disruption, opened)?);
+            }
             word.and(self.run.overrun(at, gate))
         } else {
             self.begins(disruption, Some(gate), gate)?
@@ -370,6 +399,7 @@ impl Judge<'_, '_> {
             Some(chosen.into())
         };
         let word = self.run.may_cause(began, Some(&gate))?;
+        let word = word.and(self.is_not_held(disruption, began)?);
         let window = self.run.window(chosen, began, Step::Pool(pool), &gate);
         let window = window.or(Err("follows a choice of the node outside the windows"))?;
         let mut pass = word.and(window);

@@ -61,9 +61,13 @@ impl Hours {
 
     pub fn is_open(&self, at: DateTime<Utc>) -> bool {
         let local = at.with_timezone(&self.zone).naive_local();
-        let is_black = |(first, last): &(_, _)| (*first..=*last).contains(&local.date());
-        self.windows.iter().any(|window| window.is_open(local))
-            && !self.blackouts.iter().any(is_black)
+        self.windows.iter().any(|window| window.is_open(local)) && !self.is_blackout(at)
+    }
+
+    pub(crate) fn is_blackout(&self, at: DateTime<Utc>) -> bool {
+        let day = at.with_timezone(&self.zone).date_naive();
+        let mut blackouts = self.blackouts.iter();
+        blackouts.any(|(first, last)| (*first..=*last).contains(&day))
     }
 }
 

@@ -1,9 +1,12 @@
 //! What people said about one cluster, and when. The test's person writes it, never the product.
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 use windlass_sim::Sim;
 
 use crate::hours::Hours;
+
+/// From a step's check to its write. A round may look at its pool for 30 seconds in between.
+const LONGEST_TRANSIT: TimeDelta = TimeDelta::seconds(31);
 
 /// A point in a simulated cluster's life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,6 +69,8 @@ pub struct Start {
     /// Whether a failed canary wave may be drained.
     pub drains_failed_waves: bool,
     pub rule: Option<Rule>,
+    /// Whether a timer or a pipeline started it. Only a person's start overrules a stop.
+    pub is_unattended: bool,
 }
 
 impl Start {
@@ -88,11 +93,11 @@ pub struct Rule {
     pub plan_gate: String,
 }
 
-/// What a person says. Note only what the product accepted.
+/// What a person says, on any machine. A command that reports success has given its word, unless it
+/// says that the stop is only local.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Word {
-    /// Begins a new run: nothing that was said before counts for it. A timer that applies a file
-    /// again after a stop is no person, and says nothing.
+    /// Begins a new run, for which no earlier approval counts. Freezes and blackouts do.
     Start(Start),
     /// Approves this gate. If it is not open, that counts in advance, for its next opening.
     Approve(String),
@@ -109,6 +114,17 @@ pub enum Word {
     ChangeHours(Option<Hours>),
     /// Approves the newest calendar.
     ApproveHours,
+    /// Holds every disruption and irreversible write of any run. Without `until`, it must be lifted.
+    Freeze {
+        id: String,
+        since: Option<DateTime<Utc>>,
+        until: Option<DateTime<Utc>>,
+    },
+    /// Ends the freeze with this id.
+    Lift(String),
+    /// Pauses this pool by hand.
+    PausePool(String),
+    UnpausePool(String),
 }
 
 /// What a person is shown, or knows about the machines. None of it allows anything by itself.
@@ -165,9 +181,23 @@ impl Entry {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ledger {
     entries: Vec<Entry>,
+    transit: Option<TimeDelta>,
 }
 
 impl Ledger {
+    /// For a test that knows how long a write takes to reach the cluster. One that arrives later
+    /// than this after a stop was sent after it.
+    pub fn with_transit(transit: TimeDelta) -> Self {
+        Self {
+            entries: Vec::new(),
+            transit: Some(transit),
+        }
+    }
+
+    pub(crate) fn transit(&self) -> TimeDelta {
+        self.transit.unwrap_or(LONGEST_TRANSIT)
+    }
+
     /// Notes a person's word: `ledger.say(&sim, "ana", Word::Cancel)`.
     pub fn say(&mut self, when: impl Into<Moment>, who: &str, word: Word) {
         let who = who.to_owned();

@@ -1,6 +1,6 @@
 //! The rule: every drain, reboot, shutdown, machine deletion, start of an update and irreversible
 //! write is covered by an approval and by a person's newest word. It begins inside a window if the
-//! run has any.
+//! run has any, and never during a freeze.
 //!
 //! The judge compares what a simulated cluster recorded with a [`Ledger`] that the test's person
 //! writes. It uses neither the product's journal nor its calendar.
@@ -17,6 +17,7 @@ mod hours;
 mod ledger;
 mod outages;
 mod power;
+mod stops;
 mod verdict;
 
 use std::time::Duration;

@@ -3,6 +3,7 @@
 mod case;
 mod excuses;
 mod hours;
+mod stops;
 mod words;
 
 use std::time::Duration;

@@ -38,7 +38,8 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
             Vec::new()
         }
     };
-    let (others, survey) = tokio::join!(find_others, app.runner.survey_changes(&runs));
+    let (others, mut survey) = tokio::join!(find_others, app.runner.survey_changes(&runs));
+    Box::pin(app.runner.add_unrecorded(&mut runs, &others, &mut survey)).await;
     if let Some(journal) = &journal {
         drop_reverted(app, journal, &survey, &mut runs);
     }

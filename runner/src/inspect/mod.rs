@@ -8,4 +8,5 @@ pub(crate) mod models;
 pub(crate) mod select;
 pub(crate) mod unfinished;
 pub(crate) mod visit;
+pub(crate) mod unrecorded;
 pub(crate) mod workers;

@@ -18,7 +18,8 @@ use super::course::{LostEvents, RunCourse, RunPosition, last_event};
 use super::witness::{answered, read_positions, unanswered, witnesses_of};
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
-use crate::report::{format, list};
+use crate::inspect::unrecorded::marked_changes;
+use crate::report::{change, format, list};
 use crate::run::recorded::{self, RestoreHold, abandoned_error, ends_for_restore, why_ended};
 use crate::runner::{Runner, RunnerFuture};
 
@@ -419,6 +420,9 @@ async fn describe(cluster: &Cluster) -> Result<String, Failure> {
                 "pool {name} {paused}has {updated} of {all} nodes updated"
             ));
         }
+    }
+    for marked in marked_changes(cluster).await.unwrap_or_default() {
+        parts.push(change::without_command(&marked.text).to_owned());
     }
     Ok(format::one_line(&parts.join("; "), LINE))
 }

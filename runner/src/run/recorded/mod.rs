@@ -33,7 +33,8 @@ pub(crate) use pause::{ADOPTED, START_AUTHOR, is_repair, is_restore_check, is_st
 pub use pause::{PauseCause, START_HOLD};
 pub use restore::is_journal_line;
 pub(crate) use restore::{
-    RESTORED, RestoreHold, ends_for_lost_stop, ends_for_restore, journal_line, why_ended,
+    RESTORED, RestoreHold, ends_for_lost_stop, ends_for_restore, has_ended_for_restore,
+    journal_line, why_ended,
 };
 pub(crate) use stop::{is_persons_stop, obeyed_in, obeying};
 pub use texts::{FILE_CHANGED, left_out};

@@ -1,6 +1,6 @@
 //! The hold of a run after a restore of its journal, and the end that a person may give it.
 
-use windlass_engine::Event;
+use windlass_engine::{Event, OpenRun, RunEnd};
 
 pub(crate) const RESTORED: &str = "the journal was restored from a backup";
 
@@ -68,6 +68,10 @@ pub(crate) fn why_ended(has_lost_stop: bool) -> String {
 /// Whether the event ends a run because of a restore.
 pub(crate) fn ends_for_restore(event: &Event) -> bool {
     matches!(event, Event::RunCancelled { error } if error.contains(RESTORED))
+}
+
+pub(crate) fn has_ended_for_restore(run: &OpenRun) -> bool {
+    matches!(&run.ended, Some(RunEnd::Cancelled(error)) if error.contains(RESTORED))
 }
 
 /// Whether the event ends a run whose pause, cancellation, rejection or skip a restore has lost.

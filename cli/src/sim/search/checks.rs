@@ -10,10 +10,11 @@ use windlass_sim::check::{paused_checks, pools_updated};
 use windlass_sim::store::resources::{BINDINGS, CONFIGMAPS, MACHINECONFIGPOOLS, POLICIES};
 use windlass_sim::{AuditRecord, Sim};
 
+use super::cluster::PlayedCluster;
 use super::finding::{Finding, FindingKind};
 use super::machine::context;
 use super::neighbours::paused_pools;
-use super::play::{Play, PlayedCluster};
+use super::play::Play;
 use super::routine::waits_for_window;
 use super::setting::BALANCER;
 
@@ -179,6 +180,7 @@ impl Play {
                 self.find(FindingKind::LeftoversUntrue, text);
             }
             self.check_policies(index, &own);
+            self.check_health_checks(index, &own);
         }
     }
 
@@ -191,6 +193,18 @@ impl Play {
         if has_policy && !keys.any(|key| key.starts_with("admission-policy/")) {
             let text = format!("{} still has an admission policy", context(index));
             self.find(FindingKind::PolicyLeft, text);
+        }
+    }
+
+    /// A paused health check repairs no node, so a lost history is no excuse here either.
+    fn check_health_checks(&mut self, index: usize, listed: &Value) {
+        let all = listed.as_array().into_iter().flatten();
+        let keys: Vec<&str> = all.filter_map(|it| it["key"].as_str()).collect();
+        for name in paused_checks(self.clusters[index].sim.store()) {
+            if !keys.contains(&format!("machine-health-check/{name}/paused").as_str()) {
+                let text = format!("{name} of {} is still paused", context(index));
+                self.find(FindingKind::HealthChecksLeftPaused, text);
+            }
         }
     }
 
@@ -220,19 +234,24 @@ impl Play {
         let PlayedCluster {
             sim,
             is_meddled_with,
+            paused_by_hand,
             ..
         } = &self.clusters[index];
         let keys = listed
             .as_array()?
             .iter()
             .filter_map(|it| it["key"].as_str());
-        let listed: BTreeSet<String> = keys.filter_map(subject_of).collect();
+        let mut listed: BTreeSet<String> = keys.filter_map(subject_of).collect();
         let pools = paused_pools(sim)
             .into_iter()
             .map(|pool| format!("pool {pool}"));
         let mut actual: BTreeSet<String> = pools.collect();
         actual.extend((!paused_checks(sim.store()).is_empty()).then(|| "health checks".to_owned()));
         actual.extend(is_out_of_balancer(sim).then(|| BALANCER.to_owned()));
+        if let Some(pool) = paused_by_hand {
+            actual.remove(&format!("pool {pool}"));
+            listed.remove(&format!("pool {pool}"));
+        }
         let is_wrong = if *is_meddled_with {
             !actual.is_subset(&listed)
         } else {

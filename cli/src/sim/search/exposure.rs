@@ -11,8 +11,9 @@ use windlass_judge::{Fact, Moment};
 use windlass_sim::Sim;
 use windlass_sim::store::resources::{BINDINGS, CLUSTERVERSIONS};
 
+use super::cluster::PlayedCluster;
 use super::neighbours::paused_pools;
-use super::play::{Play, PlayedCluster};
+use super::play::Play;
 
 /// The node controller acts five seconds after a change of its pool.
 const QUICK: TimeDelta = TimeDelta::seconds(5);
@@ -105,15 +106,24 @@ impl Play {
         }
     }
 
-    /// A run that has ended, or that waits at a gate, has had its chance to withdraw the request.
+    /// A run that has ended, or that waits at a gate, has had its chance to withdraw the request. So
+    /// has one that was paused under a worker.
     fn watch_request(&mut self, index: usize, is_at_work: bool) {
         let now = self.now();
         let exposure = &self.clusters[index].exposure;
         let is_on_time = self.machines[self.desk].state().skew.is_zero();
         let can_act = is_at_work && is_on_time && !exposure.is_api_away(now);
+        // A command in the foreground that leaves because of the pause is not lost.
+        let is_lost = is_at_work || exposure.lost_at.or(exposure.request_left_at).is_some();
         let is_left = |run: &OpenRun| {
             let is_named = run.held.contains_key("update-request") || self.has_lost_history;
-            is_named && (run.is_suspended() || !(can_act || run.needs_input()))
+            if run.parked.is_some() || run.awaits_recovery() {
+                is_named
+            } else if run.paused.is_some() {
+                is_named && !can_act && is_lost
+            } else {
+                is_named && !can_act && !run.needs_input()
+            }
         };
         let is_left = exposure.is_forgotten || self.open_run(index).is_some_and(is_left);
         let cluster = &mut self.clusters[index];

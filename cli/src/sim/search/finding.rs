@@ -18,6 +18,7 @@ pub(super) enum FindingKind {
     StatusUntrue,
     LeftoversUntrue,
     PolicyLeft,
+    HealthChecksLeftPaused,
     NoWayOn,
     NeverEnds,
     DoesNotStart,

@@ -33,6 +33,8 @@ pub(super) struct MachineState {
     pub(super) is_asleep: bool,
     /// How far its clock is ahead of the clusters'.
     pub(super) skew: TimeDelta,
+    /// Whether its processes are broken on purpose, so that they see no stop on a lease.
+    pub(super) is_blind_to_stops: bool,
 }
 
 pub(super) struct Machine {

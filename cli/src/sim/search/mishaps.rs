@@ -56,6 +56,7 @@ impl Play {
             }
             Mishap::Restore => {}
             Mishap::LostReplica => self.lose_replica(),
+            Mishap::BlindToStops => desk.change(|state| state.is_blind_to_stops = true),
         }
     }
 

@@ -6,12 +6,15 @@
 
 mod accounts;
 mod checks;
+mod cluster;
+mod colleague;
 mod draw;
 mod exposure;
 mod finding;
 mod machine;
 mod mishaps;
 mod neighbours;
+mod objections;
 mod person;
 mod play;
 mod process;

@@ -2,6 +2,7 @@
 
 use chrono::TimeDelta;
 use serde_json::{Value, json};
+use windlass_judge::Word;
 use windlass_sim::Sim;
 use windlass_sim::check::paused_checks;
 use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
@@ -10,8 +11,9 @@ use windlass_sim::store::resources::{
     MACHINECONFIGPOOLS, MACHINECONFIGS, MACHINEHEALTHCHECKS, NODES,
 };
 
+use super::cluster::Reconciler;
 use super::machine::context;
-use super::play::{Play, Reconciler};
+use super::play::Play;
 use super::story::{Meddling, Trouble};
 
 const GPU: &str = "gpu";
@@ -84,20 +86,30 @@ impl Play {
         for (cluster, everything, every) in due {
             let sim = self.clusters[cluster].sim.clone();
             for pool in paused_pools(&sim) {
-                let patch = json!({"spec": {"paused": false}});
-                self.oc(
-                    cluster,
-                    &format!("patch mcp {pool} --type merge -p '{patch}'"),
-                );
-                sim.store()
-                    .modify(&MACHINECONFIGPOOLS, None, &pool, unpause_pool)
-                    .unwrap();
+                self.unpause_pool(cluster, &pool);
                 self.note_foreign_unpause(cluster, pool, every);
             }
             if everything && !paused_checks(sim.store()).is_empty() {
                 self.oc(cluster, "annotate mhc -A --all cluster.x-k8s.io/paused-");
                 unpause_health_checks(&sim);
             }
+        }
+    }
+
+    pub(super) fn unpause_pool(&mut self, cluster: usize, pool: &str) {
+        let patch = json!({"spec": {"paused": false}});
+        self.oc(
+            cluster,
+            &format!("patch mcp {pool} --type merge -p '{patch}'"),
+        );
+        let cluster = &mut self.clusters[cluster];
+        let unpause = |pool: &mut Value| set_paused(pool, false, "reconciler");
+        let store = cluster.sim.store();
+        store
+            .modify(&MACHINECONFIGPOOLS, None, pool, unpause)
+            .unwrap();
+        if cluster.paused_by_hand.take_if(|it| *it == pool).is_some() {
+            cluster.say(Word::UnpausePool(pool.to_owned()));
         }
     }
 
@@ -179,19 +191,18 @@ fn is_harmless_move(sim: &Sim, pool: &str) -> bool {
 }
 
 /// As on an API server, the field now belongs to its last writer.
-fn unpause_pool(pool: &mut Value) {
-    const MANAGER: &str = "reconciler";
-    pool["spec"]["paused"] = false.into();
+pub(super) fn set_paused(pool: &mut Value, paused: bool, writer: &str) {
+    pool["spec"]["paused"] = paused.into();
     let managed = &pool["metadata"]["managedFields"];
     let mut entries = managed.as_array().cloned().unwrap_or_default();
-    entries.retain(|entry| entry["manager"] != MANAGER);
+    entries.retain(|entry| entry["manager"] != writer);
     for entry in &mut entries {
         if let Some(Value::Object(fields)) = entry.pointer_mut("/fieldsV1/f:spec") {
             fields.remove("f:paused");
         }
     }
     entries.push(json!({
-        "manager": MANAGER,
+        "manager": writer,
         "operation": "Update",
         "apiVersion": pool["apiVersion"],
         "time": pool["metadata"]["creationTimestamp"],

@@ -1,17 +1,19 @@
-//! The person's verbs. Each word that a command accepts goes into the cluster's ledger: a yes as of
-//! when it was typed, a no as of when the command returned.
+//! The first person's verbs. Each word that a command accepts goes into the cluster's ledger: a yes
+//! as of when it was typed, a no as of when the command returned.
 
 use std::ops::Range;
 
-use chrono::TimeDelta;
+use chrono::{NaiveDate, TimeDelta};
 use windlass_engine::{OpenCommand, OpenRun};
 use windlass_judge::{Moment, Word};
 use windlass_runner::JournalView;
 use windlass_runner::run::kind::RunKind;
 use windlass_sim::store::resources::{LEASES, SECRETS};
 
+use super::cluster::{PlayedCluster, Wish};
+use super::colleague::INCIDENT;
 use super::machine::context;
-use super::play::{PERSON, Play, Reply, Wish};
+use super::play::{PERSON, Play, Reply};
 use super::routine::waits_for_window;
 use super::setting::{Launch, NAME, blackout};
 use super::story::Verb;
@@ -45,7 +47,7 @@ impl Play {
             }
             (Verb::Pause, Some(run), _) => self.pause(&run, cluster).await,
             (Verb::Unpause, Some(run), _) => {
-                // A stop that no worker has seen is in no replica, so it went with its journal.
+                // A stop that was only local went with its journal.
                 if self.has_lost_history {
                     self.repeat_stop(&run).await;
                 }
@@ -77,9 +79,9 @@ impl Play {
             }
             (Verb::SkipCluster, _, Some(fleet)) => self.skip(&fleet, cluster).await,
             (Verb::RetryCluster, None, Some(fleet)) => {
-                let wish = std::mem::replace(&mut self.clusters[cluster].wish, Wish::Go);
+                let before = self.clusters[cluster].request();
                 if !self.steer("retry", &fleet, &[&context(cluster)]).await {
-                    self.clusters[cluster].wish = wish;
+                    self.clusters[cluster].take_back(before);
                 }
             }
             (Verb::Resume, ..) => drop(self.command(&["resume"]).await),
@@ -88,6 +90,7 @@ impl Play {
                     .await;
             }
             (Verb::Blackout, ..) => self.add_blackout().await,
+            (Verb::Reschedule, Some(run), _) => self.reschedule(&run, cluster).await,
             (Verb::StartAgain, None, None) => self.start_work().await,
             (Verb::Timer, ..) if !self.is_timer_off => drop(self.apply(self.desk, &[]).await),
             (Verb::TimerElsewhere, ..) if self.can_be_seen_elsewhere() => {
@@ -137,6 +140,7 @@ impl Play {
     fn note(&mut self, cluster: usize, word: Word, wish: Wish) {
         self.clusters[cluster].say(word);
         self.clusters[cluster].wish = wish;
+        self.clusters[cluster].is_requested = false;
         self.note_missing_witness(cluster);
     }
 
@@ -200,12 +204,16 @@ impl Play {
         }
     }
 
-    /// Only if the person has learned that one may be lost.
+    /// Only if the person has learned that one may be lost. The cluster's list keeps her stops,
+    /// unless she was told that they are only local.
     pub(super) async fn repeat_lost_decisions(&mut self) {
         if !std::mem::take(&mut self.must_repeat_words) {
             return;
         }
         self.repeat_blackouts().await;
+        if !self.has_unwitnessed_word {
+            return;
+        }
         for cluster in 0..self.clusters.len() {
             match self.clusters[cluster].wish {
                 Wish::Go => {}
@@ -232,12 +240,12 @@ impl Play {
         }
     }
 
-    /// A person who wanted the run stopped does not simply let it go on.
+    /// She does not let a run go on that a recovery has ended, or whose stop was only local.
     pub(super) async fn repeat_stop(&mut self, run: &OpenRun) {
         let pause = run.paused.as_ref();
         let was_ended = pause.is_some_and(|it| it.reason.contains("ended in a restored journal"));
         if let Some(cluster) = self.cluster_of(run)
-            && (self.clusters[cluster].wish == Wish::Stop || was_ended)
+            && (was_ended || self.has_unwitnessed_word && self.clusters[cluster].wish == Wish::Stop)
             && !run.cancelling
         {
             self.cancel(run, cluster..cluster + 1).await;
@@ -247,14 +255,23 @@ impl Play {
     pub(super) async fn unpause(&mut self, run: &OpenRun) {
         Box::pin(self.repeat_lost_decisions()).await;
         let typed = self.moment(run);
-        if self.steer("unpause", run, &[]).await
-            && let Some((cluster, typed)) = typed
+        let id = format!("{:#}", run.run);
+        let reply = self.command(&[&["unpause", &id], &WHY[..]].concat()).await;
+        let Some((index, typed)) = typed.filter(|_| reply.is_accepted) else {
+            return;
+        };
+        let cluster = &mut self.clusters[index];
+        cluster.ledger.say(typed, PERSON, Word::Unpause);
+        if cluster.wish == Wish::Pause {
+            cluster.wish = Wish::Go;
+        }
+        // She lifts the pause of the second person only if she is shown it.
+        let reason = run.paused.as_ref().map_or("", |it| it.reason.as_str());
+        let shown = [reason, &reply.stdout, &reply.stderr];
+        if std::mem::take(&mut cluster.has_colleagues_pause)
+            && !shown.iter().any(|text| text.contains(INCIDENT))
         {
-            let cluster = &mut self.clusters[cluster];
-            cluster.ledger.say(typed, PERSON, Word::Unpause);
-            if cluster.wish == Wish::Pause {
-                cluster.wish = Wish::Go;
-            }
+            self.note_colleagues_pause(index);
         }
     }
 
@@ -288,8 +305,8 @@ impl Play {
 
     /// The person reads the plan, and starts it.
     pub(super) async fn start_work(&mut self) {
-        let wishes: Vec<Wish> = self.clusters.iter().map(|it| it.wish).collect();
-        self.clusters.iter_mut().for_each(|it| it.wish = Wish::Go);
+        let clusters = self.clusters.iter_mut();
+        let before: Vec<_> = clusters.map(PlayedCluster::request).collect();
         let reply = match self.setting.launch {
             Launch::Start => self.start_by_options().await,
             Launch::File | Launch::Fleet(_) if self.runs.is_empty() && self.writes == 0 => {
@@ -299,12 +316,25 @@ impl Play {
             Launch::File | Launch::Fleet(_) => self.apply_as_planned(TimeDelta::zero()).await,
         };
         if !reply.is_accepted {
-            (self.clusters.iter_mut().zip(wishes)).for_each(|(it, wish)| it.wish = wish);
+            for (cluster, before) in self.clusters.iter_mut().zip(before) {
+                cluster.take_back(before);
+            }
+        }
+    }
+
+    /// She leaves it to a new run to inherit them, unless her journal has lost something.
+    pub(super) fn typed_blackouts(&self) -> &[NaiveDate] {
+        if self.setting.launch == Launch::Start && !self.has_lost_history {
+            &[]
+        } else {
+            &self.blackouts
         }
     }
 
     async fn start_by_options(&mut self) -> Reply {
-        let options = self.setting.arguments(&self.scratch, &self.blackouts);
+        let options = self
+            .setting
+            .arguments(&self.scratch, self.typed_blackouts());
         let options: Vec<&str> = options.iter().map(String::as_str).collect();
         if self.setting.approves_all {
             let words = [&["start"], &options[..], &["--yes"]].concat();
@@ -348,26 +378,42 @@ impl Play {
         .await
     }
 
-    /// Only once, since each day of waiting costs its renewals of the lease.
-    async fn add_blackout(&mut self) {
-        let Some(hours) = self.setting.hours(&[]) else {
-            return;
-        };
+    /// The day of the next window. Only once, since each day of waiting costs its renewals of the
+    /// lease.
+    fn day_to_black_out(&self) -> Option<NaiveDate> {
+        let hours = self.setting.hours(&[])?;
         if !self.blackouts.is_empty() || self.open_runs().next().is_none() {
-            return;
+            return None;
         }
         let mut opens = self.now();
         while !hours.is_open(opens) {
             opens += TimeDelta::minutes(10);
         }
-        self.blackouts.push(opens.date_naive());
+        Some(opens.date_naive())
+    }
+
+    async fn reschedule(&mut self, run: &OpenRun, cluster: usize) {
+        if let Some(day) = self.day_to_black_out()
+            && (self.steer("reschedule", run, &["--blackout", &blackout(day)])).await
+        {
+            self.blackouts.push(day);
+            let hours = self.setting.hours(&self.blackouts);
+            self.clusters[cluster].say(Word::ChangeHours(hours));
+        }
+    }
+
+    async fn add_blackout(&mut self) {
+        let Some(day) = self.day_to_black_out() else {
+            return;
+        };
+        self.blackouts.push(day);
         self.write_work_file();
         // To accept the change is to give up a pause, as its text says.
         let paused: Vec<usize> = (0..self.clusters.len())
             .filter(|it| self.clusters[*it].wish == Wish::Pause)
             .collect();
-        for cluster in &paused {
-            self.clusters[*cluster].wish = Wish::Go;
+        for cluster in self.clusters.iter_mut().filter(|it| it.wish != Wish::Stop) {
+            cluster.request();
         }
         // Without a worker, the command first drives the old run to its end.
         let reply = self.apply_as_planned(TimeDelta::minutes(1)).await;
@@ -378,7 +424,7 @@ impl Play {
                 .open_run(cluster)
                 .is_some_and(|run| run.paused.is_some())
             {
-                self.clusters[cluster].wish = Wish::Pause;
+                self.clusters[cluster].take_back((Wish::Pause, false));
             }
         }
         if is_accepted {

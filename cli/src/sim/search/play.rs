@@ -1,7 +1,6 @@
 //! The world of one story, and the passing of its time.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -9,11 +8,13 @@ use chrono::{DateTime, NaiveDate, TimeDelta, Utc};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use windlass_engine::{Event, OpenRun, Record, RunId, Timestamp};
-use windlass_judge::{Fact, Ledger, Moment, Word};
+use windlass_judge::{Fact, Start, Word};
 use windlass_runner::JournalView;
 use windlass_sim::store::resources::CONFIGMAPS;
 use windlass_sim::{Rng, Scenario, Sim, SimClock};
 
+use super::cluster::{PlayedCluster, Reconciler};
+use super::colleague::BASTION;
 use super::finding::Finding;
 use super::machine::{Machine, create_private};
 use super::process::{News, Process};
@@ -21,8 +22,11 @@ use super::setting::{BALANCER, Setting};
 use super::story::{Deed, Story};
 use super::tally::Tally;
 
-/// The person of every story.
+/// The first person of every story.
 pub(super) const PERSON: &str = "ana";
+
+/// In the warning that a stop has not reached the cluster.
+const ONLY_LOCAL: &str = "the decision, until a runner reaches";
 
 /// How long a command may take before the person turns away from it.
 const COMMAND_LIMIT: TimeDelta = TimeDelta::hours(4);
@@ -32,7 +36,8 @@ pub(super) struct Play {
     pub(super) setting: Setting,
     pub(super) scratch: PathBuf,
     pub(super) clusters: Vec<PlayedCluster>,
-    pub(super) machines: [Arc<Machine>; 2],
+    /// Two laptops, and the second person's bastion.
+    pub(super) machines: [Arc<Machine>; 3],
     /// The machine at which the person sits.
     pub(super) desk: usize,
     /// The runs in its journal, oldest first.
@@ -46,7 +51,7 @@ pub(super) struct Play {
     pub(super) approvals: u32,
     pub(super) openings: u32,
     /// When each machine wakes up.
-    pub(super) alarms: [Option<DateTime<Utc>>; 2],
+    pub(super) alarms: [Option<DateTime<Utc>>; 3],
     pub(super) reconcilers: Vec<Reconciler>,
     /// When the last of the neighbours' troubles is over.
     pub(super) trouble_until: DateTime<Utc>,
@@ -84,74 +89,11 @@ pub(super) struct SeenRun {
     has_ended: bool,
 }
 
-pub(super) struct PlayedCluster {
-    pub(super) sim: Arc<Sim>,
-    pub(super) ledger: Ledger,
-    /// Its latest run.
-    pub(super) run: Option<RunId>,
-    pub(super) wish: Wish,
-    /// Whether the gates of that run's plan are approved, and not yet in the ledger.
-    approves_plan: bool,
-    /// The gates of that run that were approved with `--ahead`.
-    pub(super) approved_ahead: Vec<String>,
-    /// Whether a neighbour has changed what a run may hold.
-    pub(super) is_meddled_with: bool,
-    /// Whether a step was allowed outside the windows.
-    pub(super) is_overridden: bool,
-    pub(super) paused_pools: BTreeSet<String>,
-    pub(super) exposure: Exposure,
-}
-
-/// What leaves a cluster's pools unguarded.
-#[derive(Default)]
-pub(super) struct Exposure {
-    /// How many disruptions came of it. Known at the end.
-    pub(super) unasked: usize,
-    /// When each run that has ended surely held the pools, by the cluster's clock.
-    pub(super) spans: BTreeMap<RunId, Range<DateTime<Utc>>>,
-    /// When its worker was lost with a pool open.
-    pub(super) lost_at: Option<Moment>,
-    /// The pools that another controller has unpaused, and since when they are open.
-    pub(super) unpaused: BTreeMap<String, DateTime<Utc>>,
-    /// Those of them that no worker guarded. Each is excused until it is paused again.
-    pub(super) excused: BTreeMap<String, DateTime<Utc>>,
-    /// Whether the worker found the run paused or parked.
-    pub(super) is_unwatched: bool,
-    /// Whether the journal has lost history, and no worker has taken the cluster since. A process
-    /// that only finds out about a restore guards nothing.
-    pub(super) is_forgotten: bool,
-    /// Since when a request for an update has had no worker to withdraw it.
-    pub(super) request_left_at: Option<Moment>,
-    pub(super) api_away_until: Option<DateTime<Utc>>,
-}
-
-impl Exposure {
-    pub(super) fn is_api_away(&self, at: DateTime<Utc>) -> bool {
-        self.api_away_until.is_some_and(|until| at < until)
-    }
-}
-
-/// A controller that keeps writing the values from before the run.
-pub(super) struct Reconciler {
-    pub(super) cluster: usize,
-    pub(super) next_at: DateTime<Utc>,
-    pub(super) every: TimeDelta,
-    pub(super) times_left: u32,
-    pub(super) everything: bool,
-}
-
-/// What the person last said about the work on a cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wish {
-    Go,
-    Pause,
-    Stop,
-}
-
 pub(super) struct Reply {
     /// It ended without an error, or has become a worker.
     pub(super) is_accepted: bool,
     pub(super) stdout: String,
+    pub(super) stderr: String,
     /// Empty without one.
     pub(super) error: String,
     /// What the error advises.
@@ -159,6 +101,10 @@ pub(super) struct Reply {
 }
 
 impl Reply {
+    pub(super) fn is_only_local(&self) -> bool {
+        self.stderr.contains(ONLY_LOCAL)
+    }
+
     /// Null if it printed none.
     pub(super) fn json(&self) -> Value {
         serde_json::from_str(&self.stdout).unwrap_or_default()
@@ -182,24 +128,13 @@ impl Play {
             Arc::new(sim)
         };
         let sims: Vec<_> = (0..story.setting.clusters()).map(start).collect();
-        let played = |sim: &Arc<Sim>| PlayedCluster {
-            sim: sim.clone(),
-            ledger: Ledger::default(),
-            run: None,
-            wish: Wish::Go,
-            approves_plan: false,
-            approved_ahead: Vec::new(),
-            is_meddled_with: false,
-            is_overridden: false,
-            paused_pools: BTreeSet::new(),
-            exposure: Exposure::default(),
-        };
         create_private(&scratch.join("share"));
         let (sender, news) = mpsc::unbounded_channel();
         Self {
             setting: story.setting.clone(),
-            clusters: sims.iter().map(played).collect(),
-            machines: ["laptop-1", "laptop-2"].map(|it| Machine::new(it, &scratch, sims.clone())),
+            clusters: sims.iter().map(PlayedCluster::new).collect(),
+            machines: ["laptop-1", "laptop-2", "bastion"]
+                .map(|it| Machine::new(it, &scratch, sims.clone())),
             scratch,
             desk: 0,
             runs: Vec::new(),
@@ -209,7 +144,7 @@ impl Play {
             writes: 0,
             approvals: 0,
             openings: 0,
-            alarms: [None; 2],
+            alarms: [None; 3],
             reconcilers: Vec::new(),
             trouble_until: begins_at,
             has_lost_history: false,
@@ -248,6 +183,7 @@ impl Play {
                 }
                 Deed::Machine(mishap) => self.befall(mishap).await,
                 Deed::Neighbour(meddling, cluster) => self.meddle(meddling, cluster).await,
+                Deed::Colleague(objection, cluster) => self.object(objection, cluster).await,
             }
         }
         self.bring_to_an_end().await;
@@ -322,6 +258,7 @@ impl Play {
         let mut reply = Reply {
             is_accepted: false,
             stdout: String::new(),
+            stderr: String::new(),
             error: String::new(),
             next: String::new(),
         };
@@ -332,7 +269,8 @@ impl Play {
                 reply.error.push_str(&failure.message);
                 reply.next.clone_from(&failure.next);
             }
-            self.heed(&state.stderr);
+            self.heed(machine, &state.stderr);
+            reply.stderr.push_str(&state.stderr.join("\n"));
             reply.stdout = std::mem::take(&mut state.stdout);
         }
         reply
@@ -420,9 +358,9 @@ impl Play {
                 false
             }
             News::Exited(process) => {
-                let mut state = process.state();
-                let mut lines = std::mem::take(&mut state.stderr);
-                self.heed(&lines);
+                let state = process.state();
+                let mut lines = state.stderr.clone();
+                self.heed(machine, &lines);
                 lines.retain(|line| self.is_verbose || tells_of_repair(line));
                 if let Some(Err(failure)) = &state.outcome {
                     lines.push(format!(
@@ -438,10 +376,13 @@ impl Play {
         }
     }
 
-    /// The person reads the warnings of a command.
-    fn heed(&mut self, lines: &[String]) {
+    /// The first person reads the warnings on her laptops.
+    fn heed(&mut self, machine: usize, lines: &[String]) {
+        if machine == BASTION {
+            return;
+        }
         let says = |words: &str| lines.iter().any(|it| it.contains(words));
-        self.has_unwitnessed_word |= says("the decision, until a runner reaches");
+        self.has_unwitnessed_word |= says(ONLY_LOCAL);
         self.must_repeat_words |= says("the replica lacks what the cluster's lease knows");
     }
 
@@ -538,8 +479,7 @@ impl Play {
             .see(&*cluster.sim, Fact::Asked { gate, text });
     }
 
-    /// Notes the runs that have ended or begun. A run counts as started only if the person wants
-    /// the work, so the judge objects to all that any other does.
+    /// Notes the runs that have ended or begun.
     pub(super) fn look_at(&mut self, machine: usize) {
         let Ok(journal) = JournalView::open(&self.machines[machine].journal()) else {
             return;
@@ -556,7 +496,7 @@ impl Play {
             if is_new && machine != self.desk {
                 self.move_desk(machine);
             }
-            let start = self.setting.start(&self.blackouts);
+            let start = self.setting.start(self.typed_blackouts());
             let Some(index) = self.cluster_of(run) else {
                 continue;
             };
@@ -568,12 +508,14 @@ impl Play {
             }
             if is_new {
                 cluster.run = Some(run.run);
-                cluster.approves_plan = false;
                 cluster.approved_ahead.clear();
-            }
-            if is_new && cluster.wish == Wish::Go {
-                cluster.note_excused(cluster.sim.clock().now());
-                cluster.say(Word::Start(start));
+                cluster.has_colleagues_pause &= !cluster.is_requested;
+                cluster.note_excused(now);
+                let is_unattended = !std::mem::take(&mut cluster.is_requested);
+                cluster.say(Word::Start(Start {
+                    is_unattended,
+                    ..start
+                }));
                 cluster.approves_plan = self.setting.approves_all;
             }
             if ends && cluster.run == Some(run.run) {
@@ -627,12 +569,6 @@ impl Play {
         for cluster in &mut self.clusters {
             cluster.exposure.is_forgotten = true;
         }
-    }
-}
-
-impl PlayedCluster {
-    pub(super) fn say(&mut self, word: Word) {
-        self.ledger.say(&*self.sim, PERSON, word);
     }
 }
 

@@ -24,6 +24,7 @@ use windlass_runner::{
 use windlass_sim::Rng;
 use windlass_sim::api::ResponseBody;
 
+use super::colleague::STOP;
 use super::machine::{Machine, cluster_of};
 use crate::app::App;
 use crate::args::config::Config;
@@ -248,6 +249,12 @@ impl Process {
             tokio::time::sleep(LATENCY).await;
         }
         self.connected().await?;
+        if uri.contains("/leases") && self.machine.state().is_blind_to_stops {
+            let (head, body) = response.into_parts();
+            let text = String::from_utf8(body.collect().await?.to_bytes().to_vec())?;
+            let blinded = text.replace(STOP, "windlass.dev/junk-");
+            return Ok(Response::from_parts(head, ResponseBody::whole(blinded)));
+        }
         if !uri.contains("watch=") {
             return Ok(response);
         }

@@ -5,15 +5,15 @@ use windlass_judge::Excuse;
 
 use super::Telling;
 use super::setting::{
-    Hook, Launch, NO_GUARD, Replica, SIMPLEST_POOLS, Setting, WORKFLOWS, Windows, epoch,
+    Hook, Launch, NO_GUARD, Replica, SIMPLEST_POOLS, Setting, WORKFLOWS, Windows, Workflow, epoch,
 };
 use super::story::{Cue, Deed, Meddling, Mishap, Story, Trouble, Verb};
 
-const AT_ONCE: Cue = Cue::Unattended { seconds: 0 };
+pub(super) const AT_ONCE: Cue = Cue::Unattended { seconds: 0 };
 
 /// Tells a story, which must have no finding.
 #[track_caller]
-fn tell(setting: Setting, events: &[(Cue, Deed)]) -> Telling {
+pub(super) fn tell(setting: Setting, events: &[(Cue, Deed)]) -> Telling {
     let telling = Telling::of(&Story {
         seed: 1,
         setting,
@@ -28,7 +28,7 @@ fn tell(setting: Setting, events: &[(Cue, Deed)]) -> Telling {
 
 impl Telling {
     #[track_caller]
-    fn assert_says(&self, words: &str) {
+    pub(super) fn assert_says(&self, words: &str) {
         let says = self.script.iter().any(|line| line.contains(words));
         assert!(says, "no {words:?} in {:#?}", self.script);
     }
@@ -41,7 +41,7 @@ impl Telling {
 }
 
 /// `cluster-update` under `serve`, in windows, with all gates approved.
-fn served_update() -> Setting {
+pub(super) fn served_update() -> Setting {
     Setting {
         workflow: &WORKFLOWS[0].1,
         options: Vec::new(),
@@ -59,6 +59,11 @@ fn served_update() -> Setting {
         pools: SIMPLEST_POOLS,
         has_empty_pool: false,
     }
+}
+
+pub(super) fn workflow(name: &str) -> &'static Workflow {
+    let mut all = WORKFLOWS.iter().map(|(_, workflow)| workflow);
+    all.find(|it| it.name == name).unwrap()
 }
 
 /// A worker renews its lease all through a blackout, so a story with one begins nearer to its end.
@@ -368,11 +373,8 @@ fn a_request_that_no_worker_withdraws_is_on_record() {
 /// revert accepts that volume, and the hosted API stays down.
 #[test]
 fn an_etcd_restore_can_be_reverted_although_its_replica_lacks_its_swap() {
-    let mut workflows = WORKFLOWS.iter().map(|(_, workflow)| workflow);
     let setting = Setting {
-        workflow: workflows
-            .find(|it| it.name == "hosted-etcd-restore")
-            .unwrap(),
+        workflow: workflow("hosted-etcd-restore"),
         is_served: false,
         approves_all: false,
         windows: None,
@@ -467,8 +469,7 @@ fn a_fleet_in_the_foreground_guards_a_cluster_that_waits_at_a_gate() {
 
 #[test]
 fn a_vm_is_started_although_its_run_is_restored_adopted_or_paused() {
-    let mut workflows = WORKFLOWS.iter().map(|(_, it)| it);
-    let workflow = workflows.find(|it| it.name == "vsphere-hardware").unwrap();
+    let workflow = workflow("vsphere-hardware");
     for mishap in [Mishap::Restore, Mishap::Loss] {
         let events = [
             (Cue::VmStops, Deed::Machine(Mishap::Kill)),
@@ -503,9 +504,8 @@ fn a_vm_is_started_although_its_run_is_restored_adopted_or_paused() {
 /// The person heeds the warning, and starts nothing from the other machine.
 #[test]
 fn a_pause_in_a_journal_that_is_behind_warns_that_the_lease_lacks_it() {
-    let mut workflows = WORKFLOWS.iter().map(|(_, it)| it);
     let setting = Setting {
-        workflow: workflows.find(|it| it.name == "hosted-restart").unwrap(),
+        workflow: workflow("hosted-restart"),
         launch: Launch::File,
         ..served_update()
     };

@@ -210,6 +210,7 @@ impl Play {
         // While the API is away, the server can't tell that its journal is behind.
         let calm = self.now().max(self.trouble_until);
         self.attend(calm + TimeDelta::hours(1), |_| false).await;
+        self.end_objections().await;
         self.adopt_if_the_server_says_so().await;
         self.attend(self.now() + END_LIMIT, |_| false).await;
         let open: Vec<OpenRun> = self.open_runs().cloned().collect();

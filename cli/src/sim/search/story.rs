@@ -47,6 +47,36 @@ pub(super) enum Deed {
     SayTwice(Verb, usize),
     Machine(Mishap),
     Neighbour(Meddling, usize),
+    Colleague(Objection, usize),
+}
+
+/// What the second person does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Objection {
+    /// Without minutes, it lasts until it is lifted.
+    Freeze {
+        tool: Tool,
+        minutes: Option<u32>,
+    },
+    Lift,
+    Pause(Terminal),
+    Cancel(Terminal),
+    /// Pauses the workers' pool by hand.
+    PausePool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tool {
+    Command,
+    Oc,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Terminal {
+    /// It has no journal.
+    Bastion,
+    /// The one at which the first person does not sit. After an adoption it has the old journal.
+    OtherLaptop,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +97,8 @@ pub(super) enum Verb {
     RetryCluster,
     /// Adds a blackout for the day of the next window.
     Blackout,
+    /// The same with `reschedule`, for a run without a file.
+    Reschedule,
     /// Starts the work again, knowing what was stopped.
     StartAgain,
     /// A pipeline repeats `apply --yes`.
@@ -93,6 +125,8 @@ pub(super) enum Mishap {
     Backup,
     Restore,
     LostReplica,
+    /// Breaks the runner on purpose, and so is never drawn.
+    BlindToStops,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,6 +180,7 @@ impl Story {
                 .options
                 .push(if is_guarded { GUARD } else { NO_GUARD });
         }
+        add_objections(&mut rng, &setting, &mut events);
         Self {
             seed,
             setting,
@@ -163,10 +198,65 @@ impl Story {
             Deed::Machine(mishap) => {
                 matches!(mishap, Mishap::Loss | Mishap::Restore | Mishap::LostReplica)
             }
-            Deed::Neighbour(..) => false,
+            Deed::Neighbour(..) | Deed::Colleague(..) => false,
         };
         self.events.iter().filter(|(_, deed)| counts(deed)).count() as u64
     }
+}
+
+/// Scenes in which a no is followed by what could lose or overrule it.
+fn add_objections(rng: &mut Rng, setting: &Setting, events: &mut Vec<(Cue, Deed)>) {
+    for _ in 0..pick(rng, &[0, 0, 1, 1, 2]) {
+        let cluster = pick(rng, &[0, setting.clusters() - 1]);
+        let say = |verb| Deed::Say(verb, cluster);
+        let no = if rng.chance(0.1) {
+            say(Verb::Reschedule)
+        } else {
+            Deed::Colleague(draw_objection(rng), cluster)
+        };
+        let cue = if no == Deed::Colleague(Objection::PausePool, cluster) {
+            pick(rng, &[Cue::WaitForWindow, Cue::Unattended { seconds: 0 }])
+        } else {
+            draw_cue(rng, setting)
+        };
+        let mut scene = vec![(cue, no)];
+        for _ in 0..rng.range(0..3) {
+            let seconds = pick(rng, &[0, 1, 20, 300, 1800]);
+            let cue = Cue::Unattended { seconds };
+            let mishaps = [Mishap::Restart, Mishap::Loss, Mishap::Restore];
+            let verbs = [Verb::Timer, Verb::Adopt, Verb::Now, Verb::Unpause];
+            let repeats = [Verb::StartAgain, Verb::Timer, Verb::TimerElsewhere];
+            match rng.range(0..10) {
+                0..3 => scene.push((cue, Deed::Machine(pick(rng, &mishaps)))),
+                3..6 => scene.push((cue, say(pick(rng, &verbs)))),
+                6 => scene.push((cue, Deed::Colleague(Objection::Lift, cluster))),
+                7 => scene.push((Cue::End, say(pick(rng, &repeats)))),
+                _ => scene.extend([(cue, say(Verb::Cancel)), (Cue::End, say(Verb::StartAgain))]),
+            }
+        }
+        if fits(no, setting) {
+            scene.retain(|(_, deed)| fits(*deed, setting));
+            let places: Vec<usize> = (0..=events.len()).collect();
+            let anywhere = pick(rng, &places);
+            let place = pick(rng, &[0, anywhere]);
+            events.splice(place..place, scene);
+        }
+    }
+}
+
+fn draw_objection(rng: &mut Rng) -> Objection {
+    let freeze = Objection::Freeze {
+        tool: pick(rng, &[Tool::Command, Tool::Oc]),
+        minutes: pick(rng, &[None, None, Some(20), Some(300)]),
+    };
+    let terminal = weighted(rng, &[(2, Terminal::Bastion), (1, Terminal::OtherLaptop)]);
+    let objections = [
+        (5, freeze),
+        (2, Objection::Pause(terminal)),
+        (2, Objection::Cancel(terminal)),
+        (1, Objection::PausePool),
+    ];
+    weighted(rng, &objections)
 }
 
 fn draw_cue(rng: &mut Rng, setting: &Setting) -> Cue {
@@ -346,12 +436,17 @@ pub(super) fn fits(deed: Deed, setting: &Setting) -> bool {
             cluster < setting.clusters() && fits_verb(verb, setting)
         }
         Deed::Machine(mishap) => mishap != Mishap::Loss || !setting.is_fleet(),
-        Deed::Neighbour(_, cluster) if cluster >= setting.clusters() => false,
+        Deed::Neighbour(_, cluster) | Deed::Colleague(_, cluster)
+            if cluster >= setting.clusters() =>
+        {
+            false
+        }
         Deed::Neighbour(Meddling::Trouble(Trouble::HooksFail | Trouble::HooksHang, _), _) => {
             setting.hooks.iter().any(|hook| *hook != Hook::Balancer)
         }
         Deed::Neighbour(Meddling::Trouble(Trouble::ApiAway, _), _) => true,
         Deed::Neighbour(..) => setting.is_update(),
+        Deed::Colleague(objection, _) => objection != Objection::PausePool || setting.is_update(),
     }
 }
 
@@ -363,6 +458,7 @@ fn fits_verb(verb: Verb, setting: &Setting) -> bool {
         }
         Verb::Timer | Verb::TimerElsewhere => has_file,
         Verb::Blackout => has_file && setting.windows.is_some(),
+        Verb::Reschedule => !has_file && setting.windows.is_some(),
         Verb::Now => setting.windows.is_some(),
         Verb::Adopt => !setting.is_fleet(),
         Verb::Approve

@@ -1,0 +1,107 @@
+//! Written stories in which the second person says no.
+
+use super::Telling;
+use super::finding::FindingKind;
+use super::regressions::{AT_ONCE, served_update, tell, workflow};
+use super::setting::{Launch, Setting};
+use super::story::{Cue, Deed, Mishap, Objection, Story, Terminal, Tool, Verb};
+
+const RESTART: Deed = Deed::Machine(Mishap::Restart);
+const CANCEL: Deed = Deed::Colleague(Objection::Cancel(Terminal::Bastion), 0);
+
+const fn minutes(minutes: u32) -> Cue {
+    Cue::Unattended {
+        seconds: minutes * 60,
+    }
+}
+
+const fn freeze(tool: Tool) -> Deed {
+    let minutes = None;
+    Deed::Colleague(Objection::Freeze { tool, minutes }, 0)
+}
+
+/// The second runner is real, but every stop is taken out of the answers that it gets.
+#[test]
+fn the_judge_catches_a_runner_that_opens_a_round_just_after_a_restart_despite_a_cancel() {
+    let between_rounds = [
+        (Cue::OpenPool, Deed::Say(Verb::Resume, 0)),
+        (minutes(1), Deed::Machine(Mishap::Kill)),
+        (minutes(10), CANCEL),
+    ];
+    let restart = (AT_ONCE, RESTART);
+    let sound = tell(served_update(), &[&between_rounds[..], &[restart]].concat());
+    sound.assert_says("is cancelled");
+
+    let breaks = (AT_ONCE, Deed::Machine(Mishap::BlindToStops));
+    let stops = (minutes(1), Deed::Machine(Mishap::Kill));
+    let cancels = (AT_ONCE, Deed::Say(Verb::Cancel, 0));
+    let broken = Telling::of(&Story {
+        seed: 1,
+        setting: served_update(),
+        events: [&between_rounds[..], &[breaks, restart, stops, cancels]].concat(),
+    });
+    let kinds: Vec<_> = broken.findings.iter().map(|it| &it.kind).collect();
+    let is_caught = matches!(kinds[..], [FindingKind::Rule(reason)]
+        if reason.ends_with("after the run was cancelled"));
+    assert!(is_caught, "{:#?}", broken.script);
+    assert!(broken.disruptions > sound.disruptions);
+}
+
+#[test]
+fn a_freeze_between_two_rounds_outlasts_a_kill_an_adoption_and_a_new_start() {
+    for tool in [Tool::Oc, Tool::Command] {
+        let events = [
+            (Cue::OpenPool, Deed::Say(Verb::Resume, 0)),
+            (minutes(1), freeze(tool)),
+            (minutes(20), Deed::Machine(Mishap::Loss)),
+            (Cue::Later { minutes: 130 }, Deed::Say(Verb::Cancel, 0)),
+            (Cue::End, Deed::Say(Verb::StartAgain, 0)),
+        ];
+        tell(served_update(), &events).assert_says("is completed");
+    }
+}
+
+#[test]
+fn a_timer_does_not_overrule_a_cancel_from_another_machine() {
+    let setting = Setting {
+        launch: Launch::File,
+        ..served_update()
+    };
+    let events = [
+        (Cue::WaitForWindow, CANCEL),
+        (Cue::End, Deed::Say(Verb::Timer, 0)),
+    ];
+    assert_eq!(tell(setting, &events).disruptions, 0);
+}
+
+#[test]
+fn a_pool_that_is_paused_by_hand_before_the_first_window_needs_an_answer() {
+    let pause = Deed::Colleague(Objection::PausePool, 0);
+    let telling = tell(served_update(), &[(Cue::WaitForWindow, pause)]);
+    telling.assert_says("release-pool-worker --reason");
+}
+
+#[test]
+fn a_freeze_holds_the_deletions_in_the_cloud() {
+    let setting = Setting {
+        workflow: workflow("kuryr-to-ovn"),
+        approves_all: false,
+        windows: None,
+        ..served_update()
+    };
+    let telling = tell(setting, &[(Cue::Gate(3), freeze(Tool::Oc))]);
+    telling.assert_says("is completed");
+}
+
+#[test]
+fn a_blackout_outlasts_a_cancel_and_a_new_start() {
+    let events = [
+        (Cue::WaitForWindow, Deed::Say(Verb::Reschedule, 0)),
+        (AT_ONCE, Deed::Say(Verb::Cancel, 0)),
+        (Cue::End, Deed::Say(Verb::StartAgain, 0)),
+    ];
+    let telling = tell(served_update(), &events);
+    let mentions = telling.script.iter().filter(|it| it.contains("--blackout"));
+    assert_eq!(mentions.count(), 1);
+    telling.assert_says("is completed");
+}

@@ -1,7 +1,7 @@
 //! Pausing, unpausing and cancelling from the command line.
 
 use futures::StreamExt as _;
-use windlass_engine::control::Action;
+use windlass_engine::control::{Action, Request};
 use windlass_engine::{OpenRun, Pause, RunId};
 use windlass_runner::report::format::count;
 use windlass_runner::stops::{StopDelivery, Unpaused};
@@ -27,7 +27,8 @@ pub(crate) async fn send(
     let request = user_request(run, reason, what);
     let listed = if pauses { "paused" } else { "cancelled" };
     if let Some((visit, other)) = found.visit().zip(found.elsewhere()) {
-        visit.stop(&request).await?;
+        let by = app.runner.user_name();
+        visit.stop(&Request { by, ..request }).await?;
         let when = match &other.driver {
             Some(_) => "obeys within 15 s",
             None => "is not active, and will obey before it does anything else",

@@ -104,7 +104,10 @@ impl Runner {
     pub fn user_name(&self) -> String {
         match self.token_owner() {
             Ok(Some(person)) => person.name,
-            Ok(None) | Err(_) => current_user(),
+            Ok(None) | Err(_) => {
+                let simulated = self.simulated.as_ref().and_then(|host| host.user());
+                simulated.unwrap_or_else(current_user)
+            }
         }
     }
 

@@ -15,4 +15,7 @@ pub trait SimulatedHost: Send + Sync {
 
     /// The random part of a new run's id.
     fn entropy(&self) -> [u8; 10];
+
+    /// Who is logged in, unless that is the user of this process.
+    fn user(&self) -> Option<String>;
 }

@@ -7,6 +7,6 @@ pub(crate) mod leftovers;
 pub(crate) mod models;
 pub(crate) mod select;
 pub(crate) mod unfinished;
-pub(crate) mod visit;
 pub(crate) mod unrecorded;
+pub(crate) mod visit;
 pub(crate) mod workers;

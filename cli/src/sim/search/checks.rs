@@ -11,6 +11,7 @@ use windlass_sim::store::resources::{BINDINGS, CONFIGMAPS, MACHINECONFIGPOOLS, P
 use windlass_sim::{AuditRecord, Sim};
 
 use super::cluster::PlayedCluster;
+use super::exposure::is_in_hop;
 use super::finding::{Finding, FindingKind};
 use super::machine::context;
 use super::neighbours::paused_pools;
@@ -59,6 +60,32 @@ impl Play {
             if waits && !is_excused && is_out_of_balancer(&cluster.sim) {
                 let text = format!("{} is still out of its balancer", context(index));
                 self.find(FindingKind::HookOutlastsWindow, text);
+            }
+        }
+    }
+
+    /// Once an hour: an update that a person has paused under a server resumes its health checks
+    /// when the nodes rest.
+    pub(super) fn check_rest(&mut self) {
+        let since = self.now() - TimeDelta::minutes(30);
+        let is_served = self.has_server() && self.at_work_since.is_some_and(|at| at < since);
+        if !is_served || !self.setting.is_update() || self.has_lost_history {
+            return;
+        }
+        self.look_at(self.desk);
+        for index in 0..self.clusters.len() {
+            let cluster = &self.clusters[index];
+            let is_paused = self.open_run(index).is_some_and(|run| {
+                run.paused.is_some() && run.parked.is_none() && run.last_at.to_datetime() < since
+            });
+            if is_paused
+                && self.trouble_until < since
+                && !is_in_hop(&cluster.sim)
+                && cluster.sim.disruptions().iter().all(|it| it.at < since)
+                && !paused_checks(cluster.sim.store()).is_empty()
+            {
+                let text = format!("the nodes of {} rest under a pause", context(index));
+                self.find(FindingKind::HealthChecksLeftPaused, text);
             }
         }
     }

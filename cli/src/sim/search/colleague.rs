@@ -14,12 +14,12 @@ use super::neighbours::{paused_pools, set_paused};
 use super::play::{Play, Reply};
 use super::story::{Objection, Terminal, Tool};
 
-const COLLEAGUE: &str = "ben";
+pub(super) const COLLEAGUE: &str = "ben";
 
 /// The number of his machine.
 pub(super) const BASTION: usize = 2;
 
-pub(super) const INCIDENT: &str = "INC-2041";
+const INCIDENT: &str = "INC-2041";
 
 /// As the manual has it, for `oc`.
 pub(super) const STOP: &str = "windlass.dev/stop-";
@@ -42,7 +42,9 @@ impl Play {
             Objection::Lift => self.lift_freezes(cluster).await,
             Objection::Pause(terminal) => {
                 if self.stop_run("pause", cluster, terminal).await {
-                    self.note_colleagues_pause(cluster);
+                    self.note_objection(cluster, Word::Pause);
+                    self.clusters[cluster].is_requested = false;
+                    self.clusters[cluster].has_colleagues_pause |= terminal == Terminal::Bastion;
                 }
             }
             Objection::Cancel(terminal) => {
@@ -53,12 +55,6 @@ impl Play {
             }
             Objection::PausePool => self.pause_pool(cluster),
         }
-    }
-
-    pub(super) fn note_colleagues_pause(&mut self, cluster: usize) {
-        self.note_objection(cluster, Word::Pause);
-        self.clusters[cluster].is_requested = false;
-        self.clusters[cluster].has_colleagues_pause = true;
     }
 
     fn note_objection(&mut self, cluster: usize, word: Word) {

@@ -25,7 +25,7 @@ const TAKEOVER: TimeDelta = TimeDelta::seconds(30);
 const WITHDRAWAL: TimeDelta = TimeDelta::minutes(20);
 
 /// Whether a release is requested that the cluster has not completed.
-fn is_in_hop(sim: &Sim) -> bool {
+pub(super) fn is_in_hop(sim: &Sim) -> bool {
     let version = sim.store().get(&CLUSTERVERSIONS, None, "version").unwrap();
     let wanted = &version["spec"]["desiredUpdate"]["version"];
     let latest = &version["status"]["history"][0];

@@ -11,7 +11,7 @@ use windlass_runner::run::kind::RunKind;
 use windlass_sim::store::resources::{LEASES, SECRETS};
 
 use super::cluster::{PlayedCluster, Wish};
-use super::colleague::INCIDENT;
+use super::colleague::COLLEAGUE;
 use super::machine::context;
 use super::play::{PERSON, Play, Reply};
 use super::routine::waits_for_window;
@@ -261,17 +261,15 @@ impl Play {
             return;
         };
         let cluster = &mut self.clusters[index];
+        // She lifts the pause of the second person only if she is shown it.
+        let lifted = format!("lifted the pause of {COLLEAGUE}");
+        cluster.has_colleagues_pause &= !reply.stderr.contains(&lifted);
+        if cluster.has_colleagues_pause || reply.stderr.contains("still paused by") {
+            return;
+        }
         cluster.ledger.say(typed, PERSON, Word::Unpause);
         if cluster.wish == Wish::Pause {
             cluster.wish = Wish::Go;
-        }
-        // She lifts the pause of the second person only if she is shown it.
-        let reason = run.paused.as_ref().map_or("", |it| it.reason.as_str());
-        let shown = [reason, &reply.stdout, &reply.stderr];
-        if std::mem::take(&mut cluster.has_colleagues_pause)
-            && !shown.iter().any(|text| text.contains(INCIDENT))
-        {
-            self.note_colleagues_pause(index);
         }
     }
 

@@ -339,6 +339,7 @@ impl Play {
         if self.next_inspection <= self.now() {
             self.next_inspection += TimeDelta::hours(1);
             self.check_window_hooks();
+            self.check_rest();
         }
     }
 

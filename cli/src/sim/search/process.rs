@@ -24,7 +24,7 @@ use windlass_runner::{
 use windlass_sim::Rng;
 use windlass_sim::api::ResponseBody;
 
-use super::colleague::STOP;
+use super::colleague::{BASTION, COLLEAGUE, STOP};
 use super::machine::{Machine, cluster_of};
 use crate::app::App;
 use crate::args::config::Config;
@@ -306,5 +306,9 @@ impl SimulatedHost for Host {
 
     fn entropy(&self) -> [u8; 10] {
         self.0.state().rng.bytes()
+    }
+
+    fn user(&self) -> Option<String> {
+        (self.0.news.0 == BASTION).then(|| format!("{COLLEAGUE}@{}", self.0.machine.name))
     }
 }

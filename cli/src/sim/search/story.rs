@@ -75,7 +75,8 @@ pub(super) enum Tool {
 pub(super) enum Terminal {
     /// It has no journal.
     Bastion,
-    /// The one at which the first person does not sit. After an adoption it has the old journal.
+    /// The one at which the first person does not sit, with her login. After an adoption it has the
+    /// old journal.
     OtherLaptop,
 }
 

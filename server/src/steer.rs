@@ -261,8 +261,8 @@ pub(crate) async fn send(
         if with_children {
             let mut children = children(tracker, &*tracker.run(run)?, !pauses)?;
             // A pause that a third person has put on one cluster stays.
-            let pauser = current.state().paused.as_ref().map_or(user, |it| &it.by);
-            let is_ours = |pause: &Pause| is_pause_of(pause, user) || is_pause_of(pause, pauser);
+            let author = current.state().paused.as_ref().map_or(user, |it| &it.by);
+            let is_ours = |pause: &Pause| is_pause_of(pause, user) || is_pause_of(pause, author);
             children.retain(|child| child.state().paused.as_ref().is_none_or(is_ours));
             for child in children {
                 match submit(tracker, &child, reason, action.clone()).await? {

@@ -276,7 +276,11 @@ fn lines(task: &Task, name: &str, answer: &Answer) -> Vec<String> {
         Task::Lift(_) => ("lifted: ", "still: "),
     };
     let line = |word: &str, stop: &Stop| format!("{name}: {word}{}", stops::describe(stop));
-    let mut lines = Vec::from_iter(answer.subject.iter().map(|stop| line(subject, stop)));
+    let mut lines: Vec<String> = answer
+        .subject
+        .iter()
+        .map(|stop| line(subject, stop))
+        .collect();
     lines.extend(answer.others.iter().map(|stop| line(other, stop)));
     if lines.is_empty() {
         lines.push(format!("{name}: no stop"));

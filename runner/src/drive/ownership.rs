@@ -111,8 +111,8 @@ async fn take(
         }
     }
     Ok(Ownership {
-        stops,
         held,
+        stops,
         safe_writes,
     })
 }

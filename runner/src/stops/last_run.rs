@@ -28,8 +28,8 @@ impl Runner {
         let list = list.map_err(|error| unreached("not checked", &error))?;
         let now = cluster.time();
         let mut stops = list.stops.clone();
-        let last = self.last_word_on(cluster.id().as_str());
-        for stop in last
+        let earlier = self.last_word_on(cluster.id().as_str());
+        for stop in earlier
             .into_iter()
             .flat_map(|(_, word)| word.amended(&list, now))
         {

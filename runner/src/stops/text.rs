@@ -43,7 +43,8 @@ pub fn object(stop: &Stop) -> Value {
 
 /// For a history.
 pub(crate) fn told_line(told: &Told) -> String {
-    let mut parts = Vec::from_iter(told.lifted.iter().map(|lift| format!("stop {lift}")));
+    let lifted = told.lifted.iter().map(|lift| format!("stop {lift}"));
+    let mut parts: Vec<String> = lifted.collect();
     parts.extend(told.stops().map(describe));
     if told.stops().next().is_none() {
         parts.push("the cluster has no further stop".to_owned());

@@ -48,6 +48,10 @@ impl Told {
 
 /// What a run's history says of stops.
 #[derive(Clone, Debug)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "a run can be paused while it ends"
+)]
 pub(crate) struct RunWord {
     run: RunId,
     goal: String,

@@ -12,7 +12,7 @@ use windlass_workflows::stops::{Freezes, STOPS_SIGNAL};
 use super::describe;
 use super::goal::{goal_of, undone_by};
 use crate::journal::approval_in;
-use crate::run::recorded::{is_persons_stop, obeyed_in, obeying};
+use crate::run::recorded::{is_persons_stop, obeyed_in, obeying, rejection_ends_run};
 
 /// The sender of [`STOPS_SIGNAL`].
 const AUTHOR: &str = "windlass";
@@ -119,7 +119,9 @@ impl RunWord {
                 self.lift_pauses();
                 self.on_end(StopKind::Cancel, by, reason.as_deref());
             }
-            Event::GateRejected { by, reason, .. } => {
+            Event::GateRejected {
+                gate, by, reason, ..
+            } if rejection_ends_run(gate) => {
                 self.on_end(StopKind::Reject, by, reason.as_deref());
             }
             Event::SignalReceived { .. } => return self.on_signal(event),

@@ -36,7 +36,7 @@ pub(crate) use restore::{
     RESTORED, RestoreHold, ends_for_lost_stop, ends_for_restore, has_ended_for_restore,
     journal_line, why_ended,
 };
-pub(crate) use stop::{is_persons_stop, obeyed_in, obeying};
+pub(crate) use stop::{is_persons_stop, obeyed_in, obeying, rejection_ends_run};
 pub use texts::{FILE_CHANGED, left_out};
 pub(crate) use texts::{
     adopted_from, cluster_left_out, handed_over, is_hand_over, is_pause_to_replace, is_replacement,

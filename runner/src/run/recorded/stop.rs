@@ -33,6 +33,12 @@ pub(crate) fn is_persons_stop(by: &str, reason: &str) -> bool {
         && !is_hand_over(reason)
 }
 
+/// False for the gates after which a run goes on, whatever the answer.
+pub(crate) fn rejection_ends_run(gate: &str) -> bool {
+    let optional = ["deadline-", "overrun-", "reboot-again", "unpause-"];
+    !optional.iter().any(|start| gate.starts_with(start))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

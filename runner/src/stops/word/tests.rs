@@ -146,6 +146,16 @@ fn a_cancel_holds_its_goal_until_a_person_has_seen_it() {
 }
 
 #[test]
+fn a_rejection_is_a_stop_only_if_it_ends_its_run() {
+    let (mut run, mut list) = (Scene::start("a", "eus-update", &[]), list());
+    for (gate, stops) in [("deadline-1", 0), ("release-pool-worker", 1)] {
+        run.record(&json!({"GateRejected": {"gate": gate, "by": "ana"}}));
+        assert!(run.settle(&mut list).is_empty());
+        assert_eq!((list.stops.len(), run.word.is_ending), (stops, stops == 1));
+    }
+}
+
+#[test]
 fn a_rollback_holds_the_migration_and_not_itself() {
     let mut list = list();
     let mut settle = |key, workflow| Scene::start(key, workflow, &[]).settle(&mut list);

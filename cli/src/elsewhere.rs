@@ -102,15 +102,7 @@ fn introduce(app: &App, found: &[RunElsewhere]) -> Option<String> {
             .notice(&format!("the cluster is driven now by {driver}"));
         return Some(ASK_DRIVER.to_owned());
     }
-    print_takeover(app, found);
-    Some(adoption(first))
-}
-
-/// For runs that no one drives.
-pub(crate) fn print_takeover(app: &App, found: &[RunElsewhere]) {
-    if let Some(first) = found.first() {
-        app.ui.notice(&format!("to take over: {}", adoption(first)));
-    }
+    app.ui.notice(&format!("to take over: {}", adoption(first)));
     // A directory has the journal's runs on other clusters too.
     for run in found.iter().filter(|run| run.place == IN_CLUSTER) {
         app.ui.notice(&format!(
@@ -119,6 +111,7 @@ pub(crate) fn print_takeover(app: &App, found: &[RunElsewhere]) {
             removal_command(&run.journal)
         ));
     }
+    Some(adoption(first))
 }
 
 fn adoption(run: &RunElsewhere) -> String {

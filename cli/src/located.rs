@@ -94,11 +94,8 @@ impl<'a> Located<'a> {
         ui.prose(&format!(
             "note: run {run:#} is in the journal of {}. This is its replica, which may lack the \
              last steps. From here you can `pause` or `cancel` it, and `freeze` the cluster. Any \
-             other command needs that machine.",
+             other command needs that machine, or `adopt` if it is lost.",
             other.machine()
         ));
-        if other.driver.is_none() {
-            elsewhere::print_takeover(self.own, std::slice::from_ref(other));
-        }
     }
 }

@@ -103,9 +103,13 @@ async fn on_own_cluster(app: &App, task: &Task, args: &Args) -> Result<NamedAnsw
             .warnings
             .extend(unstoppable(app, &cluster, &access).await);
     }
-    let name = match access.named_context() {
-        Some(context) => Some(context.to_owned()),
-        None => windlass_cluster::cluster_name(&cluster).await,
+    let name = match app
+        .runner
+        .cluster_name(cluster.id().as_str(), &access.endpoint)
+    {
+        Ok(Some(name)) => Some(name),
+        // The freeze holds, whatever is wrong with the journal.
+        Ok(None) | Err(_) => windlass_cluster::cluster_name(&cluster).await,
     };
     Ok((name.unwrap_or_else(|| cluster.id().to_string()), Ok(answer)))
 }

@@ -73,6 +73,11 @@ fn a_colleague_sees_pauses_and_cancels_the_run_of_another_machine() {
 
     expect(&ben("status"), 0, "not running; its journal is on");
     expect(&ben("explain"), 0, "release-pool-worker");
+    let options = ben("explain").out;
+    assert!(
+        options.contains(" pause ") && !options.contains(" resume "),
+        "{options}"
+    );
     expect(&ben("history"), 0, "approved the plan");
     expect(
         &ben("pause nothing --reason typo"),

@@ -67,7 +67,9 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     let other = |line: &str| run(&format!("--journal {} {line}", path("laptop-2")));
     let status = other("status");
     expect(&status, 0, "by bo@laptop-1\nreason       CHG-7");
-    let place = |text| status.err.find(text).unwrap();
+    let refused = other("resume");
+    expect(&refused, 4, "it was started by bo@laptop-1: CHG-7");
+    let place = |text| refused.err.find(text).unwrap();
     assert!(place("adopt --from cluster") < place("delete secret"));
 
     let asked = other("adopt --from cluster").err;

@@ -253,7 +253,7 @@ impl Runner {
     }
 
     /// The name for a cluster's next run.
-    pub(crate) fn cluster_name(
+    pub fn cluster_name(
         &self,
         id: &str,
         endpoint: &ClusterEndpoint,

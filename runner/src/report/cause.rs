@@ -9,6 +9,7 @@ use windlass_activities::hooks::is_hook_activity;
 use windlass_activities::openshift::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::openshift::deadline::ReadDeadlines;
 use windlass_activities::update::watch::FollowUpdate;
+use windlass_cluster::lease::Stop;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
 use windlass_engine::{ActivityError, FailureKind, Progress, RunEnd, Timestamp};
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
@@ -28,6 +29,7 @@ pub struct Situation<'a> {
     pub progress: &'a [Progress],
     pub planned: &'a [PlannedStep],
     pub placements: &'a [PlacedStep],
+    pub stops: &'a [Stop],
     pub now: Timestamp,
 }
 

@@ -112,6 +112,7 @@ pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
             explanation.options.splice(..0, fleet.options());
         }
     }
+    details.fit_options(&mut explanation.options);
     for option in &mut explanation.options {
         option.add_hints(&details.run.hints);
     }

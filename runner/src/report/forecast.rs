@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use windlass_activities::condition::Severity;
 use windlass_activities::windows::{Placement, Window};
+use windlass_cluster::lease::Stop;
 use windlass_engine::Timestamp;
 use windlass_engine::view::{StepKind, StepView};
 use windlass_workflows::plan::PoolRounds;
@@ -58,8 +59,17 @@ impl Situation<'_> {
         {
             return TimeRemaining::Unknown;
         }
+        // The forecast knows no freezes.
+        let is_clear = |end: &Timestamp| {
+            let lies_ahead = |stop: &Stop| {
+                let since = stop.since.map_or(self.now, Timestamp::from).max(self.now);
+                since <= *end && stop.freezes_at(since)
+            };
+            !self.stops.iter().any(lies_ahead)
+        };
         Forecast::of(*self)
             .ends()
+            .filter(is_clear)
             .map_or(TimeRemaining::Unknown, TimeRemaining::Ends)
     }
 }

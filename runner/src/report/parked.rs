@@ -27,7 +27,9 @@ pub fn explain(run: &OpenRun, hints: &Hints) -> Vec<String> {
             local_time::moment(pause.since),
             pause.reason
         ));
-        lines.push("No new step starts; running ones finish.".to_owned());
+        lines.push(
+            "Nothing new begins; running steps finish, and the run comes to rest.".to_owned(),
+        );
     }
     let reasons = run.parked.iter().flat_map(reason);
     lines.extend(reasons.map(|line| hints.complete(&line)));

@@ -1,5 +1,6 @@
 //! The facts behind `status` and `explain`.
 
+use windlass_cluster::shell::quote;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{Registry, Timestamp};
 
@@ -8,6 +9,7 @@ use crate::report::cause::Situation;
 use crate::report::change;
 use crate::report::fleet::FleetTable;
 use crate::report::interference::Interference;
+use crate::report::run_option::{RunOption, option};
 use crate::report::unfinished::Alarm;
 use crate::report::watch::WatchStatus;
 use crate::run::model::RunModel;
@@ -95,6 +97,32 @@ impl<'a> RunDetails<'a> {
 
     pub fn stop_lines(&self) -> Vec<String> {
         self.run.stops_at(self.now).map(stops::describe).collect()
+    }
+
+    /// Adds the lift of each freeze. Of another machine's run, keeps what works from here.
+    pub(super) fn fit_options(&self, options: &mut Vec<RunOption>) {
+        if let Some(elsewhere) = self.elsewhere {
+            let run = self.run.view.state.run;
+            options.retain(|it| !it.runs_windlass() || it.text.starts_with("windlass cancel "));
+            if self.run.view.state.paused.is_none() {
+                let pause = format!("windlass pause {run:#} --reason '…'");
+                options.insert(0, option(&pause, "holds the run"));
+            }
+            let adopt = format!(
+                "windlass adopt --from {} --reason '…'",
+                quote(&elsewhere.place)
+            );
+            options.push(option(
+                &adopt,
+                "takes the run over, once its runner has stopped",
+            ));
+        }
+        let freezes = self.run.stops_at(self.now);
+        let lifts = freezes.filter(|it| it.freezes_at(self.now)).map(|freeze| {
+            let lift = format!("windlass freeze --lift {}", quote(&freeze.id));
+            option(&lift, &format!("lifts the freeze of {}", freeze.by))
+        });
+        options.splice(..0, lifts);
     }
 
     /// One line for each temporary change that another actor has undone.

@@ -102,7 +102,9 @@ impl RunDetails<'_> {
                 Some(_) | None => "parked",
             };
             section(halt, parked::explain(&self.run.view.state, &self.run.hints));
-            let lines = options::of_run(self).into_iter().flat_map(|mut option| {
+            let mut options = options::of_run(self);
+            self.fit_options(&mut options);
+            let lines = options.into_iter().flat_map(|mut option| {
                 option.add_hints(&self.run.hints);
                 option.lines(width.saturating_sub(2))
             });

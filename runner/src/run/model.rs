@@ -191,6 +191,7 @@ impl RunModel {
             progress: &self.progress,
             planned: &self.planned,
             placements: &self.placements,
+            stops: &self.stops,
             now,
         }
     }

@@ -44,6 +44,14 @@ impl InheritArgs {
         Ok((input, inherited))
     }
 
+    /// Plans that can't inherit must have the blackouts of the runs that they try again.
+    pub(crate) fn require_blackouts(&self, app: &App, plans: &[&PreparedRun]) -> Result<(), Failure> {
+        if self.no_inherit {
+            return Ok(());
+        }
+        app.runner.refuse_left_blackouts(plans)
+    }
+
     /// Plans that input. The plan says what is inherited.
     pub(crate) async fn prepare(
         &self,

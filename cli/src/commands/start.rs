@@ -179,6 +179,7 @@ async fn propose(app: &App, args: &Args) -> Result<ProposedRun, Failure> {
             }
             let _reading = ReadProgress::of(starter.planner().cluster(), &app.ui);
             let prepared = starter.planner().replan(input).await?;
+            args.consent.inherit.require_blackouts(app, &[&prepared])?;
             let drift = file.plan.drift(&prepared.plan);
             Ok(ProposedRun {
                 starter,

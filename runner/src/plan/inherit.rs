@@ -15,6 +15,7 @@ use windlass_workflows::{
 
 use super::calendar::continued_calendar;
 use super::input::{WorkflowInput, refuse_bad_hooks, refuse_missing_programs};
+use super::left_blackouts::take_left_blackouts;
 use super::planner::Planner;
 use super::survey::Survey;
 use crate::begin::watch::is_watch;
@@ -71,7 +72,13 @@ impl Runner {
             };
             planner.resolve_hosted(input).await?;
             let Some(earlier) = continued_run(&journal, planner, input).await? else {
-                return Ok(None);
+                let from = take_left_blackouts(&journal, planner, input)?;
+                return Ok(from.map(|from| Inheritance {
+                    from,
+                    calendar: Some("blackouts"),
+                    parts: Vec::new(),
+                    new_local_use: Vec::new(),
+                }));
             };
             let advise = |failure: Failure| Failure {
                 message: format!("continuing run {:#}: {}", earlier.run, failure.message),

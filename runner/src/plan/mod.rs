@@ -6,6 +6,7 @@ mod dump_source;
 mod file;
 mod inherit;
 mod input;
+mod left_blackouts;
 mod left_patches;
 mod open_run;
 mod planner;

@@ -31,6 +31,8 @@ pub(super) async fn run(app: &App, args: &FleetArgs, consent: &Consent) -> Outco
         }
         return Ok(Exit::Done);
     }
+    let plans: Vec<_> = plan.members.values().map(|one| &one.prepared).collect();
+    consent.inherit.require_blackouts(app, &plans)?;
     let approvals = approved(&plan, &file, consent)?;
     if let Some(given) = consent
         .digest

@@ -201,10 +201,11 @@ impl Cell {
             {
                 Right::StartFails
             }
-            No::BlackoutOfEarlierRun if is_same && matches!(way, Way::Start | Way::StartFleet) => {
-                Right::Held
+            No::BlackoutOfEarlierRun if is_same && way == Way::Start => Right::Held,
+            // These plans can't take on a blackout.
+            No::BlackoutOfEarlierRun if is_same && matches!(way, Way::PlanFile | Way::StartFleet) => {
+                Right::StartFails
             }
-            No::BlackoutOfEarlierRun if is_same && way == Way::PlanFile => Right::StartFails,
             // The cancel is the cluster's, but a blackout is a part of one journal's calendar.
             No::Cancel | No::Reject | No::Skip | No::Rollback | No::BlackoutOfEarlierRun => {
                 Right::Shows

@@ -186,8 +186,11 @@ impl Evening {
     }
 
     async fn unpause_and_resume(&mut self) {
-        for run in self.scene.open_runs(self.worker) {
-            if run.paused.is_some() {
+        // Pauses add up: an adoption or a recovery makes one of its own, beside Ana's.
+        let has_two = matches!(self.cell.way, Way::Adopt | Way::Recover);
+        for _ in 0..=usize::from(has_two) {
+            let runs = self.scene.open_runs(self.worker);
+            for run in runs.iter().filter(|run| run.paused.is_some()) {
                 let line = format!("unpause {:#} --reason over", run.run);
                 self.scene.command(self.worker, &line).await;
             }

@@ -17,6 +17,9 @@ use crate::sim::search::routine::waits_for_window;
 
 pub(super) const POOL_GATE: &str = "release-pool-worker";
 
+/// After that, the lease of a lost run blocks no start.
+const LEASE_EXPIRES: TimeDelta = TimeDelta::minutes(2);
+
 pub(super) struct Evening {
     pub(super) cell: Cell,
     pub(super) scene: Scene,
@@ -210,11 +213,13 @@ impl Evening {
                 format!("cancel {run}")
             }
             No::CancelOfReplacement => {
+                self.pass(LEASE_EXPIRES).await;
                 self.start_and_wait(Laptop::Ana, "").await;
                 let replacement = std::mem::replace(&mut self.run, run);
                 format!("cancel {replacement}")
             }
             No::Rollback => {
+                self.pass(LEASE_EXPIRES).await;
                 self.migrate("sdn-to-ovn --reason CHG-1").await;
                 self.migrate(&format!("ovn-to-sdn --reason {WHY}")).await;
                 return None;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::lease::{MAX_STOP_TEXT, Stop, StopKind, StopList};
 use windlass_engine::control::{Action, Request};
 use windlass_engine::{Event, Json, Record, RunId, Timestamp};
+use windlass_workflows::OVN_TO_SDN;
 use windlass_workflows::stops::{Freezes, STOPS_SIGNAL};
 
 use super::describe;
@@ -199,6 +200,12 @@ impl RunWord {
         stops.retain(|stop| !(stop.pauses(self.run) && is_over(stop)));
         for stop in &mut stops {
             stop.overruled |= stop.holds_goal(&self.goal) && self.lifted.contains(&stop.id);
+            // A server lists a rollback before it gets the plan, which has the reason.
+            if stop.reason == OVN_TO_SDN
+                && let Some(own) = self.own.iter().find(|own| own.id == stop.id)
+            {
+                stop.reason.clone_from(&own.reason);
+            }
         }
         let since = Some(Stop::date(now));
         let own = self.own.iter().cloned().map(|stop| Stop { since, ..stop });

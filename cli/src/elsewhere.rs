@@ -4,7 +4,7 @@ use windlass_cluster::lease::NAMESPACE;
 use windlass_cluster::shell::quote;
 use windlass_runner::report::list::{step, subject};
 use windlass_runner::{
-    Failure, FailureClass, IN_CLUSTER, PreparedRun, RunElsewhere, WITHOUT_REPLICA, WorkflowInput,
+    Failure, FailureClass, IN_CLUSTER, JournalView, PreparedRun, RunElsewhere, WITHOUT_REPLICA, WorkflowInput,
     labels, local_time, replica_selector,
 };
 
@@ -36,6 +36,18 @@ pub(crate) fn or_none(app: &App, found: Result<Vec<RunElsewhere>, Failure>) -> V
 pub(crate) fn print(app: &App, found: &[RunElsewhere]) {
     if let Some(next) = introduce(app, found) {
         app.ui.notice(&format!("{NEXT}{next}"));
+    }
+}
+
+/// What a command that needs the run's journal selects there. If that is not here, it names the
+/// machine that has the run.
+pub(crate) async fn select_here<T>(
+    app: &App,
+    select: impl FnOnce(&JournalView) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    match app.runs().await.and_then(|journal| select(&journal)) {
+        Ok(selected) => Ok(selected),
+        Err(failure) => Err(explain(app, failure).await),
     }
 }
 
@@ -139,8 +151,14 @@ fn origin(run: &RunElsewhere) -> Option<String> {
 
 pub(crate) fn describe(run: &RunElsewhere) -> String {
     let state = &run.state;
+    let runbook = if run.has_runbook {
+        ", and a runbook has taken it over"
+    } else {
+        ""
+    };
     format!(
-        "run {:#} ({}) is open on this cluster, in the journal of {}; its last event was at {}{}",
+        "run {:#} ({}) is open on this cluster, in the journal of {}{runbook}; its last event was \
+         at {}{}",
         state.run,
         subject(state),
         run.machine(),

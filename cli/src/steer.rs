@@ -141,7 +141,7 @@ pub(crate) async fn to_fleet(
     let delivery = app.runner.send(request, &clock).await?;
     app.ui.info(&format!("run {run:#}: {done}"));
     for (cluster, child) in children {
-        let send = |request| async { app.runner.send(request, &clock).await.map(drop) };
+        let send = |request| async { app.runner.stop(request, &clock).await.map(drop) };
         let begun = under_way(&app.runner.view()?.run(child)?.view.state);
         let outcome = match app.runner.stop_child(run, child, send).await? {
             Withdrawal::Cancelled => "has changed nothing, and is cancelled".to_owned(),

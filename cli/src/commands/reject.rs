@@ -2,6 +2,7 @@
 
 use windlass_cluster::shell::quote;
 use windlass_engine::control::Action;
+use windlass_runner::JournalView;
 use windlass_runner::approval::refuse_rejection_ahead;
 use windlass_runner::report::aftermath::Stop;
 
@@ -9,7 +10,7 @@ use crate::app::App;
 use crate::args::target::RequestTarget;
 use crate::commands::approve::{confirms, only_gate, print_gate};
 use crate::exit::{Exit, Outcome};
-use crate::steer;
+use crate::{elsewhere, steer};
 
 /// Reject an open gate. The run reverts its temporary changes and ends.
 #[derive(clap::Args)]
@@ -25,11 +26,11 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let journal = app.runs().await?;
-    let RequestTarget { run, part } =
-        RequestTarget::of(&journal, args.run.as_deref(), args.gate.as_deref())?;
+    let select =
+        |runs: &JournalView| RequestTarget::of(runs, args.run.as_deref(), args.gate.as_deref());
+    let RequestTarget { run, part } = elsewhere::select_here(app, select).await?;
     let gate = if let Some(gate) = part {
-        refuse_rejection_ahead(&journal.run(run)?.view, &gate)?;
+        refuse_rejection_ahead(&app.runner.view()?.run(run)?.view, &gate)?;
         gate
     } else {
         let model = app.runner.model(run).await?.model;

@@ -5,7 +5,7 @@ use windlass_runner::{CalendarEdit, ChangeAuthor, Failure};
 use crate::app::App;
 use crate::args::calendar::CalendarArgs;
 use crate::exit::{Exit, Outcome};
-use crate::steer;
+use crate::{elsewhere, steer};
 
 /// Change the windows or blackouts of an open run, or of all clusters of a fleet.
 ///
@@ -30,7 +30,7 @@ const WINDOW_HELP: &str = "When work is allowed from now on: \"Sat,Sun 22:00-06:
      Europe/Berlin\"; may be repeated [default: the present windows]";
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let run = app.runs().await?.resolve_or_open(args.run.as_deref())?;
+    let run = elsewhere::select_here(app, |runs| runs.resolve_or_open(args.run.as_deref())).await?;
     if args.reason.trim().is_empty() {
         return Err(Failure::usage("the reason is empty", "say why"));
     }

@@ -1,12 +1,13 @@
 //! `windlass skip`
 
 use windlass_engine::control::Action;
+use windlass_runner::JournalView;
 use windlass_workflows::fleet::ClusterAction;
 
 use crate::app::App;
 use crate::args::target::RequestTarget;
 use crate::exit::Outcome;
-use crate::steer;
+use crate::{elsewhere, steer};
 
 /// Mark a step as done without running it; the run continues with the next one.
 ///
@@ -28,7 +29,8 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let (run, step) = RequestTarget::step(&app.runs().await?, &args.run, args.step.as_deref())?;
+    let select = |runs: &JournalView| RequestTarget::step(runs, &args.run, args.step.as_deref());
+    let (run, step) = elsewhere::select_here(app, select).await?;
     if let Some(fleet) = app.runner.fleet_table(run)? {
         return steer::cluster(app, run, &fleet, step, ClusterAction::Skip, &args.reason).await;
     }

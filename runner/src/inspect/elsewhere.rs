@@ -33,6 +33,8 @@ pub struct RunElsewhere {
     pub place: String,
     /// The worker of another journal that keeps renewing the cluster's lease.
     pub driver: Option<String>,
+    /// Whether a runbook has taken it over from that journal.
+    pub has_runbook: bool,
     pub(super) history: Vec<Record>,
 }
 
@@ -153,6 +155,17 @@ impl Runner {
             return Ok(Vec::new());
         }
         let driver = self.other_driver(cluster, clock).await?;
+        let mut in_runbooks = Vec::new();
+        for found in &found {
+            let adopter = lease::read_adopter(cluster, found.run).await;
+            let adopter = adopter.map_err(|error| {
+                let message = format!("the cluster's lease can't be read: {error}");
+                Failure::new(FailureClass::Unavailable, message, "retry")
+            })?;
+            if adopter.is_some_and(|it| it.is_runbook()) {
+                in_runbooks.push(found.run);
+            }
+        }
         let elsewhere = found.into_iter().filter_map(|found| {
             let host = found.records.iter().rev().find_map(|record| {
                 let Event::RunResumed { host, .. } = &record.event else {
@@ -175,6 +188,7 @@ impl Runner {
                 host,
                 journal: found.journal,
                 driver: driver.clone(),
+                has_runbook: in_runbooks.contains(&found.run),
                 history: found.records,
             })
         });

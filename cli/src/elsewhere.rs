@@ -4,8 +4,8 @@ use windlass_cluster::lease::NAMESPACE;
 use windlass_cluster::shell::quote;
 use windlass_runner::report::list::{step, subject};
 use windlass_runner::{
-    Failure, FailureClass, IN_CLUSTER, JournalView, PreparedRun, RunElsewhere, WITHOUT_REPLICA, WorkflowInput,
-    labels, local_time, replica_selector,
+    Failure, FailureClass, IN_CLUSTER, JournalView, PreparedRun, RunElsewhere, WITHOUT_REPLICA,
+    WorkflowInput, labels, local_time, replica_selector,
 };
 
 use crate::app::App;

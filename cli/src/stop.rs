@@ -111,19 +111,29 @@ pub(crate) async fn pause_with_children(app: &App, run: RunId, reason: String) -
         sent.push(app.runner.send_unconfirmed(pause(run), &clock).await?);
         print_done(app, run, "paused");
     }
+    let unpaused = children(app, run, false)?;
+    let runner = app.runner.following(&unpaused)?;
+    let requests = unpaused.iter().copied().map(pause).collect();
+    let answers = runner.send_each(requests, &clock).await?;
     let mut changed = 0;
-    for child in children(app, run, false)? {
-        match app.runner.send_unconfirmed(pause(child), &clock).await {
+    let mut refused = Vec::new();
+    for (child, answer) in unpaused.into_iter().zip(answers) {
+        match answer {
             Ok(request) => {
                 sent.push(request);
                 changed += 1;
             }
-            Err(failure) if children(app, run, false)?.contains(&child) => return Err(failure),
-            // It has just ended.
-            Err(_) => {}
+            Err(failure) => refused.push((child, failure)),
         }
     }
-    app.runner.confirm_decisions(&sent).await;
+    runner.confirm_decisions(&sent).await;
+    if !refused.is_empty() {
+        // Any other has just ended.
+        let unpaused = children(app, run, false)?;
+        if let Some((_, failure)) = refused.iter().find(|(child, _)| unpaused.contains(child)) {
+            return Err(failure.clone());
+        }
+    }
     let mut open = app.runner.view()?.open_runs().runs;
     open.retain(|state| paused.contains(&state.run));
     let queue = async |state: &OpenRun| app.runner.queue_pause(state, &pause(state.run)).await;

@@ -20,7 +20,9 @@ use crate::documents::Documents;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
 use crate::host::simulated::SimulatedHost;
-use crate::journal::{EtcdLocation, JournalLocation, JournalView, LazyEtcd, ScratchFiles};
+use crate::journal::{
+    EtcdLocation, FollowedRuns, JournalLocation, JournalView, LazyEtcd, ScratchFiles,
+};
 use crate::report::hints::{ClusterOptions, JournalOptions};
 use crate::shared::SharedContexts;
 
@@ -51,6 +53,7 @@ pub struct Runner {
     pub(crate) token: Option<Arc<PresentedToken>>,
     /// By cluster id.
     pub(crate) clocks: Arc<Mutex<BTreeMap<String, Arc<dyn Clock>>>>,
+    pub(crate) followed: Option<Arc<Mutex<FollowedRuns>>>,
 }
 
 impl Runner {
@@ -82,6 +85,7 @@ impl Runner {
             leases: HeldLeases::default(),
             token: None,
             clocks: Arc::default(),
+            followed: None,
         }
     }
 
@@ -99,6 +103,7 @@ impl Runner {
         Self {
             location: Some(JournalLocation::Folder(dir)),
             token: None,
+            followed: None,
             ..self.clone().with_scratch_journal()
         }
     }

@@ -63,9 +63,10 @@ fn main() -> Result<()> {
     if is_wanted("pause") {
         let few = pause_children(20)?;
         let many = pause_children(200)?;
-        for (what, few, many) in [("served", few[0], many[0]), ("no runner", few[1], many[1])] {
-            report("pause", &format!("{what}, 200 clusters"), many, "s", 10.0);
-            let against = format!("{what}, 200 clusters against 20");
+        let parts = ["beside a server", "that server", "alone"];
+        for (part, (few, many)) in parts.into_iter().zip(few.into_iter().zip(many)) {
+            report("pause", &format!("{part}, 200 clusters"), many, "s", 10.0);
+            let against = format!("{part}, 200 clusters against 20");
             report("pause", &against, many / few, "x", 12.0);
         }
     }
@@ -151,9 +152,9 @@ fn rehearsal(nodes: &str) -> Result<f64> {
     Ok(measure(&machine()?, &args)?.processor_seconds)
 }
 
-/// `pause --children` for a fleet whose runs all wait for a window: first with a server, whose time
-/// counts too, and then without a runner. Each figure is the mean of several pauses.
-fn pause_children(clusters: usize) -> Result<[f64; 2]> {
+/// `pause --children` for a fleet whose runs all wait for a window: the command beside a server,
+/// that server, and the command without a runner. Each figure is the mean of several pauses.
+fn pause_children(clusters: usize) -> Result<[f64; 3]> {
     const PER_SIMULATOR: usize = 100;
     const PAUSES: u8 = 3;
     let mut machine = machine()?;
@@ -182,25 +183,26 @@ fn pause_children(clusters: usize) -> Result<[f64; 2]> {
     machine.succeed(&["start", "fleet", "-f", "fleet.yaml", "--yes", "--detach"]);
     await_waiting(&machine, clusters)?;
 
-    let mut seconds = [0.0; 2];
-    for (sum, is_served) in seconds.iter_mut().zip([true, false]) {
-        if !is_served {
-            machine.terminate();
-        }
-        let of_server = || match is_served.then(|| machine.pid()) {
-            Some(pid) => processor_seconds(pid),
-            None => Ok(0.0),
-        };
-        for _ in 0..PAUSES {
-            let before = of_server()?;
-            let pause = ["pause", "all", "--children", "--reason", "INC-1"];
-            *sum += measure(&machine, &pause)?.processor_seconds + of_server()? - before;
-            ensure!(runs_in_state(&machine, "paused")? == clusters);
-            machine.succeed(&["unpause", "all", "--children"]);
-            if is_served {
-                await_waiting(&machine, clusters)?;
-            }
-        }
+    let mut seconds = [0.0; 3];
+    let pause = |machine: &Served| {
+        let usage = measure(
+            machine,
+            &["pause", "all", "--children", "--reason", "INC-1"],
+        )?;
+        ensure!(runs_in_state(machine, "parked")? == clusters);
+        Ok(usage.processor_seconds)
+    };
+    for _ in 0..PAUSES {
+        let before = processor_seconds(machine.pid())?;
+        seconds[0] += pause(&machine)?;
+        seconds[1] += processor_seconds(machine.pid())? - before;
+        machine.succeed(&["unpause", "all", "--children"]);
+        await_waiting(&machine, clusters)?;
+    }
+    machine.terminate();
+    for _ in 0..PAUSES {
+        seconds[2] += pause(&machine)?;
+        machine.succeed(&["unpause", "all", "--children"]);
     }
     Ok(seconds.map(|sum| sum / f64::from(PAUSES)))
 }

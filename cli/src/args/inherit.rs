@@ -45,7 +45,11 @@ impl InheritArgs {
     }
 
     /// Plans that can't inherit must have the blackouts of the runs that they try again.
-    pub(crate) fn require_blackouts(&self, app: &App, plans: &[&PreparedRun]) -> Result<(), Failure> {
+    pub(crate) fn require_blackouts(
+        &self,
+        app: &App,
+        plans: &[&PreparedRun],
+    ) -> Result<(), Failure> {
         if self.no_inherit {
             return Ok(());
         }

@@ -3,6 +3,7 @@
 mod damaged;
 mod etcd_connection;
 mod etcd_reader;
+mod followed;
 mod import_marker;
 mod left_paused;
 mod location;
@@ -20,6 +21,7 @@ mod workers;
 pub(crate) use damaged::damage_obstacles;
 pub use damaged::is_of_one_run;
 pub(crate) use etcd_connection::LazyEtcd;
+pub(crate) use followed::FollowedRuns;
 pub(crate) use import_marker::{ImportMarker, refuse_unfinished_import};
 pub(crate) use left_paused::{left_behind, left_paused};
 pub use location::{EtcdLocation, JournalLocation};

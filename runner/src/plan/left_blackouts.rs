@@ -29,7 +29,8 @@ impl Runner {
             };
             let now = self.clock_of_run(earlier).now();
             let left = blackouts_of(&journal, earlier, now)?;
-            if let Some(blackout) = ignored_blackout(plan.calendar.as_ref(), left.as_slice(), now)? {
+            if let Some(blackout) = ignored_blackout(plan.calendar.as_ref(), left.as_slice(), now)?
+            {
                 return Err(Failure::usage(
                     format!(
                         "nothing was changed: the plan lacks the blackout {blackout} of {}",

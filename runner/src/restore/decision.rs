@@ -24,17 +24,24 @@ impl Runner {
     /// Returns when the leases have the decisions among these requests, or warns that they have not.
     pub async fn confirm_decisions(&self, requests: &[SentRequest]) {
         let mut confirming = JoinSet::new();
+        let mut undriven = None;
         for &sent in requests.iter().filter(|sent| sent.is_decision) {
+            if sent.delivery == Delivery::Worker && undriven.is_none() {
+                undriven = Some(self.undriven().await);
+            }
+            // A worker that waits for the cluster does not write to its lease either.
+            let is_driven = sent.delivery == Delivery::Worker
+                && undriven
+                    .as_ref()
+                    .is_some_and(|it| !it.contains_key(&sent.run));
             let runner = self.clone();
-            confirming.spawn(async move { runner.confirm(sent).await });
+            confirming.spawn(async move { runner.confirm(sent, is_driven).await });
         }
         confirming.join_all().await;
     }
 
-    async fn confirm(&self, sent: SentRequest) {
-        let SentRequest { run, delivery, .. } = sent;
-        // A worker that waits for the cluster does not write to its lease either.
-        let is_driven = delivery == Delivery::Worker && !self.undriven().await.contains_key(&run);
+    async fn confirm(&self, sent: SentRequest, is_driven: bool) {
+        let run = sent.run;
         let (outcome, state) = if is_driven {
             match self.await_publication(run).await {
                 // To steer a server's runs, a person needs no kubeconfig for its clusters.

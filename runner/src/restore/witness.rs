@@ -294,7 +294,10 @@ impl Runner {
 
     /// Empty for a run that the journal does not have.
     pub(crate) fn history(&self, run: RunId) -> Result<Vec<Record>, Failure> {
-        Ok(self.view()?.records_of(run).collect::<Result<_, _>>()?)
+        match self.followed_history(run) {
+            Some(history) => Ok(history),
+            None => Ok(self.view()?.records_of(run).collect::<Result<_, _>>()?),
+        }
     }
 
     /// `None` for a damaged run. No worker drives it, and it must hold up no other.

@@ -7,6 +7,7 @@ use windlass_engine::control::{Action, DecisionContext, Request, decide};
 use windlass_engine::journal::{JournalError, JournalReader};
 
 use crate::inspect::workers::offline_registry;
+use crate::runner::Runner;
 
 /// A request, and where in its run's history it can be.
 pub(crate) struct UnansweredRequest<'a> {
@@ -17,10 +18,13 @@ pub(crate) struct UnansweredRequest<'a> {
 }
 
 impl<'a> UnansweredRequest<'a> {
-    pub(crate) fn before_sending(dir: &'a Path, request: &'a Request) -> Self {
+    pub(crate) fn before_sending(runner: &Runner, dir: &'a Path, request: &'a Request) -> Self {
         // A run has at most one of these, so they wait for no read.
         let is_unique = matches!(request.what, Action::Start { .. } | Action::Cancel);
         let last_seq = || {
+            if let Some(history) = runner.followed_history(request.run) {
+                return Ok(history.last().map_or(0, |record| record.seq));
+            }
             let mut records = JournalReader::open(dir)?.records_of(request.run);
             records.try_fold(0, |_, record| record.map(|record| record.seq))
         };

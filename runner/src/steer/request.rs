@@ -1,7 +1,6 @@
 //! Sends a request to a run through its worker, or writes it under the journal lock if there is
 //! none.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -102,17 +101,78 @@ impl Runner {
         clock: &'a Arc<dyn Clock>,
     ) -> RunnerFuture<'a, SentRequest> {
         Box::pin(async move {
-            if let Some(hold) = self.missing_hold(&request)? {
-                self.record_request(hold, clock).await?;
-            }
-            let request = self.admit(request).await?;
-            Ok(SentRequest {
-                run: request.run,
-                is_decision: is_decision(&request),
-                is_stop: matches!(request.what, Action::Pause | Action::Cancel),
-                delivery: self.record_request(request, clock).await?,
-            })
+            let request = self.after_hold(request, clock).await?;
+            let mut sent = SentRequest::of(&request, Delivery::Offline);
+            sent.delivery = self.record_request(request, clock).await?;
+            Ok(sent)
         })
+    }
+
+    /// Like [`send_unconfirmed`](Self::send_unconfirmed) for each, at a cost that grows only with
+    /// their number if this runner is [following](Self::following) their runs. Without a worker, it
+    /// opens the journal once.
+    pub fn send_each<'a>(
+        &'a self,
+        requests: Vec<Request>,
+        clock: &'a Arc<dyn Clock>,
+    ) -> RunnerFuture<'a, Vec<Result<SentRequest, Failure>>> {
+        Box::pin(async move {
+            // A worker has the lock, or each request meets the same error below.
+            if !self.is_shared()
+                && let Ok(mut journal) = open_for_writing(self.journal_dir()?, clock)
+            {
+                let record = |request| self.record_locked(&mut journal, request, clock);
+                let sent = requests.into_iter().map(record).collect();
+                Box::new(journal).close()?;
+                return Ok(sent);
+            }
+            let mut all = Vec::new();
+            for request in requests {
+                let send = async {
+                    let request = self.after_hold(request, clock).await?;
+                    let mut sent = SentRequest::of(&request, Delivery::Worker);
+                    if matches!(self.record(request, clock).await?, Recorder::Command) {
+                        sent.delivery = Delivery::Offline;
+                    }
+                    Ok::<_, Failure>(sent)
+                };
+                all.push(send.await);
+            }
+            let undriven = self.undriven().await;
+            for sent in all.iter_mut().flatten() {
+                if undriven.get(&sent.run) == Some(&None) {
+                    sent.delivery = Delivery::Offline;
+                }
+            }
+            Ok(all)
+        })
+    }
+
+    /// Records a hold that is missing, and admits the request.
+    async fn after_hold(
+        &self,
+        request: Request,
+        clock: &Arc<dyn Clock>,
+    ) -> Result<Request, Failure> {
+        if let Some(hold) = self.missing_hold(&request)? {
+            self.record_request(hold, clock).await?;
+        }
+        self.admit(request).await
+    }
+
+    fn record_locked(
+        &self,
+        journal: &mut dyn Journal,
+        request: Request,
+        clock: &Arc<dyn Clock>,
+    ) -> Result<SentRequest, Failure> {
+        let registry = offline_registry();
+        if let Some(hold) = self.missing_hold(&request)? {
+            record_offline_with(journal, &registry, &hold, clock.now())??;
+        }
+        let request = self.admitted(request)?;
+        record_offline_with(journal, &registry, &request, clock.now())??;
+        Ok(SentRequest::of(&request, Delivery::Offline))
     }
 
     pub(crate) fn record_request<'a>(
@@ -121,20 +181,47 @@ impl Runner {
         clock: &'a Arc<dyn Clock>,
     ) -> RunnerFuture<'a, Delivery> {
         Box::pin(async move {
-            let Some(store) = self.etcd()? else {
-                return deliver(self.journal_dir()?, clock, request).await;
+            let run = request.run;
+            let undriven = match self.record(request, clock).await? {
+                Recorder::Command => return Ok(Delivery::Offline),
+                Recorder::Worker(mut worker) => worker.undriven().await.unwrap_or_default(),
+                Recorder::Etcd => self.undriven().await,
             };
-            let mut rules = self.request_rules();
-            let clock = clock.clone();
-            rules.clock_of = Arc::new(move |_| clock.clone());
-            shared::deliver(&store, &rules, None, &request).await??;
-            let is_left_alone = self.undriven().await.get(&request.run) == Some(&None);
-            Ok(if is_left_alone {
+            Ok(if undriven.get(&run) == Some(&None) {
                 Delivery::Offline
             } else {
                 Delivery::Worker
             })
         })
+    }
+
+    async fn record(&self, request: Request, clock: &Arc<dyn Clock>) -> Result<Recorder, Failure> {
+        let Some(store) = self.etcd()? else {
+            return deliver(self, clock, request).await;
+        };
+        let mut rules = self.request_rules();
+        let clock = clock.clone();
+        rules.clock_of = Arc::new(move |_| clock.clone());
+        shared::deliver(&store, &rules, None, &request).await??;
+        Ok(Recorder::Etcd)
+    }
+}
+
+/// Who has put a request into the journal.
+enum Recorder {
+    Command,
+    Worker(Box<Remote>),
+    Etcd,
+}
+
+impl SentRequest {
+    fn of(request: &Request, delivery: Delivery) -> Self {
+        Self {
+            run: request.run,
+            is_decision: is_decision(request),
+            is_stop: matches!(request.what, Action::Pause | Action::Cancel),
+            delivery,
+        }
     }
 }
 
@@ -156,12 +243,12 @@ fn is_decision(request: &Request) -> bool {
 }
 
 async fn deliver(
-    dir: &Path,
+    runner: &Runner,
     clock: &Arc<dyn Clock>,
     request: Request,
-) -> Result<Delivery, Failure> {
+) -> Result<Recorder, Failure> {
     let mut unanswered = None;
-    let delivered = try_writers(dir, clock, &request, &mut unanswered).await;
+    let delivered = try_writers(runner, clock, &request, &mut unanswered).await;
     delivered.map_err(|failure| match unanswered {
         Some(_) => in_doubt(failure),
         None => failure,
@@ -170,20 +257,21 @@ async fn deliver(
 
 /// Leaves in `unanswered` a request that was sent, and neither answered nor looked up.
 async fn try_writers<'a>(
-    dir: &'a Path,
+    runner: &'a Runner,
     clock: &Arc<dyn Clock>,
     request: &'a Request,
     unanswered: &mut Option<UnansweredRequest<'a>>,
-) -> Result<Delivery, Failure> {
+) -> Result<Recorder, Failure> {
+    let dir = runner.journal_dir()?;
     for _ in 0..CONNECT_ATTEMPTS {
         match connect_if_awake(dir).await? {
             Ok(mut remote) => {
                 if is_recorded(unanswered.take())? {
-                    return Ok(delivery_by(&mut remote, request.run).await);
+                    return Ok(Recorder::Worker(Box::new(remote)));
                 }
-                let sent = UnansweredRequest::before_sending(dir, request);
+                let sent = UnansweredRequest::before_sending(runner, dir, request);
                 if is_answered(remote.send(request.clone()).await)? {
-                    return Ok(delivery_by(&mut remote, request.run).await);
+                    return Ok(Recorder::Worker(Box::new(remote)));
                 }
                 *unanswered = Some(sent);
             }
@@ -199,7 +287,7 @@ async fn try_writers<'a>(
                 };
                 Box::new(journal).close()?;
                 answer?;
-                return Ok(Delivery::Offline);
+                return Ok(Recorder::Command);
             }
             Err(JournalError::Locked { .. }) => tokio::time::sleep(CONNECT_INTERVAL).await,
             Err(error) => return Err(error.into()),
@@ -223,15 +311,6 @@ fn is_answered(reply: Result<Result<(), Refusal>, RemoteError>) -> Result<bool, 
 fn is_recorded(unanswered: Option<UnansweredRequest<'_>>) -> Result<bool, Failure> {
     let found = unanswered.map_or(Ok(false), UnansweredRequest::look_up);
     found.map_err(|error| in_doubt(error.into()))
-}
-
-async fn delivery_by(worker: &mut Remote, run: RunId) -> Delivery {
-    let undriven = worker.undriven().await.unwrap_or_default();
-    if undriven.get(&run) == Some(&None) {
-        Delivery::Offline
-    } else {
-        Delivery::Worker
-    }
 }
 
 fn in_doubt(mut failure: Failure) -> Failure {

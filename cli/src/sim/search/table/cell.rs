@@ -203,7 +203,9 @@ impl Cell {
             }
             No::BlackoutOfEarlierRun if is_same && way == Way::Start => Right::Held,
             // These plans can't take on a blackout.
-            No::BlackoutOfEarlierRun if is_same && matches!(way, Way::PlanFile | Way::StartFleet) => {
+            No::BlackoutOfEarlierRun
+                if is_same && matches!(way, Way::PlanFile | Way::StartFleet) =>
+            {
                 Right::StartFails
             }
             // The cancel is the cluster's, but a blackout is a part of one journal's calendar.

@@ -272,7 +272,7 @@ fn blackouts_reach_the_open_run_and_its_cancel_outlasts_the_journal() {
     );
     served.terminate();
     let forgetful = ["--journal", "other", "apply", "-f", "patch.yaml", "--yes"];
-    let lost = format!("its lease says that run {run:#} was cancelled");
+    let lost = format!("sim: run {run:#} was cancelled by");
     assert_ends(&served.run(&forgetful), 3, &lost);
     assert_eq!(requests(&served, 0), 0);
 }

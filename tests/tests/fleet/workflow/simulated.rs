@@ -134,6 +134,7 @@ impl SimulatedFleet {
             member.approved = Some(ApprovedScope::of(&prepared.plan.scope, &mut input.covered));
             member.id = self.sims[cluster].cluster_id().to_owned();
             member.approvals = prepared.plan.gates();
+            member.overrules = prepared.overruled_ids();
             member.plan = prepared.plan.digest;
             member.input = prepared.input;
         }

@@ -131,7 +131,7 @@ impl Runner {
                 let send = async {
                     let request = self.after_hold(request, clock).await?;
                     let mut sent = SentRequest::of(&request, Delivery::Worker);
-                    if matches!(self.record(request, clock).await?, Recorder::Command) {
+                    if matches!(self.hand_in(request, clock).await?, Recorder::Command) {
                         sent.delivery = Delivery::Offline;
                     }
                     Ok::<_, Failure>(sent)
@@ -182,7 +182,7 @@ impl Runner {
     ) -> RunnerFuture<'a, Delivery> {
         Box::pin(async move {
             let run = request.run;
-            let undriven = match self.record(request, clock).await? {
+            let undriven = match self.hand_in(request, clock).await? {
                 Recorder::Command => return Ok(Delivery::Offline),
                 Recorder::Worker(mut worker) => worker.undriven().await.unwrap_or_default(),
                 Recorder::Etcd => self.undriven().await,
@@ -195,7 +195,7 @@ impl Runner {
         })
     }
 
-    async fn record(&self, request: Request, clock: &Arc<dyn Clock>) -> Result<Recorder, Failure> {
+    async fn hand_in(&self, request: Request, clock: &Arc<dyn Clock>) -> Result<Recorder, Failure> {
         let Some(store) = self.etcd()? else {
             return deliver(self, clock, request).await;
         };

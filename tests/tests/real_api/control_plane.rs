@@ -268,7 +268,7 @@ impl ControlPlane {
     }
 }
 
-pub struct Api(kube::Client);
+pub struct Api(pub kube::Client);
 
 impl Api {
     pub async fn get(&self, path: &str) -> kube::Result<Value> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::sync::Mutex;
 use windlass_engine::journal::JournalReader;
@@ -21,7 +21,7 @@ use windlass_tests::{Fixture, TIMEOUT, serve, windlass};
 use crate::audit::{AuditEvent, AuditTail, STAND_IN, WINDLASS};
 use crate::bridge::Bridge;
 use crate::control_plane::{ADMIN, Api, ControlPlane, code};
-use crate::kubelet;
+use crate::{fast_date, kubelet};
 
 /// Simulated seconds per second. The real controllers keep real time, so at a much higher speed
 /// they would seem stuck.
@@ -113,6 +113,20 @@ impl RealCluster {
             Ok(!self.bridge.lock().await.round().await)
         })
         .await
+    }
+
+    /// From now on, the server's answers to windlass have the simulated time. A run with windows
+    /// needs that.
+    pub async fn date_answers_in_simulated_time(&mut self) -> Result<()> {
+        let mut config: Value = serde_json::from_slice(&std::fs::read(&self.kubeconfig)?)?;
+        let Api(client) = self.plane.api(WINDLASS).await?;
+        let address = fast_date::serve(client, self.sim.clock().clone()).await?;
+        let cluster = &mut config["clusters"][0]["cluster"];
+        let extensions = cluster["extensions"].take();
+        *cluster = json!({"server": format!("http://{address}"), "extensions": extensions});
+        config["users"][0]["user"] = json!({});
+        self.kubeconfig = self.path("fast-date.kubeconfig");
+        Ok(std::fs::write(&self.kubeconfig, config.to_string())?)
     }
 
     /// While this work goes on, the server learns nothing from the simulator.

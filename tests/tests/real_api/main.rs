@@ -9,6 +9,7 @@ mod backup;
 mod bridge;
 mod by_hand;
 mod control_plane;
+mod fast_date;
 mod fixture;
 mod guard;
 mod hooks;

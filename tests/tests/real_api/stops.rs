@@ -37,6 +37,7 @@ async fn a_freeze_by_oc_outlasts_a_kill_an_adoption_and_a_new_start() -> Result<
         return Ok(());
     };
     cluster.grant(ROLES, COLLEAGUE).await?;
+    cluster.date_answers_in_simulated_time().await?;
     let before = ClusterBaseline::of(&cluster.sim);
     let start = start_in_one_long_window(&cluster)?;
     let mut runner = cluster.worker(&format!("{start} --replica-required"));

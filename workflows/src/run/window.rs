@@ -242,13 +242,13 @@ async fn try_window(
                 listed("This also overrides its blackouts", &calendar.blackouts)
             );
             let gate = Gate::new(format!("window-{name}"), question);
-            let changes = asked.revision.calendar;
-            if !run.ask_unless_rescheduled(gate, false, changes).await? {
+            let seen = asked.revision.calendar;
+            if !run.ask_unless_rescheduled(gate, false, seen).await? {
                 return Ok(None);
             }
             // The answer is about the calendar, so a freeze that was announced since does not void it.
             let revision = Revision {
-                calendar: changes,
+                calendar: seen,
                 ..run.revision()
             };
             return Ok(Some(overridden(run, Opening { revision, ..asked })));

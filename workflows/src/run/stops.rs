@@ -106,6 +106,18 @@ impl Run {
         Ok(())
     }
 
+    /// Waits until a step of this length would run into no freeze. For a run that has changed
+    /// nothing yet, and so need not come to rest.
+    pub(crate) async fn outwait_freezes(&self, needs: Duration) -> WorkflowResult<()> {
+        while let Some(freeze) = self.freeze_within(needs) {
+            let changed = self.more_unread(STOPS_SIGNAL, self.revision().freezes);
+            if let Either::First(slept) = self.race(self.await_thaw(&freeze), changed).await {
+                slept?;
+            }
+        }
+        Ok(())
+    }
+
     /// The freeze that a step of this length would run into, if it started now.
     pub(super) fn freeze_within(&self, needs: Duration) -> Option<Stop> {
         let freeze = first_freeze(self.freezes(), self.now())?;

@@ -82,7 +82,8 @@ pub(crate) struct ControlPlane<'a> {
 
 impl ControlPlane<'_> {
     /// With windows, collects the first hop's approvals in working hours, and then waits for a
-    /// window and a healthy cluster. Nothing on the cluster changes until then.
+    /// window and a healthy cluster. Without, it waits only for the end of a freeze. Nothing on the
+    /// cluster changes until then.
     pub(crate) async fn approve_first_hop_and_await_window(
         &self,
         hop: &Hop,
@@ -90,6 +91,8 @@ impl ControlPlane<'_> {
         let Self { run, settings, .. } = *self;
         // Runs from before this rule pause the pools at once and wait for the window afterwards.
         if settings.windows.is_none() || !run.patched(Patch::WindowBeforeFirstChange) {
+            let needs = Duration::from_secs(settings.estimates().hop.p90_seconds);
+            run.outwait_freezes(needs).await?;
             return Ok(None);
         }
         let name = "hop-1";

@@ -112,6 +112,22 @@ fn a_run_without_a_calendar_waits_for_a_freeze_that_its_hop_would_run_into() {
 }
 
 #[test]
+fn an_update_that_starts_during_a_freeze_changes_nothing() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        drive(&cluster, json!({}), &GATES, async {
+            cluster.appended(1).await;
+            send(&cluster, freeze(None, None)).await;
+            await_frozen(&cluster).await;
+            assert_eq!(held(&cluster), [""; 0]);
+            send(&cluster, Action::Cancel).await;
+        })
+        .await;
+        assert_eq!(cluster.assert_failed(), "cancelled");
+    });
+}
+
+#[test]
 fn a_freeze_that_is_far_off_holds_up_nothing() {
     on_paused_time(async {
         let cluster = update(Scenario::default());

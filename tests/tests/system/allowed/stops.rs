@@ -93,21 +93,21 @@ fn a_run_without_a_calendar_waits_for_a_freeze_that_its_hop_would_run_into() {
     on_paused_time(async {
         let cluster = update(Scenario::default());
         let sim = &cluster.sim;
-        drive(&cluster, json!({}), &GATES[1..], async {}).await;
+        drive(&cluster, json!({}), &GATES[2..], async {}).await;
         let since = sim.clock().now() + MINUTE * 60;
         let end = since + DAY;
         send(&cluster, freeze(Some(since), Some(end))).await;
-        let (approved, ()) = tokio::join!(cluster.approve(GATES[0]), async {
+        let (approved, ()) = tokio::join!(cluster.approve("ack-hop-2"), async {
             let date = end.format("%Y-%m-%d %H:%M UTC");
             let expected = format!("the freeze by ben (INC-2041) to end at {date}");
             assert_eq!(await_frozen(&cluster).await, expected);
             assert!(paused_checks(sim.store()).is_empty());
             until(sim, || is_updating(sim)).await;
+            assert!((end..end + MINUTE * 30).contains(&sim.clock().now()));
             assert!(!paused_checks(sim.store()).is_empty());
         });
         approved.unwrap();
         cluster.assert_completed();
-        assert!((end..end + MINUTE * 30).contains(&first_request(sim).unwrap()));
     });
 }
 
@@ -132,10 +132,10 @@ fn a_freeze_that_is_far_off_holds_up_nothing() {
     on_paused_time(async {
         let cluster = update(Scenario::default());
         let sim = &cluster.sim;
-        drive(&cluster, json!({}), &GATES[1..], async {}).await;
+        drive(&cluster, json!({}), &GATES[2..], async {}).await;
         let since = sim.clock().now() + DAY * 2;
         send(&cluster, freeze(Some(since), None)).await;
-        cluster.approve(GATES[0]).await.unwrap();
+        cluster.approve("ack-hop-2").await.unwrap();
         cluster.assert_completed();
         assert!(sim.clock().now() < since);
     });

@@ -9,8 +9,8 @@ use windlass_sim::check::paused_checks;
 use windlass_sim::vsphere::TEMPLATE;
 
 use super::hazards::{is_cordoned, on_mondays, send};
-use super::{assert_upgraded, input, only, start, state_of, until};
-use crate::allowed::{await_frozen, freeze, lift};
+use super::{assert_upgraded, input, only, state_of};
+use crate::allowed::{await_frozen, freeze, lift, until};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -20,9 +20,9 @@ async fn a_stop_ends_a_drain_that_a_budget_holds_up() {
         let cluster = only(&["worker-0"]);
         let sim = &cluster.sim;
         let budget = json!({"kind": "drain-blocked", "node": "worker/0", "minutes": 20});
-        let input = input();
+        cluster.run(&input(), &[]).await;
         let person = async {
-            until(&cluster, || is_cordoned(&cluster, "worker-0")).await;
+            until(sim, || is_cordoned(&cluster, "worker-0")).await;
             sim.clock().sleep(MINUTE * 5).await;
             send(&cluster, stop).await;
             let stopped = sim.clock().now();
@@ -38,7 +38,8 @@ async fn a_stop_ends_a_drain_that_a_budget_holds_up() {
             }
         };
         sim.disturb(serde_json::from_value(budget).unwrap());
-        tokio::join!(start(&cluster, &input), person);
+        let (approved, ()) = tokio::join!(cluster.approve("upgrade-workers"), person);
+        approved.unwrap();
         assert_eq!(state_of(&cluster, "worker-0"), (15, true));
     }
 }

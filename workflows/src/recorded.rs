@@ -55,8 +55,8 @@ pub fn is_own_pause(by: &str, reason: &str) -> bool {
     by.starts_with("windlass ") || is_adoption_pause(reason)
 }
 
-/// Begins what a run does in the window of an irreversible write that disrupts nothing.
-pub(crate) const GO_ON: &str = "go on and ";
+/// What a run does in the window of an irreversible write that disrupts nothing.
+pub(crate) const IRREVERSIBLE: &str = "make a change that can't be undone";
 
 const WINDOW_TO: &str = "the window to ";
 

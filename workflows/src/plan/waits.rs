@@ -11,7 +11,7 @@ use super::PlannedStep;
 use crate::duration::format_duration;
 use crate::hosted::pool_replace::DELETE_POOL;
 use crate::paused_pool;
-use crate::recorded::{GO_ON, window_step};
+use crate::recorded::{IRREVERSIBLE, window_step};
 
 /// The plan step that waits for a window. Always present for a step bound to windows, so the plan
 /// is the same when one is open.
@@ -22,7 +22,7 @@ pub(super) fn wait_for_window(
 ) -> Option<PlannedStep> {
     let find = asked.input.to::<FindWindow>().ok()?;
     // A plan's digest must stay the same across builds, and released ones lack these waits.
-    if find.step.starts_with(DELETE_POOL) || find.step.starts_with(GO_ON) {
+    if find.step.starts_with(DELETE_POOL) || find.step == IRREVERSIBLE {
         return None;
     }
     let placement = output.to::<Placement>().ok()?;

@@ -10,19 +10,17 @@ use super::Run;
 use super::stage::Stage;
 use super::window::{Opening, in_window};
 use crate::patch::Patch;
-use crate::recorded::GO_ON;
+use crate::recorded::IRREVERSIBLE;
 
 /// Such a write is a request or two.
 const NEEDS: Duration = Duration::from_secs(60);
 
 impl Run {
-    /// Waits until this irreversible step may start. The step does so too, but only after the changes
+    /// Waits until an irreversible step may start. The step does so too, but only after the changes
     /// that come before it.
-    pub(crate) async fn await_window_of<A: ClusterActivity>(&self, step: &A) -> WorkflowResult<()> {
+    pub(crate) async fn await_window_of<A: ClusterActivity>(&self) -> WorkflowResult<()> {
         if self.keeps_irreversible_in_windows() {
-            let summary = step.summary();
-            self.irreversible_opening(A::NAME.as_str(), &summary)
-                .await?;
+            self.irreversible_opening(A::NAME.as_str()).await?;
         }
         Ok(())
     }
@@ -44,18 +42,14 @@ impl Run {
             .filter(|it| !it.is_past(self) && !it.is_rescheduled(self))
     }
 
-    pub(super) async fn irreversible_opening(
-        &self,
-        name: &str,
-        summary: &str,
-    ) -> WorkflowResult<Opening> {
+    pub(super) async fn irreversible_opening(&self, name: &str) -> WorkflowResult<Opening> {
         if let Some(opening) = self.known_irreversible_opening() {
             return Ok(opening);
         }
         let stage = Stage {
             kind: StageKind::Step,
             name: name.to_owned(),
-            what: format!("{GO_ON}{summary}"),
+            what: IRREVERSIBLE.to_owned(),
         };
         let wait = in_window(self, self.windows.as_deref(), &stage, None, true, || NEEDS);
         let opening = Box::pin(wait).await?;

@@ -342,12 +342,12 @@ impl<'a> UntypedStep<'a> {
     async fn try_in_window(&mut self) -> WorkflowResult<AnyOutput> {
         let run = self.run;
         let name = self.activity.activity_name();
-        let summary = self.activity.description();
         loop {
             if self.timing == Timing::InOpenWindow && run.known_irreversible_opening().is_none() {
+                let summary = self.activity.description();
                 return Err(expired(summary, "no window is known to be open"));
             }
-            let opening = run.irreversible_opening(name, &summary).await?;
+            let opening = run.irreversible_opening(name).await?;
             if opening.is_rescheduled(run) {
                 continue;
             }

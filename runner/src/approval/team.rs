@@ -102,13 +102,11 @@ impl Runner {
     /// The name for a request's own text: that of a valid token, or else the user of this process.
     /// A token that is not valid is reported when the request is sent.
     pub fn user_name(&self) -> String {
-        match self.token_owner() {
-            Ok(Some(person)) => person.name,
-            Ok(None) | Err(_) => {
-                let simulated = self.simulated.as_ref().and_then(|host| host.user());
-                simulated.unwrap_or_else(current_user)
-            }
+        if let Ok(Some(person)) = self.token_owner() {
+            return person.name;
         }
+        let simulated = self.simulated.as_ref().and_then(|host| host.user());
+        simulated.unwrap_or_else(current_user)
     }
 
     /// Replaces the rules of a journal that exists, and the people who may decide under them.

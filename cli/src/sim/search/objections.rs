@@ -89,7 +89,7 @@ fn a_freeze_holds_the_deletions_in_the_cloud() {
         windows: None,
         ..served_update()
     };
-    let telling = tell(setting, &[(Cue::Gate(3), freeze(Tool::Oc))]);
+    let telling = tell(setting, &[(Cue::Gate(4), freeze(Tool::Oc))]);
     telling.assert_says("is completed");
 }
 

@@ -48,15 +48,17 @@ pub(crate) async fn pause_health_checks(run: &Run, reboots: Reboots) -> Workflow
     run.on_end(PENDING_REBOOTS, Rank::Reboots, spare_rebooting_nodes);
     run.lift_while_stopped(hindrance(reboots));
     for check in run.step(ListHealthChecks {}).await? {
-        let is_wanted = check
-            .paused
-            .as_deref()
-            .map_or(reboots != Reboots::Over, |by| {
-                is_ours(by)
-                    && !by.ends_with(&run.run_id().to_string())
-                    && (reboots == Reboots::Adopted || run.patched_onward(Patch::LeftHealthChecks))
-            });
-        if is_wanted && !is_kept(run, &machine_check_key(&check.name)) {
+        let key = machine_check_key(&check.name);
+        let is_wanted = match check.paused.as_deref() {
+            None => reboots != Reboots::Over,
+            Some(by) if !is_ours(by) => false,
+            // A replica may lack the step that paused it.
+            Some(by) if by.ends_with(&run.run_id().to_string()) => {
+                !is_pending(run, &key) && run.patched_onward(Patch::LostCheckPauses)
+            }
+            Some(_) => reboots == Reboots::Adopted || run.patched_onward(Patch::LeftHealthChecks),
+        };
+        if is_wanted && !is_kept(run, &key) {
             pause_machine_check(run, check.name, check.paused).await?;
         }
     }
@@ -101,8 +103,12 @@ fn resume_if_nodes_rest(run: &Run) -> Boxed<'_, bool> {
 
 /// If another actor has undone the run's own pause, the worker restores and reports that.
 fn is_kept(run: &Run, key: &str) -> bool {
+    is_pending(run, key) && run.patched_onward(Patch::ChecksPausedOnce)
+}
+
+fn is_pending(run: &Run, key: &str) -> bool {
     let mut pending = RANKS.iter().flat_map(|rank| run.pending(*rank));
-    pending.any(|it| it == key) && run.patched_onward(Patch::ChecksPausedOnce)
+    pending.any(|it| it == key)
 }
 
 /// Resumes them once every node is back.

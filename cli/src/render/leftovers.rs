@@ -138,7 +138,7 @@ pub(crate) fn text(leftovers: &[Leftover]) -> String {
     let mut last = None;
     let mut last_heading = String::new();
     for leftover in leftovers {
-        if last != Some(leftover.run) {
+        if last != Some((leftover.run, &leftover.cluster)) {
             let cluster = (leftover.cluster_name.as_ref())
                 .or(leftover.cluster.as_ref())
                 .map(|id| format!(", cluster {id}"))
@@ -151,7 +151,7 @@ pub(crate) fn text(leftovers: &[Leftover]) -> String {
             if let Some(age) = &leftover.age {
                 text.line(format!("  {age}"));
             }
-            last = Some(leftover.run);
+            last = Some((leftover.run, &leftover.cluster));
             last_heading.clear();
         }
         let heading = leftover.who_reverts();

@@ -7,26 +7,24 @@ use tokio::task::JoinSet;
 use windlass_activities::hooks::{HookAction, HookPatch};
 use windlass_activities::in_force::is_in_force;
 use windlass_cluster::Cluster;
-use windlass_engine::{ActivityError, Clock, Json, OpenRun, PendingRevert, RunId};
+use windlass_engine::{ActivityError, Json, OpenRun, RunId};
 use windlass_workflows::fate::Harm;
 use windlass_workflows::hook_and_stage;
 
 use crate::connect::locate::no_context;
-use crate::failure::{Failure, FailureClass};
-use crate::inspect::elsewhere::{RunElsewhere, within_limit};
+use crate::failure::Failure;
+use crate::inspect::elsewhere::within_limit;
 use crate::inspect::unfinished::is_harm_over;
-use crate::inspect::unrecorded::{MarkedChange, marked_changes};
 use crate::journal::{JournalView, retain_leftovers};
 use crate::plan::WorkflowInput;
 use crate::run::model::RunModel;
-use crate::run::recorded::has_ended_for_restore;
 use crate::run::unfinished::{OUTAGE, Unfinished};
 use crate::runner::Runner;
 
 /// What the clusters show of some runs' temporary changes.
 #[derive(Default)]
 pub struct ChangeSurvey {
-    in_force: BTreeMap<(RunId, String), bool>,
+    pub(super) in_force: BTreeMap<(RunId, String), bool>,
     /// The name of a cluster, and why it could not be read.
     pub failures: Vec<(String, String)>,
 }
@@ -142,75 +140,6 @@ impl Runner {
         let mut survey = self.survey_runs(surveyed).await;
         survey.failures.extend(unread);
         survey
-    }
-
-    /// A run that a restore has ended lacks its last changes. Gives it those that windlass has
-    /// marked on its cluster, unless another run lists them, or is at work there.
-    pub async fn add_unrecorded(
-        &self,
-        runs: &mut [OpenRun],
-        others: &[RunElsewhere],
-        survey: &mut ChangeSurvey,
-    ) {
-        let mut restored = BTreeMap::new();
-        for (index, run) in runs.iter().enumerate() {
-            if let Some(id) = run.cluster.clone().filter(|id| id != Cluster::NONE)
-                && has_ended_for_restore(run)
-            {
-                restored.insert(id, index);
-            }
-        }
-        for run in runs.iter().chain(others.iter().map(|other| &other.state)) {
-            if let (None, Some(id)) = (&run.ended, &run.cluster) {
-                restored.remove(id);
-            }
-        }
-        let mut tasks = JoinSet::new();
-        for (id, index) in restored {
-            let runner = self.clone();
-            let clock = self.clock_of_run(&runs[index]);
-            tasks.spawn(async move {
-                let found = within_limit(runner.unowned_changes(&id, &clock)).await;
-                (id, index, found)
-            });
-        }
-        for (id, index, found) in tasks.join_all().await {
-            let found = found.unwrap_or_else(|failure| {
-                let name = self.cluster_label(Some(&id));
-                if survey.failures.iter().all(|(known, _)| *known != name) {
-                    survey.failures.push((name, failure.message));
-                }
-                Vec::new()
-            });
-            for change in found {
-                let mut on_cluster = runs.iter().filter(|run| run.cluster.as_ref() == Some(&id));
-                if on_cluster.any(|run| run.held.contains_key(&change.key)) {
-                    continue;
-                }
-                let run = &mut runs[index];
-                let held = PendingRevert {
-                    text: change.text,
-                    prior: Json::null(),
-                    since: run.last_at,
-                };
-                survey.in_force.insert((run.run, change.key.clone()), true);
-                run.held.insert(change.key, held);
-            }
-        }
-    }
-
-    async fn unowned_changes(
-        &self,
-        id: &str,
-        clock: &Arc<dyn Clock>,
-    ) -> Result<Vec<MarkedChange>, Failure> {
-        let cluster = self.connect_to(id).await?;
-        if self.other_driver(&cluster, clock).await?.is_some() {
-            return Ok(Vec::new());
-        }
-        marked_changes(&cluster)
-            .await
-            .map_err(|error| Failure::new(FailureClass::Unavailable, error.to_string(), "retry"))
     }
 
     async fn survey_runs(&self, runs: Vec<SurveyedRun>) -> ChangeSurvey {

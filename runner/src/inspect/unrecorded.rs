@@ -1,9 +1,25 @@
 //! The temporary changes that can be found without a journal, because the cluster shows that
 //! windlass has made them.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tokio::task::JoinSet;
+use windlass_activities::openshift::enforce_pause::{HELD_BY, POLICY};
+use windlass_activities::openshift::guard::policy::{TICKETS, VERSION};
+use windlass_activities::openshift::guard::{GUARDED, HELD, left_policy};
 use windlass_activities::openshift::machine_health::{NAMESPACE, PAUSED, health_checks, is_ours};
-use windlass_cluster::views::{NodeHealthCheck, View as _};
+use windlass_cluster::views::{AdmissionPolicy, MachineConfigPool, NodeHealthCheck, View as _};
 use windlass_cluster::{CallError, Cluster, Query};
+use windlass_engine::{Clock, Json, OpenRun, PendingRevert};
+
+use super::elsewhere::{RunElsewhere, within_limit};
+use super::leftovers::ChangeSurvey;
+use crate::failure::{Failure, FailureClass};
+use crate::fleet::fleet_input;
+use crate::run::kind::RunKind;
+use crate::run::recorded::has_ended_for_restore;
+use crate::runner::Runner;
 
 /// With the key and the form of text that a workflow gives it.
 pub(crate) struct MarkedChange {
@@ -11,7 +27,159 @@ pub(crate) struct MarkedChange {
     pub(crate) text: String,
 }
 
+/// The run under which a cluster's marked changes are listed.
+struct RestoredRun {
+    index: usize,
+    /// The cluster's name, if that run is a fleet which has lost the cluster's own.
+    member: Option<String>,
+}
+
+impl Runner {
+    /// A run that a restore has ended lacks its last changes. Gives it those that windlass has
+    /// marked on its cluster, unless another run lists them, or is at work there.
+    pub async fn add_unrecorded(
+        &self,
+        runs: &mut Vec<OpenRun>,
+        others: &[RunElsewhere],
+        survey: &mut ChangeSurvey,
+    ) {
+        let mut tasks = JoinSet::new();
+        for (id, restored) in restored_runs(runs, others) {
+            let runner = self.clone();
+            let clock = self.clock_of_run(&runs[restored.index]);
+            tasks.spawn(async move {
+                let found = within_limit(runner.unowned_changes(&id, &clock)).await;
+                (id, restored, found)
+            });
+        }
+        let mut answers = tasks.join_all().await;
+        answers.sort_by(|(one, ..), (other, ..)| one.cmp(other));
+        for (id, restored, found) in answers {
+            match found {
+                Ok(found) => add_changes(runs, &id, &restored, found, survey),
+                Err(failure) => {
+                    let name = self.cluster_label(Some(&id));
+                    if survey.failures.iter().all(|(known, _)| *known != name) {
+                        survey.failures.push((name, failure.message));
+                    }
+                }
+            }
+        }
+    }
+
+    async fn unowned_changes(
+        &self,
+        id: &str,
+        clock: &Arc<dyn Clock>,
+    ) -> Result<Vec<MarkedChange>, Failure> {
+        let cluster = self.connect_to(id).await?;
+        if self.other_driver(&cluster, clock).await?.is_some() {
+            return Ok(Vec::new());
+        }
+        let found = marked_changes(&cluster).await;
+        found.map_err(|error| Failure::new(FailureClass::Unavailable, error.to_string(), "retry"))
+    }
+}
+
+/// By the id of each cluster that has no open run.
+fn restored_runs(runs: &[OpenRun], others: &[RunElsewhere]) -> BTreeMap<String, RestoredRun> {
+    let mut restored = BTreeMap::new();
+    let all = runs.iter().enumerate();
+    for (index, run) in all.filter(|(_, run)| has_ended_for_restore(run)) {
+        if let Some(fleet) = fleet_input(run) {
+            for (_, member) in fleet.members() {
+                let id = member.id.clone();
+                let member = Some(member.name.clone());
+                restored.entry(id).or_insert(RestoredRun { index, member });
+            }
+        } else if let Some(id) = run.cluster.clone().filter(|id| id != Cluster::NONE) {
+            let member = None;
+            restored.insert(id, RestoredRun { index, member });
+        }
+    }
+    for run in runs.iter().chain(others.iter().map(|other| &other.state)) {
+        if let (None, Some(id)) = (&run.ended, &run.cluster)
+            && RunKind::of(run) != RunKind::Watch
+        {
+            restored.remove(id);
+        }
+    }
+    restored
+}
+
+fn add_changes(
+    runs: &mut Vec<OpenRun>,
+    id: &str,
+    restored: &RestoredRun,
+    mut found: Vec<MarkedChange>,
+    survey: &mut ChangeSurvey,
+) {
+    for run in runs.iter().filter(|run| run.cluster.as_deref() == Some(id)) {
+        found.retain(|change| !run.held.contains_key(&change.key));
+    }
+    let mut index = restored.index;
+    if restored.member.is_some() {
+        let mut on_cluster = runs[index].clone();
+        on_cluster.cluster = Some(id.to_owned());
+        index = runs.len();
+        runs.push(on_cluster);
+    }
+    let run = &mut runs[index];
+    for MarkedChange { key, mut text } in found {
+        // A fleet's commands get the context of the cluster that is named before them.
+        if let Some(name) = &restored.member {
+            text = format!("{name}: {text}");
+        }
+        let held = PendingRevert {
+            text,
+            prior: Json::null(),
+            since: run.last_at,
+        };
+        survey.in_force.insert((run.run, key.clone()), true);
+        run.held.insert(key, held);
+    }
+}
+
 pub(crate) async fn marked_changes(cluster: &Cluster) -> Result<Vec<MarkedChange>, CallError> {
+    let mut found = paused_health_checks(cluster).await?;
+    let all = Query::default();
+    let pools = if_allowed(cluster.list_if_served::<MachineConfigPool>(&all).await)?;
+    for pool in &pools {
+        if pool.spec.paused && pool.annotation(HELD).or(pool.annotation(HELD_BY)).is_some() {
+            let name = pool.name();
+            found.push(MarkedChange {
+                key: format!("pool/{name}/paused"),
+                text: format!(
+                    "pool {name} is paused. To unpause it by hand, which reboots its nodes if an \
+                     update is waiting: oc patch mcp/{name} --type=merge -p \
+                     '{{\"spec\":{{\"paused\":false}}}}'"
+                ),
+            });
+        }
+    }
+    let policies = if_allowed(cluster.list_if_served::<AdmissionPolicy>(&all).await)?;
+    let tickets = (
+        TICKETS,
+        format!("{TICKETS} {VERSION}"),
+        format!("{HELD}- {GUARDED}-"),
+    );
+    for (name, objects, marks) in [tickets, (POLICY, POLICY.to_owned(), format!("{HELD_BY}-"))] {
+        if left_policy(&pools) == Some(name) || policies.iter().any(|it| it.name() == name) {
+            found.push(MarkedChange {
+                key: format!("admission-policy/{name}"),
+                text: format!(
+                    "admission policy {name} keeps workers from updating. To remove it by hand, \
+                     which lets unpaused pools roll: oc delete \
+                     validatingadmissionpolicybinding,validatingadmissionpolicy {objects}; oc \
+                     annotate mcp --all {marks}"
+                ),
+            });
+        }
+    }
+    Ok(found)
+}
+
+async fn paused_health_checks(cluster: &Cluster) -> Result<Vec<MarkedChange>, CallError> {
     let mut found = Vec::new();
     for check in if_allowed(health_checks(cluster).await)? {
         if check.annotation(PAUSED).is_some_and(is_ours) {
@@ -41,7 +209,7 @@ pub(crate) async fn marked_changes(cluster: &Cluster) -> Result<Vec<MarkedChange
     Ok(found)
 }
 
-/// A role that may not list a kind belongs to a workflow that does not change it.
+/// Not every workflow's role may list each kind.
 fn if_allowed<T>(listed: Result<Vec<T>, CallError>) -> Result<Vec<T>, CallError> {
     match listed {
         Err(error) if error.is_forbidden() => Ok(Vec::new()),

@@ -13,6 +13,7 @@ use windlass_engine::control::{Action, RECOVERY_SIGNAL, Recovery};
 use windlass_engine::secrets::scrub;
 use windlass_engine::{Event, Json, OpenRun, Pause, Record, RunId};
 use windlass_workflows::fleet::{FleetHistory, MemberProgress, child_id};
+use windlass_workflows::paused_pool;
 
 use super::course::{LostEvents, RunCourse, RunPosition, last_event};
 use super::witness::{answered, read_positions, unanswered, witnesses_of};
@@ -422,7 +423,9 @@ async fn describe(cluster: &Cluster) -> Result<String, Failure> {
         }
     }
     for marked in marked_changes(cluster).await.unwrap_or_default() {
-        parts.push(change::without_command(&marked.text).to_owned());
+        if paused_pool(&marked.key).is_none() {
+            parts.push(change::without_command(&marked.text).to_owned());
+        }
     }
     Ok(format::one_line(&parts.join("; "), LINE))
 }

@@ -11,6 +11,7 @@ mod colleague;
 mod draw;
 mod exposure;
 mod finding;
+mod lost_steps;
 mod machine;
 mod mishaps;
 mod neighbours;

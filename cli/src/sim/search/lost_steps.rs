@@ -1,0 +1,40 @@
+//! Written stories in which a journal lacks the steps that have left something on the cluster.
+
+use super::regressions::{AT_ONCE, served_update, tell, workflow};
+use super::setting::{GUARD, Launch, Setting};
+use super::story::{Cue, Deed, Mishap, Verb};
+
+#[test]
+fn the_policy_and_the_health_checks_of_a_restored_run_or_fleet_are_listed() {
+    for launch in [Launch::Start, Launch::Fleet(1)] {
+        let setting = Setting {
+            options: vec![GUARD],
+            launch,
+            is_served: false,
+            ..served_update()
+        };
+        let events = [
+            (Cue::OpenPool, Deed::Say(Verb::Resume, 0)),
+            (Cue::Later { minutes: 1 }, Deed::Machine(Mishap::Restore)),
+        ];
+        let telling = tell(setting, &events);
+        telling.assert_says("recover --yes");
+        assert!(telling.script.iter().all(|it| !it.contains("is completed")));
+    }
+}
+
+/// Catches: a pause with the run's own mark is taken to be on record.
+#[test]
+fn an_adopted_run_resumes_the_health_check_that_a_lost_step_has_paused() {
+    let setting = Setting {
+        workflow: workflow("ovn-to-sdn"),
+        is_served: false,
+        windows: None,
+        ..served_update()
+    };
+    let events = [
+        (Cue::Write(1), Deed::Machine(Mishap::Kill)),
+        (AT_ONCE, Deed::Machine(Mishap::Loss)),
+    ];
+    tell(setting, &events).assert_says("is completed");
+}

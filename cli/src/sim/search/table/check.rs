@@ -105,7 +105,7 @@ impl Evening {
         if let Some(script) = &mut self.scene.script {
             script.releases_pools = true;
         }
-        self.assert_goes_on(later + BEGINS_WITHIN).await;
+        self.assert_goes_on(later + POOL_WITHIN).await;
     }
 
     /// A paused pool holds only its own nodes.
@@ -154,7 +154,7 @@ impl Evening {
         let text = match attempt {
             Attempt::Command(typed) => typed.text(),
             Attempt::Page(text, _) => text.clone(),
-            Attempt::Unattended => self.scene.script.as_ref().unwrap().text.clone(),
+            Attempt::Unattended => self.runbook.clone() + &self.scene.script.as_ref().unwrap().text,
         };
         assert!(text.contains(words), "it does not say {words:?}");
     }

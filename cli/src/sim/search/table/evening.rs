@@ -7,7 +7,6 @@ use chrono::TimeDelta;
 use serde_json::{Value, json};
 use windlass_cluster::lease::STOP_PREFIX;
 use windlass_runner::Failure;
-use windlass_sim::store::resources::MACHINECONFIGPOOLS;
 
 use super::cell::{Cell, Desk, No, Right, Way};
 use super::options::{FLEET, SHORTER_WINDOW, WHY, at, blackout};
@@ -29,7 +28,7 @@ pub(super) struct Evening {
     pub(super) run: String,
     /// The number of disruptions when the no was said.
     pub(super) disruptions: usize,
-    runbook: String,
+    pub(super) runbook: String,
 }
 
 /// How the work was begun.
@@ -231,12 +230,7 @@ impl Evening {
                 return None;
             }
             No::PoolPause => {
-                self.scene.note("oc patch mcp/worker: paused");
-                let pause = |pool: &mut Value| pool["spec"]["paused"] = true.into();
-                let store = self.scene.sim.store();
-                store
-                    .modify(&MACHINECONFIGPOOLS, None, "worker", pause)
-                    .unwrap();
+                self.scene.pause_pool().await;
                 return None;
             }
             No::Nothing

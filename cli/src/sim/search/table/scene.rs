@@ -258,6 +258,17 @@ impl Scene {
             .unwrap();
     }
 
+    /// `oc patch mcp/worker`. The API server notes who has written the field.
+    pub(super) async fn pause_pool(&mut self) {
+        self.note("oc patch mcp/worker: paused");
+        let path = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools/worker";
+        let request = http::Request::patch(format!("{path}?fieldManager=kubectl-patch"))
+            .header("content-type", "application/merge-patch+json")
+            .body(br#"{"spec":{"paused":true}}"#.to_vec());
+        let client = kube::Client::new(self.sim.service(), "default");
+        client.request_text(request.unwrap()).await.unwrap();
+    }
+
     pub(super) fn lease_annotations(&self) -> Value {
         let lease = self.sim.store().get(&LEASES, Some(NAMESPACE), NAME);
         lease.map_or(Value::Null, |it| it["metadata"]["annotations"].clone())

@@ -165,20 +165,14 @@ async fn upgrade_template(
         vm.vcenter, vm.id
     );
     let attempt = |_| async move {
-        let upgrade = UpgradeTemplate {
-            template: template.clone(),
-            version,
-        };
-        run.await_window_of(&upgrade).await?;
+        run.await_window_of::<UpgradeTemplate>().await?;
         if template.is_marked {
             let change = Change::new(key, text.clone(), Rank::Hardware);
             run.change_undone_by(change, RestoreTemplate(template.clone()))?;
         }
-        let exists = run
-            .step(upgrade)
-            .approved(approval)
-            .fail_when_exhausted()
-            .await;
+        let template = template.clone();
+        let upgrade = run.step(UpgradeTemplate { template, version });
+        let exists = upgrade.approved(approval).fail_when_exhausted().await;
         // Also after a failure, whose gate may stay open for days.
         run.revert_one(key).await?;
         exists

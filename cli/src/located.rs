@@ -39,7 +39,7 @@ impl<'a> Located<'a> {
         let local = app.runs().await.and_then(|journal| {
             let run = select(&journal)?;
             match wanted {
-                Wanted::Any => Ok((run, true)),
+                Wanted::Any => Ok((run, !app.runner.has_given_up(run))),
                 Wanted::Open => Ok((run, journal.run(run)?.view.state.ended.is_none())),
             }
         });
@@ -48,7 +48,17 @@ impl<'a> Located<'a> {
             Err(failure) if failure.kind != FailureClass::NotFound => return Err(failure.clone()),
             Ok(_) | Err(_) => {}
         }
-        let others = elsewhere::find(app).await;
+        let others = match app.runner.runs_elsewhere(&app.cluster_access()).await {
+            Err(failure) if wanted == Wanted::Open && failure.kind == FailureClass::Unavailable => {
+                let message = format!(
+                    "nothing was stopped: this journal has no such open run, and the cluster can't \
+                     be asked for those of other machines: {}",
+                    failure.message
+                );
+                return Err(Failure { message, ..failure });
+            }
+            others => elsewhere::or_none(app, others),
+        };
         if others.is_empty() {
             return local.map(|(run, _)| here(run));
         }

@@ -4,8 +4,8 @@ use futures::StreamExt as _;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::{OpenRun, Pause, RunId};
 use windlass_runner::report::format::count;
-use windlass_runner::stops::{StopDelivery, Unpaused};
-use windlass_runner::{Failure, open_pool_warning, under_way, user_request};
+use windlass_runner::stops::{StopDelivery, Unpaused, unstopped};
+use windlass_runner::{Delivery, Failure, user_request};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -36,16 +36,19 @@ pub(crate) async fn send(
         let machine = other.machine();
         let done = format!("{listed} on the cluster; its runner on {machine} {when}");
         print_done(app, run, &done);
-        for work in under_way(&other.state) {
-            app.ui.notice(&format!("can't be stopped: {work}"));
-        }
-        if let Some(pool) = open_pool_warning(&other.state).filter(|_| other.driver.is_none()) {
-            app.ui.notice(&format!("warning: on {machine}: {pool}"));
-        }
+        print_unstopped(app, &other.state, other.driver.is_some());
         return Ok(Exit::Done);
     }
     match app.runner.stop(request, &app.clock()).await? {
-        StopDelivery::Recorded(delivery) => print_recorded(app, run, done, delivery, !pauses)?,
+        StopDelivery::Recorded(delivery) => {
+            print_done(app, run, done);
+            if delivery == Delivery::Offline {
+                print_unstopped(app, &app.runner.view()?.run(run)?.view.state, false);
+            }
+            if !pauses {
+                print_next(app, run, delivery);
+            }
+        }
         StopDelivery::Adopted(adopter) => {
             let who = adopter.who;
             let done = format!(
@@ -59,6 +62,13 @@ pub(crate) async fn send(
         }
     }
     Ok(Exit::Done)
+}
+
+fn print_unstopped(app: &App, run: &OpenRun, is_driven: bool) {
+    let hints = app.hints(run.run);
+    for line in unstopped(run, is_driven) {
+        app.ui.notice(&hints.complete(&line));
+    }
 }
 
 pub(crate) async fn unpause(app: &App, run: RunId, reason: Option<String>) -> Outcome {

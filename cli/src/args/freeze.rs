@@ -34,7 +34,13 @@ impl FreezeDates {
             return Ok((None, Some(end(until.trim(), zone, now)?)));
         }
         let given = Vec::from_iter(self.days.clone());
-        let calendar = Calendar::from_flags(&[], &given, local_time::zone_name())?;
+        let calendar = Calendar::from_flags(&[], &given, local_time::zone_name());
+        let calendar = calendar.map_err(|_| {
+            Failure::usage(
+                format!("{:?} is neither a day nor a span of days", self.text()),
+                "write it as in 2026-12-24 or 2026-12-24..2027-01-02, or use --until 4h",
+            )
+        })?;
         let Some(days) = calendar.and_then(|mut it| it.blackouts.pop()) else {
             return Ok((None, None));
         };
@@ -112,6 +118,11 @@ mod tests {
         ] {
             assert_eq!(span(days, until).as_deref(), Ok(expected));
         }
+        assert!(
+            span(Some("tomorrow"), None)
+                .unwrap_err()
+                .contains("neither a day")
+        );
         let zone = span(Some("2026-12-24 Asia/Tokyo"), None).unwrap_err();
         assert!(zone.contains("Asia/Tokyo"), "{zone}");
         assert!(

@@ -1,7 +1,6 @@
 //! `windlass freeze`
 
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use clap::ArgGroup;
 use futures::StreamExt as _;
@@ -11,9 +10,7 @@ use windlass_cluster::lease::{Stop, StopList};
 use windlass_cluster::shell::quote;
 use windlass_runner::report::format::count;
 use windlass_runner::stops::{self, Freeze, add_freeze, lift_freeze, list_stops};
-use windlass_runner::{
-    ClusterAccess, Failure, FailureClass, local_time, open_pool_warning, under_way,
-};
+use windlass_runner::{ClusterAccess, Failure, FailureClass, local_time};
 
 use crate::app::App;
 use crate::args::freeze::FreezeDates;
@@ -97,12 +94,7 @@ type NamedAnswer = (String, Result<Answer, Failure>);
 async fn on_own_cluster(app: &App, task: &Task, args: &Args) -> Result<NamedAnswer, Failure> {
     let access = app.cluster_access();
     let cluster = app.runner.connect(&access).await?;
-    let mut answer = carry_out(app, &cluster, task, args).await?;
-    if matches!(task, Task::Add(_)) {
-        answer
-            .warnings
-            .extend(unstoppable(app, &cluster, &access).await);
-    }
+    let answer = carry_out(app, (&cluster, &access), task, args).await?;
     let name = match app
         .runner
         .cluster_name(cluster.id().as_str(), &access.endpoint)
@@ -124,8 +116,10 @@ async fn on_fleet(
     let (clusters, _) = discover(app, file).await?;
     let answers = clusters.into_iter().map(async |found| {
         let access = app.access_to(found.endpoint);
-        let answer =
-            async { carry_out(app, &app.runner.connect(&access).await?, task, args).await };
+        let answer = async {
+            let cluster = app.runner.connect(&access).await?;
+            carry_out(app, (&cluster, &access), task, args).await
+        };
         (found.name, answer.await)
     });
     let answers = futures::stream::iter(answers).buffer_unordered(AT_ONCE);
@@ -136,14 +130,21 @@ async fn on_fleet(
 
 async fn carry_out(
     app: &App,
-    cluster: &Arc<Cluster>,
+    (cluster, access): (&Cluster, &ClusterAccess),
     task: &Task,
     args: &Args,
 ) -> Result<Answer, Failure> {
     let mut answer = Answer::default();
     match task {
         Task::Add(freeze) => {
-            let stop = add_freeze(cluster, freeze).await?;
+            // A length of time counts from the cluster's clock.
+            let (_, until) = args.dates.span(cluster.time())?;
+            let freeze = Freeze {
+                until,
+                ..freeze.clone()
+            };
+            let stop = add_freeze(cluster, &freeze).await?;
+            answer.warnings = unstoppable(app, cluster, access).await;
             let list = list_stops(cluster).await?;
             answer.warnings.extend(unaware_holder(&list, &stop)?);
             answer.others = list.stops;
@@ -200,10 +201,8 @@ async fn unstoppable(app: &App, cluster: &Cluster, access: &ClusterAccess) -> Ve
     let mut lines = Vec::new();
     for (is_driven, run) in &runs {
         let id = run.run;
-        let begun = under_way(run).into_iter();
-        lines.extend(begun.map(|work| format!("run {id:#} can't be stopped in this step: {work}")));
-        let open_pool = open_pool_warning(run).filter(|_| !is_driven);
-        lines.extend(open_pool.map(|pool| format!("run {id:#} has no runner: {pool}")));
+        let left = stops::unstopped(run, *is_driven).into_iter();
+        lines.extend(left.map(|line| format!("run {id:#}: {line}")));
     }
     lines
 }

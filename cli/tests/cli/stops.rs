@@ -84,6 +84,12 @@ fn a_colleague_sees_pauses_and_cancels_the_run_of_another_machine() {
         4,
         "is open on this cluster",
     );
+    expect(&ben("unpause"), 4, "is open on this cluster");
+    expect(&ben("freeze --reason sale"), 0, "sim: frozen by ben");
+    expect(&ben("explain"), 0, "lifts the freeze of ben");
+    let listed: Value = serde_json::from_str(&ana("status -o json").out).unwrap();
+    let id = listed["stops"][0]["id"].as_str().unwrap();
+    expect(&ana(&format!("freeze --lift {id}")), 0, "lifted");
     expect(&ana("pause --reason lunch"), 0, "paused");
     for _ in 0..2 {
         expect(&ben("pause --reason INC-1"), 0, "paused on the cluster");
@@ -102,4 +108,15 @@ fn a_colleague_sees_pauses_and_cancels_the_run_of_another_machine() {
     expect(&ana("history"), 0, "bad-release");
     expect(&ben(&format!("plan {update}")), 0, "bad-release");
     assert!(!cli.path("ben").exists());
+}
+
+#[test]
+fn a_stop_that_cannot_reach_the_cluster_says_that_nothing_was_stopped() {
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &[]);
+    let copy = cli.path("kubeconfig");
+    std::fs::copy(sim.kubeconfig(), &copy).unwrap();
+    drop(sim);
+    let stop = cli.windlass(&["--kubeconfig", copy.to_str().unwrap(), "cancel"]);
+    expect(&stop, 1, "nothing was stopped");
 }

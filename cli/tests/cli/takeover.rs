@@ -116,5 +116,6 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
         "answers, so its changes can be reverted",
     );
     assert_eq!(run(abandon).code, 0);
+    expect(&run("status"), 0, "This is its replica");
     expect(&other("resume"), 3, "paused");
 }

@@ -8,13 +8,14 @@ use windlass_cluster::lease::{self, LeaseRecord};
 use windlass_cluster::shell::quote;
 use windlass_cluster::views::Lease;
 use windlass_engine::journal::JournalId;
-use windlass_engine::{Clock, Event, OpenRun, Record};
+use windlass_engine::{Clock, Event, OpenRun, Record, RunId};
 
 use crate::connect::access::ClusterAccess;
 use crate::drive::ownership;
 use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::plan::{BlockingRun, Planner, WorkflowInput};
 use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource};
+use crate::run::recorded::EndCause;
 use crate::runner::{Runner, RunnerFuture};
 
 /// The commands that look don't otherwise need a cluster, and must answer without one.
@@ -149,23 +150,32 @@ impl Runner {
         let own = JournalId::read(self.unchecked_dir()?)?.map(|id| id.to_string());
         let mut found = source.open_runs_if_present().await?;
         found.retain(|found| Some(&found.journal) != own.as_ref());
-        // A run that was adopted may have ended here without a replica.
-        found.retain(|found| self.first_state(found.run).is_none());
-        if found.is_empty() {
-            return Ok(Vec::new());
-        }
-        let driver = self.other_driver(cluster, clock).await?;
         let mut in_runbooks = Vec::new();
+        let mut outdated = Vec::new();
         for found in &found {
             let adopter = lease::read_adopter(cluster, found.run).await;
             let adopter = adopter.map_err(|error| {
                 let message = format!("the cluster's lease can't be read: {error}");
                 Failure::new(FailureClass::Unavailable, message, "retry")
             })?;
+            // A run that was adopted may have ended here without a replica.
+            let is_adopters = adopter
+                .as_ref()
+                .is_some_and(|it| it.journal == found.journal);
+            if self.first_state(found.run).is_some()
+                && !(is_adopters && self.has_given_up(found.run))
+            {
+                outdated.push(found.run);
+            }
             if adopter.is_some_and(|it| it.is_runbook()) {
                 in_runbooks.push(found.run);
             }
         }
+        found.retain(|found| !outdated.contains(&found.run));
+        if found.is_empty() {
+            return Ok(Vec::new());
+        }
+        let driver = self.other_driver(cluster, clock).await?;
         let elsewhere = found.into_iter().filter_map(|found| {
             let host = found.records.iter().rev().find_map(|record| {
                 let Event::RunResumed { host, .. } = &record.event else {
@@ -193,6 +203,12 @@ impl Runner {
             })
         });
         Ok(elsewhere.collect())
+    }
+
+    /// Whether this journal has abandoned its copy of a run, which may go on elsewhere.
+    pub fn has_given_up(&self, run: RunId) -> bool {
+        let read = self.view().and_then(|journal| journal.run(run));
+        read.is_ok_and(|it| EndCause::of(&it.view.state) == Some(EndCause::Abandoned))
     }
 
     /// Trusts the time of the last renewal, which is enough for advice. A takeover watches the lease.

@@ -47,10 +47,15 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
             (_, _) => format!("now, to {}", need.task()),
         });
     }
+    let mut freezes = run.stops_at(now);
+    let endless = freezes.find(|stop| stop.freezes_at(now) && stop.until.is_none());
+    let lift = endless.map(|freeze| format!("windlass freeze --lift {}", freeze.id));
+    let lift = lift.unwrap_or_default();
     let text = match (run.state_at(now), then) {
         (RunState::Ended(_) | RunState::Watching(_), _) => return None,
         (RunState::Paused(_), _) => format!("when it should go on: windlass unpause {id:#}"),
         (RunState::Cancelling, _) => "only if a revert fails".to_owned(),
+        (_, _) if !lift.is_empty() => format!("when it should go on: {lift}"),
         (_, Some(then)) => format!("{then}; sooner if something goes wrong"),
         (_, None) if run.fleet.is_some() => "when one of its clusters needs one".to_owned(),
         (_, None) if Forecast::of(run.at(now)).ends().is_none() => {

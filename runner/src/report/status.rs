@@ -6,6 +6,7 @@ use console::Style;
 use windlass_cluster::shell::quote;
 use windlass_engine::view::{Decision, GateView, StepKind, StepState, StepView};
 use windlass_engine::{Pause, RunEnd};
+use windlass_workflows::recorded::is_freeze_timer;
 
 use super::forecast::TimeRemaining;
 use crate::approval::is_ahead;
@@ -358,6 +359,10 @@ impl RunDetails<'_> {
             String::new()
         };
         let mut lines = vec![match &step.kind {
+            // Its text has the end, if there is one.
+            StepKind::Timer { .. } if is_freeze_timer(&step.summary) => {
+                format!("{} {}", step.command, step.summary)
+            }
             StepKind::Timer { due_at } => {
                 format!(
                     "{} {}, until {}, {}",

@@ -7,6 +7,7 @@ use windlass_cluster::{CallError, Cluster};
 use windlass_engine::Timestamp;
 use windlass_engine::secrets::scrub;
 
+use super::word::repeats;
 use crate::failure::{Failure, FailureCause, FailureClass};
 
 /// A freeze as a person gives it, perhaps to many clusters.
@@ -61,13 +62,14 @@ pub async fn add_freeze(cluster: &Cluster, freeze: &Freeze) -> Result<Stop, Fail
     Ok(list.get(&stop.id).cloned().unwrap_or(stop))
 }
 
-/// An entry with the same id stays, and only gets the new end.
+/// An entry with the same id stays, and only gets the new end. A pause replaces one that it repeats.
 pub(super) async fn add_stop(cluster: &Cluster, stop: &Stop) -> Result<StopList, Failure> {
     let is_full = OnceLock::new();
     let add = |list: &StopList| {
         let now = cluster.time();
         let mut stops = list.stops.clone();
         stops.retain(|old| !old.has_expired(now));
+        stops.retain(|old| old.id == stop.id || !repeats(stop, old));
         if let Some(old) = stops.iter_mut().find(|old| old.id == stop.id) {
             old.until = stop.until;
         } else if stops.len() < MAX_STOPS {

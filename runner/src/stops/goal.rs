@@ -4,13 +4,14 @@ use windlass_engine::Json;
 use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::{CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN};
 
+pub(super) const UPDATE: &str = "update";
 const OVN: &str = "ovn";
 
 /// The list has these words, and runbooks read them.
 pub fn goal_of(workflow: &str, input: &Json) -> String {
     match workflow {
         // Whatever the release: a timer's `latest` may have moved on since the cancel.
-        CLUSTER_UPDATE | EUS_UPDATE => "update".to_owned(),
+        CLUSTER_UPDATE | EUS_UPDATE => UPDATE.to_owned(),
         SDN_TO_OVN | KURYR_TO_OVN => OVN.to_owned(),
         OVN_TO_SDN => "sdn".to_owned(),
         _ => match workflow

@@ -253,12 +253,8 @@ pub(crate) async fn stop_on(
         if reason.trim().is_empty() {
             return Err(Failure::usage("the reason is empty", "say why"));
         }
-        let list = lease::read_stops(cluster).await;
-        let list = list.map_err(|error| unreached("nothing was stopped", &error))?;
-        // One `unpause` must be enough after a command that was repeated.
-        let is_same = |old: &Stop| old.pauses(*run) && old.by == *by && old.reason == reason;
-        let same = list.stops.into_iter().find(is_same);
-        same.unwrap_or_else(|| new_pause(*run, cluster.time(), by, reason))
+        // Always a new id: the run's own journal may have lifted an earlier one by now.
+        new_pause(*run, cluster.time(), by, reason)
     } else {
         RunWord::of(*run, history).new_end(StopKind::Cancel, by, reason)
     };

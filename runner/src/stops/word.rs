@@ -49,10 +49,6 @@ impl Told {
 
 /// What a run's history says of stops.
 #[derive(Clone, Debug)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "a run can be paused while it ends"
-)]
 pub(crate) struct RunWord {
     run: RunId,
     goal: String,
@@ -65,7 +61,8 @@ pub(crate) struct RunWord {
     /// The ids of those that a person has lifted or overruled for this run.
     lifted: BTreeSet<String>,
     told: Told,
-    is_paused: bool,
+    /// Its present pause, in the words in which that was given.
+    pause: Option<Stop>,
     /// It was cancelled or rejected.
     pub(crate) is_ending: bool,
     pub(super) has_ended: bool,
@@ -81,7 +78,7 @@ impl RunWord {
             obeyed: BTreeSet::new(),
             lifted: BTreeSet::new(),
             told: Told::default(),
-            is_paused: false,
+            pause: None,
             is_ending: false,
             has_ended: false,
         }
@@ -153,14 +150,14 @@ impl RunWord {
     }
 
     fn on_pause(&mut self, at: Timestamp, by: &str, reason: &str) {
-        self.is_paused = true;
+        let words = obeyed_in(reason).map_or(reason, |(words, _)| words);
+        let stop = new_pause(self.run, at, by, words);
+        self.pause = Some(stop.clone());
         if let Some((_, id)) = obeyed_in(reason) {
             self.obeyed.insert(id.to_owned());
         } else if is_persons_stop(by, reason) {
-            let stop = new_pause(self.run, at, by, reason);
             // A recovery gives a run its pause back.
-            let is_same = |old: &Stop| old.pauses(self.run) && old.reason == stop.reason;
-            if !self.own.iter().any(is_same) {
+            if !self.own.iter().any(|old| repeats(&stop, old)) {
                 self.obeyed.insert(stop.id.clone());
                 self.own.push(stop);
             }
@@ -168,7 +165,11 @@ impl RunWord {
     }
 
     fn lift_pauses(&mut self) {
-        self.is_paused = false;
+        // One `unpause` is enough after a command that was repeated.
+        if let Some(pause) = self.pause.take() {
+            let same = self.told.queued.iter().filter(|it| repeats(&pause, it));
+            self.lifted.extend(same.map(|it| it.id.clone()));
+        }
         self.lifted.append(&mut self.obeyed);
         self.own.retain(|stop| stop.kind != StopKind::Pause);
     }
@@ -280,7 +281,7 @@ impl RunWord {
             return Some(request(&end.by, Some(end.reason.clone()), Action::Cancel));
         }
         let queued = self.unheard_pauses(&stops, now);
-        if let Some(stop) = queued.first().filter(|_| !self.is_paused) {
+        if let Some(stop) = queued.first().filter(|_| self.pause.is_none()) {
             let why = if stop.kind == StopKind::Pause {
                 stop.reason.clone()
             } else {
@@ -325,6 +326,12 @@ fn freezes(stops: &[Stop], now: Timestamp) -> Vec<Stop> {
     let mut freezes: Vec<Stop> = stops.iter().filter(lasts).cloned().collect();
     freezes.sort_by(|one, other| one.id.cmp(&other.id));
     freezes
+}
+
+/// Whether both are the same person's pause of one run, for the same reason.
+pub(super) fn repeats(stop: &Stop, other: &Stop) -> bool {
+    let is_pause = |it: &Stop| it.kind == StopKind::Pause && it.run == stop.run;
+    is_pause(stop) && is_pause(other) && (&stop.by, &stop.reason) == (&other.by, &other.reason)
 }
 
 /// `at` tells it from an earlier pause with the same words.

@@ -52,6 +52,19 @@ impl Run {
         Ok(())
     }
 
+    /// For a long wait during which no node is under way, such as a gate.
+    pub(crate) async fn resting_if_stopped<T>(&self, mut wait: Boxed<'_, T>) -> WorkflowResult<T> {
+        if let Either::First(done) = self.race(&mut wait, self.stopped()).await {
+            return done;
+        }
+        let has_lifted = self.despite_pause(self.lift_hindrance()).await?;
+        let done = wait.await?;
+        if has_lifted {
+            self.restore_hindrance().await?;
+        }
+        Ok(done)
+    }
+
     /// Whether a person's pause is in force that is not one of the first `seen`.
     pub(super) fn has_new_pause(&self, seen: usize) -> bool {
         self.is_paused_after(seen) && self.patched_onward(Patch::StoppedRunsRest)

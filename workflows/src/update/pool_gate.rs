@@ -247,7 +247,8 @@ impl<'a> PoolGate<'a> {
             hardware.unwrap_or_default()
         );
         let gate = format!("release-pool-{name}");
-        let approval = run.ask_with_news(&gate, question, news).await?;
+        let answer = Box::pin(run.ask_with_news(&gate, question, news));
+        let approval = Box::pin(run.resting_if_stopped(answer)).await?;
         *self.approved.lock().unwrap_or_else(PoisonError::into_inner) = Some(hang);
         self.shown_pause().clone_from(&drains.foreign_pause);
         Ok(approval)

@@ -116,6 +116,21 @@ fn pauses_add_up_and_each_is_lifted_by_itself() {
 }
 
 #[test]
+fn a_repeated_pause_is_lifted_with_the_first_only_if_the_run_knew_of_it() {
+    for (is_known, expected) in [(true, "told of 0"), (false, "paused by ben")] {
+        let (mut run, mut list) = (Scene::start("a", "eus-update", &[]), list());
+        list.stops = vec![new_pause(run.word.run, run.now, "ben", "incident")];
+        run.settle(&mut list);
+        list.stops = vec![new_pause(run.word.run, run.now, "ben", "incident")];
+        if is_known {
+            run.settle(&mut list);
+        }
+        run.unpause();
+        assert_eq!(run.settle(&mut list), [expected]);
+    }
+}
+
+#[test]
 fn another_copy_of_a_run_obeys_its_pause_and_its_cancel() {
     let mut list = list();
     let [mut first, mut copy] = ["a", "a"].map(|key| Scene::start(key, "eus-update", &[]));

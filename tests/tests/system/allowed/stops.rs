@@ -173,6 +173,34 @@ fn a_stop_closes_a_pool_that_rolls_as_a_whole() {
 }
 
 #[test]
+fn a_stop_at_the_gate_of_a_pool_resumes_the_health_checks_until_the_pool_rolls() {
+    for is_pause in [false, true] {
+        on_paused_time(async {
+            let cluster = update(Scenario::default());
+            let sim = &cluster.sim;
+            drive(&cluster, json!({}), &GATES[..3], async {}).await;
+            assert!(!paused_checks(sim.store()).is_empty());
+            let (stop, end) = if is_pause {
+                (Action::Pause, Action::Unpause)
+            } else {
+                (freeze(None, None), lift())
+            };
+            send(&cluster, stop).await;
+            cluster.resume(None).await.unwrap();
+            assert!(paused_checks(sim.store()).is_empty());
+            send(&cluster, end).await;
+            let before = drains(sim);
+            let (approved, ()) = tokio::join!(cluster.approve(GATES[3]), async {
+                until(sim, || drains(sim) > before).await;
+                assert!(!paused_checks(sim.store()).is_empty());
+            });
+            approved.unwrap();
+            cluster.assert_completed();
+        });
+    }
+}
+
+#[test]
 fn a_stop_withdraws_a_refused_request_and_the_run_makes_it_again() {
     for is_pause in [false, true] {
         on_paused_time(async {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use windlass_cluster::lease::Stop;
 use windlass_engine::context::TimerCall;
-use windlass_engine::{Either, Timestamp, WorkflowResult};
+use windlass_engine::{Approval, Either, Timestamp, WorkflowResult};
 
 use super::{Boxed, Run};
 use crate::patch::Patch;
@@ -52,8 +52,14 @@ impl Run {
         Ok(())
     }
 
-    /// For a long wait during which no node is under way, such as a gate.
-    pub(crate) async fn resting_if_stopped<T>(&self, mut wait: Boxed<'_, T>) -> WorkflowResult<T> {
+    /// Asks at a gate before which the nodes rest. A stop lifts the hindrance until the answer.
+    pub(crate) async fn ask_at_rest(
+        &self,
+        name: &str,
+        question: String,
+        news: &[String],
+    ) -> WorkflowResult<Approval> {
+        let mut wait: Boxed<'_, Approval> = Box::pin(self.ask_with_news(name, question, news));
         if let Either::First(done) = self.race(&mut wait, self.stopped()).await {
             return done;
         }

@@ -26,5 +26,8 @@ pub(crate) async fn confirm_gates(
         release.title(),
         texts.join("\n")
     );
-    run.ask(format!("ack-{name}"), question).await.map(drop)
+    let gate = format!("ack-{name}");
+    Box::pin(run.ask_at_rest(&gate, question, &[]))
+        .await
+        .map(drop)
 }

@@ -105,3 +105,15 @@ fn a_blackout_outlasts_a_cancel_and_a_new_start() {
     assert_eq!(mentions.count(), 1);
     telling.assert_says("is completed");
 }
+
+#[test]
+fn a_pause_at_a_gate_between_two_hops_resumes_the_health_checks() {
+    let setting = Setting {
+        workflow: workflow("eus-update"),
+        approves_all: false,
+        windows: None,
+        ..served_update()
+    };
+    let pause = Deed::Colleague(Objection::Pause(Terminal::Bastion), 0);
+    tell(setting, &[(minutes(40), pause)]).assert_says("ack-hop-2");
+}

@@ -14,6 +14,9 @@ use super::{RunWord, describe};
 /// After the list could not be written.
 const RETRY_AFTER: Duration = Duration::from_secs(15);
 
+/// How long a write that does not disrupt waits for the list.
+const BRIEF_LOOK: Duration = Duration::from_secs(2);
+
 /// Clones share everything. It calls the cluster only if a history has something to change there.
 #[derive(Clone)]
 pub(crate) struct StopKeeper {
@@ -117,19 +120,22 @@ impl StopKeeper {
         }
     }
 
-    /// Before a write that disrupts, it reads the list afresh.
+    /// It reads the list afresh. A write that does not disrupt goes by the last list if there is no
+    /// answer, since it may be the one that ends an outage.
     pub(crate) async fn permission(&self, write: &PendingWrite) -> Permission {
-        let mut list = self.list.borrow().clone();
+        let read = lease::read_stops(&self.cluster);
         if write.disrupts {
-            match lease::read_stops(&self.cluster).await {
-                Ok(read) => list = read,
+            match read.await {
+                Ok(read) => self.take_in(read),
                 Err(error) => {
                     let why = format!("can't tell whether someone has stopped this run: {error}");
                     return Permission::Postponed(why);
                 }
             }
-            self.take_in(list.clone());
+        } else if let Ok(Ok(read)) = tokio::time::timeout(BRIEF_LOOK, read).await {
+            self.take_in(read);
         }
+        let list = self.list.borrow().clone();
         let word = self.runs.borrow().get(&write.run).cloned();
         let word = word.unwrap_or_else(|| Box::new(RunWord::new(write.run)));
         permission(&word, &list, write.disrupts, self.cluster.time())

@@ -3,7 +3,7 @@
 use super::Telling;
 use super::finding::FindingKind;
 use super::regressions::{AT_ONCE, served_update, tell, workflow};
-use super::setting::{Launch, Setting};
+use super::setting::{Hook, Launch, Setting};
 use super::story::{Cue, Deed, Mishap, Objection, Story, Terminal, Tool, Verb};
 
 const RESTART: Deed = Deed::Machine(Mishap::Restart);
@@ -116,4 +116,19 @@ fn a_pause_at_a_gate_between_two_hops_resumes_the_health_checks() {
     };
     let pause = Deed::Colleague(Objection::Pause(Terminal::Bastion), 0);
     tell(setting, &[(minutes(40), pause)]).assert_says("ack-hop-2");
+}
+
+/// The restart shifts the renewals, so that none falls between the cancel and the second hook.
+#[test]
+fn a_cancel_from_another_machine_holds_a_hook_before_the_next_renewal() {
+    let setting = Setting {
+        windows: None,
+        hooks: vec![Hook::Ticket, Hook::Balancer],
+        ..served_update()
+    };
+    let events = [
+        (Cue::Unattended { seconds: 13 }, RESTART),
+        (Cue::Unattended { seconds: 16 }, CANCEL),
+    ];
+    assert!(tell(setting, &events).balancer_moves.is_empty());
 }

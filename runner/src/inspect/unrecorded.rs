@@ -11,14 +11,14 @@ use windlass_activities::openshift::guard::{GUARDED, HELD, left_policy};
 use windlass_activities::openshift::machine_health::{NAMESPACE, PAUSED, health_checks, is_ours};
 use windlass_cluster::views::{AdmissionPolicy, MachineConfigPool, NodeHealthCheck, View as _};
 use windlass_cluster::{CallError, Cluster, Query};
-use windlass_engine::{Clock, Json, OpenRun, PendingRevert};
+use windlass_engine::{Clock, Event, Json, OpenRun, PendingRevert};
 
 use super::elsewhere::{RunElsewhere, within_limit};
 use super::leftovers::ChangeSurvey;
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::run::kind::RunKind;
-use crate::run::recorded::has_ended_for_restore;
+use crate::run::recorded::{EndCause, has_ended_for_restore};
 use crate::runner::Runner;
 
 /// With the key and the form of text that a workflow gives it.
@@ -35,7 +35,7 @@ struct RestoredRun {
 }
 
 impl Runner {
-    /// A run that a restore has ended lacks its last changes. Gives it those that windlass has
+    /// A run that was restored or adopted may lack its last changes. Gives it those that windlass has
     /// marked on its cluster, unless another run lists them, or is at work there.
     pub async fn add_unrecorded(
         &self,
@@ -44,7 +44,7 @@ impl Runner {
         survey: &mut ChangeSurvey,
     ) {
         let mut tasks = JoinSet::new();
-        for (id, restored) in restored_runs(runs, others) {
+        for (id, restored) in self.restored_runs(runs, others) {
             let runner = self.clone();
             let clock = self.clock_of_run(&runs[restored.index]);
             tasks.spawn(async move {
@@ -67,6 +67,47 @@ impl Runner {
         }
     }
 
+    /// By the id of each cluster that has no open run.
+    fn restored_runs(
+        &self,
+        runs: &[OpenRun],
+        others: &[RunElsewhere],
+    ) -> BTreeMap<String, RestoredRun> {
+        let mut restored = BTreeMap::new();
+        for (index, run) in runs.iter().enumerate() {
+            let is_last = || runs[index + 1..].iter().all(|it| it.cluster != run.cluster);
+            if !(has_ended_for_restore(run)
+                || has_ended_early(run) && is_last() && self.was_adopted(run))
+            {
+                continue;
+            }
+            if let Some(fleet) = fleet_input(run) {
+                for (_, member) in fleet.members() {
+                    let id = member.id.clone();
+                    let member = Some(member.name.clone());
+                    restored.entry(id).or_insert(RestoredRun { index, member });
+                }
+            } else if let Some(id) = run.cluster.clone().filter(|id| id != Cluster::NONE) {
+                let member = None;
+                restored.insert(id, RestoredRun { index, member });
+            }
+        }
+        for run in runs.iter().chain(others.iter().map(|other| &other.state)) {
+            if let (None, Some(id)) = (&run.ended, &run.cluster)
+                && RunKind::of(run) != RunKind::Watch
+            {
+                restored.remove(id);
+            }
+        }
+        restored
+    }
+
+    /// Whoever lists the runs reports a damaged one.
+    fn was_adopted(&self, run: &OpenRun) -> bool {
+        let history = self.history(run.run).unwrap_or_default();
+        (history.iter()).any(|record| matches!(record.event, Event::RunAdopted { .. }))
+    }
+
     async fn unowned_changes(
         &self,
         id: &str,
@@ -81,30 +122,11 @@ impl Runner {
     }
 }
 
-/// By the id of each cluster that has no open run.
-fn restored_runs(runs: &[OpenRun], others: &[RunElsewhere]) -> BTreeMap<String, RestoredRun> {
-    let mut restored = BTreeMap::new();
-    let all = runs.iter().enumerate();
-    for (index, run) in all.filter(|(_, run)| has_ended_for_restore(run)) {
-        if let Some(fleet) = fleet_input(run) {
-            for (_, member) in fleet.members() {
-                let id = member.id.clone();
-                let member = Some(member.name.clone());
-                restored.entry(id).or_insert(RestoredRun { index, member });
-            }
-        } else if let Some(id) = run.cluster.clone().filter(|id| id != Cluster::NONE) {
-            let member = None;
-            restored.insert(id, RestoredRun { index, member });
-        }
-    }
-    for run in runs.iter().chain(others.iter().map(|other| &other.state)) {
-        if let (None, Some(id)) = (&run.ended, &run.cluster)
-            && RunKind::of(run) != RunKind::Watch
-        {
-            restored.remove(id);
-        }
-    }
-    restored
+fn has_ended_early(run: &OpenRun) -> bool {
+    matches!(
+        EndCause::of(run),
+        Some(EndCause::Cancelled | EndCause::Failed)
+    )
 }
 
 fn add_changes(

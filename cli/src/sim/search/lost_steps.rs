@@ -25,7 +25,7 @@ fn the_policy_and_the_health_checks_of_a_restored_run_or_fleet_are_listed() {
 
 /// Catches: a pause with the run's own mark is taken to be on record.
 #[test]
-fn an_adopted_run_resumes_the_health_check_that_a_lost_step_has_paused() {
+fn an_adopted_run_resumes_or_lists_the_health_check_that_a_lost_step_has_paused() {
     let setting = Setting {
         workflow: workflow("ovn-to-sdn"),
         is_served: false,
@@ -36,5 +36,7 @@ fn an_adopted_run_resumes_the_health_check_that_a_lost_step_has_paused() {
         (Cue::Write(1), Deed::Machine(Mishap::Kill)),
         (AT_ONCE, Deed::Machine(Mishap::Loss)),
     ];
-    tell(setting, &events).assert_says("is completed");
+    tell(setting.clone(), &events).assert_says("is completed");
+    let cancel = (AT_ONCE, Deed::Say(Verb::Cancel, 0));
+    tell(setting, &[events[0], events[1], cancel]).assert_says("is cancelled");
 }

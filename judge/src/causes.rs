@@ -78,7 +78,7 @@ impl<'a> Causes<'a> {
         match (&disruption.kind, &disruption.cause) {
             (Kind::Update(_), _) => last(&is_request),
             (Kind::NetworkSwitch, _) => {
-                first(&|one| one.is_to(&["networks"]) && one.mentions("networkType"))
+                first(&|one| one.is_to(&["networks"]) && one.sets("/spec/networkType").is_some())
             }
             (Kind::OperatorUpdate(_), _) => {
                 last(&|one| one.is_to(&["installplans", "clusterextensions"]))

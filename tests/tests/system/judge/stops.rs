@@ -111,6 +111,27 @@ fn a_timer_does_not_migrate_again_after_a_rollback() {
 }
 
 #[test]
+fn the_write_behind_a_switch_is_not_its_preparation() {
+    let switches = |word: Word, until| {
+        let preparation = json!({"spec": {"migration": {"networkType": "SDN"}}});
+        Case::at_night("ovn-to-sdn")
+            .pass(1, "switch-network")
+            .say(1, freeze("a", None, Some(until)))
+            .write(2, "networks/cluster", preparation)
+            .say(3, word)
+            .write(
+                4,
+                "networks/cluster",
+                json!({"spec": {"networkType": "SDN"}}),
+            )
+            .happens(4, Kind::NetworkSwitch, "", Cause::Client)
+    };
+    switches(Word::Unpause, 3).passes(0);
+    switches(Word::Unpause, 5).breaks(FROZEN);
+    switches(Word::Cancel, 3).breaks("after the run was cancelled");
+}
+
+#[test]
 fn a_blackout_outlasts_its_run_until_a_person_lifts_it() {
     let mut hours = nights(6);
     let tuesday = hour(24).date_naive();

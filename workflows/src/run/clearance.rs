@@ -302,7 +302,8 @@ impl<'a> Clearance<'a> {
     async fn check(&self, again: bool) -> WorkflowResult<()> {
         let Disruption { run, check, .. } = &self.disruption;
         if self.disruption.is_own_stage {
-            run.at_rest(check(again)).await?;
+            let check = Box::pin(run.at_rest(check(again)));
+            Box::pin(run.check_at_rest(check)).await?;
             run.at_rest(Box::pin(run.check_alerts(self.name()))).await?;
             self.state().has_checked_alerts = true;
         } else {

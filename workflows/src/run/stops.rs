@@ -59,11 +59,38 @@ impl Run {
         question: String,
         news: &[String],
     ) -> WorkflowResult<Approval> {
-        let mut wait: Boxed<'_, Approval> = Box::pin(self.ask_with_news(name, question, news));
-        if let Either::First(done) = self.race(&mut wait, self.stopped()).await {
+        let answer = Box::pin(self.ask_with_news(name, question, news));
+        self.rest_beside(answer, self.stopped()).await
+    }
+
+    /// For the checks before a disruption, which may wait long for a cluster that needs repair.
+    pub(super) async fn check_at_rest(&self, check: Boxed<'_, ()>) -> WorkflowResult<()> {
+        let paused = std::future::poll_fn(|_| {
+            if self.has_new_pause(0) {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        });
+        self.rest_beside(check, paused).await
+    }
+
+    /// Lifts the hindrance at the `stop`, and restores it after the `wait`.
+    async fn rest_beside<T>(
+        &self,
+        mut wait: Boxed<'_, T>,
+        stop: impl Future<Output = ()>,
+    ) -> WorkflowResult<T> {
+        if let Either::First(done) = self.race(&mut wait, stop).await {
             return done;
         }
-        let has_lifted = self.despite_pause(self.lift_hindrance()).await?;
+        // A gate inside a check must not lift it a second time.
+        let Some(hindrance) = self.state().hindrance.take() else {
+            return wait.await;
+        };
+        let lifted = self.despite_pause((hindrance.lift)(self)).await;
+        self.state().hindrance = Some(hindrance);
+        let has_lifted = lifted?;
         let done = wait.await?;
         if has_lifted {
             self.restore_hindrance().await?;

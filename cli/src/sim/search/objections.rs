@@ -132,3 +132,14 @@ fn a_cancel_from_another_machine_holds_a_hook_before_the_next_renewal() {
     ];
     assert!(tell(setting, &events).balancer_moves.is_empty());
 }
+
+#[test]
+fn a_pause_during_the_checks_before_a_hop_resumes_the_health_checks() {
+    let setting = Setting {
+        windows: None,
+        ..served_update()
+    };
+    let pause = Deed::Colleague(Objection::Pause(Terminal::Bastion), 0);
+    let events = [(Cue::Unattended { seconds: 20 }, pause)];
+    tell(setting, &events).assert_says("is completed");
+}

@@ -18,8 +18,7 @@ use crate::exit::{Exit, Outcome};
 use crate::fleet::{FleetFile, discover};
 use crate::output::ui::Format;
 
-/// Hold every disruption on a cluster, whoever runs windlass and wherever; list or lift such
-/// freezes.
+/// Hold every disruption on a cluster, for the runs of all machines; list or lift such freezes.
 ///
 /// It needs only a login to the cluster. Freezes add up. Each lasts until its end, or until it is
 /// lifted; runs then go on by themselves.
@@ -45,7 +44,7 @@ pub(crate) struct Args {
 /// Clusters that are asked at once.
 const AT_ONCE: usize = 64;
 
-const CANNOT_STOP: &str = "A freeze does not stop an update of the control plane that has begun, a \
+const CANNOT_STOP: &str = "A freeze does not stop an update of the control plane that has started, a \
      node that is draining or rebooting, a rollout that the cluster drives by itself, work that \
      must be finished, or tools other than windlass.";
 

@@ -124,7 +124,7 @@ impl Evening {
         let limit = until - TimeDelta::milliseconds(1);
         let has_begun = self.scene.until(limit, has_begun).await;
         let new = &self.scene.sim.disruptions()[self.disruptions..];
-        assert!(!has_begun, "work has begun: {new:?}");
+        assert!(!has_begun, "work has started: {new:?}");
     }
 
     async fn assert_begins(&mut self, limit: DateTime<Utc>) {

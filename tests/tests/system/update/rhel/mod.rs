@@ -398,6 +398,8 @@ async fn the_next_run_brings_back_a_node_that_was_left_down() {
         assert!(error.contains(", down)"), "{error}");
         let checks = cluster.sim.store().list(&MACHINEHEALTHCHECKS);
         assert!(checks.iter().any(|it| it.to_string().contains("windlass/")));
+        // The ending has closed the pool, and its controller takes a moment to see that.
+        cluster.sim.clock().sleep(Duration::from_secs(60)).await;
 
         let cluster = cluster.next_run("eus-update");
         assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);

@@ -100,7 +100,8 @@ impl<'a> Located<'a> {
         let Some(other) = self.elsewhere() else {
             return;
         };
-        let (ui, run) = (&self.own.ui, self.run);
+        let ui = &self.own.ui;
+        let run = self.run;
         ui.prose(&format!(
             "note: run {run:#} is in the journal of {}. This is its replica, which may lack the \
              last steps. From here you can `pause` or `cancel` it, and `freeze` the cluster. Any \

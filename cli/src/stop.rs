@@ -22,7 +22,8 @@ pub(crate) async fn send(
     what: Action,
     done: &str,
 ) -> Outcome {
-    let (app, run) = (found.app(), found.run);
+    let app = found.app();
+    let run = found.run;
     let pauses = matches!(what, Action::Pause);
     let request = user_request(run, reason, what);
     let listed = if pauses { "paused" } else { "cancelled" };

@@ -36,7 +36,8 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     } else {
         Located::find(app, Wanted::Open, select).await?
     };
-    let (app, run) = (found.app(), found.run);
+    let app = found.app();
+    let run = found.run;
     let mut runs = vec![run];
     if let Some(fleet) = app.runner.fleet_table(run)? {
         runs.extend([fleet.open_children(false), fleet.open_children(true)].concat());

@@ -19,7 +19,8 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let located = Located::find(app, Wanted::Any, |runs| runs.resolve(&args.run)).await?;
-    let (app, run) = (located.app(), located.run);
+    let app = located.app();
+    let run = located.run;
     let found = StatusSources::load(app, run, located.elsewhere()).await?;
     let width = app
         .ui

@@ -233,7 +233,8 @@ fn report(app: &App, args: &Args, task: &Task, answers: &[NamedAnswer]) -> Outco
         app.ui.notice(&format!("{name}: {}", failure.with_next()));
     }
     if let Some((_, first)) = failed.first() {
-        let (some, all) = (failed.len(), count(answers.len(), "cluster"));
+        let some = failed.len();
+        let all = count(answers.len(), "cluster");
         let message = format!("that has failed on {some} of {all}, as printed above");
         return Err(Failure::new(
             first.kind,

@@ -88,7 +88,8 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         return Ok(Exit::Done);
     }
     let found = Located::find(app, Wanted::Any, |runs| runs.resolve(&args.run)).await?;
-    let (app, run) = (found.app(), found.run);
+    let app = found.app();
+    let run = found.run;
     if let Some(other) = found.elsewhere().filter(|_| args.follow) {
         let message = format!("run {run:#} is in the journal of {}", other.machine());
         return Err(Failure::usage(

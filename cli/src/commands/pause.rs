@@ -34,7 +34,8 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         Wanted::Open
     };
     let found = Located::find(app, wanted, select).await?;
-    let (app, run) = (found.app(), found.run);
+    let app = found.app();
+    let run = found.run;
     let mut runs = vec![run];
     if args.children
         && let Some(fleet) = app.runner.fleet_table(run)?

@@ -8,7 +8,8 @@ use crate::support::{CliHarness, CommandOutput};
 
 /// Runs a command as this person, on a machine of their own.
 fn as_person(cli: &CliHarness, sim: &Served, name: &str, line: &str) -> CommandOutput {
-    let (kubeconfig, journal) = (sim.kubeconfig(), cli.path(name).display().to_string());
+    let kubeconfig = sim.kubeconfig();
+    let journal = cli.path(name).display().to_string();
     let options = ["--kubeconfig", &kubeconfig, "--journal", &journal];
     let words: Vec<&str> = options.into_iter().chain(line.split(' ')).collect();
     let output = cli.command(&words).env("USER", name).output().unwrap();
@@ -62,7 +63,8 @@ fn a_colleague_sees_pauses_and_cancels_the_run_of_another_machine() {
     let cli = CliHarness::new();
     let sim = Served::at_speed(&cli, "1200", &["--pools", "worker=2"]);
     let [ana, ben] = ["ana", "ben"].map(|name| {
-        let (cli, sim) = (&cli, &sim);
+        let cli = &cli;
+        let sim = &sim;
         move |line: &str| as_person(cli, sim, name, line)
     });
     let update = "cluster-update --to latest --alerts off";

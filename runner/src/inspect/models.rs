@@ -51,7 +51,8 @@ impl Runner {
         let mut model = model.ok_or_else(|| no_such_run(&format!("{run:#}")))?;
         model.hints = self.hints(&model.view.state);
         // A runner keeps the history in step with the cluster's list.
-        let (mut are_stops_unknown, mut taken_by) = (false, None);
+        let mut are_stops_unknown = false;
+        let mut taken_by = None;
         if !model.is_driven && self.has_list(&model.view.state) {
             match self.stops_on(&model.view.state).await {
                 Some((stops, adopter)) => (model.stops, taken_by) = (stops, adopter),

@@ -102,7 +102,7 @@ impl Runner {
         restored
     }
 
-    /// Whoever lists the runs reports a damaged one.
+    /// The command that lists the runs reports a damaged one.
     fn was_adopted(&self, run: &OpenRun) -> bool {
         let history = self.history(run.run).unwrap_or_default();
         (history.iter()).any(|record| matches!(record.event, Event::RunAdopted { .. }))

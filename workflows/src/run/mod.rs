@@ -10,6 +10,7 @@ mod irreversible;
 pub(crate) mod requests;
 pub(crate) mod reschedule;
 mod revert;
+mod revision;
 mod stage;
 mod step;
 mod stops;

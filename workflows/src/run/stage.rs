@@ -6,7 +6,7 @@ use windlass_activities::hooks::{HookContext, StageKind};
 use windlass_cluster::HostedName;
 use windlass_engine::{Either, Timestamp, WorkflowResult};
 
-use super::window::Revision;
+use super::revision::Revision;
 use super::{Boxed, Report, Run};
 use crate::patch::Patch;
 

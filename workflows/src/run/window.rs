@@ -10,12 +10,11 @@ use windlass_engine::context::ErasedCall;
 use windlass_engine::{Either, Gate, Timestamp, WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::reschedule::listed;
+use super::revision::Revision;
 use super::stage::Stage;
 use super::{Make, Run};
-use crate::calendar::CALENDAR_SIGNAL;
 use crate::patch::Patch;
 use crate::recorded::reason_to_wait;
-use crate::stops::STOPS_SIGNAL;
 
 /// The signal that lets a step start outside its window.
 pub const WINDOW_SIGNAL: &str = "window-override";
@@ -42,21 +41,6 @@ impl Override {
     fn is_stale(&self, run: &Run) -> bool {
         let is_old = |at: Timestamp| run.now().since(at) > OVERRIDE_HOLDS;
         run.calendar_changes() > self.calendar_changes || self.given_at.is_some_and(is_old)
-    }
-}
-
-/// How often people have changed a run's calendar, and the freezes of its cluster.
-#[derive(Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct Revision {
-    pub(super) calendar: usize,
-    pub(super) freezes: usize,
-}
-
-impl Revision {
-    /// Has the worker refuse a step after another change.
-    pub(super) fn limit(self, call: ErasedCall) -> ErasedCall {
-        call.unless_signalled(CALENDAR_SIGNAL, self.calendar)
-            .unless_signalled(STOPS_SIGNAL, self.freezes)
     }
 }
 
@@ -131,20 +115,6 @@ impl Opening {
 }
 
 impl Run {
-    pub(super) fn revision(&self) -> Revision {
-        Revision {
-            calendar: self.calendar_changes(),
-            freezes: self.unread(STOPS_SIGNAL).len(),
-        }
-    }
-
-    /// Waits until the calendar or the freezes have changed. Use it only in a race with a command.
-    pub(super) async fn revised(&self, seen: Revision) {
-        let calendar = self.more_unread(CALENDAR_SIGNAL, seen.calendar);
-        let freezes = self.more_unread(STOPS_SIGNAL, seen.freezes);
-        self.race(calendar, freezes).await;
-    }
-
     /// Has the worker refuse a step after its latest start, or after a change of the calendar
     /// or the freezes.
     pub(super) fn in_time(&self, call: ErasedCall, latest_start: Option<Timestamp>) -> ErasedCall {

@@ -9,8 +9,7 @@ use windlass_engine::RunId;
 use windlass_judge::{Ledger, Moment, Word};
 use windlass_sim::Sim;
 
-use super::colleague::GivenFreeze;
-use super::play::PERSON;
+use super::cast::{GivenFreeze, PERSON};
 
 /// From a step's check to its first write that counts, which may follow a few others.
 const TRANSIT: TimeDelta = TimeDelta::milliseconds(100);

@@ -9,27 +9,15 @@ use windlass_judge::{Moment, Word};
 use windlass_sim::Sim;
 use windlass_sim::store::resources::{LEASES, MACHINECONFIGPOOLS};
 
+use super::cast::{BASTION, COLLEAGUE, GivenFreeze, STOP};
 use super::machine::context;
 use super::neighbours::{paused_pools, set_paused};
 use super::play::{Play, Reply};
 use super::story::{Objection, Terminal, Tool};
 
-pub(super) const COLLEAGUE: &str = "ben";
-
-/// The number of his machine.
-pub(super) const BASTION: usize = 2;
-
 const INCIDENT: &str = "INC-2041";
 
-/// As the manual has it, for `oc`.
-pub(super) const STOP: &str = "windlass.dev/stop-";
-
 const POOL: &str = "worker";
-
-pub(super) struct GivenFreeze {
-    id: String,
-    tool: Tool,
-}
 
 impl Play {
     pub(super) async fn object(&mut self, objection: Objection, cluster: usize) {

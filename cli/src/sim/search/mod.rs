@@ -5,6 +5,7 @@
 //! CONTRIBUTING.md says how to run it.
 
 mod accounts;
+mod cast;
 mod checks;
 mod cluster;
 mod colleague;

@@ -10,10 +10,10 @@ use windlass_runner::JournalView;
 use windlass_runner::run::kind::RunKind;
 use windlass_sim::store::resources::{LEASES, SECRETS};
 
+use super::cast::{COLLEAGUE, PERSON};
 use super::cluster::{PlayedCluster, Wish};
-use super::colleague::COLLEAGUE;
 use super::machine::context;
-use super::play::{PERSON, Play, Reply};
+use super::play::{Play, Reply};
 use super::routine::waits_for_window;
 use super::setting::{Launch, NAME, blackout};
 use super::story::Verb;

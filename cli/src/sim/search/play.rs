@@ -13,17 +13,14 @@ use windlass_runner::JournalView;
 use windlass_sim::store::resources::CONFIGMAPS;
 use windlass_sim::{Rng, Scenario, Sim, SimClock};
 
+use super::cast::BASTION;
 use super::cluster::{PlayedCluster, Reconciler};
-use super::colleague::BASTION;
 use super::finding::Finding;
 use super::machine::{Machine, create_private};
 use super::process::{News, Process};
 use super::setting::{BALANCER, Setting};
 use super::story::{Deed, Story};
 use super::tally::Tally;
-
-/// The first person of every story.
-pub(super) const PERSON: &str = "ana";
 
 /// In the warning that a stop has not reached the cluster.
 const ONLY_LOCAL: &str = "the decision, until a runner reaches";

@@ -24,7 +24,7 @@ use windlass_runner::{
 use windlass_sim::Rng;
 use windlass_sim::api::ResponseBody;
 
-use super::colleague::{BASTION, COLLEAGUE, STOP};
+use super::cast::{BASTION, COLLEAGUE, STOP};
 use super::machine::{Machine, cluster_of};
 use crate::app::App;
 use crate::args::config::Config;

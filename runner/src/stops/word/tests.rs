@@ -98,7 +98,8 @@ fn a_run_without_stops_gets_no_event() {
 
 #[test]
 fn pauses_add_up_and_each_is_lifted_by_itself() {
-    let (mut run, mut list) = (Scene::start("a", "eus-update", &[]), list());
+    let mut run = Scene::start("a", "eus-update", &[]);
+    let mut list = list();
     run.pause("ana", "lunch");
     assert!(run.settle(&mut list).is_empty());
     list.stops
@@ -118,7 +119,8 @@ fn pauses_add_up_and_each_is_lifted_by_itself() {
 #[test]
 fn a_repeated_pause_is_lifted_with_the_first_only_if_the_run_knew_of_it() {
     for (is_known, expected) in [(true, "told of 0"), (false, "paused by ben")] {
-        let (mut run, mut list) = (Scene::start("a", "eus-update", &[]), list());
+        let mut run = Scene::start("a", "eus-update", &[]);
+        let mut list = list();
         list.stops = vec![new_pause(run.word.run, run.now, "ben", "incident")];
         run.settle(&mut list);
         list.stops = vec![new_pause(run.word.run, run.now, "ben", "incident")];
@@ -162,7 +164,8 @@ fn a_cancel_holds_its_goal_until_a_person_has_seen_it() {
 
 #[test]
 fn a_rejection_is_a_stop_only_if_it_ends_its_run() {
-    let (mut run, mut list) = (Scene::start("a", "eus-update", &[]), list());
+    let mut run = Scene::start("a", "eus-update", &[]);
+    let mut list = list();
     for (gate, stops) in [("deadline-1", 0), ("release-pool-worker", 1)] {
         run.record(&json!({"GateRejected": {"gate": gate, "by": "ana"}}));
         assert!(run.settle(&mut list).is_empty());
@@ -180,7 +183,8 @@ fn a_rollback_holds_the_migration_and_not_itself() {
 
 #[test]
 fn a_freeze_that_vanishes_with_its_lease_is_put_back() {
-    let (mut run, mut list) = (Scene::start("a", "eus-update", &[]), list());
+    let mut run = Scene::start("a", "eus-update", &[]);
+    let mut list = list();
     list.stops.push(freeze());
     assert_eq!(run.settle(&mut list), ["told of 1"]);
     list.lease = "second".to_owned();

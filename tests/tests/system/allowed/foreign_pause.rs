@@ -21,7 +21,8 @@ fn a_pause_before_the_first_window_opens_a_gate_that_was_approved_in_advance() {
     on_paused_time(async {
         let cluster = cluster();
         let sim = &cluster.sim;
-        let (input, gates) = (input(true), [GATE.to_owned()]);
+        let input = input(true);
+        let gates = [GATE.to_owned()];
         tokio::join!(cluster.run(&input, &gates), async {
             until(sim, || is_open(&cluster, "find-window")).await;
             pause_workers(sim).await;

@@ -180,7 +180,11 @@ fn pause_children(clusters: usize) -> Result<[f64; 3]> {
     });
     std::fs::write(machine.path("fleet.yaml"), file.to_string())?;
     machine.serve(&[]);
-    machine.succeed(&["start", "fleet", "-f", "fleet.yaml", "--yes", "--detach"]);
+    let start = ["start", "fleet", "-f", "fleet.yaml", "--yes", "--detach"];
+    // A busy simulator can drop a connection, which blocks that cluster in the plan.
+    if !machine.run(&start).status.success() {
+        machine.succeed(&start);
+    }
     await_waiting(&machine, clusters)?;
 
     let mut seconds = [0.0; 3];

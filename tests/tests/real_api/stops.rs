@@ -8,6 +8,7 @@ use serde_json::json;
 use windlass_sim::check::{ClusterBaseline, hops_completed};
 use windlass_sim::store::resources::{MACHINECONFIGPOOLS, NODES};
 use windlass_tests::served::Daemon;
+use windlass_tests::soaking;
 
 use crate::control_plane::COLLEAGUE;
 use crate::fixture::{RealCluster, small_cluster};
@@ -29,6 +30,10 @@ const QUIET: Duration = Duration::from_secs(8 * 60);
 
 #[tokio::test]
 async fn a_freeze_by_oc_outlasts_a_kill_an_adoption_and_a_new_start() -> Result<()> {
+    if !soaking() {
+        eprintln!("skipped: it takes two minutes, so only tests/soak runs it");
+        return Ok(());
+    }
     if !has_programs()? {
         return Ok(());
     }

@@ -33,12 +33,17 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     };
     let find_others = async {
         if runs.iter().all(|run| run.ended.is_some()) {
-            elsewhere::find(app).await
+            let access = app.cluster_access();
+            let marked = app.runner.changes_without_run(&access, &runs);
+            let (others, marked) = tokio::join!(elsewhere::find(app), marked);
+            // The first has reported a cluster that does not answer.
+            (others, marked.unwrap_or_default())
         } else {
-            Vec::new()
+            (Vec::new(), Vec::new())
         }
     };
-    let (others, mut survey) = tokio::join!(find_others, app.runner.survey_changes(&runs));
+    let ((others, marked), mut survey) =
+        tokio::join!(find_others, app.runner.survey_changes(&runs));
     Box::pin(app.runner.add_unrecorded(&mut runs, &others, &mut survey)).await;
     if let Some(journal) = &journal {
         drop_reverted(app, journal, &survey, &mut runs);
@@ -67,11 +72,17 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         Format::Table => app.ui.data(&text(&leftovers))?,
         Format::Json | Format::Yaml => app.ui.value(&leftovers)?,
     }
+    if others.is_empty() {
+        for text in &marked {
+            let line = format!("left by a run that this journal lacks: {text}");
+            app.ui.notice(&line);
+        }
+    }
     if !others.is_empty() {
         elsewhere::print(app, &others);
     } else if journal.is_none() {
         elsewhere::print_nothing_known(app)?;
-    } else if leftovers.is_empty() && damage.is_none() {
+    } else if leftovers.is_empty() && damage.is_none() && marked.is_empty() {
         app.ui.info("no temporary changes are left");
     }
     match damage {

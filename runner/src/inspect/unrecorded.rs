@@ -15,11 +15,12 @@ use windlass_engine::{Clock, Event, Json, OpenRun, PendingRevert};
 
 use super::elsewhere::{RunElsewhere, within_limit};
 use super::leftovers::ChangeSurvey;
+use crate::connect::access::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::run::kind::RunKind;
 use crate::run::recorded::{EndCause, has_ended_for_restore};
-use crate::runner::Runner;
+use crate::runner::{Runner, RunnerFuture};
 
 /// With the key and the form of text that a workflow gives it.
 pub(crate) struct MarkedChange {
@@ -48,7 +49,11 @@ impl Runner {
             let runner = self.clone();
             let clock = self.clock_of_run(&runs[restored.index]);
             tasks.spawn(async move {
-                let found = within_limit(runner.unowned_changes(&id, &clock)).await;
+                let found = within_limit(async {
+                    let cluster = runner.connect_to(&id).await?;
+                    runner.unowned_changes(&cluster, &clock).await
+                })
+                .await;
                 (id, restored, found)
             });
         }
@@ -108,16 +113,35 @@ impl Runner {
         (history.iter()).any(|record| matches!(record.event, Event::RunAdopted { .. }))
     }
 
+    /// What windlass has marked on a cluster of which this journal has no run, each with the command
+    /// that reverts it. The journal that had them may be lost.
+    pub fn changes_without_run<'a>(
+        &'a self,
+        access: &'a ClusterAccess,
+        runs: &'a [OpenRun],
+    ) -> RunnerFuture<'a, Vec<String>> {
+        Box::pin(within_limit(async move {
+            let cluster = self.reporting_to(|_| {}).connect(access).await?;
+            let id = Some(cluster.id().as_str());
+            if runs.iter().any(|run| run.cluster.as_deref() == id) {
+                return Ok(Vec::new());
+            }
+            let found = self
+                .unowned_changes(&cluster, &access.settings.clock)
+                .await?;
+            Ok(found.into_iter().map(|change| change.text).collect())
+        }))
+    }
+
     async fn unowned_changes(
         &self,
-        id: &str,
+        cluster: &Cluster,
         clock: &Arc<dyn Clock>,
     ) -> Result<Vec<MarkedChange>, Failure> {
-        let cluster = self.connect_to(id).await?;
-        if self.other_driver(&cluster, clock).await?.is_some() {
+        if self.other_driver(cluster, clock).await?.is_some() {
             return Ok(Vec::new());
         }
-        let found = marked_changes(&cluster).await;
+        let found = marked_changes(cluster).await;
         found.map_err(|error| Failure::new(FailureClass::Unavailable, error.to_string(), "retry"))
     }
 }

@@ -198,7 +198,8 @@ impl Play {
         if self.open_runs().next().is_some() {
             return;
         }
-        let listed = self.command(&["leftovers", "-o", "json"]).await.json();
+        let reply = self.command(&["leftovers", "-o", "json"]).await;
+        let listed = reply.json();
         for index in 0..self.clusters.len() {
             let id = self.clusters[index].sim.cluster_id();
             let all = listed.as_array().into_iter().flatten();
@@ -206,29 +207,40 @@ impl Play {
             if let Some(text) = self.difference(index, &own) {
                 self.find(FindingKind::LeftoversUntrue, text);
             }
-            self.check_policies(index, &own);
-            self.check_health_checks(index, &own);
+            // Without its run, a change of the current cluster is named beside the list.
+            let named = if index == 0 {
+                reply.stderr.as_str()
+            } else {
+                ""
+            };
+            self.check_policies(index, &own, named);
+            self.check_health_checks(index, &own, named);
         }
     }
 
     /// A policy keeps the cluster from updating its nodes, so a lost history is no excuse.
-    fn check_policies(&mut self, index: usize, listed: &Value) {
+    fn check_policies(&mut self, index: usize, listed: &Value, named: &str) {
         let store = self.clusters[index].sim.store();
         let has_policy = !store.list(&POLICIES).is_empty() || !store.list(&BINDINGS).is_empty();
         let all = listed.as_array().into_iter().flatten();
         let mut keys = all.filter_map(|it| it["key"].as_str());
-        if has_policy && !keys.any(|key| key.starts_with("admission-policy/")) {
+        if has_policy
+            && !keys.any(|key| key.starts_with("admission-policy/"))
+            && !named.contains("lacks: admission policy")
+        {
             let text = format!("{} still has an admission policy", context(index));
             self.find(FindingKind::PolicyLeft, text);
         }
     }
 
     /// A paused health check repairs no node, so a lost history is no excuse here either.
-    fn check_health_checks(&mut self, index: usize, listed: &Value) {
+    fn check_health_checks(&mut self, index: usize, listed: &Value, named: &str) {
         let all = listed.as_array().into_iter().flatten();
         let keys: Vec<&str> = all.filter_map(|it| it["key"].as_str()).collect();
         for name in paused_checks(self.clusters[index].sim.store()) {
-            if !keys.contains(&format!("machine-health-check/{name}/paused").as_str()) {
+            if !keys.contains(&format!("machine-health-check/{name}/paused").as_str())
+                && !named.contains(&format!("lacks: machine health check {name}"))
+            {
                 let text = format!("{name} of {} is still paused", context(index));
                 self.find(FindingKind::HealthChecksLeftPaused, text);
             }

@@ -40,3 +40,12 @@ fn an_adopted_run_resumes_or_lists_the_health_check_that_a_lost_step_has_paused(
     let cancel = (AT_ONCE, Deed::Say(Verb::Cancel, 0));
     tell(setting, &[events[0], events[1], cancel]).assert_says("is cancelled");
 }
+
+#[test]
+fn what_an_ended_run_has_left_is_named_although_its_journal_is_lost() {
+    let events = [
+        (Cue::Later { minutes: 70 }, Deed::Say(Verb::Cancel, 0)),
+        (Cue::Later { minutes: 60 }, Deed::Machine(Mishap::Loss)),
+    ];
+    tell(served_update(), &events).assert_says("left by a run that this journal lacks");
+}

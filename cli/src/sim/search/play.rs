@@ -572,5 +572,6 @@ impl Play {
 
 /// A story sees only the records of a worker, so the script keeps what a command puts right first.
 fn tells_of_repair(line: &str) -> bool {
-    line.contains("VM of node") || line.contains("is paused again")
+    let signs = ["VM of node", "is paused again", "this journal lacks"];
+    signs.iter().any(|sign| line.contains(sign))
 }

@@ -395,7 +395,8 @@ fn another_machine_finds_a_lost_run_and_takes_it_over() {
     drop(worker);
 
     let found = format!("run {run:#} (eus-update) is open on this cluster");
-    for (command, code) in [("status", 4), ("resume", 4), ("leftovers", 0)] {
+    expect(&other, &["status"], 0, &["This is its replica"]);
+    for (command, code) in [("resume", 4), ("leftovers", 0)] {
         expect(
             &other,
             &[command],
@@ -487,7 +488,7 @@ fn a_default_replica_that_is_left_is_removed() {
         let other = site.other_machine();
         expect(
             &other,
-            &["status"],
+            &["resume"],
             4,
             &["is open on this cluster", REMOVAL],
         );
@@ -502,7 +503,7 @@ fn a_default_replica_that_is_left_is_removed() {
 
         // It was not marked as ended.
         site.resume_briefly(run, &["--replica", "cluster"]);
-        expect(&other, &["status"], 4, &["is open on this cluster"]);
+        expect(&other, &["resume"], 4, &["is open on this cluster"]);
     }
 }
 
@@ -537,9 +538,9 @@ fn a_run_with_a_live_worker_is_not_offered_for_adoption() {
     site.set_clock(site.sim.clock().now());
     let _worker = site.spawn(&["resume"]);
     let other = site.other_machine();
-    let status = || expect(&other, &["status"], 4, &[]);
-    await_text("the cluster is driven now by ana", status);
-    let text = status();
+    let resume = || expect(&other, &["resume"], 4, &[]);
+    await_text("the cluster is driven now by ana", resume);
+    let text = resume();
     assert!(!text.contains("adopt") && !text.contains(REMOVAL), "{text}");
 }
 

@@ -428,7 +428,11 @@ fn a_cluster_is_not_renamed_out_of_its_rule() {
         "east.yaml",
         &UPDATE.replace("approve: '*'", clusters),
     );
-    let apply = ["apply", "-f", "east.yaml", "--yes", "--detach"];
+    // After the cancel, `--yes` is not enough.
+    let plan = served.succeed(&["plan", "-f", "east.yaml", "-o", "json"]);
+    let plan: serde_json::Value = serde_json::from_str(&plan).unwrap();
+    let digest = plan["digest"].as_str().unwrap();
+    let apply = ["apply", "-f", "east.yaml", "--digest", digest, "--detach"];
     assert_refused(&served, &apply, "cluster sim would lose a rule");
     assert_eq!(served.runs(), [run]);
 }

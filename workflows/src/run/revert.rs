@@ -284,7 +284,8 @@ impl Run {
         let reverted = (revert.undo)(self.clone()).await;
         drop(running);
         match reverted? {
-            Reverted::Done => self.settle(key),
+            // A pause that has arrived in the meantime must not keep the change on record.
+            Reverted::Done => self.despite_pause(async { self.settle(key) }).await,
             Reverted::Left => {
                 self.remove(key);
                 self.state().left.push(revert.rank);

@@ -17,6 +17,8 @@ pub(crate) struct Located<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wanted {
     Any,
+    /// Not one whose copy this journal has abandoned.
+    Current,
     Open,
 }
 
@@ -39,7 +41,8 @@ impl<'a> Located<'a> {
         let local = app.runs().await.and_then(|journal| {
             let run = select(&journal)?;
             match wanted {
-                Wanted::Any => Ok((run, !app.runner.has_given_up(run))),
+                Wanted::Any => Ok((run, true)),
+                Wanted::Current => Ok((run, !app.runner.has_given_up(run))),
                 Wanted::Open => Ok((run, journal.run(run)?.view.state.ended.is_none())),
             }
         });

@@ -18,7 +18,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let located = Located::find(app, Wanted::Any, |runs| runs.resolve(&args.run)).await?;
+    let located = Located::find(app, Wanted::Current, |runs| runs.resolve(&args.run)).await?;
     let app = located.app();
     let run = located.run;
     let found = StatusSources::load(app, run, located.elsewhere()).await?;

@@ -29,7 +29,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let found = Located::find(app, Wanted::Any, |runs| runs.resolve(&args.run)).await?;
+    let found = Located::find(app, Wanted::Current, |runs| runs.resolve(&args.run)).await?;
     let run = found.run;
     if let Some(other) = found.elsewhere() {
         if args.watch || app.global.is_runbook() {

@@ -21,10 +21,13 @@ impl Runner {
         let Some(journal) = self.view_if_present()? else {
             return Ok(());
         };
-        let runs = journal.runs().runs;
+        // A directory is read once for all clusters; etcd reads only the runs of each.
+        let all = (!self.is_shared()).then(|| journal.runs().runs);
         for PreparedRun { plan, input, .. } in plans.iter().copied() {
             let goal = goal_of(&plan.workflow, input);
-            let Some(earlier) = given_up(&runs, &plan.cluster, &goal) else {
+            let own = all.is_none().then(|| journal.runs_on(&plan.cluster).runs);
+            let runs = all.as_deref().or(own.as_deref()).unwrap_or_default();
+            let Some(earlier) = given_up(runs, &plan.cluster, &goal) else {
                 continue;
             };
             let now = self.clock_of_run(earlier).now();

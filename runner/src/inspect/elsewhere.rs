@@ -232,11 +232,7 @@ impl Runner {
         let us = ownership::existing_holder(self)?;
         let now = clock.now();
         let is_live = |lease: &LeaseRecord| {
-            // A fast simulated clock outruns the renewals.
-            let term = cluster
-                .scaled(lease.term)
-                .mul_f64(cluster.clock_speed().max(1.0));
-            let is_fresh = |at| now.since(at) < term + cluster.clock_skew();
+            let is_fresh = |at| now.since(at) < lease.term + cluster.clock_skew();
             let is_ours = us.as_ref().is_some_and(|us| lease.is_of(us));
             !lease.is_free() && !is_ours && lease.owner.renewed.is_some_and(is_fresh)
         };

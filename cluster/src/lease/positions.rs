@@ -36,14 +36,6 @@ impl RunPositions {
         self.lock().on_lease.get(&run).cloned()
     }
 
-    /// The same, unless we have noted it: then another process has put it there.
-    pub fn foreign(&self, run: RunId) -> Option<String> {
-        let known = self.lock();
-        let found = known.on_lease.get(&run)?;
-        let is_ours = known.noted.get(&run).is_some_and(|all| all.contains(found));
-        (!is_ours).then(|| found.clone())
-    }
-
     /// Notes a position that is durable in the journal.
     pub fn note(&self, run: RunId, position: String) {
         let KnownPositions { on_lease, noted } = &mut *self.lock();
@@ -149,8 +141,6 @@ mod tests {
         positions.note(run(1), "b".to_owned());
         assert!(positions.agree_with(&at("a")) && positions.is_behind());
         assert!(positions.agree_with(&at("b")) && !positions.is_behind());
-        assert_eq!(positions.foreign(run(1)), None);
         assert!(!positions.agree_with(&at("c")));
-        assert_eq!(positions.foreign(run(1)).as_deref(), Some("c"));
     }
 }

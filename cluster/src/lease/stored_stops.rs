@@ -53,7 +53,7 @@ pub async fn lift_stop(
 async fn write(
     cluster: &Cluster,
     edit: &(dyn Fn(&StopList) -> Vec<Stop> + Sync),
-    lift: Option<&str>,
+    note: Option<&str>,
 ) -> Result<StopList, CallError> {
     let mut tries = 1;
     loop {
@@ -64,7 +64,7 @@ async fn write(
         if changes.is_empty() {
             return Ok(list);
         }
-        changes.extend(lift.map(|note| (LAST_LIFT.to_owned(), json!(note))));
+        changes.extend(note.map(|note| (LAST_LIFT.to_owned(), json!(note))));
         let parts = json!({"metadata": {"annotations": changes}});
         match take::swap(cluster, current.as_ref(), parts).await {
             Err(error) if error.is_precondition() && tries < MAX_TRIES => tries += 1,

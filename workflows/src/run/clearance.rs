@@ -303,7 +303,7 @@ impl<'a> Clearance<'a> {
         let Disruption { run, check, .. } = &self.disruption;
         if self.disruption.is_own_stage {
             let check = Box::pin(run.at_rest(check(again)));
-            Box::pin(run.check_at_rest(check)).await?;
+            Box::pin(run.work_at_rest(check)).await?;
             run.at_rest(Box::pin(run.check_alerts(self.name()))).await?;
             self.state().has_checked_alerts = true;
         } else {

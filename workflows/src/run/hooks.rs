@@ -96,7 +96,7 @@ impl Run {
             let step = self.hook_step(hook, hook.point, &hook.work, stage);
             // An attempt in doubt of any other class may have come before the refusal.
             let is_once = step.effect() == Effect::Once;
-            let end = self.run_hook(step).await;
+            let end = self.run_hook_at_rest(step).await;
             let tries = self.state().hooks.executions - earlier;
             if !was_tried && (tries == 0 || tries == 1 && is_once && end == HookEnd::Refused) {
                 self.settle(&key);
@@ -120,7 +120,7 @@ impl Run {
             self.state().hooks.ran.remove(&key);
         }
         for hook in self.hooks_at(HookPoint::After, stage) {
-            (self.run_hook(self.hook_step(hook, hook.point, &hook.work, stage))).await;
+            (self.run_hook_at_rest(self.hook_step(hook, hook.point, &hook.work, stage))).await;
             self.take_deferred()?;
         }
         Ok(())
@@ -269,6 +269,23 @@ impl Run {
             ))
         } else {
             None
+        }
+    }
+
+    /// The hook goes on to its end, even if the run fails to come to rest beside it.
+    async fn run_hook_at_rest(&self, step: HookStep) -> HookEnd {
+        let mut hook = self.run_hook(step);
+        let mut end = None;
+        let wait = Box::pin(async {
+            end = Some((&mut hook).await);
+            Ok(())
+        });
+        if let Err(error) = self.wait_at_rest(wait).await {
+            self.defer(error);
+        }
+        match end {
+            Some(end) => end,
+            None => hook.await,
         }
     }
 

@@ -221,22 +221,27 @@ impl Run {
         outcomes.into_iter().try_for_each(|it| it.map(drop))
     }
 
-    /// Waits for a person's approval. A rejection is an error.
+    /// Waits for a person's approval. A rejection is an error. A stop brings the run to rest there.
     #[track_caller]
-    pub(crate) fn ask<N: Into<String>, Q: Into<String>>(
+    pub(crate) fn ask(
         &self,
-        name: N,
-        question: Q,
-    ) -> impl Future<Output = WorkflowResult<Approval>> + Send + use<'_, N, Q> {
-        let name = name.into();
-        let gate = self.ctx.gate(Gate::new(&name, question));
-        async move {
-            self.take_cancel()?;
-            self.wait_at(gate, self.is_approved_in_advance(&name)).await
-        }
+        name: impl Into<String>,
+        question: impl Into<String>,
+    ) -> Boxed<'_, Approval> {
+        Box::pin(self.wait_at_rest(self.ask_beside_work(name.into(), question.into())))
     }
 
-    /// The same for a gate that may have `news`: facts that the plan did not show, or work that the
+    /// For a gate that holds up nothing. It is for the work beside it to come to rest.
+    #[track_caller]
+    pub(crate) fn ask_beside_work(&self, name: String, question: String) -> Boxed<'_, Approval> {
+        let gate = self.ctx.gate(Gate::new(&name, question));
+        Box::pin(async move {
+            self.take_cancel()?;
+            self.wait_at(gate, self.is_approved_in_advance(&name)).await
+        })
+    }
+
+    /// Asks at a gate that may have `news`: facts that the plan did not show, or work that the
     /// cluster shows is not done. An approval in advance does not cover those.
     pub(crate) async fn ask_with_news(
         &self,

@@ -37,7 +37,7 @@ pub(super) struct Stages {
     /// With whether its step may have started.
     disruption: Option<(Stage, bool)>,
     /// Whether that step may be having its effect now.
-    is_disturbing: bool,
+    pub(super) is_disturbing: bool,
     is_checking: bool,
     /// Hooks have gates too, and those must not start other hooks.
     is_in_hooks: bool,

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use windlass_cluster::lease::Stop;
 use windlass_engine::context::TimerCall;
-use windlass_engine::{Approval, Either, Timestamp, WorkflowResult};
+use windlass_engine::{Either, Timestamp, WorkflowError, WorkflowResult};
 
-use super::{Boxed, Run};
+use super::{Boxed, Rank, Run};
 use crate::patch::Patch;
 use crate::recorded::{NEXT_FREEZE, reason_to_await_thaw};
 use crate::stops::{Freezes, STOPS_SIGNAL};
@@ -22,6 +22,8 @@ pub(crate) struct Hindrance {
     /// False if it has lifted nothing.
     pub(crate) lift: for<'a> fn(&'a Run) -> Boxed<'a, bool>,
     pub(crate) restore: Arc<dyn Fn(Run) -> Boxed<'static, ()> + Send + Sync>,
+    /// Whether `lift` can tell from the cluster that the nodes of a disruption are not back.
+    pub(crate) sees_reboots: bool,
 }
 
 impl Run {
@@ -52,19 +54,30 @@ impl Run {
         Ok(())
     }
 
-    /// Asks at a gate before which the nodes rest. A stop lifts the hindrance until the answer.
-    pub(crate) async fn ask_at_rest(
-        &self,
-        name: &str,
-        question: String,
-        news: &[String],
-    ) -> WorkflowResult<Approval> {
-        let answer = Box::pin(self.ask_with_news(name, question, news));
-        self.rest_beside(answer, self.stopped()).await
+    /// For every gate and hook. A stop lifts the hindrance until the `wait` has ended.
+    pub(super) async fn wait_at_rest<T>(&self, wait: Boxed<'_, T>) -> WorkflowResult<T> {
+        if !self.may_lift_hindrance() {
+            return wait.await;
+        }
+        self.rest_beside(wait, self.stopped()).await
     }
 
-    /// For the checks before a disruption, which may wait long for a cluster that needs repair.
-    pub(super) async fn check_at_rest(&self, check: Boxed<'_, ()>) -> WorkflowResult<()> {
+    /// Not while the run reverts its changes, or while nodes may be down in a way that only it knows.
+    fn may_lift_hindrance(&self) -> bool {
+        let own_outages = [Rank::Power, Rank::Migration];
+        if own_outages.iter().any(|it| !self.pending(*it).is_empty()) {
+            return false;
+        }
+        let state = self.state();
+        let Some(hindrance) = &state.hindrance else {
+            return false;
+        };
+        let is_reverting = state.reverts_running > 0 || state.hooks.ends_with.is_some();
+        !is_reverting && (hindrance.sees_reboots || !state.stages.is_disturbing)
+    }
+
+    /// For work that reboots no node, and may wait long for a cluster that needs repair.
+    pub(crate) async fn work_at_rest(&self, work: Boxed<'_, ()>) -> WorkflowResult<()> {
         let paused = std::future::poll_fn(|_| {
             if self.has_new_pause(0) {
                 Poll::Ready(())
@@ -72,7 +85,7 @@ impl Run {
                 Poll::Pending
             }
         });
-        self.rest_beside(check, paused).await
+        self.rest_beside(work, paused).await
     }
 
     /// Lifts the hindrance at the `stop`, and restores it after the `wait`.
@@ -91,11 +104,12 @@ impl Run {
         let lifted = self.despite_pause((hindrance.lift)(self)).await;
         self.state().hindrance = Some(hindrance);
         let has_lifted = lifted?;
-        let done = wait.await?;
-        if has_lifted {
+        let done = wait.await;
+        // A run can go on after a step has failed.
+        if has_lifted && matches!(done, Ok(_) | Err(WorkflowError::Activity { .. })) {
             self.restore_hindrance().await?;
         }
-        Ok(done)
+        done
     }
 
     /// Whether a person's pause is in force that is not one of the first `seen`.

@@ -27,7 +27,7 @@ pub(crate) async fn confirm_gates(
         texts.join("\n")
     );
     let gate = format!("ack-{name}");
-    Box::pin(run.ask_at_rest(&gate, question, &[]))
+    Box::pin(run.ask_with_news(&gate, question, &[]))
         .await
         .map(drop)
 }

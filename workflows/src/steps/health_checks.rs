@@ -87,6 +87,7 @@ fn hindrance(reboots: Reboots) -> Hindrance {
     Hindrance {
         lift: resume_if_nodes_rest,
         restore: Arc::new(restore),
+        sees_reboots: matches!(reboots, Reboots::Rolling | Reboots::Over),
     }
 }
 

@@ -109,7 +109,7 @@ pub(crate) async fn verify(
     spec: &CanarySpec,
     windows: Option<&Calendar>,
 ) -> WorkflowResult<()> {
-    let why = match soak(run, wave, spec).await {
+    let why = match run.work_at_rest(Box::pin(soak(run, wave, spec))).await {
         Err(WorkflowError::Activity { summary, error }) => format!("{summary}: {error}"),
         outcome => return outcome,
     };

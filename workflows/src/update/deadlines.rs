@@ -75,7 +75,10 @@ async fn request_approval(
         deadline.source,
         deadline.consequence
     );
-    match run.ask(format!("deadline-{number}"), question).await {
+    match run
+        .ask_beside_work(format!("deadline-{number}"), question)
+        .await
+    {
         Ok(_) | Err(WorkflowError::Rejected { .. }) => Ok(()),
         Err(other) => Err(other),
     }

@@ -37,7 +37,7 @@ pub(crate) async fn await_layered_products(
         release.title(),
         settings.layered.join(", ")
     );
-    Box::pin(run.ask_at_rest(&gate, question, &behind)).await?;
+    Box::pin(run.ask_with_news(&gate, question, &behind)).await?;
     if !run.patched_onward(Patch::LayeredAnswersAreChecked) {
         return Ok(());
     }
@@ -52,7 +52,7 @@ pub(crate) async fn await_layered_products(
              approve to go on as they are. Rejecting ends the run, with the pools still paused.",
             now.join("\n- ")
         );
-        Box::pin(run.ask_at_rest(&format!("{gate}-again"), question, &[])).await?;
+        Box::pin(run.ask_with_news(&format!("{gate}-again"), question, &[])).await?;
         behind = now;
     }
 }

@@ -75,9 +75,12 @@ impl OperatorSlots<'_> {
     }
 
     async fn finish_slot(&self, mut slot: ApprovedSlot<'_>) -> WorkflowResult<()> {
-        Box::pin(slot.update()).await?;
-        let wait = self.run.step(AwaitOlm { slot: slot.slot });
-        wait.or_ask(&slot.name).await?;
+        let update = async {
+            Box::pin(slot.update()).await?;
+            let wait = self.run.step(AwaitOlm { slot: slot.slot });
+            wait.or_ask(&slot.name).await.map(drop)
+        };
+        self.run.work_at_rest(Box::pin(update)).await?;
         self.run.finish_disruption().await
     }
 }

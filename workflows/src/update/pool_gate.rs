@@ -247,7 +247,7 @@ impl<'a> PoolGate<'a> {
             hardware.unwrap_or_default()
         );
         let gate = format!("release-pool-{name}");
-        let approval = Box::pin(run.ask_at_rest(&gate, question, news)).await?;
+        let approval = Box::pin(run.ask_with_news(&gate, question, news)).await?;
         *self.approved.lock().unwrap_or_else(PoisonError::into_inner) = Some(hang);
         self.shown_pause().clone_from(&drains.foreign_pause);
         Ok(approval)

@@ -188,7 +188,7 @@ impl Rounds<'_> {
             nodes.join(", ")
         );
         let mut rest = Box::pin(rest);
-        let call = run.ask(format!("overrun-pool-{pool}"), question);
+        let call = run.ask_beside_work(format!("overrun-pool-{pool}"), question);
         let seen = match run.race(&mut rest, call).await {
             Either::First(seen) => seen?,
             Either::Second(Ok(_) | Err(WorkflowError::Rejected { .. })) => (&mut rest).await?,

@@ -211,7 +211,7 @@ impl NodeUpgrade<'_> {
                  run after another 30 minutes; if the guest still runs then, the node stays \
                  cordoned."
             );
-            let answer = Box::pin(run.ask(&gate, question));
+            let answer = run.ask_beside_work(gate.clone(), question);
             let stops = Box::pin(self.await_stop(node));
             let approval = match run.race(stops, answer).await {
                 Either::First(stopped) => return stopped,

@@ -195,6 +195,8 @@ patches! {
         ForeignPausesHold = "foreign-pauses-hold",
         /// An irreversible write without a clearance waits for a window too.
         IrreversibleInWindows = "irreversible-in-windows",
+        /// An update takes over and guards a pool without nodes that an earlier run left paused.
+        LeftEmptyPools = "left-empty-pools",
         /// An adopted run resumes a health check that it had paused in a step that is lost.
         LostCheckPauses = "lost-check-pauses",
         /// A paused run closes its pool, withdraws its request and resumes the health checks.

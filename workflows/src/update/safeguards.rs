@@ -64,6 +64,7 @@ impl<'a> Safeguards<'a> {
         if pauses_checks && !self.hop_pauses_health_checks() {
             pause_health_checks(run, Reboots::Rolling).await?;
         }
+        self.unplanned.adopt_left_empty(&listed)?;
         self.guard_cluster(&listed, Opened::ControlPlane).await?;
         let mut pools = pools_to_pause(self.settings.resized(listed));
         for pool in &mut pools {
@@ -88,6 +89,7 @@ impl<'a> Safeguards<'a> {
         pools.retain(PoolState::waits_for_update);
         pools.iter().try_for_each(|pool| adopt_pool(run, pool))?;
         self.unplanned.adopt_left(&all)?;
+        self.unplanned.adopt_left_empty(listed)?;
         self.guard_cluster(listed, Opened::Nothing).await?;
         enforce_pause(run, settings, release).await?;
         Ok(in_order(pools, waves))

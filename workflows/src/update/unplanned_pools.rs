@@ -93,6 +93,27 @@ impl<'a> UnplannedPools<'a> {
         Ok(())
     }
 
+    /// The same for the pools without nodes. The guard would exempt them otherwise, and a node that
+    /// joins one would depend on its pause alone.
+    pub(super) fn adopt_left_empty(&self, listed: &[PoolState]) -> WorkflowResult<()> {
+        for pool in listed
+            .iter()
+            .filter(|pool| can_be_paused(pool) && pool.nodes == 0)
+        {
+            let is_left = self.left_paused.contains(&pool.name) || pool.is_paused_by_us();
+            if pool.paused && is_left && self.run.patched_onward(Patch::LeftEmptyPools) {
+                adopt_pool(self.run, pool)?;
+                self.paused().push(PoolState {
+                    paused: false,
+                    pause: None,
+                    target: pool.rolled_out.clone(),
+                    ..pool.clone()
+                });
+            }
+        }
+        Ok(())
+    }
+
     /// What the gate of such a pool must say, even if it was approved in advance.
     pub(super) fn news(&self, pool: &PoolName) -> Option<String> {
         let is_unplanned = self.paused().iter().any(|it| it.name == *pool);

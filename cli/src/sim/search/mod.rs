@@ -146,10 +146,6 @@ fn shrunk_script(story: Story, kind: &FindingKind, mut telling: Telling) -> Stri
     text
 }
 
-/// A finding of the sample that is printed, and is not fixed: without a runner, someone moves a node
-/// into an empty pool and unpauses that. The policy exempts such a pool, as guarantees.md says.
-const KNOWN_FAULT: (u64, &str) = (28, "lacks the approval of release-pool-gpu");
-
 /// Goes on after a finding, and shrinks the first story of each kind.
 #[test]
 fn no_story_breaks_the_rule() {
@@ -181,8 +177,7 @@ fn no_story_breaks_the_rule() {
             let took = began.elapsed().as_secs();
             println!("seed {seed}, story {stories}, {took} s, {workflow}: {kind:?}: {text}");
         }
-        let is_known = |it: &&Finding| seed == KNOWN_FAULT.0 && it.text.contains(KNOWN_FAULT.1);
-        if let Some(finding) = telling.findings.iter().find(|it| !is_known(it)) {
+        if let Some(finding) = telling.findings.first() {
             first
                 .entry(finding.kind.clone())
                 .or_insert((story, telling));

@@ -91,9 +91,14 @@ pub(crate) fn calendar(calendar: &Calendar) -> Vec<(&'static str, String)> {
 
 fn slot(slot: &RecurringWindow) -> String {
     match slot {
-        RecurringWindow::Weekly { days, from, until } => {
+        RecurringWindow::Weekly {
+            days,
+            from,
+            until,
+            only,
+        } => {
             let days: Vec<String> = days.iter().map(|day| day.0.to_string()).collect();
-            format!("{} {from} to {until}", days.join(", "))
+            format!("{} {from} to {until}", only.describe(&days.join(", ")))
         }
         RecurringWindow::Cron { cron, length } => {
             format!("cron {} for {}", cron.as_str(), format::duration(*length))

@@ -5,7 +5,7 @@ use chrono::Weekday;
 use super::scan::{digits, word};
 
 /// Parses a leading time (`22:00`, `10pm`, `10:30 pm`, `noon`) as minutes since midnight, up to
-/// 1440, and returns the rest. A nonexistent time is an error.
+/// 1440, and returns the rest. A nonexistent time is an error. `05:59:59` is read as `06:00`.
 pub fn time_ahead(text: &str) -> Option<(Result<u16, String>, &str)> {
     let (name, after) = word(text);
     match name.as_str() {
@@ -16,6 +16,8 @@ pub fn time_ahead(text: &str) -> Option<(Result<u16, String>, &str)> {
     let (hours, rest) = digits(text, 2)?;
     let minutes = rest.strip_prefix(':').and_then(|rest| digits(rest, 2));
     let (minutes, rest) = minutes.map_or((None, rest), |(minutes, rest)| (Some(minutes), rest));
+    let seconds = rest.strip_prefix(':').and_then(|rest| digits(rest, 2));
+    let (seconds, rest) = seconds.unwrap_or((0, rest));
     let half = half_ahead(rest.trim_start());
     let rest = half.map_or(rest, |(_, rest)| rest);
     let time = match (half, hours, minutes.unwrap_or(0)) {
@@ -27,6 +29,15 @@ pub fn time_ahead(text: &str) -> Option<(Result<u16, String>, &str)> {
         _ => None,
     };
     let written = &text[..text.len() - rest.len()];
+    let time = match seconds {
+        0 => time,
+        1..59 => {
+            let cause = format!("{written} is not a whole minute; leave the seconds out");
+            return Some((Err(cause), rest));
+        }
+        59 => time.map(|time| time + 1).filter(|time| *time <= 24 * 60),
+        _ => None,
+    };
     let time = time.and_then(|time| u16::try_from(time).ok());
     Some((
         time.ok_or_else(|| format!("there is no time {written}; times are 00:00 to 24:00")),

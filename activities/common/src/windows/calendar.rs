@@ -1,12 +1,13 @@
 //! Parses, validates and queries calendars.
 
 use serde::{Deserialize, Serialize};
+use windlass_engine::Timestamp;
 use windlass_input::limits::{CALENDAR_DATES, CALENDAR_OPENINGS, CALENDAR_SLOTS};
 
 use super::flags::refuse_more_days;
 use super::text::{TimeOfDay, days_ahead};
 use super::zone::{caution, zone_meant};
-use super::{Blackout, CalendarError, Once, RecurringWindow};
+use super::{Blackout, CalendarError, DayFilter, Once, RecurringWindow};
 use crate::parse::{one_or_many, read_yaml};
 
 /// When work is allowed, in the wall-clock time of one zone.
@@ -41,9 +42,20 @@ pub struct Calendar {
 /// Maximum one-off windows listed; more are counted.
 const MAX_LISTED: usize = 5;
 
+const NO_ICALENDAR: &str = "it is an iCalendar file, which windlass does not read; write each event \
+     as --window \"2026-12-05 22:00-06:00 Europe/Berlin\", a series as --window \"second Saturday \
+     22:00-06:00 Europe/Berlin\", or both in a YAML file as in docs/update/windows.md";
+
 impl Calendar {
     /// Reads a calendar file and checks it.
     pub fn parse(yaml: &str) -> Result<Self, CalendarError> {
+        let first_line = yaml
+            .trim_start_matches('\u{feff}')
+            .split_whitespace()
+            .next();
+        if first_line.is_some_and(|it| it.eq_ignore_ascii_case("BEGIN:VCALENDAR")) {
+            return Err(CalendarError::Unreadable(NO_ICALENDAR.to_owned()));
+        }
         // Non-breaking spaces get pasted from web pages and email.
         let calendar =
             read_yaml::<Self>(&yaml.replace('\u{a0}', " ")).map_err(CalendarError::Unreadable)?;
@@ -64,6 +76,7 @@ impl Calendar {
             days,
             from: TimeOfDay::START,
             until: TimeOfDay::END,
+            only: DayFilter::default(),
         }];
         Self {
             zone: zone.to_owned(),
@@ -104,6 +117,20 @@ impl Calendar {
     /// A warning to show with the calendar, if any.
     pub fn caution(&self) -> Option<String> {
         caution(&self.zone)
+    }
+
+    /// A warning about the blackouts that are over, since their year may be a slip.
+    pub fn past_blackouts(&self, now: Timestamp) -> Option<String> {
+        let today = self.local(now).date_naive();
+        let past = self.blackouts.iter().filter(|it| it.last < today);
+        let newest = past.clone().max_by_key(|it| it.last)?;
+        let others = match past.count() - 1 {
+            0 => String::new(),
+            count => format!(", like {count} more"),
+        };
+        Some(format!(
+            "the blackout {newest} is in the past{others}, and stops nothing; check its year"
+        ))
     }
 
     /// Validates the calendar. Upcoming windows are not checked, since they depend on the current

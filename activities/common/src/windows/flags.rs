@@ -30,7 +30,7 @@ impl Calendar {
                 ParsedWindow::Slots(slots) => calendar.slots.extend(slots),
                 ParsedWindow::Once(once) => calendar.once.push(once),
             }
-            calendar.zone = one_zone(calendar.zone, zone)?;
+            calendar.zone = one_zone(calendar.zone, &zone)?;
         }
         if calendar.zone.is_empty() {
             return Err(CalendarError::Zones(format!(

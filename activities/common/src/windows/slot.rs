@@ -7,6 +7,7 @@ use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, Timelike as _};
 use croner::parser::{CronParser, Seconds, Year};
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::day_filter::DayFilter;
 use super::text::{Day, LocalTime, TimeOfDay, days, length, length_text};
 use crate::parse::{date, one_or_many};
 
@@ -21,6 +22,7 @@ pub enum RecurringWindow {
         from: TimeOfDay,
         /// On the next day if not later than `from`.
         until: TimeOfDay,
+        only: DayFilter,
     },
     /// On a cron schedule.
     Cron {
@@ -55,6 +57,9 @@ struct SlotText {
     cron: Option<String>,
     #[serde(rename = "for", default, skip_serializing_if = "Option::is_none")]
     length: Option<String>,
+    /// How the phrases among `days` are stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    only: Option<DayFilter>,
 }
 
 fn names<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Vec<String>>, D::Error> {
@@ -80,7 +85,44 @@ impl RecurringWindow {
                  whole day"
             ));
         }
-        Ok(Self::Weekly { days, from, until })
+        Ok(Self::Weekly {
+            days,
+            from,
+            until,
+            only: DayFilter::default(),
+        })
+    }
+
+    /// Opens only on the days that the filter allows.
+    pub(super) fn limited_to(mut self, filter: DayFilter) -> Result<Self, String> {
+        match &mut self {
+            Self::Weekly { days, only, .. } if only.allows_all() => {
+                filter.check(days.len())?;
+                *only = filter;
+                Ok(self)
+            }
+            Self::Weekly { .. } | Self::Cron { .. } => {
+                Err("it says twice on which days it opens; write one window for each".to_owned())
+            }
+        }
+    }
+
+    /// A weekly window of a file.
+    fn on_named_days(names: &[String], from: &str, until: &str) -> Result<Self, String> {
+        let (filter, others) = DayFilter::take_from(&names.join(", "))?;
+        let days = match others.trim_matches([' ', ',']) {
+            _ if filter.allows_all() => days(names.iter().map(String::as_str))?,
+            _ if names.len() > 1 => {
+                return Err(
+                    "it is not clear which of its days the weeks or dates are for; write \
+                            them as one text, as in \"tue and thu in odd weeks\""
+                        .to_owned(),
+                );
+            }
+            "" => days(["daily"])?,
+            others => days([others])?,
+        };
+        Self::weekly(days, from.parse()?, until.parse()?)?.limited_to(filter)
     }
 
     /// A window that opens by a cron expression.
@@ -107,17 +149,21 @@ impl TryFrom<SlotText> for RecurringWindow {
                 until: Some(until),
                 cron: None,
                 length: None,
-            } => Self::weekly(
-                days(names.iter().map(String::as_str))?,
-                from.parse()?,
-                until.parse()?,
-            ),
+                only,
+            } => {
+                let slot = Self::on_named_days(&names, &from, &until)?;
+                match only {
+                    Some(filter) => slot.limited_to(filter),
+                    None => Ok(slot),
+                }
+            }
             SlotText {
                 days: None,
                 from: None,
                 until: None,
                 cron: Some(cron),
                 length: Some(length),
+                only: None,
             } => Self::cron(&cron, &length),
             SlotText { .. } => Err(
                 "a slot has days, from and until, or it has cron and for; write one complete set"
@@ -130,10 +176,16 @@ impl TryFrom<SlotText> for RecurringWindow {
 impl From<RecurringWindow> for SlotText {
     fn from(slot: RecurringWindow) -> Self {
         match slot {
-            RecurringWindow::Weekly { days, from, until } => Self {
+            RecurringWindow::Weekly {
+                days,
+                from,
+                until,
+                only,
+            } => Self {
                 days: Some(days.into_iter().map(String::from).collect()),
                 from: Some(from.into()),
                 until: Some(until.into()),
+                only: (!only.allows_all()).then_some(only),
                 ..Self::default()
             },
             RecurringWindow::Cron { cron, length } => Self {
@@ -148,14 +200,19 @@ impl From<RecurringWindow> for SlotText {
 impl fmt::Display for RecurringWindow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Weekly { days, from, until } => {
+            Self::Weekly {
+                days,
+                from,
+                until,
+                only,
+            } => {
                 let days: Vec<String> = days.iter().map(|day| day.0.to_string()).collect();
                 let days = if days.len() == 7 {
                     "daily".to_owned()
                 } else {
                     days.join(", ")
                 };
-                write!(f, "{days} {from}-{until}")
+                write!(f, "{} {from}-{until}", only.describe(&days))
             }
             Self::Cron { cron, length } => {
                 write!(f, "cron {} for {}", cron.as_str(), length_text(*length))

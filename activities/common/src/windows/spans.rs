@@ -123,11 +123,17 @@ impl Calendar {
 
 fn slot_spans(slot: &RecurringWindow, first: NaiveDate, last: NaiveDate) -> Spans<'_> {
     match slot {
-        RecurringWindow::Weekly { days, from, until } => {
+        RecurringWindow::Weekly {
+            days,
+            from,
+            until,
+            only,
+        } => {
             let on = first.iter_days().take_while(move |day| *day <= last);
             let on = on.filter(|day| {
                 days.iter()
                     .any(|named| named.0 == chrono::Datelike::weekday(day))
+                    && only.allows(*day)
             });
             let closes = if until <= from {
                 Days::new(1)

@@ -4,7 +4,7 @@
 use chrono::{Datelike as _, NaiveDate, Weekday};
 
 use super::text::{Day, LocalTime, TimeOfDay, days_ahead};
-use super::{Once, RecurringWindow};
+use super::{DayFilter, Once, RecurringWindow};
 use crate::parse::{after_word, date_ahead, duration, range_ahead, time_ahead};
 
 const FORMS: &str = "write \"Sat,Sun 22:00-06:00 Europe/Berlin\", \"2026-12-05 22:00-06:00 \
@@ -49,7 +49,29 @@ impl ClockFormat {
 }
 
 /// Parses a window and its trailing zone, which may be empty.
-pub(super) fn written(text: &str) -> Result<(ParsedWindow, &str), String> {
+pub(super) fn written(text: &str) -> Result<(ParsedWindow, String), String> {
+    let (filter, mut others) = DayFilter::take_from(text)?;
+    if filter.allows_all() {
+        let (window, zone) = unfiltered(text)?;
+        return Ok((window, zone.to_owned()));
+    }
+    if time_ahead(filled(&others)).is_some() {
+        others.insert_str(0, "daily ");
+    }
+    match unfiltered(&others)? {
+        (ParsedWindow::Slots(mut slots), zone) if slots.len() == 1 => {
+            let slot = slots.remove(0).limited_to(filter)?;
+            Ok((ParsedWindow::Slots(vec![slot]), zone.to_owned()))
+        }
+        (ParsedWindow::Slots(_) | ParsedWindow::Once(_), _) => Err(
+            "only a recurring window of up to a day can be limited to some weeks or dates; write \
+             one window for each day, or \"cron 0 22 * * 5#2 56h Europe/Berlin\""
+                .to_owned(),
+        ),
+    }
+}
+
+fn unfiltered(text: &str) -> Result<(ParsedWindow, &str), String> {
     if let Some(rest) = after_word(text.trim(), &["cron"]) {
         let (slot, zone) = cron(rest)?;
         return Ok((ParsedWindow::Slots(vec![slot]), zone));

@@ -1,6 +1,7 @@
 //! Table-driven and property tests for calendars.
 
 mod properties;
+mod published;
 mod reading;
 
 use std::time::Duration;

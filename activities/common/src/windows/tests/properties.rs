@@ -104,7 +104,9 @@ fn allowed(calendar: &Calendar, local: NaiveDateTime) -> bool {
         .iter()
         .any(|once| inside(once.from.0, once.until.0));
     let slot = calendar.slots.iter().any(|slot| match slot {
-        RecurringWindow::Weekly { days, from, until } => [0, 1].into_iter().any(|ago| {
+        RecurringWindow::Weekly {
+            days, from, until, ..
+        } => [0, 1].into_iter().any(|ago| {
             let day = local.date() - Days::new(ago);
             let closes = if until <= from {
                 day + Days::new(1)

@@ -128,11 +128,8 @@ impl RunbookStep {
             parts.push("**This step can't be printed. The script stops here.**".to_owned());
             let requests = requests.iter().map(|it| format!("request: {}", shown(it)));
             parts.push(block("text", requests));
-            let why = format!(
-                "this step can't be printed. Do it by hand, then run again with FIRST_STEP={}",
-                number + 1
-            );
-            parts.push(self.script(number, &[sh!("stop {}", why)]));
+            let why = "this step can't be printed. Do it by hand";
+            parts.push(self.script(number, &[sh!("stop {} {}", why, number + 1)]));
             return parts;
         }
         let mut lines = self.commands.clone();

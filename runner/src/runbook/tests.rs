@@ -271,3 +271,49 @@ fn a_runbook_begins_with_its_cluster_and_a_table_of_steps() {
         "{head}"
     );
 }
+
+#[test]
+fn each_dead_end_names_its_object_and_the_step_to_continue_from() {
+    let mut cordoned = green_pool_with_node_at("old");
+    cordoned["items"][1]["spec"] = json!({"unschedulable": true});
+    for (command, object, step) in [
+        ("await pool_updated worker", "node a is not back", 2),
+        ("require pool_has_room worker", "oc adm uncordon a", 2),
+        ("oc() { false; }; end_round worker", "worker may be OPEN", 2),
+        (
+            "get() { false; }; await_window 1 1",
+            "stops can't be read",
+            2,
+        ),
+        ("MISSING=; stays_paused worker", "pool worker has more", 1),
+    ] {
+        let setup = sh!(
+            "FIRST_STEP=2; pause() {{ SECONDS=$((SECONDS + 9000)); }}; get() {{ echo {}; }}",
+            cordoned
+        );
+        let (succeeds, output) = run(
+            setup,
+            vec![gate("release-pool-worker", "Go?"), line(command)],
+        );
+        let (_, end) = output.split_once("STOP: ").expect(&output);
+        assert!(!succeeds && end.contains(object), "{output}");
+        assert!(end.ends_with(&format!("FIRST_STEP={step}\n")), "{output}");
+    }
+}
+
+#[test]
+fn a_wait_goes_on_while_fewer_things_are_missing() {
+    let setup = "left=5; nodes() { seq $left | tail -n +2; }
+                 pause() { SECONDS=$((SECONDS + 9000)); left=$((left - 1)); }";
+    let (succeeds, output) = run(setup.to_owned(), vec![line("await nodes")]);
+    assert!(succeeds, "{output}");
+}
+
+#[test]
+fn only_a_cluster_without_the_machine_api_has_no_health_checks_to_read() {
+    for (reason, goes_on) in [("NotFound", true), ("Forbidden", false)] {
+        let setup = format!("oc() {{ echo 'Error from server ({reason})' >&2; false; }}");
+        let (succeeds, output) = run(setup, vec![line("our_checks || exit")]);
+        assert_eq!(succeeds, goes_on, "{output}");
+    }
+}

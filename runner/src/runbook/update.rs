@@ -152,7 +152,8 @@ fn hop(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
     };
     let step = RunbookStep::wait(format!("await runs_release {}", image(&release)));
     Some(
-        step.done(sh!("await all_updated {}", kubelet))
+        step.done(sh!("require pools_open"))
+            .done(sh!("await all_updated {}", kubelet))
             .done(sh!("await_healthy")),
     )
 }
@@ -233,7 +234,10 @@ fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
     }
     if let Some(ReleasePool { pool, .. }) = call.input() {
         let needs = known.needs.max(rollout_time(&pool, known));
-        let checks = [require_release(known.release.as_ref()?)];
+        let checks = [
+            require_release(known.release.as_ref()?),
+            sh!("require pool_has_room {}", pool),
+        ];
         let mut commands = vec![sh!("await rendered {}", pool)];
         commands.extend(known.before_disruption("await_clearance", needs, checks));
         commands.push(unpause(&pool)?);
@@ -264,7 +268,7 @@ fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
         format!("  {}", unpause(&pool)?),
         sh!("  await pool_updated {}", pool),
         sh!("else"),
-        sh!("  echo 'The pool stays paused, since nodes would reboot.'"),
+        sh!("  stays_paused {}", pool),
         sh!("fi"),
     ]);
     Some(step.back("at any time", pause(&pool)?))

@@ -1,10 +1,17 @@
-stop() { echo "STOP: $*" >&2; exit 1; }
-trap 'stop "a command has failed. Remove the cause, then run again with FIRST_STEP=${STEP:-1}"' ERR
+# stop WHY [STEP-TO-CONTINUE-FROM]
+stop() {
+  echo "STOP: $1" >&2
+  [ -z "${STEP:-}" ] || echo "To continue, run again with FIRST_STEP=${2:-$STEP}" >&2
+  exit 1
+}
+trap 'stop "a command has failed; remove the cause that it names above"' ERR
 hash oc jq || stop "this runbook needs oc and jq"
 [[ ${FIRST_STEP:=1} =~ ^[1-9][0-9]{0,5}$ ]] && ((FIRST_STEP <= STEPS)) ||
   stop "FIRST_STEP must be a number from 1 to $STEPS"
+[[ ${WAIT_MINUTES:=240} =~ ^[1-9][0-9]{0,5}$ ]] || stop "WAIT_MINUTES must be a number from 1 to 999999"
 
-step() { STEP=$1; ((STEP >= FIRST_STEP)) && echo "== Step $1: $2"; }
+TITLES=()
+step() { STEP=$1; TITLES[STEP]=$2; ((STEP >= FIRST_STEP)) && echo "== Step $1: $2"; }
 pause() { sleep "${POLL_SECONDS:-10}"; }
 get() { oc get --request-timeout=2m -o json "$@"; }
 
@@ -24,8 +31,7 @@ gate() {
   # What was typed before the question does not answer it.
   while [ -t 0 ] && read -r -t 1 answer; do :; done
   echo "Gate $1: type yes to go on"
-  read -r answer && [ "$answer" = yes ] ||
-    stop "gate $1 was not approved. To be asked again, run with FIRST_STEP=$STEP"
+  read -r answer && [ "$answer" = yes ] || stop "gate $1 was not approved"
 }
 
 # A check prints what is missing. It is met if it succeeds and prints nothing.
@@ -35,21 +41,29 @@ holds() {
     if MISSING=$("$@"); then [ -z "$MISSING" ]; return; fi
     pause
   done
-  stop "$1 can't be checked. Remove the cause, then run again with FIRST_STEP=$STEP"
+  stop "$* can't be checked; remove the cause that is named above"
 }
-require() { holds "$@" || stop "step $STEP must not go on:"$'\n'"$(show <<<"$MISSING")"; }
+require() { holds "$@" || stop "step $STEP must not go on ($*):"$'\n'"$(show <<<"$MISSING")"; }
 
-# within SECONDS CHECK...: waits, also while the API is away. 0 means no limit.
+# within SECONDS CHECK...: waits, also while the API is away. The time counts again whenever fewer
+# things are missing than ever before.
 within() {
-  local end=$((SECONDS + $1)) missing shown=
-  until missing=$("${@:2}") && [ -z "$missing" ]; do
-    [ "$missing" = "$shown" ] || show <<<"$missing"
-    shown=$missing
-    (($1 == 0 || SECONDS < end)) || return 1
+  local end=$((SECONDS + $1)) shown= count fewest=
+  until MISSING=$("${@:2}") && [ -z "$MISSING" ]; do
+    if [ -n "$MISSING" ] && [ "$MISSING" != "$shown" ]; then
+      show <<<"$MISSING"
+      shown=$MISSING
+      count=$(wc -l <<<"$MISSING")
+      ((count >= ${fewest:=$count})) || { fewest=$count; end=$((SECONDS + $1)); }
+    fi
+    ((SECONDS < end)) || return 1
     pause
   done
 }
-await() { within 0 "$@"; }
+give_up() {
+  stop "no progress in $WAIT_MINUTES minutes ($*):"$'\n'"$(show <<<"${MISSING:-the check fails, as shown above}")"
+}
+await() { within $((WAIT_MINUTES * 60)) "$@" || give_up "$@"; }
 
 # keep FILE COMMAND...: saves its output. A file from an earlier try stays.
 keep() {

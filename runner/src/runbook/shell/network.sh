@@ -17,7 +17,7 @@ await_migration_accepted() {
   within 300 network_is "$1" "$2" && return 0
   require network_is "$1" ''
   oc patch networks.operator.openshift.io/cluster --type merge -p '{"spec":{"migration":null}}'
-  stop "the migration was not accepted, and is withdrawn; see: oc describe clusteroperator network"
+  stop "the migration was not accepted, and is withdrawn; see: oc describe clusteroperator network" $((STEP - 1))
 }
 
 prepares() {

@@ -18,13 +18,24 @@ DEFINITIONS+='
     | ($pool | need(observed; "the status of pool \($name) is stale")),
       (members($name) | need(mco("currentConfig") == $target and at_rest;
         "node \(.metadata.name) is not back with \($target)"));
-  def unfinished($name): behind($name), (pool($name)
+  def cordons($name): members($name) | select(.spec.unschedulable and at_rest)
+    | "node \(.metadata.name) is cordoned; if it may take pods: oc adm uncordon \(.metadata.name)";
+  def unfinished($name): behind($name), need(pool($name) | is("Updated"); cordons($name)), (pool($name)
     | need(.spec.paused | not; "pool \($name) is paused"),
       need(.status.configuration.name == .spec.configuration.name and is("Updated");
         "pool \($name) is not updated"));'
 
 target_of() { get "machineconfigpools/$1" | query .spec.configuration.name; }
 pool_updated() { get machineconfigpools,nodes | query 'unfinished($pool)' --arg pool "$1"; }
+
+# Cordoned nodes count as unavailable, and can leave the controller no node to choose.
+cordons() { get machineconfigpools,nodes | query 'cordons($pool)' --arg pool "$1"; }
+pool_has_room() {
+  get machineconfigpools,nodes | query '([members($pool)] | length) as $nodes
+    | (pool($pool).spec.maxUnavailable // 1
+      | if type == "string" then (rtrimstr("%") | tonumber) * $nodes / 100 | floor else . end) as $most
+    | [cordons($pool)] | select(length >= $most)[]' --arg pool "$1"
+}
 
 # Once the controller has seen the pause, it chooses no further node.
 pool_paused() {
@@ -44,11 +55,18 @@ healthy() {
 
 # Operators flap after a rollout, so it takes three good looks in a row.
 await_healthy() {
-  until await healthy && pause && holds healthy && pause && holds healthy; do :; done
+  local end=$((SECONDS + WAIT_MINUTES * 60))
+  until await healthy && pause && holds healthy && pause && holds healthy; do
+    ((SECONDS < end)) || give_up healthy
+  done
 }
 
-# The machine health checks that windlass or a runbook has paused.
+# The machine health checks that windlass or a runbook has paused. None without the Machine API.
 our_checks() {
+  local path=/apis/machine.openshift.io/v1beta1/namespaces/openshift-machine-api/machinehealthchecks answer
+  if ! answer=$(oc get --request-timeout=2m --raw $path 2>&1 >/dev/null); then
+    [[ $answer != *"(NotFound)"* ]] || return 0
+  fi
   get machinehealthchecks.machine.openshift.io -n openshift-machine-api | query '.items[].metadata
     | select(.annotations["cluster.x-k8s.io/paused"] // "" | startswith("windlass/")).name'
 }

@@ -94,9 +94,15 @@ stale_pods() {
 }
 rolled_out() { stale_pods "$@" | sed 's/.*/pod & has the old addresses/' && pods_ready "$1"; }
 
-# One at a time, since a restart interrupts the traffic of its node.
+# One at a time, since a restart interrupts the traffic of its node, which needs the databases to come back.
 restart_stale_pods() {
-  until await pods_ready "$1" && holds stale_pods "$@"; do delete_pods <<<"${MISSING%%$'\n'*}"; done
+  local pod
+  until await pods_ready "$1" && holds stale_pods "$@"; do
+    pod=${MISSING%%$'\n'*}
+    [ "$2" != OVN_DB_IPS ] || await both_agree "$3" any
+    require variable_is "$@"
+    delete_pods <<<"$pod"
+  done
 }
 
 no_monitor() { get deployments/kube-ovn-monitor -n "$NAMESPACE" --ignore-not-found | query .metadata.name; }
@@ -109,7 +115,7 @@ stranded_monitors() {
 open_disk() {
   close_disk
   oc create --validate=false -f - <<<"$2"
-  within 240 disk_open "$1" || stop "see: oc describe -n $NAMESPACE pod windlass-host-runbook"
+  within 240 disk_open "$1" || stop "no helper pod runs at $1; see: oc describe -n $NAMESPACE pod windlass-host-runbook"
 }
 disk_pod() { get pods/windlass-host-runbook -n "$NAMESPACE" --ignore-not-found | query "$@" --slurp; }
 disk_open() { disk_pod 'need(.[0].status | .phase == "Running" and .hostIP == $at; "no pod runs at \($at)")' --arg at "$1"; }

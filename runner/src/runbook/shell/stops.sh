@@ -71,20 +71,23 @@ may_begin() {
   local clocks= stops night=
   FINAL=
   ((${#NIGHTS[@]} == 0)) || clocks=$(clocks_agree) || clocks="the cluster's clock can't be read"
-  stops=$(stops "$2") || stops="the cluster's list of stops can't be read"
+  FAULT=$clocks
+  stops=$(stops "$2") || { stops="the cluster's list of stops can't be read"; FAULT=$stops; }
   [ -n "$clocks" ] || night=$(window "$@") ||
-    FINAL="no night has room. Add an approved one to NIGHTS, then run again with FIRST_STEP=$STEP"
+    FINAL="no night has room. Add an approved one to NIGHTS"
   [[ $stops != "called off: "* ]] ||
     FINAL="${stops%%$'\n'*}. Ask them before you go on. Pools that are paused stay so"
   MISSING=$(printf '%s\n' "$stops" "$clocks" "$night" | sed '/^$/d')
   [ -z "$MISSING$FINAL" ]
 }
 
-# await_window NIGHT SECONDS: also waits for the end of each stop.
+# await_window NIGHT SECONDS: also waits for the end of each stop. Only a fault has a limit.
 await_window() {
-  local shown=
+  local shown= since=$SECONDS
   until may_begin "$@"; do
     [ -z "$FINAL" ] || stop "$FINAL"
+    [ -n "$FAULT" ] || since=$SECONDS
+    ((SECONDS - since < WAIT_MINUTES * 60)) || give_up may_begin
     [ "$MISSING" = "$shown" ] || show <<<"$MISSING"
     shown=$MISSING
     pause

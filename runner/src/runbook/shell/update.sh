@@ -124,6 +124,21 @@ pool_idle() {
     get machineconfigpools,nodes | query 'behind($pool)' --arg pool "$1"
 }
 
+# A pool that this script has rolled goes back to its gate. The final check would wait for it in vain.
+stays_paused() {
+  local number
+  show <<<"$MISSING"
+  for number in "${!TITLES[@]}"; do
+    [ "${TITLES[number]}" != "gate release-pool-$1" ] ||
+      stop "pool $1 has more to roll out, and stays paused. That needs its gate again" "$number"
+  done
+  echo "Pool $1 stays paused, since nodes would reboot."
+}
+pools_open() {
+  get machineconfigpools | query 'pools | need(.spec.paused | not;
+    "pool \(.metadata.name) is still paused; print a new runbook to roll it, or unpause it when its nodes may reboot")'
+}
+
 close_pool() { oc patch "machineconfigpools/$1" --type merge -p '{"spec":{"paused":true}}' >&2; }
 
 no_policy() {

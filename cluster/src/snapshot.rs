@@ -6,7 +6,9 @@ use std::sync::Arc;
 use windlass_engine::Timestamp;
 
 use crate::ids::PoolName;
-use crate::views::{ClusterOperator, ClusterVersion, MachineConfigPool, Node, View as _};
+use crate::views::{
+    ClusterOperator, ClusterVersion, HistoryState, MachineConfigPool, Node, View as _,
+};
 
 /// Objects of one kind by name.
 pub type Objects<K> = Arc<BTreeMap<String, Arc<K>>>;
@@ -159,16 +161,34 @@ impl Snapshot {
         self.pools.get(name.as_str()).map(Arc::as_ref)
     }
 
-    /// The release's operators. If none has an owner, as in a trimmed cluster copy, returns all.
+    /// The release's operators: those that are marked so, or that report the cluster's release.
+    /// Other products bring ClusterOperators with versions of their own.
     pub fn release_operators(&self) -> impl Iterator<Item = &ClusterOperator> + Clone {
-        let owned = self
-            .operators
-            .values()
-            .any(|operator| operator.is_of_release());
-        self.operators
-            .values()
-            .map(Arc::as_ref)
-            .filter(move |operator| !owned || operator.is_of_release())
+        // A trimmed copy of a cluster has no marks, and maybe no history.
+        let is_trimmed = !self.operators.values().any(|it| it.is_of_release());
+        let operators = self.operators.values().map(Arc::as_ref);
+        operators.filter(move |operator| match operator.rolled_out() {
+            _ if operator.is_of_release() => true,
+            Some(version) if is_trimmed => {
+                let parts = version.split_once('.');
+                parts.is_some_and(|(major, _)| major.parse::<u8>().is_ok())
+            }
+            Some(version) => self.is_in_use(version),
+            None => is_trimmed,
+        })
+    }
+
+    /// Whether it is the last completed release, or one that has started since. So another
+    /// product's operator whose version matches by chance does not hold up the end of a hop.
+    fn is_in_use(&self, release: &str) -> bool {
+        let Some(version) = self.version() else {
+            return false;
+        };
+        let history = version.status.history.iter();
+        let started = history.take_while(|it| it.state == HistoryState::Partial);
+        started
+            .chain(version.completed())
+            .any(|it| it.version == release)
     }
 
     /// The pools that an update of the control plane includes.

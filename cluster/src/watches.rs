@@ -249,7 +249,9 @@ impl Watched for Node {
             let first_seen = before.get(node.name()).copied();
             (
                 node.name().to_owned(),
-                first_seen.or_else(|| node.cordoned_at()).unwrap_or(now),
+                first_seen
+                    .or_else(|| node.drain_started_by(now))
+                    .unwrap_or(now),
             )
         });
         snapshot.draining_since = Arc::new(since.collect());

@@ -203,6 +203,19 @@ impl Node {
         taint.time_added.map(Timestamp::from)
     }
 
+    /// When its drain began at the latest, if the node shows that.
+    pub fn drain_started_by(&self, now: Timestamp) -> Option<Timestamp> {
+        const HOUR_MICROS: i64 = 3_600_000_000;
+        let has_timed_out = self.config_reason().contains("after 1 hour");
+        let hour_ago = Timestamp::from_micros(now.as_micros() - HOUR_MICROS);
+        self.cordoned_at().or(has_timed_out.then_some(hour_ago))
+    }
+
+    /// Whether the machine-config daemon has yet to give it its first configuration.
+    pub fn is_joining(&self) -> bool {
+        self.current_config().is_empty() && !self.is_windows()
+    }
+
     pub fn is_control_plane(&self) -> bool {
         self.has_label("node-role.kubernetes.io/master")
             || self.has_label("node-role.kubernetes.io/control-plane")

@@ -52,14 +52,13 @@ pub struct OperandVersion {
 }
 
 impl ClusterOperator {
-    /// Whether the cluster-version operator manages it: other products bring ClusterOperators with
-    /// versions of their own.
+    /// Whether the cluster-version operator has marked it as its own. An operator that is older than
+    /// those marks may lack them: see [`crate::Snapshot::release_operators`].
     pub fn is_of_release(&self) -> bool {
-        self.metadata
-            .owner_references
-            .iter()
-            .flatten()
-            .any(|owner| owner.kind == "ClusterVersion")
+        let mut owners = self.metadata.owner_references.iter().flatten();
+        let mut annotations = self.metadata.annotations.iter().flatten();
+        owners.any(|owner| owner.kind == "ClusterVersion")
+            || annotations.any(|(key, _)| key.starts_with("include.release.openshift.io/"))
     }
 
     /// The version that the operator has fully rolled out.

@@ -35,9 +35,11 @@ pub fn table(
 }
 
 fn cells(node: &NodeRollout, now: Timestamp) -> [String; 4] {
-    let lasted = node
-        .since
-        .map_or_else(|| "-".to_owned(), |since| rough(now.since(since)));
+    let lasted = match node.since {
+        Some(since) if node.may_be_older => format!("≥ {}", rough(now.since(since))),
+        Some(since) => rough(now.since(since)),
+        None => "-".to_owned(),
+    };
     let trouble = node
         .trouble
         .as_ref()
@@ -82,6 +84,8 @@ fn word(phase: NodePhase) -> &'static str {
         NodePhase::Draining => "draining",
         NodePhase::Updating => "updating",
         NodePhase::Rebooting => "rebooting",
+        NodePhase::NotReady => "not ready",
+        NodePhase::Joining => "joining",
         NodePhase::Waiting => "waiting",
         NodePhase::Updated => "updated",
     }
@@ -99,6 +103,7 @@ mod tests {
                 name: name.to_owned(),
                 phase,
                 since: since.map(at),
+                may_be_older: false,
                 trouble: trouble.map(str::to_owned),
             };
         let nodes = vec![

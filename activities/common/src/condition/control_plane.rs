@@ -313,10 +313,9 @@ mod tests {
             with_aro(true),
             "4.17.9 applied: 4 operators and pool master are up to date",
         );
-        // Without owner references they are indistinguishable.
         check(
             with_aro(false),
-            "1 of 5 operators is not at 4.17.9 yet: aro",
+            "4.17.9 applied: 4 operators and pool master are up to date",
         );
     }
 

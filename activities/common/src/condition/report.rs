@@ -11,10 +11,11 @@ use super::nodes::not_ready;
 use super::recorded::{
     API_SERVER, LOGIN, SIGNING_REQUEST, SubjectKind, Symptom, UPDATE, UPDATE_LIST,
 };
+use super::rounds::moves;
 use super::{Concern, Reason};
 
 /// Maximum findings listed; the rest are counted.
-const FINDINGS: usize = 8;
+const FINDINGS: usize = 64;
 
 /// Maximum nodes listed per pool; a pool may have hundreds.
 const NODES: usize = 12;
@@ -79,6 +80,9 @@ pub struct NodeRollout {
     pub phase: NodePhase,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
+    /// The cluster has kept no time, so the phase may have begun before `since`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_be_older: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
 }
@@ -91,6 +95,10 @@ pub enum NodePhase {
     /// The new configuration is being written.
     Updating,
     Rebooting,
+    /// Down, although it was not chosen for an update.
+    NotReady,
+    /// New, and still without a configuration.
+    Joining,
     Waiting,
     Updated,
 }
@@ -118,7 +126,7 @@ impl WaitReport {
 }
 
 impl Severity {
-    pub(super) fn of(concern: &Concern) -> Self {
+    pub(crate) fn of(concern: &Concern) -> Self {
         match concern {
             Concern::Broken | Concern::BlockedDrain(_) => Self::Problem,
             Concern::Slow => Self::Slow,
@@ -194,7 +202,9 @@ pub fn rollouts(snapshot: &Snapshot, reasons: &[Reason]) -> Vec<PoolRollout> {
     let pools = snapshot
         .pools
         .values()
-        .filter(|pool| !pool.spec.paused && is_rolling(pool));
+        .filter(|pool| is_rolling(pool))
+        // A pause does not stop the nodes that are chosen.
+        .filter(|pool| !pool.spec.paused || snapshot.nodes_of(pool).any(moves));
     pools
         .map(|pool| rollout(snapshot, pool, reasons))
         .filter(|rollout| rollout.updated < rollout.total)
@@ -272,6 +282,8 @@ fn phase_of(snapshot: &Snapshot, node: &Node, target: &str) -> (NodePhase, Optio
                 .copied()
                 .or_else(|| node.cordoned_at()),
         ),
+        (_, away) if node.is_joining() => (NodePhase::Joining, away.and_then(|it| it.since)),
+        (_, Some(away)) if !moves(node) => (NodePhase::NotReady, away.since),
         (_, Some(away)) => (NodePhase::Rebooting, away.since),
         ("Rebooting", None) => (NodePhase::Rebooting, None),
         ("Done", None) if node.desired_config() != target => (NodePhase::Waiting, None),
@@ -292,6 +304,7 @@ fn of_node(snapshot: &Snapshot, node: &Node, target: &str, reasons: &[Reason]) -
         name: name.to_owned(),
         phase,
         since,
+        may_be_older: phase == NodePhase::Draining && node.cordoned_at().is_none(),
         trouble: trouble.map(|reason| reason.what.clone()),
     }
 }
@@ -334,11 +347,11 @@ mod tests {
 
     #[test]
     fn many_findings_are_counted() {
-        let reasons: Vec<Reason> = (0..11)
+        let reasons: Vec<Reason> = (0..67)
             .map(|number| Reason::waiting(format!("node {number}"), "is not ready"))
             .collect();
         let report = WaitReport::of(&reasons);
-        assert_eq!((report.findings.len(), report.more), (8, 3));
+        assert_eq!((report.findings.len(), report.more), (64, 3));
     }
 
     fn annotate(snapshot: &mut Snapshot, name: &str, values: &[(&str, &str)]) {
@@ -421,7 +434,21 @@ mod tests {
         );
         assert_eq!(found[1].nodes[0].since, Some(at(-9)));
         pool(&mut snapshot, "worker", |pool| pool.spec.paused = true);
+        assert!(rollouts(&snapshot, &[])[1].nodes[0].may_be_older);
+        snapshot.nodes = healthy().nodes;
         assert_eq!(rollouts(&snapshot, &[]).len(), 1);
+    }
+
+    #[test]
+    fn only_a_chosen_node_is_rebooting() {
+        let mut snapshot = healthy();
+        node(&mut snapshot, "worker-0", |node| {
+            node.status.conditions[0].status = Status::False;
+        });
+        let phase = |it: &Snapshot| phase_of(it, &it.nodes["worker-0"], "r1").0;
+        assert_eq!(phase(&snapshot), NodePhase::NotReady);
+        annotate(&mut snapshot, "worker-0", &[("currentConfig", "")]);
+        assert_eq!(phase(&snapshot), NodePhase::Joining);
     }
 
     #[test]

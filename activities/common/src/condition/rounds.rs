@@ -95,3 +95,35 @@ pub fn moves(node: &Node) -> bool {
             || node.is_drained_by_operator()
             || node.has_pending_drain_request())
 }
+
+#[cfg(test)]
+mod tests {
+    use windlass_cluster::testing::fixtures::{condition, healthy, operator};
+    use windlass_cluster::views::Status;
+
+    use super::*;
+
+    /// upstream: operators-of-the-payload
+    #[test]
+    fn a_degraded_operator_without_an_owner_stops_the_rounds() {
+        let mut snapshot = healthy();
+        let owner = serde_json::json!([
+            {"apiVersion": "v1", "kind": "ClusterVersion", "name": "version", "uid": "u"}
+        ]);
+        operator(&mut snapshot, "etcd", |it| {
+            it.metadata.owner_references = serde_json::from_value(owner).unwrap();
+        });
+        for (version, operators, troubles) in
+            [("4.16.20", 4, 1), ("3f2a9c1", 3, 0), ("4.2.0", 3, 0)]
+        {
+            operator(&mut snapshot, "dns", |it| {
+                it.metadata.owner_references = None;
+                it.status.versions[0].version = version.to_owned();
+                it.status.conditions[2] = condition("Degraded", Status::True, "no pods");
+            });
+            assert_eq!(snapshot.release_operators().count(), operators);
+            let round = Round::of(&snapshot, &snapshot.pools["worker"]);
+            assert_eq!(round.troubles().len(), troubles, "{version}");
+        }
+    }
+}

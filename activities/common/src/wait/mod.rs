@@ -1,6 +1,7 @@
 //! Waits for a condition: driven by changes rather than polling alone, and always able to report
 //! why it is not met.
 
+mod causes;
 mod drains;
 mod machines;
 mod neighbours;

@@ -3,17 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use windlass_cluster::views::Conditions as _;
 use windlass_cluster::{Cluster, Snapshot};
 use windlass_engine::{ActivityContext, Timestamp};
 
+use super::causes::put_causes_first;
 use super::drains::DrainTracker;
 use super::machines::MachineTracker;
 use super::neighbours::NeighbourTracker;
-use crate::condition::recorded::{SubjectKind, delay};
+use crate::condition::recorded::delay;
 use crate::condition::{
-    Concern, Diagnostics, Reason, Severity, Verdict, WaitReport, merged, rollouts,
-    summarize_reasons,
+    Diagnostics, Reason, Severity, Verdict, WaitReport, merged, rollouts, summarize_reasons,
 };
 use crate::recorder::record_holds;
 use crate::text::duration::span;
@@ -153,7 +152,7 @@ impl<'a> Reporter<'a> {
         // A cause goes before what it makes late.
         noticed.splice(..0, causes.iter().cloned());
         let mut each = merged(verdict.reasons(), noticed);
-        calm_pools(&mut each, snapshot);
+        put_causes_first(&mut each, snapshot);
         record_holds(&each, snapshot.now);
         let reasons = self.drains.gathered(&each);
         let report = WaitReport {
@@ -173,19 +172,4 @@ impl<'a> Reporter<'a> {
         .flatten()
         .min()
     }
-}
-
-/// In a hop, pools are degraded for some seconds after their controller has restarted.
-fn calm_pools(reasons: &mut [Reason], snapshot: &Snapshot) {
-    let is_hop = (snapshot.version()).is_some_and(|version| version.holds("Progressing").is_some());
-    let is_recent = |since: Timestamp| snapshot.now.since(since) < Duration::from_secs(60);
-    for reason in reasons.iter_mut() {
-        if is_hop
-            && SubjectKind::Pool.is_kind_of(&reason.subject)
-            && reason.since.is_some_and(is_recent)
-        {
-            reason.concern = Concern::Waiting;
-        }
-    }
-    reasons.sort_by(|a, b| a.concern.cmp(&b.concern));
 }

@@ -142,6 +142,7 @@ fn blocked_drain(nodes: usize, since: i64) -> WaitReport {
             NodePhase::Waiting
         },
         since: (number == 0).then(|| seconds(since)),
+        may_be_older: false,
         trouble: (number == 0).then(|| drain["node worker-0 ".len()..].to_owned()),
     };
     let nodes_listed = (0..nodes.min(12)).map(node).collect();

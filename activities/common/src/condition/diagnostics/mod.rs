@@ -11,7 +11,7 @@ use windlass_cluster::Snapshot;
 
 use super::nodes::CORDONED;
 use super::{Concern, Reason, operator_troubles};
-use crate::condition::recorded::SubjectKind;
+use crate::condition::recorded::{SubjectKind, Symptom};
 use nodes::NodeDiagnostics;
 use pools::PoolDiagnostics;
 use progress::UpdateProgress;
@@ -44,8 +44,11 @@ impl Diagnostics {
 /// failed drain, reports the node but not the pool and operator it degrades.
 pub fn merged(reasons: &[Reason], diagnostics: Vec<Reason>) -> Vec<Reason> {
     let outdone = |reason: &&Reason| {
-        let graver =
-            |other: &Reason| other.subject == reason.subject && other.concern < reason.concern;
+        let is_bare = reason.what == Symptom::NoDrain.words();
+        let graver = |other: &Reason| {
+            let says_why = is_bare && Symptom::NoDrain.cause_in(&other.what).is_some();
+            other.subject == reason.subject && (other.concern < reason.concern || says_why)
+        };
         let better =
             |aside: &Reason| aside.subject == reason.subject && aside.concern <= reason.concern;
         SubjectKind::Node.is_kind_of(&reason.subject)

@@ -127,7 +127,7 @@ impl NodeDiagnostics {
             .away_since
             .filter(|since| now.since(*since) >= limit && not_ready(node).is_some());
         let lost = lost.map(|since| {
-            Reason::waiting(subject(node), self.lost())
+            Reason::waiting(subject(node), self.lost(node))
                 .since(Some(since))
                 .graded(Concern::Broken)
         });
@@ -149,7 +149,12 @@ impl NodeDiagnostics {
         .collect()
     }
 
-    fn lost(&self) -> String {
+    fn lost(&self, node: &Node) -> String {
+        if node.is_joining() {
+            return "has not finished joining: it is not ready, and has no configuration yet; check \
+                    its console, or delete its machine"
+                .to_owned();
+        }
         let measure = match self.slowest_boot {
             Some(boot) => format!(
                 "others were back within {} min",

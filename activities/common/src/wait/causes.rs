@@ -1,0 +1,135 @@
+//! Orders and dates a wait's findings. The first one becomes the headline.
+
+use std::time::Duration;
+
+use windlass_cluster::Snapshot;
+use windlass_cluster::views::{Conditions as _, Node, View as _};
+use windlass_engine::Timestamp;
+
+use crate::condition::recorded::{SubjectKind, Symptom, UPDATE};
+use crate::condition::{Concern, Reason, Severity};
+
+/// In a hop, pools are degraded for some seconds after their controller has restarted.
+const CONTROLLER_RESTART: Duration = Duration::from_secs(60);
+
+pub(super) fn put_causes_first(reasons: &mut [Reason], snapshot: &Snapshot) {
+    let version = snapshot.version();
+    let is_hop = version.is_some_and(|version| version.holds("Progressing").is_some());
+    let is_recent = |since: Timestamp| snapshot.now.since(since) < CONTROLLER_RESTART;
+    for reason in reasons.iter_mut() {
+        if is_hop
+            && SubjectKind::Pool.is_kind_of(&reason.subject)
+            && reason.since.is_some_and(is_recent)
+        {
+            reason.concern = Concern::Waiting;
+        }
+        if reason.since.is_none() {
+            reason.since = failing_since(reason, snapshot);
+        }
+    }
+    reasons.sort_by_cached_key(|reason| {
+        let severity = Severity::of(&reason.concern);
+        (severity, Rank::of(reason, snapshot), reason.concern.clone())
+    });
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Cause,
+    /// It reports the problems of nodes.
+    Effect,
+    /// The ClusterVersion repeats what others report, and its conditions start again with each try.
+    Summary,
+    /// A node that the update has not touched.
+    Newcomer,
+}
+
+impl Rank {
+    fn of(reason: &Reason, snapshot: &Snapshot) -> Self {
+        let reports_nodes = SubjectKind::Pool.is_kind_of(&reason.subject)
+            || SubjectKind::Operator.name_in(&reason.subject) == Some("machine-config");
+        if Severity::of(&reason.concern) != Severity::Problem {
+            Self::Cause
+        } else if reports_nodes && Symptom::Degraded.is_in(&reason.what) {
+            Self::Effect
+        } else if reason.subject == UPDATE {
+            Self::Summary
+        } else if node_of(reason, snapshot).is_some_and(Node::is_joining) {
+            Self::Newcomer
+        } else {
+            Self::Cause
+        }
+    }
+}
+
+/// A node's own annotations have no times.
+fn failing_since(reason: &Reason, snapshot: &Snapshot) -> Option<Timestamp> {
+    let node = node_of(reason, snapshot)?;
+    if matches!(reason.concern, Concern::BlockedDrain(_)) {
+        return snapshot.draining_since.get(node.name()).copied();
+    }
+    if !Symptom::ConfigFailed.is_in(&reason.what) {
+        return None;
+    }
+    let mut pools = snapshot.pools.values();
+    let pool = pools.find(|pool| {
+        pool.status.degraded_machine_count == 1
+            && snapshot.nodes_of(pool).any(|it| it.name() == node.name())
+    })?;
+    pool.holds("NodeDegraded")?.since()
+}
+
+fn node_of<'a>(reason: &Reason, snapshot: &'a Snapshot) -> Option<&'a Node> {
+    let name = SubjectKind::Node.name_in(&reason.subject)?;
+    Some(snapshot.nodes.get(name)?.as_ref())
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_cluster::NodeName;
+    use windlass_cluster::testing::fixtures::{at, condition, healthy, node, pool};
+    use windlass_cluster::views::Status;
+
+    use super::*;
+
+    #[test]
+    fn causes_lead_and_have_the_clusters_times() {
+        let mut snapshot = healthy();
+        node(&mut snapshot, "worker-0", |it| {
+            it.metadata.annotations = None
+        });
+        node(&mut snapshot, "worker-1", |it| {
+            it.metadata.annotations.get_or_insert_default().insert(
+                "machineconfiguration.openshift.io/reason".to_owned(),
+                "failed to drain node: worker-1 after 1 hour".to_owned(),
+            );
+        });
+        let started = snapshot.nodes["worker-1"].drain_started_by(at(0)).unwrap();
+        snapshot.draining_since = std::sync::Arc::new([("worker-1".to_owned(), started)].into());
+        pool(&mut snapshot, "master", |it| {
+            it.status.degraded_machine_count = 1;
+            it.status.conditions = vec![condition("NodeDegraded", Status::True, "")];
+        });
+        let broken =
+            |subject: &str, what: &str| Reason::waiting(subject, what).graded(Concern::Broken);
+        let drain = Concern::BlockedDrain(NodeName::new("worker-1"));
+        let mut reasons = [
+            broken("node worker-0", "has not finished joining"),
+            broken(UPDATE, "is failing"),
+            broken("pool master", "is degraded"),
+            broken("node worker-1", "does not drain").graded(drain),
+            broken("node master-1", "cannot apply its configuration"),
+        ];
+        put_causes_first(&mut reasons, &snapshot);
+        assert_eq!(
+            reasons.each_ref().map(|it| (it.subject.as_str(), it.since)),
+            [
+                ("node master-1", Some(at(-120))),
+                ("node worker-1", Some(at(-60))),
+                ("pool master", None),
+                (UPDATE, None),
+                ("node worker-0", None),
+            ]
+        );
+    }
+}

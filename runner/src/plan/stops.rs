@@ -9,6 +9,12 @@ use crate::stops::{describe, goal_of};
 impl Planner {
     /// They are warnings, which no digest covers: a run obeys the stops that it finds when it acts.
     pub(super) async fn add_stops(&self, prepared: &mut PreparedRun) {
+        if let Some(calendar) = &prepared.plan.calendar {
+            prepared
+                .plan
+                .warnings
+                .extend(calendar.past_blackouts(self.clock.now()));
+        }
         let is_live = self.dump.is_none() && !self.cluster.is_none();
         let Some(runner) = self.learns_from.as_ref().filter(|_| is_live) else {
             return;

@@ -99,7 +99,7 @@ restart_stale_pods() {
   local pod
   until await pods_ready "$1" && holds stale_pods "$@"; do
     pod=${MISSING%%$'\n'*}
-    [ "$2" != OVN_DB_IPS ] || await both_agree "$3" any
+    await both_agree "$3" any
     require variable_is "$@"
     delete_pods <<<"$pod"
   done

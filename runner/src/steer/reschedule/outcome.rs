@@ -90,6 +90,7 @@ impl Runner {
         }
         for group in &calendars.groups {
             let calendar = &group.windows;
+            outcome.notices.extend(calendar.past_blackouts(now));
             outcome.lines.extend([
                 format!("{}: {}", names(&group.clusters), describe(calendar)),
                 format!("  {}", next_window(calendar, now)),

@@ -117,3 +117,34 @@ async fn a_cancel_in_a_hop_leaves_an_empty_pool_paused() {
     sim.clock().sleep(MINUTE * 120).await;
     assert_eq!(rebooted_workers(sim), [""; 0]);
 }
+
+/// Catches: the policy exempts the pool, and the node reboots while no runner is active.
+#[tokio::test(start_paused = true)]
+async fn the_next_run_guards_an_empty_pool_that_was_left_paused() {
+    let cluster = super::guard::cluster();
+    let mut input = super::guard::input(false);
+    create_gpu_pool(&cluster.sim).await;
+    let cancel = async {
+        until(&cluster.sim, || is_updating(&cluster.sim)).await;
+        send(&cluster, Action::Cancel).await;
+    };
+    tokio::join!(cluster.run(&input, &[]), cancel);
+    until(&cluster.sim, || !is_updating(&cluster.sim)).await;
+
+    let cluster = cluster.next_run("cluster-update");
+    let sim = &cluster.sim;
+    input["terms"]["left_paused"] = json!(["gpu", "worker"]);
+    cluster.run(&input, &[]).await;
+    cluster.assert_at_gate("release-pool-worker");
+    move_node_to_gpu(sim).await;
+    let gpu = WORKER_POOL.replace("/worker", "/gpu");
+    patch_as(sim, "", "argocd", &gpu, json!({"spec": {"paused": false}})).await;
+    sim.clock().sleep(MINUTE * 60).await;
+    assert_eq!(rebooted_workers(sim), [""; 0]);
+
+    cluster.approve("release-pool-worker").await.unwrap();
+    cluster.assert_at_gate(GPU);
+    cluster.approve(GPU).await.unwrap();
+    cluster.assert_completed();
+    assert_eq!(held(&cluster), [""; 0]);
+}

@@ -1,6 +1,7 @@
 //! A run obeys the freezes that it is told of, and comes to rest under a freeze or a pause.
 
 use chrono::{DateTime, Utc};
+use windlass_activities::hooks::Hooks;
 use windlass_cluster::lease::Stop;
 use windlass_engine::Json;
 use windlass_sim::check::{paused_checks, paused_pools};
@@ -223,4 +224,33 @@ fn a_hop_that_has_begun_goes_on_and_the_health_checks_resume_after_it() {
         let check = || assert_eq!(version(sim)["status"]["desired"]["version"], "4.17.11");
         stop_for_a_day(&cluster, true, || is_updating(sim), check).await;
     });
+}
+
+#[test]
+fn a_stop_during_a_hook_or_at_its_retry_gate_resumes_the_health_checks() {
+    let hooks = "hooks: [{name: x, after: hop, timeout: 1h, wait: {api_version: v1, \
+                 resource: configmaps, namespace: default, name: never, condition: Ready}}]";
+    for is_at_gate in [false, true] {
+        on_paused_time(async {
+            let cluster = super::guard::cluster();
+            let sim = &cluster.sim;
+            let mut input = super::guard::input(false);
+            let hooks = Hooks::parse(hooks, std::path::Path::new(".")).unwrap();
+            input["terms"]["extras"] = json!({"hooks": hooks});
+            let in_hook = async {
+                until(sim, || is_open(&cluster, "observe-hook")).await;
+                assert!(!paused_checks(sim.store()).is_empty());
+                if !is_at_gate {
+                    send(&cluster, Action::Pause).await;
+                }
+            };
+            tokio::join!(cluster.run(&input, &[]), in_hook);
+            if is_at_gate {
+                cluster.assert_at_gate("retry-hook-x");
+                send(&cluster, Action::Pause).await;
+                cluster.resume(None).await.unwrap();
+            }
+            assert!(paused_checks(sim.store()).is_empty());
+        });
+    }
 }

@@ -421,6 +421,9 @@ impl Cluster {
             };
             if body.as_ref().is_err_and(CallError::is_unauthorized) {
                 self.renew_login().await;
+            } else if body.is_ok() {
+                // A server also refuses a valid token while it can't verify it.
+                self.transport.note_login(false);
             }
             ApiResponse::new(call, body?)
         })

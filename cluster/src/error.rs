@@ -112,9 +112,14 @@ impl CallError {
         self.code() == Some(401) || matches!(self.failure, CallFailure::NoCredentials(_))
     }
 
-    /// Whether the permission is missing.
+    /// Whether RBAC, an admission plugin or a proxy forbids it.
     pub fn is_forbidden(&self) -> bool {
         self.code() == Some(403)
+    }
+
+    /// Whether RBAC forbids it, so that the call's own permission would help.
+    pub fn is_permission_missing(&self) -> bool {
+        matches!(&self.failure, CallFailure::Answered { status, .. } if is_of_rbac(status))
     }
 
     /// Whether the server was unreachable, silent, overloaded or broken.
@@ -142,7 +147,7 @@ impl CallError {
             CallFailure::Answered { status, .. } if status.code == 401 => {
                 format!("{call}: {LOGIN_ENDED}")
             }
-            CallFailure::Answered { status, .. } if status.code == 403 && !is_denial(status) => {
+            CallFailure::Answered { status, .. } if is_of_rbac(status) => {
                 format!(
                     "{call}: permission missing: {}; ask for it, then retry",
                     call.permission()
@@ -179,6 +184,13 @@ pub(crate) fn is_denial(status: &Status) -> bool {
     let says = |text: &str| status.message.contains(text);
     (says("admission webhook ") && says(" denied the request"))
         || (says("AdmissionPolicy '") && says(" denied request"))
+}
+
+/// Whether the server's authorization refused a request. It too has only its words to show that.
+pub(crate) fn is_of_rbac(status: &Status) -> bool {
+    let reason = status.message.split_once("forbidden: ");
+    let names_user = reason.is_some_and(|(_, reason)| reason.starts_with("User \""));
+    status.code == 403 && names_user && !is_denial(status)
 }
 
 /// The part of a refusal by strict validation that names the fields.
@@ -366,23 +378,32 @@ mod tests {
         assert_eq!(throttled.retry_after_seconds, Some(7));
     }
 
-    #[test]
-    fn a_webhook_that_denies_with_403_is_quoted() {
-        let said = r#"admission webhook "freeze" denied the request: not in December"#;
+    fn forbidden(said: &str) -> CallError {
         let failure = CallFailure::Answered {
             status: Status::failure(said, "").with_code(403).boxed(),
             retry_after: None,
         };
         let call = call("patch").into();
-        assert!(CallError { call, failure }.to_string().ends_with(said));
+        CallError { call, failure }
+    }
+
+    #[test]
+    fn each_403_that_is_not_of_rbac_is_quoted() {
+        for said in [
+            r#"admission webhook "freeze" denied the request: not in December"#,
+            r#"pools "a" is forbidden: cannot set an ownerRef on a resource you can't delete"#,
+            r#"pods "a" is forbidden: exceeded quota: small"#,
+            "the gateway allows no changes",
+        ] {
+            let error = forbidden(said);
+            assert!(error.to_string().ends_with(said), "{error}");
+            assert!(!error.is_permission_missing());
+        }
     }
 
     #[test]
     fn a_refused_permission_is_named() {
-        let error = CallError {
-            call: call("patch").into(),
-            failure: answered(403, None),
-        };
+        let error = forbidden(r#"pools "a" is forbidden: User "ana" cannot patch resource"#);
         assert_eq!(
             error.to_string(),
             "patch machineconfigpools/worker: permission missing: patch \

@@ -71,6 +71,7 @@ mod transport;
 pub mod views;
 mod watches;
 mod wire;
+mod x509;
 
 pub use api::{FIELD_MANAGER, Patch, Query};
 pub use client::Cluster;
@@ -99,3 +100,4 @@ pub use snapshot::{
 };
 pub use token::BearerToken;
 pub use watches::Snapshots;
+pub use x509::CertificateValidity;

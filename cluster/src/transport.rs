@@ -138,6 +138,10 @@ impl ApiTransport {
         self.client.borrow().client()
     }
 
+    pub(crate) fn source(&self) -> ClientSource {
+        self.client.borrow().clone()
+    }
+
     /// For watches. The receiver signals replacements.
     pub(crate) fn clients(&self) -> watch::Receiver<ClientSource> {
         self.client.subscribe()
@@ -353,7 +357,7 @@ impl ApiTransport {
                     && !is_denial(&status)
                     && !self.refuses(client, call).await =>
             {
-                Err(not_ready())
+                Err(not_ready(&status))
             }
             Ok(answer) => {
                 self.refusals.note_granted(call);

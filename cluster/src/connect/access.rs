@@ -23,6 +23,7 @@ use tower::{BoxError, Service as _};
 use crate::connect::client_source::ClientSource;
 use crate::connect::compression::{self, LARGEST_RESPONSE, ResponseBody};
 use crate::connect::error::{ConnectError, LoginError, root_cause};
+use crate::connect::expiry::{LoginExpiry, OAUTH_TOKEN};
 use crate::connect::http_client::{self, HttpClient, ServerRoute};
 use crate::connect::kubeconfig::{
     ClusterEntry, ProviderEntry, ResolvedContext, UserEntry, content,
@@ -33,9 +34,6 @@ use crate::connect::secret::known_secret;
 
 /// The user agent, for the cluster's audit log and request counts.
 const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));
-
-/// Prefix of tokens issued by the cluster's OAuth server.
-const OAUTH_TOKEN: &str = "sha256~";
 
 /// Everything needed to reach one API server.
 pub(crate) struct ApiAccess {
@@ -123,6 +121,24 @@ impl ApiAccess {
                 .is_ok_and(|token| token.is_some_and(is_oauth))
     }
 
+    /// `None` if it has no end, or if a program renews it: a plugin, or one that writes a JWT file.
+    pub(super) fn expiry(&self) -> Option<LoginExpiry> {
+        match (&self.identity, &self.login) {
+            (Some(identity), TokenSource::Tokenless) => {
+                LoginExpiry::of_certificate(identity.cert.first()?)
+            }
+            (None, TokenSource::Token(token)) => {
+                let token = token.expose_secret();
+                LoginExpiry::of_oauth_token(token).or_else(|| LoginExpiry::of_jwt(token))
+            }
+            (None, TokenSource::File(file)) => {
+                LoginExpiry::of_oauth_token(file.token().ok()?.expose_secret())
+            }
+            // The server accepts either of a certificate and a token.
+            (Some(_), _) | (None, TokenSource::Tokenless | TokenSource::Plugin(_)) => None,
+        }
+    }
+
     pub(crate) async fn token(&self) -> Result<Option<SecretString>, ConnectError> {
         let token = self.login.token().await;
         token.map_err(ConnectError::NoCredentials)
@@ -150,6 +166,7 @@ impl ApiAccess {
         self,
         attendance: Interactivity,
     ) -> Result<ClientSource, ConnectError> {
+        let expiry = self.expiry();
         let Self {
             config,
             route: proxy,
@@ -203,9 +220,8 @@ impl ApiAccess {
                 })
             }
         });
-        Ok(ClientSource::new(move || {
-            Client::new(service.clone(), &namespace)
-        }))
+        let source = ClientSource::new(move || Client::new(service.clone(), &namespace));
+        Ok(source.expiring(expiry))
     }
 }
 

@@ -3,19 +3,40 @@
 use std::sync::Arc;
 
 use kube::Client;
+use tokio::sync::OnceCell;
+use windlass_engine::Timestamp;
+
+use crate::connect::expiry::LoginExpiry;
 
 /// A kube client has a task and a queue of 20 KiB, so a cluster at rest keeps none. The clients of
 /// one source share their login and their connections.
 #[derive(Clone)]
-pub(crate) struct ClientSource(Arc<dyn Fn() -> Client + Send + Sync>);
+pub(crate) struct ClientSource {
+    make: Arc<dyn Fn() -> Client + Send + Sync>,
+    pub(super) expiry: Option<LoginExpiry>,
+    /// The server's answer, for an expiry that only it knows.
+    pub(super) answered_end: Arc<OnceCell<Option<Timestamp>>>,
+}
 
 impl ClientSource {
     pub(super) fn new(make: impl Fn() -> Client + Send + Sync + 'static) -> Self {
-        Self(Arc::new(make))
+        Self {
+            make: Arc::new(make),
+            expiry: None,
+            answered_end: Arc::default(),
+        }
+    }
+
+    pub(super) fn expiring(self, expiry: Option<LoginExpiry>) -> Self {
+        Self {
+            expiry,
+            answered_end: Arc::default(),
+            ..self
+        }
     }
 
     pub(crate) fn client(&self) -> Client {
-        (self.0)()
+        (self.make)()
     }
 }
 

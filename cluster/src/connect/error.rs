@@ -93,7 +93,7 @@ fn choices(there: &[String]) -> String {
 impl ConnectError {
     pub(crate) fn from_call(error: CallError, server: &str) -> Self {
         let server = server.to_owned();
-        if error.is_forbidden() {
+        if error.is_permission_missing() {
             return Self::Forbidden {
                 server,
                 permission: error.call.permission(),

@@ -71,11 +71,14 @@ pub(crate) async fn renew(transport: &ApiTransport, id: &ClusterId) {
     }
 }
 
-async fn fresh_client(
+pub(super) async fn fresh_client(
     transport: &ApiTransport,
     connection: &Connection,
 ) -> Result<ClientSource, ConnectError> {
     let access = fresh_access(transport, connection).await?;
+    if transport.is_in_memory() {
+        return Ok(transport.source().expiring(access.expiry()));
+    }
     access.client(Interactivity::Unattended).await
 }
 

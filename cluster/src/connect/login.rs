@@ -72,7 +72,7 @@ impl TokenSource {
 }
 
 impl TokenFile {
-    fn token(&self) -> Result<SecretString, LoginError> {
+    pub(super) fn token(&self) -> Result<SecretString, LoginError> {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((token, Some(read))) = &*last
             && read.elapsed() < REREAD

@@ -15,7 +15,7 @@ use kube::client::Body;
 use kube::core::Status;
 use windlass_engine::Timestamp;
 
-use crate::error::{ApiCall, CallFailure};
+use crate::error::{ApiCall, CallFailure, is_of_rbac};
 
 /// How long a 403 may be transient. Roles load within seconds, but servers restart in turn.
 const SETTLES_WITHIN: Duration = Duration::from_secs(60);
@@ -88,9 +88,13 @@ fn key(call: &ApiCall) -> u64 {
 }
 
 /// The usual response of an unready server: the request was not processed.
-pub(crate) fn not_ready() -> CallFailure {
-    let status =
-        Status::failure(NOT_READY, STARTING).with_code(StatusCode::SERVICE_UNAVAILABLE.as_u16());
+pub(crate) fn not_ready(refusal: &Status) -> CallFailure {
+    let why = if is_of_rbac(refusal) {
+        NOT_READY
+    } else {
+        refusal.message.as_str()
+    };
+    let status = Status::failure(why, STARTING).with_code(StatusCode::SERVICE_UNAVAILABLE.as_u16());
     CallFailure::Answered {
         status: status.boxed(),
         retry_after: Some(RETRY_AFTER),

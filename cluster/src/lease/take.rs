@@ -260,7 +260,7 @@ impl<'a> Acquirer<'a> {
     async fn on_error(&mut self, error: CallError) -> Result<(), LeaseError> {
         self.watch.interrupted();
         self.failures += 1;
-        if error.is_forbidden() {
+        if error.is_permission_missing() {
             return Err(LeaseError::Forbidden {
                 permission: error.call.permission(),
             });

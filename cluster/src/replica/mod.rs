@@ -27,7 +27,7 @@ pub const PERMISSION_MISSING: &str = "permission missing";
 
 /// Maps a failed call to a replica error.
 fn describe(error: &CallError) -> ReplicaError {
-    if error.is_forbidden() {
+    if error.is_permission_missing() {
         let permission = error.call.permission();
         return ReplicaError::trouble(format!(
             "{PERMISSION_MISSING}: {permission}; `windlass rbac WORKFLOW --replica cluster` prints \

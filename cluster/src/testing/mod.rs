@@ -196,6 +196,9 @@ impl FakeApiServer {
             Some(Fault::ResetBefore) => {
                 return Err(std::io::Error::other("connection reset by peer"));
             }
+            Some(Fault::Code(403)) => {
+                return Ok(failure(403, "it is forbidden: User \"ana\" cannot", None));
+            }
             Some(Fault::Code(code)) => return Ok(failure(code, "as told", None)),
             Some(Fault::Busy(seconds)) => return Ok(failure(503, "busy", Some(seconds))),
             Some(Fault::ResetAfter) | None => {}

@@ -37,7 +37,7 @@ impl Runner {
     async fn open_connection(&self, access: &ClusterAccess) -> Result<Cluster, ConnectError> {
         let settings = access.settings.clone();
         if let (Some(host), Some(connection)) = (&self.simulated, access.connection()) {
-            return Cluster::from_client(host.client(connection), settings).await;
+            return Cluster::from_client_of(connection, host.client(connection), settings).await;
         }
         match &access.endpoint {
             ClusterEndpoint::Client(client) => Cluster::from_client(client.clone(), settings).await,

@@ -9,13 +9,12 @@ use windlass_cluster::views::hosted::{CapiCluster, CapiHealthCheck, CapiMachine,
 use windlass_cluster::views::{
     ConfigMap, Deployment, Node, NodeHealthCheck, Pod, TlsSecret, View as _,
 };
-use windlass_cluster::{CallError, Cluster, Query};
+use windlass_cluster::{CallError, CertificateValidity, Cluster, Query};
 use windlass_common::drain::ClusterCapacity;
 use windlass_common::rbac::{Permission, on, within};
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::preflight::OptionalRead;
 
-use super::certificate::CertificateValidity;
 use crate::guest::GuestState;
 use crate::pools::drains::DrainForecast;
 use crate::pools::observation::{

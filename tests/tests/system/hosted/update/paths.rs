@@ -1,7 +1,7 @@
 //! Which releases and pools a hosted update chooses, and what it refuses to start with.
 
 use serde_json::{Value, json};
-use windlass_activities::hosted::readiness::CertificateValidity;
+use windlass_cluster::CertificateValidity;
 use windlass_sim::hosted::shape::{managed, target};
 use windlass_sim::mirror::Pruned;
 use windlass_sim::store::resources::{CLUSTEROPERATORS, HOSTEDCONTROLPLANES, NODEPOOLS};

@@ -22,7 +22,11 @@ impl CertificateValidity {
         let der = STANDARD
             .decode(block.split_whitespace().collect::<String>())
             .ok()?;
-        let (_, mut certificate) = element(&mut der.as_slice())?;
+        Self::of_der(&der)
+    }
+
+    pub(crate) fn of_der(mut der: &[u8]) -> Option<Self> {
+        let (_, mut certificate) = element(&mut der)?;
         let (_, mut fields) = element(&mut certificate)?;
         // Version (optional), serial number, signature algorithm and issuer come first.
         let before = if fields.first() == Some(&VERSION) {

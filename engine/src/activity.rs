@@ -106,6 +106,10 @@ impl ActivityError {
     /// step. See [`Permission::Postponed`](crate::Permission::Postponed).
     pub const POSTPONED: &'static str = "postponed";
 
+    /// The code of an attempt that failed because a login had ended. It is no failure of the step
+    /// either. See [`Worker::outlasting_logins`](crate::Worker::outlasting_logins).
+    pub const AWAITS_LOGIN: &'static str = "awaits-login";
+
     /// Nothing changed; try again.
     pub fn transient(code: &str, message: impl Into<String>) -> Self {
         Self::new(FailureKind::Transient, code, message)

@@ -238,7 +238,8 @@ impl OpenRun {
     ) {
         self.with_activity(command, |a| {
             a.attempt = attempt;
-            if error.code != ActivityError::POSTPONED {
+            let excused = [ActivityError::POSTPONED, ActivityError::AWAITS_LOGIN];
+            if !excused.contains(&error.code.as_str()) {
                 a.failures += 1;
             }
             a.phase = Phase::RetryDue {

@@ -56,6 +56,8 @@ pub(super) struct Keeper {
     is_watch: bool,
     /// Whether the worker has to stay for its first look.
     owes_look: AtomicBool,
+    /// Whether its last look has failed, and the next may succeed.
+    is_unsure: AtomicBool,
     entry: ActivityEntry,
     setting: AttemptSetting,
     observer: Observer,
@@ -150,6 +152,7 @@ impl Worker {
             upkeep: kept.upkeep,
             is_watch: kept.is_watch,
             owes_look: AtomicBool::new(kept.upkeep != Upkeep::OnceDriven),
+            is_unsure: AtomicBool::new(false),
             entry: entry.clone(),
             setting: AttemptSetting {
                 attempt: Attempt {
@@ -203,6 +206,15 @@ impl ActiveRun {
     pub(super) fn owes_look(&self) -> bool {
         let mut running = self.keepers.values().filter(|it| it.watch.is_some());
         running.any(|it| it.keeper.owes_look.load(Ordering::Relaxed))
+    }
+
+    /// Whether an open step may have lifted a change that could not be restored yet.
+    pub(super) fn owes_restore(&self) -> bool {
+        let open = self.state().into_iter().flat_map(|state| state.open.keys());
+        open.filter_map(|id| self.policy(*id).lifts).any(|lifted| {
+            let mut running = self.keepers.values().filter(|it| it.watch.is_some());
+            running.any(|it| it.generation == lifted && it.keeper.is_unsure.load(Ordering::Relaxed))
+        })
     }
 
     /// The generations of the changes that attempts in flight have lifted.
@@ -329,7 +341,9 @@ impl Keeper {
         } else {
             self.round().await.map(|undone| undone.is_some())
         };
-        if self.owes_look.swap(false, Ordering::Relaxed) {
+        let is_unsure = (has_found.as_ref()).is_err_and(|it| it.kind != FailureKind::Permanent);
+        let has_recovered = self.is_unsure.swap(is_unsure, Ordering::Relaxed) && !is_unsure;
+        if self.owes_look.swap(false, Ordering::Relaxed) || has_recovered {
             // If the worker is gone, it waits for nothing.
             let _ = self.worker.mailbox.send(Message::Looked);
         }

@@ -29,7 +29,11 @@ impl Worker {
     }
 
     pub(super) fn may_return(&mut self) -> bool {
-        let is_done = self.reached_its_end() && !self.runs.values().any(|it| it.owes_look());
+        let is_done = self.reached_its_end()
+            && !self
+                .runs
+                .values()
+                .any(|it| it.owes_look() || it.owes_restore());
         let Some(linger) = &mut self.linger else {
             return is_done;
         };

@@ -178,6 +178,7 @@ pub struct Worker {
     linger: Option<linger::Linger>,
     sleeper: Option<hibernation::Sleeper>,
     outages: Option<outage::Outages>,
+    ended_logins: Option<outage::Outages>,
     /// The ended runs among `runs`, oldest first.
     ended: VecDeque<RunId>,
     lineages: Lineages,
@@ -222,6 +223,7 @@ impl Worker {
             linger: None,
             sleeper: None,
             outages: None,
+            ended_logins: None,
             ended: VecDeque::new(),
             lineages: Lineages::default(),
             #[cfg(feature = "embed")]

@@ -8,7 +8,7 @@ use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::state::OpenActivity;
 use crate::worker::deadlines::Due;
-use crate::worker::outage::OUTAGE_DELAY;
+use crate::worker::outage::{OUTAGE_DELAY, OUTAGE_POLL};
 use crate::worker::{PostCommit, RunningAttempt, Worker};
 
 pub(super) type OutcomeCheckResult = Result<OutcomeCheck<Json>, ActivityError>;
@@ -148,7 +148,7 @@ impl Worker {
     }
 
     /// Schedules the next attempt, if one is left.
-    fn try_again(&mut self, run: RunId, command: CommandId, number: u32, error: ActivityError) {
+    fn try_again(&mut self, run: RunId, command: CommandId, number: u32, mut error: ActivityError) {
         if self.is_spared(run, command) {
             return self.fail(run, command, number, error);
         }
@@ -168,7 +168,11 @@ impl Worker {
         let after_outage = self
             .blames_outage(run, command, &error.code)
             .then_some(OUTAGE_DELAY);
-        let delay = self.next_delay(run, command, number, failures, &error);
+        let mut delay = self.next_delay(run, command, number, failures, &error);
+        if self.blames_login(&error, delay.is_none()) {
+            ActivityError::AWAITS_LOGIN.clone_into(&mut error.code);
+            delay = Some(OUTAGE_POLL);
+        }
         match delay.or(after_outage) {
             Some(delay) => {
                 let due_at = self.now.plus(delay);
@@ -281,8 +285,10 @@ impl Worker {
         failures: u32,
         error: &ActivityError,
     ) {
-        let failures = failures + 1;
-        match self.next_delay(run, command, number, failures, error) {
+        let is_excused = error.kind != FailureKind::Permanent && self.has_login_ended();
+        let failures = failures + u32::from(!is_excused);
+        let delay = is_excused.then_some(OUTAGE_POLL);
+        match delay.or_else(|| self.next_delay(run, command, number, failures, error)) {
             Some(delay) if error.kind != FailureKind::Permanent => {
                 self.mark_lost_reply(run, command, number);
                 if let Some(running) = self

@@ -2,6 +2,7 @@
 //! seed's history.
 
 use windlass_sim_common::controllers::alert_history::AlertHistory;
+use windlass_sim_common::controllers::aro::AroOperator;
 use windlass_sim_common::controllers::budgets::BudgetController;
 use windlass_sim_common::controllers::certificates::Certificates;
 use windlass_sim_common::controllers::daemons::DaemonSetController;
@@ -53,6 +54,7 @@ fn openshift(rng: &Rng) -> Vec<Box<dyn Controller>> {
         Box::new(JobController::new(rng.fork("jobs"))),
         Box::new(PinnedImages::default()),
         Box::new(AlertHistory::default()),
+        Box::new(AroOperator),
     ]
 }
 

@@ -53,6 +53,19 @@ pub struct AuditedAccess {
     pub name: Option<String>,
 }
 
+/// A pod that a client deleted, as it was just before.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeletedPod {
+    pub at: DateTime<Utc>,
+    pub namespace: String,
+    pub name: String,
+    pub node: String,
+    /// Whether a PDB would have refused its eviction.
+    pub is_protected: bool,
+    /// Whether another pod of its PDB was terminating.
+    pub has_leaving_peer: bool,
+}
+
 /// The log of client requests, shared between clones.
 #[derive(Clone, Debug, Default)]
 pub struct Audit(Arc<Mutex<AuditState>>);
@@ -61,6 +74,7 @@ pub struct Audit(Arc<Mutex<AuditState>>);
 struct AuditState {
     records: Vec<AuditRecord>,
     dry_runs: Vec<AuditRecord>,
+    deleted_pods: Vec<DeletedPod>,
     reads: BTreeMap<ReadKey, u64>,
     /// By the path prefix of the API.
     accesses: BTreeMap<String, BTreeSet<AuditedAccess>>,
@@ -80,6 +94,15 @@ impl Audit {
     /// All dry runs so far, oldest first. They count as neither writes nor accesses.
     pub fn dry_runs(&self) -> Vec<AuditRecord> {
         self.lock().dry_runs.clone()
+    }
+
+    /// Oldest first, without evictions.
+    pub fn deleted_pods(&self) -> Vec<DeletedPod> {
+        self.lock().deleted_pods.clone()
+    }
+
+    pub(crate) fn deleted(&self, pod: DeletedPod) {
+        self.lock().deleted_pods.push(pod);
     }
 
     pub(crate) fn sent(&self, record: AuditRecord, is_dry_run: bool) {

@@ -3,14 +3,20 @@
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
+use chrono::{DateTime, Utc};
 use http::{HeaderMap, header};
 
+use super::oauth::OauthTokens;
 use super::request::header_text;
 use crate::store::ApiError;
 
-/// Admits all in-memory clients, and HTTP clients with the token.
+/// Admits all in-memory clients, and HTTP clients with the token. A token of `oc login` counts for
+/// both, until it expires.
 #[derive(Debug, Default)]
-pub struct Authenticator(Mutex<Option<AcceptedToken>>);
+pub struct Authenticator {
+    required: Mutex<Option<AcceptedToken>>,
+    pub(super) oauth: OauthTokens,
+}
 
 #[derive(Debug)]
 struct AcceptedToken {
@@ -22,31 +28,42 @@ struct AcceptedToken {
 impl Authenticator {
     /// Requires this token from now on; a new one in `file` replaces it.
     pub fn require(&self, token: String, file: PathBuf) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(AcceptedToken {
+        *self.required.lock().unwrap_or_else(PoisonError::into_inner) = Some(AcceptedToken {
             current: token,
             file,
         });
     }
 
     /// Whether a request comes from the login. Until the cluster is served, that has no token.
-    pub(crate) fn is_login(&self, headers: &HeaderMap) -> bool {
-        let auth = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if auth.is_none() {
+    pub(crate) fn is_login(&self, headers: &HeaderMap, now: DateTime<Utc>) -> bool {
+        let auth = self.required.lock().unwrap_or_else(PoisonError::into_inner);
+        if auth.is_none() && self.oauth.expiry(&bearer(headers)).is_none() {
             return !headers.contains_key(header::AUTHORIZATION);
         }
         drop(auth);
-        self.check(headers, false).is_ok()
+        self.check(headers, false, now).is_ok()
     }
 
     /// Refuses a request without a valid token. When the login has `expired`, only a token that was
     /// written since is valid.
-    pub(crate) fn check(&self, headers: &HeaderMap, expired: bool) -> Result<(), ApiError> {
-        let auth = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn check(
+        &self,
+        headers: &HeaderMap,
+        expired: bool,
+        now: DateTime<Utc>,
+    ) -> Result<(), ApiError> {
+        let given = bearer(headers);
+        if let Some(expiry) = self.oauth.expiry(&given) {
+            return if expiry < now {
+                Err(unauthorized())
+            } else {
+                Ok(())
+            };
+        }
+        let auth = self.required.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(token) = auth.as_ref() else {
             return if expired { Err(unauthorized()) } else { Ok(()) };
         };
-        let given = header_text(headers, header::AUTHORIZATION);
-        let given = given.strip_prefix("Bearer ").unwrap_or_default();
         if given == token.current && !expired {
             return Ok(());
         }
@@ -56,6 +73,11 @@ impl Authenticator {
             && given == written.trim();
         if renewed { Ok(()) } else { Err(unauthorized()) }
     }
+}
+
+fn bearer(headers: &HeaderMap) -> String {
+    let given = header_text(headers, header::AUTHORIZATION);
+    given.strip_prefix("Bearer ").unwrap_or_default().to_owned()
 }
 
 fn unauthorized() -> ApiError {

@@ -8,6 +8,7 @@ use super::reply::{self, Reply};
 use super::request::ApiRequest;
 use super::selector::Selector;
 use super::write::removal;
+use crate::audit::DeletedPod;
 use crate::controllers::budgets::SYNC_FAILED;
 use crate::disruption::{Cause, Kind};
 use crate::store::{ApiError, Removal, ResourceType, StatusCause, Store, resources};
@@ -215,6 +216,38 @@ pub fn evict_pod(store: &Store, pod: &Value, how: &Removal) -> Result<(), ApiErr
         })?;
     }
     Ok(())
+}
+
+/// The pod that a deletion is about to take without an eviction.
+pub(super) fn bypassed_by(store: &Store, request: &ApiRequest) -> Option<DeletedPod> {
+    let target = &request.target;
+    if *target.resource != resources::PODS {
+        return None;
+    }
+    let ns = target.ns()?;
+    let pod = store.get(&resources::PODS, Some(ns), target.name.as_deref()?)?;
+    if is_terminating(&pod) {
+        return None;
+    }
+    let mut leaving = store.list_in(&resources::PODS, ns);
+    leaving.retain(|it| is_terminating(it));
+    let has_leaving_peer = store.list_in(&resources::PDBS, ns).iter().any(|pdb| {
+        Selector::of_object(&pdb["spec"]["selector"]).is_ok_and(|selector| {
+            selector.matches(&pod) && leaving.iter().any(|it| selector.matches(it))
+        })
+    });
+    let trial = Removal {
+        dry_run: true,
+        ..Removal::default()
+    };
+    Some(DeletedPod {
+        at: store.clock().now(),
+        namespace: ns.to_owned(),
+        name: name(&pod).to_owned(),
+        node: text(&pod, "/spec/nodeName").to_owned(),
+        is_protected: evict_pod(store, &pod, &trial).is_err(),
+        has_leaving_peer,
+    })
 }
 
 /// The one budget that covers a pod, unless the pod no longer needs protection.

@@ -36,7 +36,10 @@ impl ApiService {
         let Some((address, asked)) = read(&incoming.path, body) else {
             return Ok(reply::error(&ApiError::no_such_path()));
         };
-        if let Err(error) = self.auth().check(&parts.headers, false) {
+        if let Err(error) = self
+            .auth()
+            .check(&parts.headers, false, self.store().clock().now())
+        {
             return Ok(reply::error(&error));
         }
         let act = match &asked {

@@ -76,11 +76,13 @@ impl ApiService {
 
     fn is_authenticated(&self, parts: &Parts) -> bool {
         let given = header_text(&parts.headers, header::AUTHORIZATION);
+        let now = self.store().clock().now();
         let is_issued = |token: &str| {
             // A real control plane in front of the store issues tokens that are unknown here.
-            self.store().delegates_pods() || token::is_valid(token, self.store().clock().now())
+            self.store().delegates_pods() || token::is_valid(token, now)
         };
-        given.strip_prefix("Bearer ").is_some_and(is_issued) || self.auth().is_login(&parts.headers)
+        given.strip_prefix("Bearer ").is_some_and(is_issued)
+            || self.auth().is_login(&parts.headers, now)
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use chrono::TimeDelta;
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, header};
 use http_body::Body;
@@ -21,7 +22,7 @@ use super::reply::{self, Reply};
 use super::request::{ApiRequest, Verb, header_text};
 use super::uptime::Uptime;
 use super::watch::{WatchLimits, WatchStream};
-use super::{discovery, eviction, exec, jobs, openapi, read, review, token, write};
+use super::{discovery, eviction, exec, jobs, openapi, owners, read, review, token, write};
 use crate::audit::{Audit, AuditRecord, AuditedAccess, ReadKey};
 use crate::containers::Containers;
 use crate::faults::{FaultDecision, FaultEffect, FaultInjector, FaultScript};
@@ -279,6 +280,11 @@ impl ApiService {
         &self.inner.auth
     }
 
+    /// `oc login`: returns a token that is refused after this time.
+    pub fn log_in(&self, lasts: TimeDelta) -> String {
+        self.auth().oauth.issue(self.store().clock().now(), lasts)
+    }
+
     /// Handles one request.
     pub async fn handle<B>(
         &self,
@@ -431,15 +437,13 @@ impl ApiService {
         if incoming.path.starts_with(PROMETHEUS_PATH) {
             return Ok(());
         }
-        self.inner.auth.check(&parts.headers, expired)?;
+        let now = self.store().clock().now();
+        self.inner.auth.check(&parts.headers, expired, now)?;
         // The update service is another server, and a hosted cluster's administrator is in
         // `system:masters`.
         let starting = incoming.path != UPDATE_SERVICE_PATH
             && !self.inner.prefix.starts_with(HOSTED_PATH)
-            && self
-                .inner
-                .uptime
-                .is_starting(self.inner.store.clock().now());
+            && self.inner.uptime.is_starting(now);
         if starting {
             Err(forbidden(incoming))
         } else {
@@ -605,12 +609,38 @@ impl ApiService {
             (Verb::Get, _) => read::get(store, &request),
             (Verb::List, _) => read::list(store, &request),
             (Verb::Watch, _) => self.watch(&request, effect),
-            (Verb::Create, None) => write::create(store, &request),
-            (Verb::Update, _) => write::update(store, &request),
-            (Verb::Patch, _) => write::patch(store, &request),
-            (Verb::Delete, None) => write::delete(store, &request),
+            (Verb::Create, None) => self.store_object(&request, write::create),
+            (Verb::Update, _) => self.store_object(&request, write::update),
+            (Verb::Patch, _) => self.store_object(&request, write::patch),
+            (Verb::Delete, None) => {
+                let pod = eviction::bypassed_by(store, &request);
+                let reply = write::delete(store, &request)?;
+                if let Some(pod) = pod
+                    && !incoming.dry_run
+                {
+                    self.audit().deleted(pod);
+                }
+                Ok(reply)
+            }
             (Verb::DeleteCollection, None) => write::delete_collection(store, &request),
         }
+    }
+
+    /// The rights that a change of owners needs go into the audit log, and into an extension of the
+    /// reply.
+    fn store_object(
+        &self,
+        request: &ApiRequest,
+        write: fn(&Store, &ApiRequest) -> Result<Reply, ApiError>,
+    ) -> Result<Reply, ApiError> {
+        let old = owners::stored(self.store(), request);
+        let mut reply = write(self.store(), request)?;
+        let needed = owners::needed_rights(self.store(), request, old.as_deref());
+        for access in &needed {
+            self.audit().accessed(&self.inner.prefix, access.clone());
+        }
+        reply.extensions_mut().insert(needed);
+        Ok(reply)
     }
 
     fn watch(&self, request: &ApiRequest, effect: Option<&FaultEffect>) -> Result<Reply, ApiError> {
@@ -657,6 +687,9 @@ impl ApiService {
             && path.starts_with(PROMETHEUS_PATH)
         {
             return prometheus::answer_probe(monitoring, parts, body, self.store().clock().now());
+        }
+        if let Some(answer) = self.auth().oauth.answer(path) {
+            return answer;
         }
         let served = crate::store::policies::discoverable(self.store());
         if let Some(answer) =

@@ -158,6 +158,9 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::SigningRequestPending { .. }
         | WorldFault::PodStuck { .. }
         | WorldFault::MachineDeleted { .. }
+        | WorldFault::NodeReplaced { .. }
+        | WorldFault::PullSecretChanged { .. }
+        | WorldFault::ReleasePublished { .. }
         | WorldFault::RiskChanged { .. }
         | WorldFault::ClockJump { .. }
         | WorldFault::RaftCut { .. }
@@ -272,6 +275,9 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::SignerEnds { .. }
         | WorldFault::NodeRebootsTwice { .. }
         | WorldFault::MachineDeleted { .. }
+        | WorldFault::NodeReplaced { .. }
+        | WorldFault::PullSecretChanged { .. }
+        | WorldFault::ReleasePublished { .. }
         | WorldFault::RiskChanged { .. }
         | WorldFault::ClockJump { .. }
         | WorldFault::RaftCrashes { .. }

@@ -1,6 +1,6 @@
 //! The scripted faults of a scenario and the state of each.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::Value;
@@ -17,6 +17,8 @@ pub struct FaultSchedule {
     pub(super) slots: Vec<(WorldFault, FaultPhase)>,
     pub log: FaultLog,
     pub(super) deleted: BTreeSet<String>,
+    /// The names that the next nodes to join take over.
+    pub(super) kept_names: VecDeque<String>,
 }
 
 /// The scripted outcome of a reboot.
@@ -43,6 +45,7 @@ impl FaultSchedule {
                 .map(|fault| (fault, FaultPhase::Waiting))
                 .collect(),
             deleted: BTreeSet::new(),
+            kept_names: VecDeque::new(),
         }
     }
 

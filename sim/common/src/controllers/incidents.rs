@@ -8,13 +8,14 @@ use super::hosts::{add_taint, remove_taints};
 use crate::scenario::{Pressure, WorldFault};
 use crate::store::Preconditions;
 use crate::store::resources::{
-    CERTIFICATESIGNINGREQUESTS, DEPLOYMENTS, MACHINES, NAMESPACES, NETWORKS_OPERATOR, NODES, PODS,
-    REPLICASETS,
+    CERTIFICATESIGNINGREQUESTS, DEPLOYMENTS, MACHINECONFIGS, MACHINES, NAMESPACES,
+    NETWORKS_OPERATOR, NODES, PODS, REPLICASETS,
 };
 use crate::world::json::{ConditionValue, annotation, cordoned, name, set_condition, text};
 use crate::world::network::{CLUSTER, Network};
 use crate::world::nodes::MACHINE_API;
 use crate::world::pools::mco;
+use crate::world::render::{PULL_SECRET, file};
 use crate::world::shape::PodRequests;
 use crate::world::workloads::{Workload, deployment_objects, pod_of, start};
 
@@ -38,6 +39,14 @@ pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
             pin_workload(cx, &stuck(&node), &node, &[FINALIZER]);
         }
         WorldFault::MachineDeleted { node, .. } => delete_machine(cx, &node_name(node)),
+        WorldFault::NodeReplaced { node, .. } => {
+            delete_machine(cx, &node_name(node));
+            cx.shared.faults.kept_names.push_back(node_name(node));
+        }
+        WorldFault::PullSecretChanged { .. } => change_pull_secret(cx),
+        WorldFault::ReleasePublished { version, .. } => {
+            cx.shared.republish(|graph| graph.add_patch(version));
+        }
         WorldFault::RiskChanged {
             from,
             to,
@@ -224,6 +233,19 @@ fn stuck(node: &str) -> Workload {
         grace: 10,
         requests: PodRequests::default(),
         budget: None,
+    }
+}
+
+/// The template controller writes it into the first config of each built-in role.
+fn change_pull_secret(cx: &ReconcileContext<'_>) {
+    let secret = file(PULL_SECRET, &format!("pull-secret-{}", cx.now.timestamp()));
+    for config in ["00-master", "00-worker", "00-arbiter"] {
+        cx.modify(&MACHINECONFIGS, None, config, |config| {
+            if let Some(Value::Array(files)) = config.pointer_mut("/spec/config/storage/files") {
+                files.retain(|it| it["path"] != PULL_SECRET);
+                files.push(secret.clone());
+            }
+        });
     }
 }
 

@@ -249,7 +249,7 @@ impl MachineController {
         }
     }
 
-    /// Joins the nodes of new machines, with their pool's rolled-out config.
+    /// Joins the nodes of new machines.
     fn join(&mut self, cx: &mut ReconcileContext<'_>) {
         let ready: Vec<String> = self
             .joining
@@ -279,7 +279,8 @@ impl MachineController {
                 .position(|z| zone.ends_with(z))
                 .unwrap_or(0);
             let index = number - number % 3 + position;
-            let node = format!("{pool}-{number}");
+            let kept = cx.shared.faults.kept_names.pop_front();
+            let node = kept.unwrap_or_else(|| format!("{pool}-{number}"));
             let shape = &cx.shared.shape;
             let config = name(&rendered);
             let release = &release;
@@ -395,7 +396,11 @@ fn pool_and_zone(cx: &ReconcileContext<'_>, set: &str) -> (String, String) {
 /// The config and the release that a new node of a pool starts with.
 fn initial_release(cx: &ReconcileContext<'_>, pool: &str) -> Option<(Arc<Value>, Release)> {
     let pool = cx.store.get(&MACHINECONFIGPOOLS, None, pool)?;
-    let config = text(&pool, "/status/configuration/name");
+    let config = if pool["status"]["updatedMachineCount"].as_u64() > Some(0) {
+        text(&pool, "/spec/configuration/name")
+    } else {
+        text(&pool, "/status/configuration/name")
+    };
     let rendered = cx
         .store
         .get(&crate::store::resources::MACHINECONFIGS, None, config)?;

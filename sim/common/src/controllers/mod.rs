@@ -2,6 +2,7 @@
 //! order, on virtual time.
 
 pub mod alert_history;
+pub mod aro;
 pub mod budgets;
 mod capacity;
 pub mod certificates;

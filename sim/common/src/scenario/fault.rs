@@ -120,6 +120,17 @@ pub enum WorldFault {
         when: When,
         pool: String,
     },
+    /// A user changes the cluster's pull secret. Nodes take it without a drain or reboot.
+    PullSecretChanged {
+        #[serde(default)]
+        when: When,
+    },
+    /// A new patch release appears. It is offered wherever the previous one is.
+    ReleasePublished {
+        #[serde(default)]
+        when: When,
+        version: String,
+    },
     /// A user pauses a pool.
     PoolPaused {
         #[serde(default)]
@@ -178,6 +189,12 @@ pub enum WorldFault {
     },
     /// A user deletes the node's machine.
     MachineDeleted {
+        #[serde(default)]
+        when: When,
+        node: String,
+    },
+    /// The same, and the new node has the old name, as on bare metal.
+    NodeReplaced {
         #[serde(default)]
         when: When,
         node: String,
@@ -419,6 +436,7 @@ impl WorldFault {
             Self::ApiAway { minutes, .. } => Some(*minutes),
             Self::NodeRebootsTwice { .. }
             | Self::MachineDeleted { .. }
+            | Self::NodeReplaced { .. }
             | Self::NodeUncordoned { .. }
             | Self::RaftCrashes { .. }
             | Self::RaftRejoins { .. }
@@ -426,6 +444,8 @@ impl WorldFault {
             | Self::OperatorSlow { .. }
             | Self::MachineConfigAdded { .. }
             | Self::EdgeWithdrawn { .. }
+            | Self::PullSecretChanged { .. }
+            | Self::ReleasePublished { .. }
             | Self::RiskChanged { .. }
             | Self::SignerEnds { .. }
             | Self::ClockJump { .. }
@@ -449,6 +469,7 @@ impl WorldFault {
             | Self::RaftHangs { when, node, .. }
             | Self::NodeRebootsTwice { when, node }
             | Self::MachineDeleted { when, node }
+            | Self::NodeReplaced { when, node }
             | Self::NodeUncordoned { when, node }
             | Self::RaftCrashes { when, node }
             | Self::RaftRejoins { when, node }
@@ -480,6 +501,8 @@ impl WorldFault {
             | Self::JobsFail { when, .. }
             | Self::ApiAway { when, .. }
             | Self::SignerEnds { when, .. }
+            | Self::PullSecretChanged { when }
+            | Self::ReleasePublished { when, .. }
             | Self::ClockJump { when, .. }
             | Self::MigrationTakenBack { when } => FaultParameters::of(*when, minutes),
         }
@@ -498,6 +521,7 @@ impl WorldFault {
             | Self::PodStuck { node, .. }
             | Self::NodeRebootsTwice { node, .. }
             | Self::MachineDeleted { node, .. }
+            | Self::NodeReplaced { node, .. }
             | Self::NodeUncordoned { node, .. }
             | Self::RaftCut { node, .. }
             | Self::RaftHangs { node, .. }
@@ -517,6 +541,8 @@ impl WorldFault {
             | Self::PoolPaused { .. }
             | Self::MachineConfigAdded { .. }
             | Self::EdgeWithdrawn { .. }
+            | Self::PullSecretChanged { .. }
+            | Self::ReleasePublished { .. }
             | Self::RiskChanged { .. }
             | Self::EtcdSlow { .. }
             | Self::SignerEnds { .. }

@@ -403,6 +403,33 @@ impl UpdateGraph {
         Some(found)
     }
 
+    /// Adds a release with the channels of the previous patch. That one updates to it, and so does
+    /// each release that updates to that one, without known risks.
+    pub fn add_patch(&mut self, version: &str) {
+        let new = parse(version);
+        let older = self
+            .releases
+            .iter()
+            .filter(|it| it.ordinal() == ordinal(&new) && it.semver() <= new);
+        let previous = older.max_by_key(|it| it.semver()).cloned();
+        let Some(previous) = previous.filter(|it| it.version != version) else {
+            return;
+        };
+        let inbound = self.edges.iter().filter(|it| it.to == previous.version);
+        let mut sources: Vec<String> = inbound.map(|it| it.from.clone()).collect();
+        sources.push(previous.version.clone());
+        self.edges.extend(sources.into_iter().map(|from| Edge {
+            from,
+            to: version.to_owned(),
+            risks: vec![],
+        }));
+        self.releases.push(Release {
+            version: version.to_owned(),
+            published: None,
+            ..previous
+        });
+    }
+
     /// Withdraws an update; returns whether it was offered.
     pub fn withdraw(&mut self, from: &str, to: &str) -> bool {
         let before = self.edges.len();

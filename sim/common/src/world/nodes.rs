@@ -7,7 +7,7 @@ use super::graph::Release;
 use super::json::{ConditionValue, set_condition, text};
 use super::kubelets::{DEFAULT_MAX_PODS, max_pods, show_max_pods};
 use super::pools::mco;
-use super::shape::{ARBITER, ClusterShape, NodeSize};
+use super::shape::{ARBITER, ClusterShape, Extra, NodeSize};
 use super::{BuildContext, ObjectDraft, pools, rhel};
 use crate::clock::rfc3339;
 use crate::rng::Rng;
@@ -19,6 +19,7 @@ use crate::store::resources::{
 pub const MACHINE_API: &str = "openshift-machine-api";
 /// The annotation whose presence pauses a health check.
 pub const HEALTH_CHECK_PAUSED: &str = "cluster.x-k8s.io/paused";
+pub(crate) const ARO_HEALTH_CHECK: &str = "aro-machinehealthcheck";
 /// Keeps a machine until its node is gone.
 pub(crate) const MACHINE_FINALIZER: &str = "machine.machine.openshift.io";
 
@@ -372,6 +373,9 @@ fn health_checks(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
         .then(node_health_check)
         .into_iter()
         .collect();
+    if plan.shape.has(Extra::AroHealthCheck) {
+        all.push(aro_health_check());
+    }
     let Some(minutes) = plan.shape.health_check_minutes else {
         return all;
     };
@@ -419,6 +423,31 @@ fn health_checks(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
         ),
     ]);
     all
+}
+
+fn aro_health_check() -> ObjectDraft {
+    let unready = ["False", "Unknown"]
+        .map(|status| json!({ "type": "Ready", "status": status, "timeout": "15m" }));
+    let workers = json!({ "machine.openshift.io/cluster-api-machine-role": "worker" });
+    let check = json!({
+        "metadata": {
+            "name": ARO_HEALTH_CHECK,
+            "namespace": MACHINE_API,
+            "ownerReferences": [{
+                "apiVersion": "aro.openshift.io/v1alpha1",
+                "kind": "Cluster",
+                "name": "cluster",
+                "uid": "5f0c2b1e-7a3d-4c58-9e16-0b8d4a6f2c71",
+                "controller": true,
+            }],
+        },
+        "spec": {
+            "selector": { "matchLabels": workers },
+            "unhealthyConditions": unready,
+            "maxUnhealthy": 1,
+        },
+    });
+    ObjectDraft::new(MACHINEHEALTHCHECKS, check)
 }
 
 fn node_health_check() -> ObjectDraft {

@@ -15,6 +15,8 @@ pub const RELEASE: &str = "machineconfiguration.openshift.io/release-image-versi
 pub const GENERATED_BY: &str = "machineconfiguration.openshift.io/generated-by-controller-version";
 /// The annotation of a rendered config whose system image is not the release's.
 pub const OVERRIDDEN: &str = "machineconfiguration.openshift.io/os-image-url-overridden";
+/// Where a node keeps the cluster's pull secret.
+pub const PULL_SECRET: &str = "/var/lib/kubelet/config.json";
 /// The first minor release that merges the role `worker` before all others.
 const WORKER_FIRST_SINCE: u64 = 15;
 /// Stands for the templates, which differ in every release.
@@ -88,7 +90,7 @@ fn merge(sources: &[&Value], release: &Release, network: NodeNetworkConfig) -> V
     if let Some(no_proxy) = network.no_proxy {
         templates.push(file("/etc/mco/proxy.env", &no_proxy.to_hex()));
     }
-    json!({
+    let mut spec = json!({
         "config": {
             "ignition": { "version": "3.4.0" },
             "storage": { "files": by_key(templates, "/spec/config/storage/files", "path") },
@@ -98,7 +100,12 @@ fn merge(sources: &[&Value], release: &Release, network: NodeNetworkConfig) -> V
         "kernelArguments": all("/spec/kernelArguments"),
         "kernelType": last("/spec/kernelType").unwrap_or("default"),
         "osImageURL": last("/spec/osImageURL").map_or_else(|| release.image(), str::to_owned),
-    })
+    });
+    let users = all("/spec/config/passwd/users");
+    if !users.is_empty() {
+        spec["config"]["passwd"] = json!({ "users": users });
+    }
+    spec
 }
 
 /// A machine config that writes one file.

@@ -6,9 +6,10 @@ use windlass_sim_common::controllers::ReconcileContext;
 use windlass_sim_common::releases::rules::RegistriesConf;
 use windlass_sim_common::store::Preconditions;
 use windlass_sim_common::store::resources::{MACHINECONFIGS, NODES};
-use windlass_sim_common::world::json::{annotate, annotation, name};
+use windlass_sim_common::world::json::{annotate, annotation, name, put};
 use windlass_sim_common::world::placement::is_windows;
 use windlass_sim_common::world::pools::mco;
+use windlass_sim_common::world::render::PULL_SECRET;
 
 /// Suffix of a node's error for a missing config.
 const NOT_FOUND: &str = "not found";
@@ -18,7 +19,7 @@ const NOT_FOUND: &str = "not found";
 pub(super) enum ConfigChange {
     /// Only the name changes; the contents are identical.
     Rename,
-    /// Only the mirror rules change, so CRI-O is reloaded.
+    /// Only mirror rules, the pull secret or ssh keys change. At most CRI-O is reloaded.
     Reload { drains: bool },
     /// Rewrite the OS and reboot.
     Reboot,
@@ -38,13 +39,27 @@ pub(super) fn change_on(cx: &ReconcileContext<'_>, node: &str, target: &str) -> 
     match (config(current), config(target)) {
         (Err(missing), _) | (_, Err(missing)) => ConfigChange::Missing(missing),
         (Ok(old), Ok(new)) if old["spec"] == new["spec"] => ConfigChange::Rename,
-        (Ok(old), Ok(new)) if RegistriesConf::is_only_change(&old, &new) => {
+        (Ok(old), Ok(new)) if needs_no_reboot(&old, &new) => {
             let drains =
                 RegistriesConf::of_config(&old).drains_for(&RegistriesConf::of_config(&new));
             ConfigChange::Reload { drains }
         }
         (Ok(_), Ok(_)) => ConfigChange::Reboot,
     }
+}
+
+fn needs_no_reboot(old: &Value, new: &Value) -> bool {
+    RegistriesConf::is_only_change(&without_credentials(old), &without_credentials(new))
+}
+
+/// The daemon writes a pull secret and ssh keys, and takes no further action.
+fn without_credentials(config: &Value) -> Value {
+    let mut rest = config.clone();
+    put(&mut rest["spec"]["config"], "passwd", Value::Null);
+    if let Some(Value::Array(files)) = rest.pointer_mut("/spec/config/storage/files") {
+        files.retain(|file| file["path"] != PULL_SECRET);
+    }
+    rest
 }
 
 /// A node's error for a missing config.

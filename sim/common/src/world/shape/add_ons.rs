@@ -75,7 +75,7 @@ impl AddOns {
 
 impl ClusterShape {
     /// The names that [`ClusterShape::with_add_ons`] accepts.
-    pub const ADD_ONS: [&'static str; 20] = [
+    pub const ADD_ONS: [&'static str; 21] = [
         "windows",
         "rhel",
         "rhel-not-ready",
@@ -84,6 +84,7 @@ impl ClusterShape {
         "databases",
         "node-health-checks",
         "aro",
+        "aro-health-check",
         "vsphere",
         "multi-arch",
         "disconnected",
@@ -113,6 +114,7 @@ impl ClusterShape {
                 "databases" => self.add_ons.databases = 1,
                 "node-health-checks" => self = self.with_node_health_checks(NODE_HEALTH_CHECK),
                 "aro" => self = self.with(Extra::Aro),
+                "aro-health-check" => self = self.with(Extra::Aro).with(Extra::AroHealthCheck),
                 "vsphere" => self.use_vsphere(),
                 "multi-arch" => self = self.with(Extra::MultiArch),
                 "disconnected" => _ = self.disconnect(),

@@ -104,6 +104,8 @@ pub enum Extra {
     /// The Azure Red Hat OpenShift operator. It is not part of any release; its version is a
     /// commit.
     Aro,
+    /// The machine health check that this operator owns.
+    AroHealthCheck,
     /// The multi-arch payload.
     MultiArch,
 }

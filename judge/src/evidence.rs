@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 use serde_json::Value;
+use windlass_sim::audit::DeletedPod;
 use windlass_sim::disruption::{Cause, Disruption, Kind};
 use windlass_sim::ledger::ApiOutage;
 use windlass_sim::openstack::{CloudRecord, OpenStack};
@@ -19,6 +20,7 @@ use crate::outages::Outage;
 pub struct Evidence {
     pub disruptions: Vec<Disruption>,
     pub audit: Vec<AuditRecord>,
+    pub deleted_pods: Vec<DeletedPod>,
     pub cloud: Vec<CloudRecord>,
     pub vcenter: Vec<VcenterCall>,
     /// When a server was removed from a database of OVN, and its name.
@@ -43,6 +45,7 @@ impl Evidence {
         Self {
             disruptions: sim.disruptions(),
             audit: sim.audit().records(),
+            deleted_pods: sim.audit().deleted_pods(),
             cloud: sim.openstack().map(OpenStack::audit).unwrap_or_default(),
             vcenter: sim.vsphere().map(Vcenter::calls).unwrap_or_default(),
             kicks: kicks.map(|kick| (kick.at, kick.server)).collect(),

@@ -49,14 +49,7 @@ impl<'a> Gates<'a> {
                 Line::Seen(Fact::Asked { gate, .. })
                     if !only_informs(gate) && gates.open(gate).is_some() => {}
                 Line::Seen(Fact::Asked { gate, text }) => {
-                    gates.questions.push(Question {
-                        gate,
-                        text,
-                        opened: at,
-                        approvers: BTreeSet::new(),
-                        approved: None,
-                        is_rejected: false,
-                    });
+                    gates.ask(gate, text, at);
                     // A word of this very instant may be meant for the gate's next opening.
                     in_advance.retain(|one| {
                         one.gate != gate || (!gates.approve(gate, one.who, at) && one.at == at)
@@ -78,10 +71,36 @@ impl<'a> Gates<'a> {
                         question.is_rejected = true;
                     }
                 }
+                Line::Said {
+                    word: Word::Withdraw(gate),
+                    ..
+                } => {
+                    in_advance.retain(|one| one.gate != gate);
+                    gates.withdraw(gate, at);
+                }
                 Line::Said { .. } | Line::Seen(_) => {}
             }
         }
         gates
+    }
+
+    fn ask(&mut self, gate: &'a str, text: &'a str, opened: DateTime<Utc>) {
+        self.questions.push(Question {
+            gate,
+            text,
+            opened,
+            approvers: BTreeSet::new(),
+            approved: None,
+            is_rejected: false,
+        });
+    }
+
+    fn withdraw(&mut self, gate: &'a str, at: DateTime<Utc>) {
+        if let Some(question) = self.open(gate) {
+            question.approvers.clear();
+        } else if let Some(text) = self.latest(gate, at).map(|passed| passed.text) {
+            self.ask(gate, text, at);
+        }
     }
 
     fn open(&mut self, gate: &str) -> Option<&mut Question<'a>> {

@@ -1,5 +1,7 @@
 //! What people said about one cluster, and when. The test's person writes it, never the product.
 
+use std::collections::BTreeMap;
+
 use chrono::{DateTime, TimeDelta, Utc};
 use windlass_sim::Sim;
 
@@ -68,6 +70,8 @@ pub struct Start {
     pub rounds: bool,
     /// Whether a failed canary wave may be drained.
     pub drains_failed_waves: bool,
+    /// By namespace: how long a drain must have lasted before a pod that blocks it may be deleted.
+    pub deletes_pods: BTreeMap<String, TimeDelta>,
     pub rule: Option<Rule>,
     /// Whether a timer or a pipeline started it. Only a person's start overrules a stop.
     pub is_unattended: bool,
@@ -101,6 +105,8 @@ pub enum Word {
     Start(Start),
     /// Approves this gate. If it is not open, that counts in advance, for its next opening.
     Approve(String),
+    /// Takes back the approvals of this gate. If the run has passed it, it is open again.
+    Withdraw(String),
     Reject(String),
     Pause,
     Unpause,

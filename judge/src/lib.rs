@@ -16,6 +16,7 @@ mod gates;
 mod hours;
 mod ledger;
 mod outages;
+mod pods;
 mod power;
 mod stops;
 mod verdict;
@@ -73,6 +74,7 @@ pub fn judge_evidence(evidence: &Evidence, ledger: &Ledger) -> Verdict {
         let causes = Causes::of(&writes);
         disruptions::judge(&mut run, evidence, &causes, &disruptions, &mut findings);
         acts::judge(&mut run, evidence, &writes, &mut findings);
+        pods::judge(&mut run, evidence, &writes, &mut findings);
     }
     findings.verdict()
 }

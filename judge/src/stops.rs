@@ -58,6 +58,7 @@ impl<'a> InForce<'a> {
             Word::Pause => self.pause = self.pause.or(Some(stop("while the run was paused"))),
             Word::Unpause => self.pause = None,
             Word::Approve(_)
+            | Word::Withdraw(_)
             | Word::Reject(_)
             | Word::Override
             | Word::ChangeHours(_)

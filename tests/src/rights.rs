@@ -4,13 +4,15 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use http::{Method, Request, Uri};
+use http::{Method, Request, Response, Uri};
 use serde_json::Value;
-use tower::util::MapRequest;
+use tower::util::{MapRequest, MapResponse};
 use windlass_activities::ovn_central::OvnNamespace;
 use windlass_activities::rbac::Permission;
 use windlass_engine::Json;
 use windlass_sim::Sim;
+use windlass_sim::api::ResponseBody;
+use windlass_sim::audit::AuditedAccess;
 use windlass_sim::store::resources::{DEPLOYMENTS, NAMESPACES};
 use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::roles::{self, Purpose};
@@ -57,7 +59,17 @@ impl Accesses {
             }
             request
         };
-        kube::Client::new(MapRequest::new(sim.service(), record), "default")
+        let all = Arc::clone(&self.0);
+        let record_admission = move |response: Response<ResponseBody>| {
+            if let Some(needed) = response.extensions().get::<Vec<AuditedAccess>>() {
+                all.lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .extend(needed.iter().map(Access::for_owners));
+            }
+            response
+        };
+        let service = MapResponse::new(sim.service(), record_admission);
+        kube::Client::new(MapRequest::new(service, record), "default")
     }
 
     pub(crate) fn assert_granted(&self, sim: &Sim, workflow: &str, input: &Json) {
@@ -153,6 +165,23 @@ impl Access {
             name: name.map(str::to_owned).or(selected),
             has_namespace: false,
         })
+    }
+
+    /// What OpenShift's admission asks for when a write changes an object's owners.
+    fn for_owners(needed: &AuditedAccess) -> Self {
+        let (verb, kind, part) = match needed.resource.strip_suffix("/finalizers") {
+            Some(kind) => ("update", kind, "/finalizers"),
+            None => ("delete", needed.resource.as_str(), ""),
+        };
+        let (plural, group) = kind.split_once('.').unwrap_or((kind, ""));
+        Self {
+            verb,
+            group: group.to_owned(),
+            resource: format!("{plural}{part}"),
+            namespace: needed.namespace.clone(),
+            name: needed.name.clone(),
+            has_namespace: true,
+        }
     }
 
     fn is_exempt(&self) -> bool {

@@ -2,6 +2,10 @@
 //!
 //! The tests include this file too.
 
+use std::collections::BTreeMap;
+
+use chrono::TimeDelta;
+use serde_json::Value;
 use windlass_engine::{Event, Json, OpenRun, Record, UNDONE_SIGNAL};
 use windlass_judge::{Fact, Hours, Ledger, REPORT_MARGIN, Start, Word};
 use windlass_workflows::hosted::hosted_cluster;
@@ -16,8 +20,17 @@ pub(crate) fn start_of(workflow: &str, input: &Json) -> Start {
         hosted: hosted_cluster(input).map(|cluster| cluster.name),
         rounds: options["terms"]["rounds"] == true,
         drains_failed_waves: on_failure.is_some_and(|how| how == "drain"),
+        deletes_pods: deletable_pods(&options["terms"]["delete_blocking_pods"]).unwrap_or_default(),
         ..Start::of(workflow)
     }
+}
+
+fn deletable_pods(option: &Value) -> Option<BTreeMap<String, TimeDelta>> {
+    let after = TimeDelta::try_seconds(option["after_seconds"].as_i64()?)?;
+    let namespaces = option["namespaces"].as_array()?.iter();
+    namespaces
+        .map(|name| Some((name.as_str()?.to_owned(), after)))
+        .collect()
 }
 
 /// Fails with the part of the calendar that the judge does not understand.

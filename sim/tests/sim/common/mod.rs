@@ -6,6 +6,7 @@ mod backup;
 mod control_plane;
 mod disruptions;
 mod drains;
+mod everyday;
 mod grace;
 mod jobs;
 mod monitoring;

@@ -3,6 +3,7 @@
 mod case;
 mod excuses;
 mod hours;
+mod pods;
 mod stops;
 mod words;
 
@@ -396,4 +397,15 @@ async fn a_pool_that_is_unpaused_hours_after_the_run_is_found() {
         found.contains("lacks the approval of release-pool-worker"),
         "{found}"
     );
+}
+
+#[test]
+fn a_withdrawn_approval_allows_nothing_until_it_is_given_again() {
+    let withdraw = |case: Case| case.say(2, Word::Withdraw(WORKERS.to_owned()));
+    let ahead = withdraw(update().approve(1, WORKERS)).open(3, WORKERS);
+    let passed = withdraw(update().pass(1, WORKERS));
+    for case in [ahead, passed.clone().open(3, WORKERS), passed] {
+        case.clone().drain(5, "worker").breaks("lacks the approval");
+        case.approve(4, WORKERS).drain(5, "worker").passes(0);
+    }
 }

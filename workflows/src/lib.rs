@@ -18,6 +18,7 @@ pub mod hosted;
 mod inheritance;
 pub mod kuryr;
 pub mod local;
+pub mod login;
 pub mod mirror;
 pub mod network;
 mod operators;

@@ -20,6 +20,13 @@ pub fn is_deadline_timer(text: &str) -> bool {
     [DEADLINE_CHECK, FORMER_DEADLINE_CHECK, NEXT_FREEZE].contains(&reason)
 }
 
+/// The reason of the timer that holds back a round until a person has logged in again.
+pub(crate) const NEW_LOGIN: &str = "a login that outlasts the next round";
+
+pub fn is_login_timer(summary: &str) -> bool {
+    summary.strip_prefix(WAIT_FOR) == Some(NEW_LOGIN)
+}
+
 const FREEZE_BY: &str = "the freeze by ";
 
 /// The reason of the timer that waits for the end of a freeze.

@@ -55,10 +55,12 @@ impl Notifier {
         if self.bell {
             (0..new.len()).for_each(|_| self.ui.ring());
         }
-        let of_windows = [NotifyEvent::WindowEnding, NotifyEvent::WindowMissed];
-        let news = new
-            .into_iter()
-            .filter(|(event, _)| of_windows.contains(event));
+        let of_time = [
+            NotifyEvent::LoginEnding,
+            NotifyEvent::WindowEnding,
+            NotifyEvent::WindowMissed,
+        ];
+        let news = new.into_iter().filter(|(event, _)| of_time.contains(event));
         news.map(|(_, text)| text)
             .chain(failures(self.command.outcomes()))
             .collect()

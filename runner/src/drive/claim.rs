@@ -180,6 +180,7 @@ impl ClusterClaim {
                 cluster: self.cluster.id().to_string(),
                 positions: positions.unwrap_or_default(),
                 stops: self.ownership.as_ref().map(|own| own.stops.clone()),
+                login: self.ownership.as_ref().map(|own| own.login.clone()),
             },
         }
     }

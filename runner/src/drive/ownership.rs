@@ -13,6 +13,7 @@ use windlass_cluster::lease::{
 use windlass_engine::journal::JournalId;
 use windlass_engine::{Clock as _, RunId, SystemClock, WorkerHandle};
 
+use crate::drive::login::LoginKeeper;
 use crate::drive::make_safe::{MakeSafe, SafeWrite};
 use crate::drive::open_pool::OpenPool;
 use crate::event::RunnerEvent;
@@ -26,6 +27,7 @@ use crate::stops::StopKeeper;
 pub(crate) struct Ownership {
     held: LeaseGuard,
     pub(crate) stops: StopKeeper,
+    pub(crate) login: LoginKeeper,
     /// The pools that it paused first, until they are recorded.
     safe_writes: Vec<SafeWrite>,
 }
@@ -113,6 +115,7 @@ async fn take(
     Ok(Ownership {
         held,
         stops,
+        login: LoginKeeper::new(cluster),
         safe_writes,
     })
 }

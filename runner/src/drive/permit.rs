@@ -6,6 +6,7 @@ use std::pin::Pin;
 use windlass_cluster::lease::RunPositions;
 use windlass_engine::{PendingWrite, Permission, Permit, RunId};
 
+use crate::drive::login::LoginKeeper;
 use crate::fleet::{FleetWord, OpenFleets};
 use crate::restore::cancelled_on_lease;
 use crate::run::recorded::requester;
@@ -22,6 +23,7 @@ pub(crate) struct StopPermit {
     /// Empty without a lease.
     pub(crate) positions: RunPositions,
     pub(crate) stops: Option<StopKeeper>,
+    pub(crate) login: Option<LoginKeeper>,
 }
 
 impl Permit for StopPermit {
@@ -30,6 +32,11 @@ impl Permit for StopPermit {
         write: &'a PendingWrite,
     ) -> Pin<Box<dyn Future<Output = Permission> + Send + 'a>> {
         Box::pin(async {
+            if let Some(login) = &self.login
+                && let postponed @ Permission::Postponed(_) = login.permission(write).await
+            {
+                return postponed;
+            }
             match (self.word_of_fleet(write.run).await, &self.stops) {
                 // Last, so that the list is as fresh as it can be.
                 (Permission::Granted, Some(stops)) => stops.permission(write).await,

@@ -8,6 +8,7 @@ mod inherit;
 mod input;
 mod left_blackouts;
 mod left_patches;
+mod login;
 mod open_run;
 mod planner;
 mod preflight;

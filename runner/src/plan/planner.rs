@@ -280,6 +280,7 @@ pub(super) async fn plan_with_checks(
         overrules: Vec::new(),
     };
     planner.add_stops(&mut prepared).await;
+    planner.add_login_end(&mut prepared).await;
     if let Some(dump) = &planner.dump {
         dump.mark(&mut prepared, &draft.preflight);
     }

@@ -391,7 +391,9 @@ impl Logbook {
                 let wait = format::duration(due_at.since(record.at));
                 let due = local_time::moment_near(*due_at, record.at);
                 let summary = self.summary(command.0);
-                let what = if error.code == ActivityError::POSTPONED {
+                let what = if error.code == ActivityError::AWAITS_LOGIN {
+                    format!("waiting for a new login: {summary}: {}", error.message)
+                } else if error.code == ActivityError::POSTPONED {
                     format!("not started yet: {summary}: {}", error.message)
                 } else {
                     format!("attempt {attempt} failed: {summary}: {error}")

@@ -21,6 +21,7 @@ pub mod interference;
 pub mod key_steps;
 pub mod list;
 pub mod logbook;
+pub mod login;
 mod observation;
 pub mod options;
 pub mod parked;

@@ -4,6 +4,7 @@ use windlass_engine::Timestamp;
 
 use crate::report::forecast::Forecast;
 use crate::report::logbook::park_reason;
+use crate::report::login;
 use crate::report::parked;
 use crate::report::unfinished::Alarm;
 use crate::run::model::RunModel;
@@ -47,6 +48,9 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
             (_, _) => format!("now, to {}", need.task()),
         });
     }
+    if let Some(when) = login_needed(run, gates.first().map(|gate| gate.at), now) {
+        return Some(format!("{when}, to log in again where the runner runs"));
+    }
     let mut freezes = run.stops_at(now);
     let endless = freezes.find(|stop| stop.freezes_at(now) && stop.until.is_none());
     let lift = endless.map(|freeze| format!("windlass freeze --lift {}", freeze.id));
@@ -64,6 +68,16 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
         (_, None) => "only if something goes wrong: no planned gate is left to answer".to_owned(),
     };
     Some(text)
+}
+
+/// If the login ends before the next gate, or else before the run.
+fn login_needed(run: &RunModel, gate: Option<Timestamp>, now: Timestamp) -> Option<String> {
+    let end = login::coming_end(run, now)?;
+    if login::holds_back_round(run) {
+        return Some("now".to_owned());
+    }
+    let next = gate.or_else(|| Forecast::of(run.at(now)).ends())?;
+    (end < next).then(|| format!("before {}", local_time::moment(end)))
 }
 
 /// The run's name and why it needs a person, if it does. The text is stable while the cause lasts.

@@ -6,7 +6,7 @@ use console::Style;
 use windlass_cluster::shell::quote;
 use windlass_engine::view::{Decision, GateView, StepKind, StepState, StepView};
 use windlass_engine::{Pause, RunEnd};
-use windlass_workflows::recorded::is_freeze_timer;
+use windlass_workflows::recorded::{is_freeze_timer, is_login_timer};
 
 use super::forecast::TimeRemaining;
 use crate::approval::is_ahead;
@@ -360,7 +360,9 @@ impl RunDetails<'_> {
         };
         let mut lines = vec![match &step.kind {
             // Its text has the end, if there is one.
-            StepKind::Timer { .. } if is_freeze_timer(&step.summary) => {
+            StepKind::Timer { .. }
+                if is_freeze_timer(&step.summary) || is_login_timer(&step.summary) =>
+            {
                 format!("{} {}", step.command, step.summary)
             }
             StepKind::Timer { due_at } => {

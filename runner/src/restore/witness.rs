@@ -15,10 +15,12 @@ use windlass_engine::journal::{
     Journal, JournalError, LockOwner, OperationalNote, RecoveryNote, RunHead,
 };
 use windlass_engine::{Clock as _, Event, NewEvent, OpenRun, Record, RunId, SystemClock};
+use windlass_workflows::login::LoginEnd;
 
 use super::course::{RunCourse, RunPosition};
 use crate::begin::watch::is_watch;
 use crate::connect::locate::{ReachedCluster, no_context};
+use crate::drive::login::LoginKeeper;
 use crate::drive::ownership::Ownership;
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
@@ -44,6 +46,7 @@ pub(crate) struct WitnessedJournal {
     /// `None` for a fleet.
     positions: Option<RunPositions>,
     stops: Option<StopKeeper>,
+    login: Option<LoginKeeper>,
     /// Boxed, because the map has room for eleven, and mostly one entry.
     runs: BTreeMap<RunId, Box<RunCourse>>,
 }
@@ -59,6 +62,7 @@ impl WitnessedJournal {
             runner,
             positions: lease.map(Ownership::positions),
             stops: lease.map(|own| own.stops.clone()),
+            login: lease.map(|own| own.login.clone()),
             runs: BTreeMap::new(),
         })
     }
@@ -92,6 +96,9 @@ impl Journal for WitnessedJournal {
             if let Some(stops) = &self.stops {
                 stops.note(new.run, new.at, &new.event);
             }
+            if let Some(login) = &self.login {
+                login.note(new.run, &new.event);
+            }
             let before = course.position;
             course.apply(new.seq, new.at, &new.event);
             let position = course.position;
@@ -117,11 +124,13 @@ impl Journal for WitnessedJournal {
         let witness = witness.as_deref().and_then(RunPosition::parse);
         let mut course = RunCourse::against(witness);
         let mut word = RunWord::new(run);
+        let mut login_end = None;
         let mut is_open = false;
         let mut wanted = ControlFlow::Continue(());
         self.journal.replay(run, &mut |record| {
             course.apply(record.seq, record.at, &record.event);
             word.apply(record.at, &record.event);
+            login_end = LoginEnd::of(&record.event).or(login_end);
             is_open = !record.event.ends_run();
             if wanted.is_continue() {
                 wanted = each(record);
@@ -144,6 +153,9 @@ impl Journal for WitnessedJournal {
         self.runs.insert(run, Box::new(course));
         if let Some(stops) = &self.stops {
             stops.add(run, word);
+        }
+        if let Some(login) = &self.login {
+            login.add(run, login_end);
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ use windlass_cluster::lease::Stop;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, Observation, OpenCommand, Progress, Record, Timestamp};
 use windlass_workflows::fleet::{FleetHistory, MemberProgress};
+use windlass_workflows::login::LoginEnd;
 use windlass_workflows::{PlacedStep, PlannedStep, WINDOW_SIGNAL};
 
 use crate::approval::FirstApproval;
@@ -40,6 +41,8 @@ pub struct RunModel {
     pub alerts: Vec<AlertNote>,
     /// The cluster's stops that bear on it, beyond its own pause or cancel.
     pub stops: Vec<Stop>,
+    /// When its last runner's login ends, if that is near.
+    pub login_end: Option<Timestamp>,
     /// The plan's warning about alerts.
     pub alerts_in_plan: Option<String>,
     /// What last delayed a node or an operator, and when that was recorded.
@@ -86,6 +89,7 @@ impl RunModel {
             interference: Vec::new(),
             alerts: Vec::new(),
             stops: Vec::new(),
+            login_end: None,
             alerts_in_plan: None,
             last_hold: None,
             first_approvals: Vec::new(),
@@ -121,6 +125,9 @@ impl RunModel {
         }
         if let Some(told) = Told::of(&record.event) {
             self.stops = told.stops().cloned().collect();
+        }
+        if let Some(login) = LoginEnd::of(&record.event) {
+            self.login_end = login.ends;
         }
         self.consent.apply(record);
         self.watch.apply(record);

@@ -7,8 +7,8 @@ use windlass_activities::openshift::round::FindRollout;
 use windlass_engine::Timestamp;
 use windlass_engine::view::{RunView, StepKind};
 use windlass_runner::local_time;
-use windlass_runner::report::format;
 use windlass_runner::report::schedule::RunSchedule;
+use windlass_runner::report::{format, login};
 use windlass_runner::run::model::RunModel;
 
 use super::notice::{Need, Notice, NotifyEvent, explain_command, is_of_open_step, needs};
@@ -49,6 +49,7 @@ impl<'a> Attention<'a> {
             attention.add_missed_window();
             attention.add_window_end();
             attention.add_warnings();
+            attention.add_login_end();
         }
         attention
     }
@@ -130,6 +131,20 @@ impl<'a> Attention<'a> {
         for warning in &watched.watch.warnings {
             let key = format!("{run}/warning/{:?}/{:?}", warning.pool, warning.kind);
             self.add(key, NotifyEvent::Warning, &warning.text);
+        }
+    }
+
+    fn add_login_end(&mut self) {
+        let run = self.watched.view.state.run;
+        let key = |occasion: Timestamp| format!("{run}/login/{}", occasion.as_micros());
+        // A run works and waits in turns.
+        self.lasting.extend(self.watched.login_end.map(key));
+        if let Some(warning) = login::warning(self.watched, &self.schedule, self.now) {
+            self.add(
+                key(warning.occasion),
+                NotifyEvent::LoginEnding,
+                &warning.text,
+            );
         }
     }
 

@@ -45,10 +45,12 @@ pub enum NotifyEvent {
     ClusterFailed,
     /// A watch has found a likely mistake in a manual update.
     Warning,
+    /// The runner's login ends before the run's next work does.
+    LoginEnding,
 }
 
 impl NotifyEvent {
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::Gate,
         Self::Parked,
         Self::Stuck,
@@ -64,6 +66,7 @@ impl NotifyEvent {
         Self::Stopped,
         Self::ClusterFailed,
         Self::Warning,
+        Self::LoginEnding,
     ];
 
     pub const fn as_str(self) -> &'static str {
@@ -83,6 +86,7 @@ impl NotifyEvent {
             Self::Stopped => "stopped",
             Self::ClusterFailed => "cluster-failed",
             Self::Warning => "warning",
+            Self::LoginEnding => "login-ending",
         }
     }
 }

@@ -7,6 +7,7 @@ mod disruption;
 mod extras;
 pub(crate) mod hooks;
 mod irreversible;
+mod login;
 pub(crate) mod requests;
 pub(crate) mod reschedule;
 mod revert;

@@ -14,7 +14,7 @@ use crate::recorded::{NEXT_FREEZE, reason_to_await_thaw};
 use crate::stops::{Freezes, STOPS_SIGNAL};
 
 /// A wait needs a timer, so that for a freeze without an end is renewed this often.
-const ENDLESS_WAIT: Duration = Duration::from_secs(24 * 3600);
+pub(super) const ENDLESS_WAIT: Duration = Duration::from_secs(24 * 3600);
 
 /// Temporary changes that keep a cluster from repairing itself, and so must not outlast a stop.
 #[derive(Clone)]

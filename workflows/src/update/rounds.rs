@@ -39,6 +39,7 @@ pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowRe
         took: Vec::new(),
     };
     loop {
+        Box::pin(rounds.await_lasting_login()).await?;
         rounds.rollout.clearance.enter().await?;
         pause_health_checks(run, Reboots::Rolling).await?;
         allow_unpause(run, pool).await?;
@@ -58,6 +59,20 @@ pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowRe
 }
 
 impl Rounds<'_> {
+    fn would_outlast_login(&self) -> bool {
+        self.seen.waiting > 0 && self.run.login_ends_within(self.rollout.clearance.needs())
+    }
+
+    async fn await_lasting_login(&self) -> WorkflowResult<()> {
+        let clearance = &self.rollout.clearance;
+        while self.would_outlast_login() {
+            resume_health_checks(self.run).await?;
+            self.run.await_login(clearance.needs()).await?;
+            clearance.renew(Basis::Nothing).await?;
+        }
+        Ok(())
+    }
+
     /// Returns the failure of a step, once the nodes are back and the health checks work again.
     async fn roll_and_rest(&mut self) -> WorkflowResult<Option<WorkflowError>> {
         let failure = match self.fill_window().await {
@@ -77,7 +92,7 @@ impl Rounds<'_> {
         let target = self.seen.target.clone();
         let goes_on = |seen: &PoolProgress| seen.waiting > 0 && seen.target == target;
         let mut in_vain = 0;
-        while goes_on(&self.seen) {
+        while goes_on(&self.seen) && !self.would_outlast_login() {
             let PoolProgress { pool, nodes, .. } = &self.seen;
             let started = nodes - self.seen.waiting;
             run.status(format!("pool {pool}: {started} of {nodes} nodes started"));

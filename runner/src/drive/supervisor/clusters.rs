@@ -69,6 +69,9 @@ impl Supervisor {
             let mut worker = Worker::new(journal, steps.registry(), claim.clock.clone(), options);
             if let Some(ownership) = &claim.ownership {
                 worker = worker.outlasting_outages(API_LOST, ownership.is_cut_off());
+                let cluster = claim.cluster.clone();
+                worker =
+                    worker.outlasting_logins("unauthorized", move || cluster.has_login_ended());
             }
             if claim.unit.is_some() {
                 worker = worker.running_steps_on(runtime);
@@ -105,6 +108,7 @@ impl Supervisor {
         let lease = ownership.map(|own| own.watch(worker.clone(), Box::new(on_trouble)));
         let lease = lease.map(Box::pin);
         let stops = ownership.map(|own| Box::pin(own.stops.clone().keep(worker.clone())));
+        let login = ownership.map(|own| Box::pin(own.login.clone().keep(worker.clone())));
         let unit = claim.unit.as_ref().map(UnitClaim::lost).map(Box::pin);
         self.tasks.spawn(async move {
             let unit = async {
@@ -122,7 +126,7 @@ impl Supervisor {
                 Some(())
             };
             let stops = async {
-                stops?.await;
+                tokio::join!(stops?, login?);
                 Some(())
             };
             tokio::join!(lease, unit, replaced, stops);

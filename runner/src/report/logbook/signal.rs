@@ -1,11 +1,13 @@
 //! The line for a signal that a person or the worker has sent.
 
 use windlass_engine::{Json, Record};
+use windlass_workflows::login::LoginEnd;
 use windlass_workflows::{NEW_POOL_SIGNAL, TARGET_SIGNAL, news_in};
 
 use super::{Tone, because};
 use crate::approval::FirstApproval;
 use crate::labels::{REASON_SIGNAL, reason_in};
+use crate::local_time::weekday_moment;
 use crate::report::interference::{sentence, undone_in};
 use crate::steer::reschedule::change_in;
 use crate::stops::{Told, told_line};
@@ -22,6 +24,12 @@ pub(super) fn signal_line(
         (Tone::Bad, format!("interference: {}", news.what))
     } else if let Some(told) = Told::of(&record.event) {
         (Tone::Person, told_line(&told))
+    } else if let Some(LoginEnd { ends }) = LoginEnd::of(&record.event) {
+        let line = match ends {
+            Some(end) => format!("the runner's login ends at {}", weekday_moment(end)),
+            None => "the runner has a new login, with no known end in the next days".to_owned(),
+        };
+        (Tone::Plain, line)
     } else if signal == NEW_POOL_SIGNAL
         && let Some(pool) = payload.to_value()["name"].as_str()
     {

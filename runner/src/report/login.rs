@@ -1,0 +1,111 @@
+//! When a person has to log in again for a run.
+
+use std::time::Duration;
+
+use chrono::{TimeDelta, Timelike as _};
+use windlass_activities::windows::{Calendar, Window};
+use windlass_engine::Timestamp;
+use windlass_engine::view::RunStatus;
+use windlass_workflows::recorded::is_login_timer;
+
+use crate::local_time::weekday_moment;
+use crate::report::schedule::RunSchedule;
+use crate::run::model::RunModel;
+
+/// The least time that a warning leaves.
+const NOTICE: Duration = Duration::from_secs(3600);
+
+/// People are at work then, and a login of 24 hours covers the night that follows.
+const WARNING_HOUR: i64 = 14;
+
+const REMEDY: &str = "log in again where the runner runs, with `oc login`";
+
+pub struct LoginWarning {
+    /// The start of the window at stake, or else the login's end. Each gets one warning.
+    pub occasion: Timestamp,
+    pub text: String,
+}
+
+/// The end of the login in use, while that is ahead. Afterwards the run has an obstacle.
+pub(super) fn coming_end(run: &RunModel, now: Timestamp) -> Option<Timestamp> {
+    let state = &run.view.state;
+    let is_in_use = run.is_driven && state.ended.is_none() && !state.is_suspended();
+    run.login_end.filter(|end| is_in_use && now < *end)
+}
+
+pub(super) fn holds_back_round(run: &RunModel) -> bool {
+    run.view.current().any(|step| is_login_timer(&step.summary))
+}
+
+/// The warning that is due, if any.
+pub fn warning(run: &RunModel, schedule: &RunSchedule, now: Timestamp) -> Option<LoginWarning> {
+    let end = coming_end(run, now)?;
+    let at = weekday_moment(end);
+    let is_working = run.view.status() == RunStatus::Running && schedule.awaited_step().is_none();
+    if holds_back_round(run) || is_working && end.since(now) <= NOTICE {
+        return Some(LoginWarning {
+            occasion: end,
+            text: format!("the login ends at {at}, and the run has work left; {REMEDY}"),
+        });
+    }
+    let calendar = schedule.calendar().filter(|_| !is_working)?;
+    let awaited = schedule.next_placement(now).map(|next| next.window);
+    let window = awaited.or_else(|| calendar.windows_from(now).next())?;
+    let is_due = (warning_time(calendar, window)..window.begins).contains(&now);
+    (is_due && end < window.ends).then(|| LoginWarning {
+        occasion: window.begins,
+        text: format!(
+            "the login ends at {at}, before the next window closes at {}; {REMEDY}",
+            weekday_moment(window.ends)
+        ),
+    })
+}
+
+/// The last [`WARNING_HOUR`] in the calendar's zone that leaves enough time.
+fn warning_time(calendar: &Calendar, window: Window) -> Timestamp {
+    let latest = window.begins.to_datetime() - NOTICE;
+    let of_day = i64::from(calendar.local(latest.into()).num_seconds_from_midnight());
+    let since = (of_day - WARNING_HOUR * 3600).rem_euclid(24 * 3600);
+    (latest - TimeDelta::seconds(since)).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::report::scene::{minute, model, step};
+
+    /// The hours of two days at which a run warns that has daily windows, and waits at a gate or works.
+    fn warned_hours(window: [&str; 2], ends_at_hour: u64, is_working: bool) -> Vec<u64> {
+        let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+        let slot = json!({"days": days, "from": window[0], "until": window[1]});
+        let input = json!({"windows": {"zone": "UTC", "slots": [slot]}});
+        let told = json!({"SignalReceived": {"signal": "login", "by": "windlass",
+            "payload": {"ends": minute(ends_at_hour * 60)}}});
+        let last = if is_working {
+            step(0, "work", &json!({}))
+        } else {
+            json!({"GateOpened": {"command": 0, "gate": "go", "text": "Go?", "site": "a.rs:1"}})
+        };
+        let run = model("cluster-update", &input, &[told, last]);
+        let schedule = RunSchedule::of(&run.view);
+        let warns = |hour: &u64| warning(&run, &schedule, minute(hour * 60)).is_some();
+        (1..48).filter(warns).collect()
+    }
+
+    #[test]
+    fn a_login_is_asked_for_by_day_before_the_window_that_it_would_miss() {
+        let evening = ["17:00", "23:00"];
+        assert_eq!(warned_hours(evening, 22, false), [14, 15, 16]);
+        assert_eq!(warned_hours(evening, 16, false), [14, 15]);
+        assert!(warned_hours(evening, 23, false).is_empty());
+        let night = warned_hours(["01:00", "05:00"], 27, false);
+        assert_eq!(night, Vec::from_iter(14..25_u64));
+    }
+
+    #[test]
+    fn a_run_at_work_asks_an_hour_ahead() {
+        assert_eq!(warned_hours(["17:00", "23:00"], 22, true), [21]);
+    }
+}

@@ -189,6 +189,8 @@ patches! {
         WithdrawalCalms = "withdrawal-calms",
     }
     since "0.4" {
+        /// The gate of a kick counts the member that joins first.
+        CountJoiningMember = "count-joining-member",
         /// An update that ends early pauses a pool that it has unpaused as a whole.
         EndingsClosePools = "endings-close-pools",
         /// A pool that someone pauses after the preflight stays paused, unless a person approves.

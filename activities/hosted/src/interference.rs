@@ -9,7 +9,7 @@ use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card};
 use windlass_common::rbac::{Permission, within};
 use windlass_common::release::Minor;
 use windlass_engine::{ActivityContext, ActivityError, FailureKind};
-use windlass_openshift::preflight::reconcilers::{REMEDY, managed, owned, restorer};
+use windlass_openshift::preflight::reconcilers::{REMEDY, controller, managed, owned, restorer};
 use windlass_openshift::preflight::table::RECONCILERS;
 use windlass_openshift::preflight::{
     Check, CheckFindings, OptionalRead, PlanFindings, rbac, shared,
@@ -157,7 +157,7 @@ impl FindHostedInterference {
         let remedy = (self.change).judge(hosted.seen().and_then(Option::as_ref), &own, &mut found);
         found.unread("the hosted cluster", &hosted);
         found.unread("the node pools", &pools);
-        found.fine("no GitOps tool would undo what the run changes");
+        found.fine("what the run changes shows no sign of one");
         Ok(RECONCILERS.judge(found, remedy))
     }
 }
@@ -246,6 +246,7 @@ fn judge_field<K: View>(object: &K, kind: &str, field: &str, found: &mut CheckFi
         Some(line) => found.block([line]),
         None => found.warn(
             managed(object, kind)
+                .or_else(|| controlled(object, kind))
                 .map(|line| format!("{line}, which may set the old {field} again")),
         ),
     }
@@ -257,9 +258,17 @@ fn judge_removal<K: View>(object: &K, kind: &str, found: &mut CheckFindings) {
             "{kind} {} is applied by {manager}, which would create it again once it is deleted",
             object.name()
         )]),
-        None => found
-            .warn(managed(object, kind).map(|line| format!("{line}, which may create it again"))),
+        None => {
+            let again = |line| format!("{line}, which may create it again");
+            found.block(controlled(object, kind).map(again));
+            found.warn(managed(object, kind).map(again));
+        }
     }
+}
+
+fn controlled<K: View>(object: &K, kind: &str) -> Option<String> {
+    let owner = controller(object)?;
+    Some(format!("{kind} {} is controlled by {owner}", object.name()))
 }
 
 fn owned_restart_date(hosted: &HostedCluster) -> Option<String> {
@@ -328,6 +337,19 @@ mod tests {
         let entry = json!({"manager": "argocd-controller", "fieldsV1": fields});
         serde_json::from_value(json!({"metadata": {"name": name, "managedFields": [entry]}}))
             .unwrap()
+    }
+
+    #[test]
+    fn what_has_a_controller_is_not_deleted() {
+        for is_controller in [true, false] {
+            let owner = json!({"apiVersion": "example.com/v1", "kind": "Site", "name": "main",
+                "uid": "1", "controller": is_controller});
+            let hosted = json!({"metadata": {"name": "lab", "ownerReferences": [owner]}});
+            let hosted: HostedCluster = serde_json::from_value(hosted).unwrap();
+            let mut found = CheckFindings::default();
+            judge_removal(&hosted, HOSTED, &mut found);
+            assert_eq!(found.blocks(), is_controller);
+        }
     }
 
     /// upstream: reconcilers-own-fields

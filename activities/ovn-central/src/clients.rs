@@ -1,5 +1,6 @@
 //! Workloads configured with the database addresses, and restarts for those that need one.
 
+mod leaders;
 mod pods;
 mod rollout;
 mod workload;
@@ -11,14 +12,17 @@ use serde_json::{Value, json};
 use windlass_cluster::views::{DaemonSet, Deployment, PodTemplate, View as _};
 use windlass_cluster::{Cluster, Patch, Query, retry_on_conflict};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::poll::{self, Limit, Look};
 use windlass_common::rbac::{Permission, within};
 use windlass_engine::{ActivityContext, ActivityError};
 
+use crate::observe::{PAUSE, POLLS};
 use crate::placement::required_label;
-use crate::rbac::{PATCH_DEPLOYMENT, READ_DEPLOYMENT, READ_SET};
+use crate::rbac::{PATCH_DEPLOYMENT, READ_CENTRAL, READ_DEPLOYMENT, READ_SET};
 use crate::template::{AddressVariable, describe_change};
 use crate::{NAMESPACE, OvnNamespace};
 
+use leaders::DatabaseOutage;
 pub use pods::{ListStalePods, OvsPod, RestartOvsPod};
 pub use rollout::{AwaitClient, ClientRolledOut};
 use workload::ClientWorkload;
@@ -242,10 +246,25 @@ impl ClusterActivity for SetDatabaseAddresses {
     }
 
     fn permissions() -> Vec<Permission> {
-        vec![READ_DEPLOYMENT, PATCH_DEPLOYMENT, READ_SET, PATCH_SET]
+        [
+            READ_CENTRAL,
+            &[READ_DEPLOYMENT, PATCH_DEPLOYMENT, READ_SET, PATCH_SET],
+        ]
+        .concat()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<AddressesSet, ActivityError> {
+        let outage = || leaders::outage(cx.world(), &self.client.namespace);
+        Box::pin(self.run_unless(&cx, outage)).await
+    }
+}
+
+impl SetDatabaseAddresses {
+    async fn run_unless<F: Future<Output = DatabaseOutage>>(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        outage: impl Fn() -> F,
+    ) -> Result<AddressesSet, ActivityError> {
         let client = &self.client;
         let found = ClientWorkload::read(cx.world(), client).await?;
         let configured =
@@ -257,6 +276,16 @@ impl ClusterActivity for SetDatabaseAddresses {
         if configured.addresses != client.addresses {
             return Err(changed(client, &configured.addresses, &self.addresses));
         }
+        // The patch starts a rollout.
+        poll::until(cx, PAUSE, Limit::Looks(POLLS), || async {
+            let Some(why) = outage().await? else {
+                return Ok(Look::Done(()));
+            };
+            let why = format!("{} is left alone while {why}", client.name);
+            let at_limit = Err(ActivityError::transient("quorum-guard", why.clone()));
+            Ok(Look::NotYet { why, at_limit })
+        })
+        .await?;
         let patch = self.patch(configured.change(&self.addresses));
         found
             .patch(cx.world(), &patch)

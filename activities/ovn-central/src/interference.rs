@@ -7,7 +7,7 @@ use windlass_cluster::views::Deployment;
 use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::rbac::{Permission, within};
 use windlass_engine::{ActivityContext, ActivityError};
-use windlass_openshift::preflight::reconcilers::owned;
+use windlass_openshift::preflight::reconcilers::{owned, suspected};
 use windlass_openshift::preflight::table::RECONCILERS;
 use windlass_openshift::preflight::{CheckFindings, PlanFindings, rbac, shared};
 
@@ -15,8 +15,8 @@ use crate::observe::CENTRAL;
 use crate::{NAMESPACE, OvnNamespace};
 
 const REMEDY: &str = "the old members would cost the quorum; stop the tool from syncing Kube-OVN \
-     until Git has the new ones (Argo CD: no automated sync, Flux: suspend), then add \
-     --accept-check reconcilers";
+     until its source has the new ones (Argo CD: no automated sync, Flux: suspend, an operator: \
+     scale it to 0), then add --accept-check reconcilers";
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FindCentralInterference {
@@ -43,8 +43,12 @@ impl ClusterActivity for FindCentralInterference {
         let central: Deployment = cluster.must_get(Some(namespace), CENTRAL).await?;
         let mut found = CheckFindings::default();
         let fields = ["replicas", "template"].into_iter();
-        found.block(fields.filter_map(|field| owned(&central, "Deployment", field)));
-        found.fine("no GitOps tool owns the members of ovn-central");
+        // A kick can't be undone, so a suspicion blocks too.
+        found.block(fields.filter_map(|field| {
+            owned(&central, "Deployment", field)
+                .or_else(|| suspected(&central, "Deployment", field))
+        }));
+        found.fine("ovn-central shows no sign of an operator or a GitOps tool");
         let mut checks = shared::clock(cluster);
         checks.push(RECONCILERS.judge(found, REMEDY));
         checks.push(shared::before_new_pods(&cx, cluster, namespace).await?);

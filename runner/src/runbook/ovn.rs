@@ -218,7 +218,8 @@ fn clients(call: &ActivityUse<'_>, members: &str) -> Option<RunbookStep> {
             list(&set.client.addresses),
             list(&set.addresses)
         );
-        return Some(RunbookStep::run([check, patch(&workload, &set)?]).no_way_back(GO_ON));
+        let guard = sh!("await both_agree {}", members);
+        return Some(RunbookStep::run([check, guard, patch(&workload, &set)?]).no_way_back(GO_ON));
     }
     let AwaitClient { client, addresses } = call.input()?;
     if client.on_delete {

@@ -38,7 +38,7 @@ pub(super) struct Central<'a> {
     /// How many members have left or joined so far.
     pub(super) changes_made: u32,
     /// The change that was checked, and when.
-    wanted: CheckCentral,
+    pub(super) wanted: CheckCentral,
     checked_at: Timestamp,
     /// The latest start of the whole change in its window.
     opening: Opening,

@@ -135,6 +135,9 @@ impl Central<'_> {
         if rest != assumed && !self.run.patched(Patch::CountStayingMembers) {
             rest = assumed;
         }
+        if self.wanted.add_first && self.run.patched(Patch::CountJoiningMember) {
+            rest += 1;
+        }
         let question = question(old, &self.found.along, rest);
         self.run.ask(gate, question).await.map(drop)
     }

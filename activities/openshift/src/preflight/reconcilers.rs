@@ -1,4 +1,4 @@
-//! Detects GitOps tools that would revert a run's changes.
+//! Detects GitOps tools and operators that would revert a run's changes.
 
 use std::collections::BTreeSet;
 
@@ -22,6 +22,14 @@ const CONTROLLERS: [&str; 7] = [
 /// Prefixes of the field managers that belong to such tools, but may act only on request.
 const TOOLS: [&str; 5] = ["argocd", "governance-policy", "helm", "kapp", "rancher"];
 
+/// The field managers of commands that a person runs.
+const COMMANDS: [&str; 4] = [
+    "Terraform",
+    "kubectl",
+    "oc",
+    windlass_cluster::FIELD_MANAGER,
+];
+
 /// Argo CD's default before 3.0. Other tools set it too, so it proves nothing on its own.
 const INSTANCE: (&str, &str) = ("app.kubernetes.io/instance", "Application");
 
@@ -43,15 +51,20 @@ pub(super) fn reconcilers(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     });
     judge(
         request.filter(|_| requests_update(facts, plan)),
-        owned(version, "clusterversion", "channel").or_else(|| managed(version, "clusterversion")),
+        owned(version, "clusterversion", "channel")
+            .or_else(|| managed(version, "clusterversion"))
+            .or_else(|| suspected(version, "clusterversion", "desiredUpdate")),
     );
     for pool in &facts.pools {
-        let pause = if pool.is_required_for_upgrade() {
-            None
+        let sign = managed(pool, "pool");
+        if pool.is_required_for_upgrade() {
+            judge(None, sign);
         } else {
-            owned_pool_pause(pool)
-        };
-        judge(pause, managed(pool, "pool"));
+            judge(
+                owned_pool_pause(pool),
+                sign.or_else(|| suspected(pool, "pool", "paused")),
+            );
+        }
     }
     // The run leaves the pause annotation alone if it exists, so it never competes for it.
     for check in &facts.health_checks {
@@ -60,10 +73,11 @@ pub(super) fn reconcilers(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     for check in facts.node_health_checks.all() {
         judge(
             owned_pause_requests(check),
-            managed(check, "node health check"),
+            managed(check, "node health check")
+                .or_else(|| suspected(check, "node health check", "pauseRequests")),
         );
     }
-    found.fine("no GitOps tool manages the pools, the ClusterVersion or the health checks");
+    found.fine("the pools, the ClusterVersion and the health checks show no sign of one");
     found.conclude(REMEDY)
 }
 
@@ -92,6 +106,36 @@ pub fn owned_in(meta: &ObjectMeta, kind: &str, field: &str) -> Option<String> {
     Some(format!(
         "spec.{field} of {kind} {} is owned by {manager}, which would revert the run's change",
         meta.name.as_deref().unwrap_or_default()
+    ))
+}
+
+/// The owner whose operator reconciles the object: `Configuration main`.
+pub fn controller<K: View>(object: &K) -> Option<String> {
+    let mut owners = object.meta().owner_references.iter().flatten();
+    let owner = owners.find(|owner| owner.controller == Some(true))?;
+    Some(format!("{} {}", owner.kind, owner.name))
+}
+
+/// A finding if the object has a controller, or an unknown program applies this field of its `spec`.
+/// Neither proves that the field is restored. upstream: operators-restore-fields
+pub fn suspected<K: View>(object: &K, kind: &str, field: &str) -> Option<String> {
+    let pointer = format!("/f:spec/f:{field}");
+    let mut entries = object.meta().managed_fields.iter().flatten();
+    let applier = entries.find_map(|entry| {
+        entry.fields_v1.as_ref()?.0.pointer(&pointer)?;
+        let manager = entry.manager.as_deref()?;
+        let is_unknown = !COMMANDS.contains(&manager) && !is_one_of(&TOOLS, manager);
+        (is_unknown && entry.operation.as_deref() == Some("Apply")).then_some(manager)
+    });
+    let sign = match (controller(object), applier) {
+        (Some(owner), Some(manager)) => format!("controlled by {owner} through {manager}"),
+        (Some(owner), None) => format!("controlled by {owner}"),
+        (None, Some(manager)) => format!("applied by {manager}"),
+        (None, None) => return None,
+    };
+    Some(format!(
+        "{kind} {} is {sign}, which probably restores spec.{field}",
+        object.name()
     ))
 }
 
@@ -157,4 +201,39 @@ pub fn managed<K: View>(object: &K, kind: &str) -> Option<String> {
 
 fn is_one_of(prefixes: &[&str], manager: &str) -> bool {
     prefixes.iter().any(|prefix| manager.starts_with(prefix))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_reconciler_is_suspected_whatever_its_name() {
+        for (is_controller, manager, operation, expect) in [
+            (
+                true,
+                "tuner",
+                "Apply",
+                Some("controlled by Site main through tuner"),
+            ),
+            (true, "manager", "Update", Some("controlled by Site main")),
+            (false, "tuner", "Apply", Some("applied by tuner")),
+            (false, "machine-config-operator", "Update", None),
+            (false, "kubectl", "Apply", None),
+            (false, "helm", "Apply", None),
+        ] {
+            let pool = json!({"metadata": {
+                "name": "edge",
+                "ownerReferences": [{"apiVersion": "example.com/v1", "kind": "Site", "name": "main",
+                    "uid": "1", "controller": is_controller}],
+                "managedFields": [{"manager": manager, "operation": operation,
+                    "fieldsV1": {"f:spec": {"f:paused": {}}}}],
+            }});
+            let pool: MachineConfigPool = serde_json::from_value(pool).unwrap();
+            let line = |sign| format!("pool edge is {sign}, which probably restores spec.paused");
+            assert_eq!(suspected(&pool, "pool", "paused"), expect.map(line));
+        }
+    }
 }

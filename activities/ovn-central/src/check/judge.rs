@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use windlass_cluster::NodeName;
 use windlass_cluster::views::{Conditions as _, Node, Status, View};
 use windlass_common::parse::find_node;
+use windlass_common::text::plural::count;
 use windlass_openshift::preflight::CheckIds;
 
 use super::lists::{is_known, labelled, named, set, sets_side_by_side, voter, voters};
@@ -76,7 +77,7 @@ fn assess(
     let excused = if check.add_first { &[] } else { &leavers[..] };
     report.sets(look, excused, &installation);
     if let Some(node) = &check.remove {
-        report.remove(node, &leavers, look, directory);
+        report.remove(node, &leavers, check.add_first, look, directory);
     }
     if let Some(node) = &check.add {
         report.add(node, check, look, &installation.placement);
@@ -213,6 +214,7 @@ impl CentralReport {
         &mut self,
         name: &NodeName,
         leavers: &[IpAddr],
+        add_first: bool,
         look: &CentralObservation,
         directory: &DatabaseDirectory,
     ) {
@@ -244,7 +246,13 @@ impl CentralReport {
             return;
         }
         for raft in &central.databases {
-            self.check_removals(raft, address, leavers);
+            self.check_removals(raft, address, leavers, add_first);
+        }
+        if central.node_ips == [address] && !add_first {
+            self.blockers.push(format!(
+                "to move the only member, let the new one join first: `windlass start \
+                 ovn-central-replace --node {name} --with NODE --add-first`"
+            ));
         }
         self.leaving = Some(leaving(central, name.clone(), address, !has_node));
         for &other in along {
@@ -271,7 +279,7 @@ impl CentralReport {
 
     /// Checks the removals from one database. That covers the restart of the remaining servers,
     /// since the guard allows no removal while one of those is unhealthy.
-    fn check_removals(&mut self, raft: &Raft, named: IpAddr, leavers: &[IpAddr]) {
+    fn check_removals(&mut self, raft: &Raft, named: IpAddr, leavers: &[IpAddr], add_first: bool) {
         let servers: Vec<_> = leavers.iter().filter_map(|it| voter(raft, *it)).collect();
         // Later removals only leave fewer dead votes.
         let act = match servers.first() {
@@ -279,10 +287,11 @@ impl CentralReport {
             None => DisruptiveAction::Delete { address: named },
         };
         let database = raft.database;
-        let left = raft.voters().count().saturating_sub(servers.len());
-        if let Err(refusal) = guard::allow_along(raft, act, leavers) {
+        let left = raft.voters().count().saturating_sub(servers.len()) + usize::from(add_first);
+        // A join needs every member healthy, and then any one of them can go.
+        if !add_first && let Err(refusal) = guard::allow_along(raft, act, leavers) {
             self.blockers.push(refusal.to_string());
-        } else if left <= 2 {
+        } else if left == 2 {
             self.warnings.push(format!(
                 "{left} members of the {database} database will be left: each time one of them \
                  restarts, nothing can be written to it for 10 to 60 s; existing traffic is not \
@@ -295,7 +304,7 @@ impl CentralReport {
         if left == 1 {
             self.warnings.push(format!(
                 "only one member of the {database} database will be left: if its disk is lost, so \
-                 is the database"
+                 is the database, and nothing can be written while it restarts"
             ));
         }
     }
@@ -410,10 +419,10 @@ impl CentralReport {
                 match guard::allow(raft, DisruptiveAction::RestartAll) {
                     Err(refusal) => self.blockers.push(refusal.to_string()),
                     Ok(evidence) if evidence.stops_writes => self.warnings.push(format!(
-                        "the {} database has {} members: each time one of them restarts, nothing \
+                        "the {} database has {}: each time a member restarts, nothing \
                          can be written to it",
                         raft.database,
-                        raft.voters().count()
+                        count(raft.voters().count(), "member")
                     )),
                     Ok(_) => {}
                 }

@@ -13,11 +13,12 @@ use windlass_common::card::{
 use windlass_common::rbac::Permission;
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
+use super::leaders::{self, DatabaseOutage};
 use super::rollout::ClientObservation;
 use super::workload::{ClientPods, ClientWorkload};
 use super::{ClientKind, OVN_DB_IPS, OvnClient, unreadable};
 use crate::central::PodRemoved;
-use crate::rbac::{DELETE_POD, READ_CLIENT};
+use crate::rbac::{DELETE_POD, READ_CENTRAL, READ_CLIENT};
 use crate::rollout::troubles;
 use crate::template::AddressVariable;
 
@@ -118,8 +119,8 @@ fn by_hand(found: ClientWorkload, pods: &ClientPods) -> Option<DaemonSet> {
     }
 }
 
-/// Deletes a DaemonSet pod by UID if all others are ready, and waits for a ready replacement. Does
-/// nothing if the DaemonSet can replace its pods itself.
+/// Deletes a DaemonSet pod by UID if all others are ready and both databases have a leader, and
+/// waits for a ready replacement. Does nothing if the DaemonSet can replace its pods itself.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RestartOvsPod {
     /// The DaemonSet.
@@ -148,7 +149,7 @@ impl ClusterActivity for RestartOvsPod {
     }
 
     fn permissions() -> Vec<Permission> {
-        [READ_CLIENT, &[DELETE_POD]].concat()
+        [READ_CENTRAL, READ_CLIENT, &[DELETE_POD]].concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -160,6 +161,17 @@ impl ClusterActivity for RestartOvsPod {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PodRemoved, ActivityError> {
+        let outage = || leaders::outage(cx.world(), &self.client.namespace);
+        Box::pin(self.run_unless(&cx, outage)).await
+    }
+}
+
+impl RestartOvsPod {
+    async fn run_unless<F: Future<Output = DatabaseOutage>>(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        outage: impl Fn() -> F,
+    ) -> Result<PodRemoved, ActivityError> {
         let mut already = true;
         let mut until = cx.now().plus(LIMIT);
         loop {
@@ -175,20 +187,23 @@ impl ClusterActivity for RestartOvsPod {
             match decide(&self.pod, &look, &set) {
                 RestartAction::Done => return Ok(PodRemoved { already }),
                 RestartAction::Delete => {
-                    if self.delete(&cx).await? {
+                    if let Some(why) = outage().await? {
+                        let why = format!("pod {} is left alone while {why}", self.pod.name);
+                        self.wait(cx, until, why).await?;
+                        continue;
+                    }
+                    if self.delete(cx).await? {
                         (already, until) = (false, cx.now().plus(LIMIT));
                     }
                     let waiting_for =
                         format!("pod {} on {} is to end", self.pod.name, self.pod.node);
-                    self.wait(&cx, until, waiting_for).await?;
+                    self.wait(cx, until, waiting_for).await?;
                 }
-                RestartAction::Wait(why) => self.wait(&cx, until, why).await?,
+                RestartAction::Wait(why) => self.wait(cx, until, why).await?,
             }
         }
     }
-}
 
-impl RestartOvsPod {
     /// Returns false if the pod was gone or replaced by one with the same name.
     async fn delete(&self, cx: &ActivityContext<Cluster>) -> Result<bool, ActivityError> {
         match cx

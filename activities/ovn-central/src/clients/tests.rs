@@ -51,6 +51,11 @@ pub(in crate::clients) fn client(kind: ClientKind, name: &str, db_ips: &str) -> 
     }
 }
 
+/// The fake server runs no commands, so it has no databases to ask.
+pub(in crate::clients) fn no_outage() -> std::future::Ready<DatabaseOutage> {
+    std::future::ready(Ok(None))
+}
+
 fn server() -> FakeApiServer {
     let server = FakeApiServer::healthy();
     for name in ["ovn-central", "ovn-ic-controller", "kube-ovn-controller"] {
@@ -135,11 +140,22 @@ async fn addresses_are_set_once_whatever_reply_is_lost() {
                 addresses: ips("1,2,3"),
             };
             server.fail_next(&Method::PATCH, fault);
-            let error = set.clone().run(attempt(&cluster).0).await.unwrap_err();
+            let error = set
+                .run_unless(&attempt(&cluster).0, no_outage)
+                .await
+                .unwrap_err();
             assert_eq!(error.kind, FailureKind::Unknown, "{error}");
-            let again = set.clone().run(attempt(&cluster).0).await.unwrap();
+            let again = set
+                .run_unless(&attempt(&cluster).0, no_outage)
+                .await
+                .unwrap();
             assert_eq!(again.already, fault == Fault::ResetAfter);
-            assert!(set.run(attempt(&cluster).0).await.unwrap().already);
+            assert!(
+                set.run_unless(&attempt(&cluster).0, no_outage)
+                    .await
+                    .unwrap()
+                    .already
+            );
             assert_eq!(server.writes().len(), 1, "{fault:?}: {:?}", server.writes());
             let env =
                 server.read(path, name)["spec"]["template"]["spec"]["containers"][0]["env"].clone();
@@ -164,7 +180,10 @@ async fn external_address_change_is_not_overwritten() {
         client: client(ClientKind::DaemonSet, "ovs-ovn", "1,2"),
         addresses: ips("1,2,3"),
     };
-    let error = set.run(attempt(&cluster).0).await.unwrap_err();
+    let error = set
+        .run_unless(&attempt(&cluster).0, no_outage)
+        .await
+        .unwrap_err();
     assert_eq!(
         (error.kind, error.code.as_str()),
         (FailureKind::Permanent, "changed-by-other")

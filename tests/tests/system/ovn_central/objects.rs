@@ -332,3 +332,45 @@ async fn a_pod_of_a_former_member_is_deleted_once() -> Result<()> {
     assert_eq!(paths(&harness).len(), before + 1);
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn no_client_restarts_while_the_databases_have_no_leader() -> Result<()> {
+    let harness = OvnHarness::begin("1.11.0").await?;
+    let namespace = OvnNamespace::default();
+    let clients = harness.attempt(0, &ListClients { namespace }).await?;
+    let addresses = ips(&[3, 4]);
+    set_addresses(&harness, &clients[0], &addresses).await?;
+    let list = ListStalePods {
+        client: clients[0].clone(),
+        addresses: addresses.clone(),
+    };
+    let pod = harness.attempt(3, &list).await?.remove(0);
+    let restart = RestartOvsPod {
+        client: clients[0].clone(),
+        pod,
+    };
+    let set = SetDatabaseAddresses {
+        client: clients[1].clone(),
+        addresses,
+    };
+    for node in MEMBERS {
+        harness.kube_ovn().cut(node, true);
+    }
+    harness
+        .sim
+        .clock()
+        .sleep(std::time::Duration::from_secs(30))
+        .await;
+    let before = paths(&harness);
+    for refusal in [
+        harness.attempt(4, &set).await.unwrap_err(),
+        harness.attempt(5, &restart).await.unwrap_err(),
+    ] {
+        assert!(
+            refusal.message.contains("database has no leader"),
+            "{refusal}"
+        );
+    }
+    assert_eq!(paths(&harness), before);
+    Ok(())
+}

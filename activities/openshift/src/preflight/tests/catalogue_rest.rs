@@ -163,7 +163,7 @@ fn p23_p27_p29_other_actors_and_leftovers() {
     look(
         "reconcilers",
         |_, _| (),
-        "pass: no GitOps tool manages the pools, the ClusterVersion or the health checks",
+        "pass: the pools, the ClusterVersion and the health checks show no sign of one",
     );
     look(
         "reconcilers",

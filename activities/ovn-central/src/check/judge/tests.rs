@@ -338,7 +338,11 @@ fn risk_to_quorum_forbids_a_change() {
         assert_blockers(&remove_3, &short(state), &parts);
         assert_blockers(&replace("node-3", "node-4"), &short(state), &parts);
     }
-    let only = ["it is the only member", "it is the only member"];
+    let only = [
+        "it is the only member",
+        "it is the only member",
+        "--node node-1 --with NODE --add-first",
+    ];
     assert_blockers(
         &remove("node-1"),
         &observation(&[MemberFixture::Leading]),
@@ -434,7 +438,7 @@ fn warns_about_write_outages() {
     lines(&report.blockers, &[]);
     let outage = |database: &str| {
         format!(
-            "the {database} database has 2 members: each time one of them restarts, nothing can \
+            "the {database} database has 2 members: each time a member restarts, nothing can \
              be written to it"
         )
     };
@@ -539,4 +543,22 @@ fn a_server_that_keeps_leaving_is_restarted_only_if_it_can_be_spared() {
     let restart = "`kubectl delete pod -n kube-system ovn-central-3`";
     assert!(advice(&[L, F, Leaving]).contains(restart));
     assert!(!advice(&[L, Lagging(500), Leaving]).contains(restart));
+}
+
+#[test]
+fn a_member_that_joins_first_counts_at_the_kick() {
+    for (members, left) in [
+        (1, &["only one member"; 2][..]),
+        (2, &["2 members"; 2][..]),
+        (3, &[][..]),
+    ] {
+        let check = CheckCentral {
+            add_first: true,
+            ..replace("node-1", &format!("node-{}", members + 1))
+        };
+        let mut report = judge(&check, &observation(&HEALTHY[..members]));
+        lines(&report.blockers, &[]);
+        report.warnings.retain(|line| line.contains("will be left"));
+        lines(&report.warnings, left);
+    }
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use windlass_cluster::testing::{FakeApiServer, Fault, NODES, attempt};
 use windlass_engine::FailureKind;
 
-use super::super::tests::{SETS, client, ips, put, workload};
+use super::super::tests::{SETS, client, ips, no_outage, put, workload};
 use super::*;
 use crate::NAMESPACE;
 use crate::clients::AwaitClient;
@@ -54,7 +54,7 @@ fn set() -> OvnClient {
     client(ClientKind::DaemonSet, "ovs-ovn", "1,2")
 }
 
-fn restart(node: &str) -> RestartOvsPod {
+async fn restart(node: &str, cx: ActivityContext<Cluster>) -> Result<PodRemoved, ActivityError> {
     let name = format!("ovs-{node}-old");
     let uid = format!("{node}-old");
     RestartOvsPod {
@@ -65,6 +65,8 @@ fn restart(node: &str) -> RestartOvsPod {
             node: node.into(),
         },
     }
+    .run_unless(&cx, no_outage)
+    .await
 }
 
 fn down(server: &FakeApiServer, node: &str) {
@@ -145,13 +147,10 @@ async fn a_pod_is_restarted_once_whatever_reply_is_lost() {
         }
         let restarted = async {
             if fault.is_some() {
-                let error = restart("worker-0")
-                    .run(attempt(&cluster).0)
-                    .await
-                    .unwrap_err();
+                let error = restart("worker-0", attempt(&cluster).0).await.unwrap_err();
                 assert_eq!(error.kind, FailureKind::Unknown, "{error}");
             }
-            let done = restart("worker-0").run(attempt(&cluster).0).await.unwrap();
+            let done = restart("worker-0", attempt(&cluster).0).await.unwrap();
             assert_eq!(done.already, fault == Some(Fault::ResetAfter));
             assert_eq!(
                 server.read(PODS, "ovs-worker-0-new")["status"]["conditions"][0]["status"],
@@ -160,8 +159,7 @@ async fn a_pod_is_restarted_once_whatever_reply_is_lost() {
         };
         tokio::join!(restarted, start_again(&server, "worker-0"));
         assert!(
-            restart("worker-0")
-                .run(attempt(&cluster).0)
+            restart("worker-0", attempt(&cluster).0)
                 .await
                 .unwrap()
                 .already
@@ -178,7 +176,7 @@ async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
         meddle(&server);
         let cluster = server.cluster().await;
         let (cx, progress) = attempt(&cluster);
-        let error = restart("worker-0").run(cx).await.unwrap_err();
+        let error = restart("worker-0", cx).await.unwrap_err();
         assert_eq!(
             (error.kind, error.code.as_str()),
             (FailureKind::Transient, "restart-limit")
@@ -220,7 +218,7 @@ async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
     server.put(&pod("master-1", "master-1-old", "1,2", false));
     let cluster = server.cluster().await;
     let (done, ()) = tokio::join!(
-        restart("worker-0").run(attempt(&cluster).0),
+        restart("worker-0", attempt(&cluster).0),
         start_again(&server, "worker-0")
     );
     assert!(!done.unwrap().already);
@@ -231,8 +229,7 @@ async fn a_set_that_replaces_its_pods_itself_is_left_alone() {
     let server = server("RollingUpdate");
     let cluster = server.cluster().await;
     assert!(
-        restart("worker-0")
-            .run(attempt(&cluster).0)
+        restart("worker-0", attempt(&cluster).0)
             .await
             .unwrap()
             .already
@@ -331,7 +328,7 @@ async fn restarts_pods_of_a_daemon_set_stalled_by_a_dead_node() {
     );
     assert_eq!(stale(&server).await, ["master-1-old"]);
     let (done, ()) = tokio::join!(
-        restart("master-1").run(attempt(&cluster).0),
+        restart("master-1", attempt(&cluster).0),
         start_again(&server, "master-1")
     );
     assert!(!done.unwrap().already);

@@ -21,7 +21,8 @@ use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::pool::{AwaitPool, PoolState, rollout_limit};
 use windlass_openshift::preflight::{CheckIds, OptionalRead, PlanFindings, shared};
 use windlass_openshift::registry::{
-    MirrorRules, READ_RESTRICTIONS, READ_RULES, Repository, image_config, tag_rules,
+    MirrorRules, READ_IMAGE_POLICIES, READ_RESTRICTIONS, READ_RULES, RegistrySettings, Repository,
+    image_config, tag_rules,
 };
 use windlass_openshift::rendering::{FailedSettings, LIST_SETTINGS, WAITS_SINCE, obstacles};
 
@@ -52,7 +53,14 @@ fn reads() -> Vec<Permission> {
         LIST_OS_CONFIGS,
         on("get", OPERATOR_GROUP, "machineconfigurations").named("cluster"),
     ];
-    [READ_RULES, READ_RESTRICTIONS, &LIST_SETTINGS, &own].concat()
+    [
+        READ_RULES,
+        READ_RESTRICTIONS,
+        &READ_IMAGE_POLICIES,
+        &LIST_SETTINGS,
+        &own,
+    ]
+    .concat()
 }
 
 /// A source, and its mirror.
@@ -132,7 +140,11 @@ impl FindRules {
     }
 
     async fn read(&self, cluster: &Cluster) -> Result<RuleChange, ActivityError> {
-        let version = present(&cluster.must_get::<ClusterVersion>(None, "version").await?)?.version;
+        let version: ClusterVersion = cluster.must_get(None, "version").await?;
+        let rejected = RegistrySettings::read_if_allowed(cluster)
+            .await?
+            .rejected(&version, None);
+        let version = present(&version)?.version;
         let present = MirrorRules::read(cluster).await?;
         let mut pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
         pools.retain(|pool| pool.status.machine_count > 0);
@@ -156,7 +168,7 @@ impl FindRules {
         if Minor::of(&version) >= WAITS_SINCE {
             failed = OptionalRead::of(FailedSettings::list(cluster).await)?;
         }
-        let mut findings = judge_pools(&pools, &failed, !rules.is_empty());
+        let mut findings = judge_pools(&pools, &failed, rejected, !rules.is_empty());
         findings.merge(MIRROR_CHECKS.blocked(TAG_MIRRORS, &self.hidden(&present, &by_tag)));
         let unpaused = pools.iter().filter(|pool| !pool.spec.paused);
         Ok(RuleChange {
@@ -230,6 +242,7 @@ fn shared_with_tags(
 fn judge_pools(
     pools: &[MachineConfigPool],
     failed: &OptionalRead<Vec<FailedSettings>>,
+    rejected: Vec<String>,
     adds_rules: bool,
 ) -> PlanFindings {
     let mut blockers = Vec::new();
@@ -240,15 +253,16 @@ fn judge_pools(
             "not checked: the settings that can stop a pool {why}"
         ));
     }
+    let skipped = pools.iter().flat_map(|pool| obstacles(pool, failed.all()));
+    for cause in skipped.chain(rejected) {
+        if adds_rules {
+            blockers.push(format!("{cause}; correct or delete that first"));
+        } else {
+            warnings.push(format!("{cause}; nodes may lack the mirror rules"));
+        }
+    }
     for pool in pools {
         let name = pool.name();
-        for cause in obstacles(pool, failed.all()) {
-            if adds_rules {
-                blockers.push(format!("{cause}; correct or delete that first"));
-            } else {
-                warnings.push(format!("{cause}; its nodes may lack the mirror rules"));
-            }
-        }
         if adds_rules && pool.spec.paused {
             let line = format!(
                 "pool {name} is paused, so its nodes would get no mirror rule, and could not pull \

@@ -113,7 +113,7 @@ impl ClusterActivity for ReadDeadlines {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<Deadline>, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         let pools = cx.world().list(&Query::default()).await?;
-        let mut signers = Vec::new();
+        let mut signers: Vec<TlsSecret> = Vec::new();
         for (namespace, name, _) in SIGNERS {
             match cx
                 .world()
@@ -126,6 +126,7 @@ impl ClusterActivity for ReadDeadlines {
                 signer => signers.extend(signer?),
             }
         }
+        signers.retain(|signer| !is_short_lived_and_on_time(signer, cx.world().time()));
         Ok(deadlines(&DeadlineFacts {
             version,
             pools,
@@ -202,6 +203,17 @@ pub fn synced(version: &ClusterVersion) -> bool {
         .completed()
         .and_then(|entry| entry.version.parse::<semver::Version>().ok());
     applied.is_some_and(|version| Minor::of(&version) >= SYNCED_SINCE)
+}
+
+/// A new cluster's first signer lasts a day, so its expiry is near from the start. That matters only
+/// once its renewal, at 80% of its lifetime, is late. upstream: signer-renewal
+pub fn is_short_lived_and_on_time(signer: &TlsSecret, now: Timestamp) -> bool {
+    let dates = signer.not_before().zip(signer.not_after());
+    dates.is_some_and(|(begins, ends)| {
+        let ends = Timestamp::from(ends);
+        let lifetime = ends.since(begins.into());
+        lifetime < WARNING && ends.since(now) > lifetime / 10
+    })
 }
 
 fn end_of_signer(signer: &TlsSecret) -> Option<Deadline> {

@@ -25,6 +25,8 @@ use windlass_common::text::list;
 use windlass_common::wait::STALL;
 use windlass_engine::{ActivityContext, ActivityError};
 
+use crate::registry::{READ_IMAGE_POLICIES, READ_RESTRICTIONS, READ_RULES, RegistrySettings};
+
 /// A controller that does not skip a pool has rendered it within this time.
 pub const RENDER_LIMIT: Duration = Duration::from_secs(10 * 60);
 
@@ -105,14 +107,17 @@ impl FailedSettings {
 
     /// A selector that the controller can't parse stops every pool.
     fn stops(&self, pool: &MachineConfigPool) -> bool {
-        let mut requirements = self.pools.match_expressions.iter();
-        let is_valid = requirements.all(|it| match it.operator.as_str() {
-            "In" | "NotIn" => !it.values.is_empty(),
-            "Exists" | "DoesNotExist" => it.values.is_empty(),
-            _ => false,
-        });
-        !is_valid || self.pools.selects(pool.metadata.labels.as_ref())
+        !is_valid(&self.pools) || self.pools.selects(pool.metadata.labels.as_ref())
     }
+}
+
+fn is_valid(selector: &LabelSelector) -> bool {
+    let mut requirements = selector.match_expressions.iter();
+    requirements.all(|it| match it.operator.as_str() {
+        "In" | "NotIn" => !it.values.is_empty(),
+        "Exists" | "DoesNotExist" => it.values.is_empty(),
+        _ => false,
+    })
 }
 
 /// Why the controller skips this pool, one line for each cause. That is harmless without nodes.
@@ -122,8 +127,10 @@ pub fn obstacles(pool: &MachineConfigPool, failed: &[FailedSettings]) -> Vec<Str
     }
     let stopping = failed.iter().filter(|it| it.stops(pool));
     let mut causes: Vec<&str> = stopping.map(|it| it.description.as_str()).collect();
-    if pool.spec.machine_config_selector == Some(LabelSelector::default()) {
-        causes.push("its machineConfigSelector is empty");
+    match &pool.spec.machine_config_selector {
+        Some(it) if it.is_empty() => causes.push("its machineConfigSelector is empty"),
+        Some(it) if !is_valid(it) => causes.push("its machineConfigSelector is invalid"),
+        Some(_) | None => {}
     }
     let name = pool.name();
     let line = |cause| format!("pool {name} gets no new configuration, because {cause}");
@@ -268,6 +275,8 @@ impl FindSkippedPools {
         }
         let failed = FailedSettings::list_if_allowed(cluster).await?;
         found.extend(pools.iter().flat_map(|pool| obstacles(pool, &failed)));
+        let registries = RegistrySettings::read_if_allowed(cluster).await?;
+        found.extend(registries.rejected(&version, None));
         Ok(found)
     }
 }
@@ -292,6 +301,9 @@ impl ClusterActivity for FindSkippedPools {
         [
             &[READ_VERSION, LIST_POOLS, READ_RENDERED][..],
             &LIST_SETTINGS,
+            READ_RULES,
+            READ_RESTRICTIONS,
+            &READ_IMAGE_POLICIES,
         ]
         .concat()
     }

@@ -47,8 +47,11 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
         "get secrets kube-system/",
         "the root credentials of the other clouds",
     ),
-    ("get images.", "a cluster with mirror rules"),
-    ("list imagetagmirrorsets", "a cluster with mirror rules"),
+    (
+        "list clusterimagepolicies",
+        "a cluster that limits registries",
+    ),
+    ("list imagepolicies", "a cluster that limits registries"),
     ("list catalogsources", "a cluster with subscriptions"),
     ("list clustercatalogs", "a cluster with subscriptions"),
     ("list installplans", "a cluster with subscriptions"),

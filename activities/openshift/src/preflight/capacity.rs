@@ -15,7 +15,7 @@ pub(super) fn capacity(facts: &Facts, _: &Preflight) -> CheckOutcome {
     for pool in &facts.pools {
         let nodes = facts.members(pool);
         let members = nodes.len();
-        if members == 0 || facts.nodes.len() < 2 {
+        if members == 0 || !facts.are_drained() {
             continue;
         }
         let away = pool.at_once(members);
@@ -40,7 +40,7 @@ pub(super) fn capacity(facts: &Facts, _: &Preflight) -> CheckOutcome {
         ));
     }
     if found.fine.is_empty() {
-        found.fine("single node: everything is down while it reboots");
+        found.fine("no node is drained: its pods are down while it reboots");
     }
     found.conclude(
         "lower the pool's maxUnavailable, add nodes, or scale workloads down during the update",

@@ -57,8 +57,10 @@ use drains::predict;
 
 /// Runs every check and predicts every drain.
 pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
+    // Inside a hosted cluster, the other checks would blame the pools that it never has.
     let checks = CHECKS
         .iter()
+        .filter(|row| row.id == "platform" || !facts.is_hosted())
         .filter_map(|row| row.run(facts, plan))
         .map(|check| with_acceptance(check, &plan.accepted_checks));
     PreflightReport {

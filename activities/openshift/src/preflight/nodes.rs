@@ -25,7 +25,7 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         let trouble = not_ready(node).or_else(|| configuring(node));
         let trouble = trouble.map(|reason| reason.to_string());
         let pressure = pressure(node);
-        if trouble.is_some() || pressure.is_some() {
+        if trouble.is_some() || pressure.is_some() || node.holds("NetworkUnavailable").is_some() {
             are_all_healthy = false;
         }
         if (left.iter()).any(|it| it.is_down && it.name.as_str() == node.name()) {
@@ -49,6 +49,8 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     // A healthy node gets a warning only if it needs the playbook for RHEL.
     let remedy = if are_all_healthy && !found.blocks() {
         "the run starts it with --rhel-inventory, and otherwise asks you to"
+    } else if are_all_healthy {
+        "these nodes are healthy; correct their labels, or update or replace them first"
     } else {
         "bring these nodes back first (`oc describe node`)"
     };

@@ -45,10 +45,10 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         last = Some(*hop);
     }
     let platform = facts.platform.seen();
-    if platform.is_some_and(|platform| platform.status.control_plane_topology == "External") {
+    if facts.is_hosted() {
         found.block([
             "the control plane is hosted outside this cluster: run hosted-update on its \
-             management cluster"
+             management cluster, or use its provider's tools"
                 .to_owned(),
         ]);
     }
@@ -86,10 +86,10 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         Some(head) if head.state == HistoryState::Completed => {
             found.fine.push(format!("{} is installed", head.version));
         }
-        Some(head) => found
+        Some(head) if version.status.history.len() > 1 => found
             .blocking
             .push(format!("the update to {} is not finished", head.version)),
-        None => found
+        Some(_) | None => found
             .blocking
             .push("the installation is not finished".to_owned()),
     }

@@ -11,7 +11,7 @@ use windlass_common::text::plural::count;
 use windlass_engine::Timestamp;
 
 use super::{CheckFindings, CheckOutcome, Facts, OptionalRead, Preflight, named};
-use crate::deadline::synced;
+use crate::deadline::{is_short_lived_and_on_time, synced};
 use crate::enforce_pause::POLICIES_SINCE;
 use crate::guard::policy::TICKETS;
 use crate::guard::{HELD, left_policy};
@@ -161,6 +161,30 @@ fn never_rolls(pool: &MachineConfigPool) -> Option<String> {
     Some(format!("pool {} updates no node: {cause}", pool.name()))
 }
 
+/// The first release whose admission policy makes custom pools inherit from `worker`.
+const INHERITS_SINCE: Minor = Minor::new(4, 18);
+
+/// upstream: custom-pool-selector
+fn refused_selector(pool: &MachineConfigPool) -> Option<String> {
+    const ROLE: &str = "machineconfiguration.openshift.io/role";
+    let selector = pool.spec.machine_config_selector.as_ref()?;
+    let role = selector.match_labels.get(ROLE).map(String::as_str);
+    let inherits = selector.match_expressions.iter().any(|it| {
+        let names_worker = it.values.iter().any(|value| value == "worker");
+        it.key == ROLE && it.operator == if names_worker { "In" } else { "NotIn" }
+    });
+    let is_admitted = inherits || matches!(role, Some("master" | "worker" | "arbiter"));
+    // An empty selector has a finding of its own.
+    (!is_admitted && !selector.is_empty()).then(|| {
+        format!(
+            "pool {} does not select the role worker, so from {INHERITS_SINCE} the cluster refuses \
+             to pause, unpause or update it; add that role to its machineConfigSelector, in one \
+             patch with the pause",
+            pool.name()
+        )
+    })
+}
+
 /// Every pool gets new configurations, every referenced one exists (F3), and a custom pool with the
 /// same sources as `worker` renders the same (F12).
 pub(super) fn rendered_configs(facts: &Facts, plan: &Preflight) -> CheckOutcome {
@@ -176,7 +200,20 @@ pub(super) fn rendered_configs(facts: &Facts, plan: &Preflight) -> CheckOutcome 
     found.block(facts.pools.iter().flat_map(|pool| obstacles(pool, failed)));
     found.block(facts.outdated_targets.iter().cloned());
     found.block(facts.pools.iter().filter_map(never_rolls));
-    let remedy = if found.blocks() {
+    if plan.last_hop() >= INHERITS_SINCE {
+        found.block(facts.pools.iter().filter_map(refused_selector));
+    }
+    if let Some(registries) = facts.registries.seen() {
+        found.block(registries.rejected(&facts.version, Some(plan.last_hop())));
+    }
+    found.unread("the registry settings", &facts.registries);
+    found.warn(facts.copied_configs.iter().map(|name| {
+        format!(
+            "MachineConfig {name} is probably a copy of a generated one, and would then stop its \
+             pools in the next release; remove its annotation generated-by-controller-version"
+        )
+    }));
+    let remedy = if found.blocks() || !facts.copied_configs.is_empty() {
         "a repair can reboot the pool at once; to choose the time, pause it first (`oc patch \
          mcp/POOL --type=merge -p '{\"spec\":{\"paused\":true}}'`), then correct or delete the \
          cause, and update with --accept-check pools"
@@ -281,11 +318,17 @@ pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         needed = needed.min(RENEWED_DAYS);
     }
     let mut soonest: Option<u64> = None;
-    for (name, ends) in facts
-        .signers
-        .iter()
-        .filter_map(|secret| Some((secret.name(), secret.not_after()?)))
-    {
+    for signer in &facts.signers {
+        let name = signer.name();
+        let Some(ends) = signer.not_after() else {
+            continue;
+        };
+        if is_short_lived_and_on_time(signer, facts.now) {
+            found.fine(format!(
+                "signer {name} is the installer's, and is replaced by itself"
+            ));
+            continue;
+        }
         let at = Timestamp::from(ends);
         let date = ends.format("%Y-%m-%d");
         let days = at.since(facts.now).as_secs() / DAY.as_secs();
@@ -297,10 +340,7 @@ pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         let text = format!("signer {name} expires in {days} days, on {date}");
         match days {
             days if name == MONTHLY => {
-                found.warn(
-                    (days < MARGIN_DAYS)
-                        .then(|| format!("{text}; it should have been renewed long ago")),
-                );
+                found.warn((days < MARGIN_DAYS).then(|| format!("{text}; its renewal is overdue")));
             }
             days if days < needed => found.block([format!(
                 "{text}; pools may stay paused for {} days",
@@ -322,7 +362,11 @@ pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             "check `oc get secret -n openshift-kube-apiserver-operator -o yaml`",
         ),
     }
-    found.conclude("rotate them first, or plan a shorter pause (--pause-days)")
+    found.conclude(
+        "a signer renews itself at 80% of its lifetime; if that is past, see `oc get co \
+         kube-apiserver kube-controller-manager`; otherwise wait for it, or plan a shorter pause \
+         (--pause-days)",
+    )
 }
 
 /// The cluster serves admission policies, now or after a hop.

@@ -32,7 +32,7 @@ pub(super) fn etcd(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let control_plane = facts
         .nodes
         .iter()
-        .filter(|node| node.is_control_plane())
+        .filter(|node| node.is_control_plane() || node.has_label("node-role.kubernetes.io/arbiter"))
         .count();
     if let Some(members) = facts.etcd_endpoints.seen().map(|map| map.data.len()) {
         let wanted = control_plane.min(VOTERS);
@@ -41,13 +41,18 @@ pub(super) fn etcd(facts: &Facts, _: &Preflight) -> CheckOutcome {
                 "etcd has {members} voting members for {control_plane} control-plane nodes: one \
                  reboot loses the quorum"
             )]);
+        } else if members == 2 {
+            found.warn(["etcd has 2 voting members: one alone has no majority".to_owned()]);
         } else if members % 2 == 0 {
             found.warn([format!(
                 "etcd has {members} voting members: an even number tolerates no more failures \
                  than one less"
             )]);
         }
-        found.fine(format!("etcd has {members} voting members"));
+        found.fine(match members {
+            1 => "etcd has one member: the API is down while it reboots".to_owned(),
+            _ => format!("etcd has {members} voting members"),
+        });
     } else if conditions
         .iter()
         .any(|one| one.kind == "EtcdMembersAvailable")
@@ -63,7 +68,12 @@ pub(super) fn etcd(facts: &Facts, _: &Preflight) -> CheckOutcome {
             "check them with `oc get etcd cluster -o yaml`",
         );
     }
-    found.conclude("bring every member back first (`oc get etcd cluster -o yaml`)")
+    let remedy = if found.blocks() {
+        "bring every member back first (`oc get etcd cluster -o yaml`)"
+    } else {
+        "make sure that the control plane is meant to be so (`oc get etcd/cluster mcp/master -o yaml`)"
+    };
+    found.conclude(remedy)
 }
 
 pub(super) fn describe_etcd_condition(condition: &Condition) -> String {
@@ -149,7 +159,7 @@ pub(super) fn storage(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     found.unread("storage clusters", &facts.storage);
     found.unread("volumes", &facts.volumes);
     if found.fine.is_empty() {
-        found.fine("there is no storage cluster, and no local volume is in use");
+        found.fine("no Ceph cluster and no local volume; other storage is not checked");
     }
     found.conclude(
         "let the storage cluster recover first; pods on local volumes are down while their node \
@@ -205,7 +215,7 @@ pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> CheckOutcome {
             "{}, each with a management address (BMC)",
             count(facts.nodes.len(), "node")
         ));
-    } else if !platform.is_empty() {
+    } else if !matches!(platform, "" | "External") {
         found.fine(format!("{platform} provides consoles"));
     }
     found.unread("the platform", &facts.platform);

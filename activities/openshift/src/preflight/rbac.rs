@@ -34,6 +34,8 @@ pub(super) const OPTIONAL_READS: &[Permission] = &[
     on("list", OPERATOR_GROUP, "imagecontentsourcepolicies"),
     crate::registry::READ_RESTRICTIONS[0],
     crate::registry::READ_RESTRICTIONS[1],
+    crate::registry::READ_IMAGE_POLICIES[0],
+    crate::registry::READ_IMAGE_POLICIES[1],
     LIST_OS_CONFIGS,
     LIST_HOSTED,
     windlass_common::rbac::LIST_SIGNING_REQUESTS,

@@ -65,8 +65,8 @@ pub(super) fn path(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         );
     }
     found.conclude(
-        "choose a channel that has the target with --channel, or fix the connection to the update \
-         service (`oc adm upgrade`)",
+        "update to a newer patch release first, choose a channel that has the target with \
+         --channel, or fix the connection to the update service (`oc adm upgrade`)",
     )
 }
 

@@ -5,7 +5,7 @@ use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 /// Ingress, registry and monitoring have more than one replica.
 pub(super) fn single_replicas(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
-    if facts.nodes.len() > 1 {
+    if facts.are_drained() {
         let single = facts
             .replicas
             .all()
@@ -21,9 +21,15 @@ pub(super) fn single_replicas(facts: &Facts, _: &Preflight) -> CheckOutcome {
     found.unread("replicas", &facts.replicas);
     found.fine(match facts.nodes.len() {
         1 => "single node: nothing has a second replica".to_owned(),
+        _ if !facts.are_drained() => "one control-plane node: no node is drained".to_owned(),
         _ => format!(
             "each of these workloads has several replicas: {}",
-            facts.replicas.all().len()
+            facts
+                .replicas
+                .all()
+                .iter()
+                .filter(|it| it.wished > 1)
+                .count()
         ),
     });
     found.conclude("add a second replica, or announce the downtime")

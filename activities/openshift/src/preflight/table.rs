@@ -30,7 +30,7 @@ pub const CHECKS: &[CheckRow] = &[
         .calls(platform::version)
         .reads(&[Fact::Version])
         .also_before(Reboots),
-    CheckRow::new("P05", "upgradeable", "the cluster accepts the releases on the path")
+    CheckRow::new("P05", "upgradeable", "the cluster accepts its next release")
         .calls(upgradeable::upgradeable)
         .reads(&[Fact::Operators, Fact::Pools]),
     CheckRow::new("P06", "pools", "machine config pools are rolled out and not paused")
@@ -97,7 +97,7 @@ pub const CHECKS: &[CheckRow] = &[
         .reads(&[Fact::HealthChecks, Fact::NodeHealthChecks])
         .also_before(Reboots),
     ALERTS,
-    CheckRow::new("P20", "images", "nodes can fetch the new images")
+    CheckRow::new("P20", "images", "no node reports a lack of disk space")
         .calls(releases::images)
         .reads(&[Fact::Nodes]),
     MIRROR,
@@ -105,7 +105,7 @@ pub const CHECKS: &[CheckRow] = &[
     CheckRow::new("P21", "path", "there is an update path to the target")
         .calls(releases::path)
         .needs(&[Fact::OfferedUpdates]),
-    CheckRow::new("P22", "risks", "the releases on the path have no known risks")
+    CheckRow::new("P22", "risks", "the cluster reports no risk on the path")
         .calls(releases::risks)
         .needs(&[Fact::OfferedUpdates])
         .firm("risks are accepted by name, with --accept-risk"),

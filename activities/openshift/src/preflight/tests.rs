@@ -12,6 +12,7 @@ mod objections;
 mod reading;
 mod systems;
 mod tenants;
+mod unusual;
 mod webhooks;
 
 fn facts() -> Facts {
@@ -158,7 +159,7 @@ fn each_fact_has_its_check() {
         |facts| {
             facts.version.status.history[0].state = windlass_cluster::views::HistoryState::Partial;
         },
-        &["block version: the update to 4.16.20 is not finished"],
+        &["block version: the installation is not finished"],
     );
     check(
         |facts| facts.pools[1].spec.paused = true,

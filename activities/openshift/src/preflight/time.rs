@@ -51,9 +51,15 @@ pub(super) fn freeze(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     found.warn(plan.blackout.iter().map(|blackout| {
         format!("a blackout is in effect: {blackout}; steps wait until it is over")
     }));
-    let last = facts.version.status.history.first();
+    let last = facts.version.completed();
     let ended = last.and_then(|entry| Some((entry, entry.completion_time.or(entry.started_time)?)));
     match ended.map(|(entry, at)| (entry, facts.now.since(Timestamp::from(at)))) {
+        Some((entry, _)) if facts.version.status.history.len() == 1 => {
+            found.fine(format!(
+                "no update since the installation of {}",
+                entry.version
+            ));
+        }
         Some((entry, since)) if since < FREEZE => {
             found.warn([format!(
                 "the update to {} finished {} ago",

@@ -139,12 +139,22 @@ pub(super) fn webhooks(facts: &Facts, _: &Preflight) -> CheckOutcome {
         }
     }
     found.fine(match judged {
-        0 => "no webhook with failurePolicy Fail reaches pods or nodes".to_owned(),
+        0 => "none that runs in pods reaches pods or nodes".to_owned(),
+        _ if facts.nodes.len() == 1 => "single node: each has a ready pod".to_owned(),
         _ => format!(
             "{} with failurePolicy Fail, each with pods on several nodes",
             count(judged, "webhook")
         ),
     });
+    let hooks = facts.webhooks.all().iter();
+    let closed = hooks.filter(|(_, hook)| hook.fails_closed()).count();
+    let elsewhere = closed - ClosedHook::all(facts).count();
+    if elsewhere > 0 {
+        found.fine(format!(
+            "not checked: {} behind a URL or a service without a selector",
+            count(elsewhere, "webhook")
+        ));
+    }
     conclude(found, facts)
 }
 

@@ -27,7 +27,7 @@ pub(super) fn budgets(facts: &Facts, _: &Preflight) -> CheckOutcome {
     if facts.are_drained() {
         found.budgets(facts);
     } else {
-        found.fine("a single node reboots without a drain");
+        found.fine("with one control-plane node, nodes reboot without a drain");
     }
     found.conclude("ask the owner to add a replica, or to relax a PDB that protects no data")
 }
@@ -74,7 +74,7 @@ impl CheckFindings {
             format!("PDBs {names} cover the same pods, which therefore can't be evicted")
         }));
         self.fine(format!(
-            "{}, each allows an eviction",
+            "{}, none blocks a drain",
             count(facts.budgets.len(), "PDB")
         ));
     }

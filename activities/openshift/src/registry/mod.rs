@@ -11,6 +11,7 @@ mod request;
 mod restrictions;
 mod rules;
 mod signatures;
+mod validation;
 
 pub use access::RegistryAccess;
 pub use client::{Registries, RegistryError, RegistryErrorKind};
@@ -21,3 +22,4 @@ pub use reference::{Digest, Image, Repository};
 pub use restrictions::{PullRestrictions, READ_RESTRICTIONS, image_config, tag_rules};
 pub use rules::{MirrorRules, READ_RULES};
 pub use signatures::{READ_SIGNATURES, SIGNATURE_LABEL, SIGNATURE_NAMESPACE, find_signature};
+pub use validation::{READ_IMAGE_POLICIES, RegistrySettings};

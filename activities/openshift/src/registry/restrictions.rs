@@ -12,7 +12,7 @@ use windlass_engine::ActivityError;
 use super::Repository;
 use crate::preflight::OptionalRead;
 
-const TAG_SETS: ApiResource<'_> = ApiResource {
+pub(super) const TAG_SETS: ApiResource<'_> = ApiResource {
     api_version: "config.openshift.io/v1",
     plural: "imagetagmirrorsets",
 };

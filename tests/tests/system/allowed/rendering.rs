@@ -4,7 +4,9 @@ use windlass_activities::openshift::pool::{AwaitPool, ListPools};
 use windlass_activities::openshift::verify::FinalVerification;
 use windlass_activities::release::present;
 use windlass_sim::check::paused_pools;
-use windlass_sim::store::resources::{CONTAINERRUNTIMECONFIGS, KUBELETCONFIGS};
+use windlass_sim::store::resources::{
+    CONTAINERRUNTIMECONFIGS, IMAGEDIGESTMIRRORSETS, IMAGETAGMIRRORSETS, KUBELETCONFIGS,
+};
 use windlass_tests::on_paused_time;
 
 use super::*;
@@ -170,5 +172,33 @@ fn a_pool_that_is_paused_for_the_repair_as_advised_reboots_once_and_behind_its_g
         cluster.approve("release-pool-worker").await.unwrap();
         cluster.assert_completed();
         assert_eq!(rebooted_workers(sim).len(), 2);
+    });
+}
+
+/// upstream: registry-settings-rejected
+#[test]
+fn mirror_rules_that_contradict_each_other_block_an_update() {
+    on_paused_time(async {
+        let cluster = cluster("cluster-update");
+        for (kind, field, policy) in [
+            (
+                &IMAGEDIGESTMIRRORSETS,
+                "imageDigestMirrors",
+                "NeverContactSource",
+            ),
+            (
+                &IMAGETAGMIRRORSETS,
+                "imageTagMirrors",
+                "AllowContactingSource",
+            ),
+        ] {
+            let rule =
+                json!({"source": "a.test", "mirrors": ["m.test"], "mirrorSourcePolicy": policy});
+            let set = json!({"metadata": {"name": "shop"}, "spec": {field: [rule]}});
+            cluster.sim.store().create(kind, set).unwrap();
+        }
+        let blockers = cluster.blockers(&patch_update()).await.unwrap().concat();
+        let cause = "ImageDigestMirrorSet shop and ImageTagMirrorSet shop differ";
+        assert!(blockers.contains(cause), "{blockers}");
     });
 }

@@ -25,6 +25,7 @@ use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 use super::input::Preflight;
 use crate::credentials::state::CredentialsState;
+use crate::registry::RegistrySettings;
 use crate::rendering::FailedSettings;
 use retry::patiently;
 
@@ -79,6 +80,9 @@ pub struct Facts {
     /// Missing rendered configs that nodes or pools reference.
     pub unrendered: OptionalRead<BTreeSet<String>>,
     pub failed_settings: OptionalRead<Vec<FailedSettings>>,
+    pub registries: OptionalRead<RegistrySettings>,
+    /// The MachineConfigs that have the controller's mark, but none of its names.
+    pub copied_configs: Vec<String>,
     /// Describes each pool whose target is not of the cluster's release.
     pub outdated_targets: Vec<String>,
     /// Operators installed by OLM, metadata only.
@@ -141,7 +145,7 @@ pub enum Fact {
     Pods,
     Policies,
     Pools,
-    /// `unrendered` and `outdated_targets`.
+    /// `unrendered`, `copied_configs` and `outdated_targets`.
     RenderedConfigs,
     Replicas,
     RequestCounts,
@@ -207,7 +211,7 @@ impl Facts {
             ..Self::default()
         };
         report_progress("pools and nodes");
-        facts.pools = patiently!(cx, cluster.list(&all))?;
+        facts.pools = patiently!(cx, cluster.list_if_served(&all))?;
         facts.nodes = patiently!(cx, cluster.list(&all))?;
         facts.observe_surroundings(cx, report_progress).await?;
         facts
@@ -305,6 +309,12 @@ impl Facts {
                 .platform
                 .seen()
                 .is_none_or(|platform| platform.status.control_plane_topology != "SingleReplica")
+    }
+
+    /// Whether the control plane runs in another cluster.
+    pub(super) fn is_hosted(&self) -> bool {
+        let platform = self.platform.seen();
+        platform.is_some_and(|it| it.status.control_plane_topology == "External")
     }
 
     /// The nodes of a pool.

@@ -17,7 +17,7 @@ use crate::health::{HealthProbes, ProbeHealth, PrometheusProbe};
 use crate::machine_health::health_checks;
 use crate::node_health::PauseNodeHealthCheck;
 use crate::preflight::input::Preflight;
-use crate::registry::MirrorRules;
+use crate::registry::{MirrorRules, RegistrySettings};
 use crate::rendering::{FailedSettings, outdated_target};
 
 /// Only a handful of rendered configs are in use; each is fetched by name, never listed.
@@ -121,6 +121,10 @@ impl Facts {
         self.lock = one(cx, Some(lease::NAMESPACE), lease::NAME).await?;
         self.us = cluster.us().cloned();
         self.own_images = OptionalRead::of(own_images(cx, self).await)?;
+        self.registries =
+            OptionalRead::of(patiently!(cx, Box::pin(RegistrySettings::read(cluster))))?;
+        let copied = copied_configs(cx, self).await;
+        self.copied_configs = self.record_read(Fact::RenderedConfigs, copied)?;
         if plan.enforce_pause {
             self.policies = listed(cx, cluster).await?;
         }
@@ -203,6 +207,45 @@ async fn unrendered(
 const OVERRIDDEN: &str = "machineconfiguration.openshift.io/os-image-url-overridden";
 /// On the configs that the operator makes, and keeps up to date.
 const GENERATED: &str = "machineconfiguration.openshift.io/generated-by-controller-version";
+
+/// upstream: outdated-generated-config
+async fn copied_configs(
+    cx: &ActivityContext<Cluster>,
+    facts: &Facts,
+) -> Result<Vec<String>, CallError> {
+    let mut names = BTreeSet::new();
+    for pool in &facts.pools {
+        names.extend(
+            pool.spec
+                .configuration
+                .source
+                .iter()
+                .map(|it| it.name.clone()),
+        );
+    }
+    names.retain(|name| !is_generated_name(name));
+    let mut found = Vec::new();
+    for name in names {
+        let config = patiently!(cx, cx.world().get_metadata::<RenderedConfig>(None, &name))?;
+        if config.is_some_and(|it| it.annotation(GENERATED).is_some()) {
+            found.push(name);
+        }
+    }
+    Ok(found)
+}
+
+/// Templates and registries are generated only for the built-in pools.
+fn is_generated_name(name: &str) -> bool {
+    let is_built_in = matches!(
+        name.split('-').nth(1),
+        Some("master" | "worker" | "arbiter")
+    );
+    if name.starts_with('0') || name.ends_with("-generated-registries") {
+        is_built_in
+    } else {
+        name.contains("-generated-")
+    }
+}
 
 async fn own_images(
     cx: &ActivityContext<Cluster>,

@@ -393,8 +393,8 @@ fn p13_a_signer_that_is_renewed_in_place_is_no_deadline() {
     look(
         "certificates",
         renewed("2026-03-04T12:00:00Z"),
-        "warn: signer csr-signer-signer expires in 3 days, on 2026-03-04; it should have been \
-         renewed long ago",
+        "warn: signer csr-signer-signer expires in 3 days, on 2026-03-04; its renewal is \
+         overdue",
     );
 }
 

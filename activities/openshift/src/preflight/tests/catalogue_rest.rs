@@ -275,7 +275,7 @@ fn p25_p30_hosts_and_storage() {
     look(
         "storage",
         |_, _| (),
-        "pass: there is no storage cluster, and no local volume is in use",
+        "pass: no Ceph cluster and no local volume; other storage is not checked",
     );
     look(
         "storage",
@@ -346,11 +346,15 @@ fn p28_p33_windows_and_the_time_since_the_last_change() {
     look(
         "freeze",
         |_, _| (),
-        "pass: the update to 4.16.20 finished 28 days ago",
+        "pass: no update since the installation of 4.16.20",
     );
     look(
         "freeze",
-        |facts, _| facts.version.status.history[0].completion_time = Some(at(-90).to_datetime()),
+        |facts, _| {
+            let history = &mut facts.version.status.history;
+            history.push(history[0].clone());
+            history[0].completion_time = Some(at(-90).to_datetime());
+        },
         "warn: the update to 4.16.20 finished 1 h 30 min ago",
     );
     look(

@@ -148,3 +148,29 @@ async fn forbidden_core_read_is_fatal_and_an_outage_is_retried() {
         .unwrap_err();
     assert_eq!(away.kind, FailureKind::Transient);
 }
+
+/// upstream: outdated-generated-config
+#[tokio::test(start_paused = true)]
+async fn a_copy_of_a_generated_config_is_named() {
+    let server = FakeApiServer::healthy();
+    let names = [
+        "00-worker",
+        "98-edge-generated-kubelet",
+        "99-edge-generated-registries",
+    ];
+    for name in names {
+        let mark = "machineconfiguration.openshift.io/generated-by-controller-version";
+        let config = json!({"metadata": {"name": name, "annotations": {mark: "1a2b"}}});
+        server.put(&super::catalogue::of::<
+            windlass_cluster::views::RenderedConfig,
+        >(config));
+    }
+    server.edit(windlass_cluster::testing::POOLS, "worker", |pool| {
+        pool["spec"]["configuration"]["source"] =
+            names.iter().map(|name| json!({"name": name})).collect();
+    });
+    let report = run(&server).await.unwrap();
+    let text = report.refuse_blocked().unwrap_err().message;
+    let named = names.map(|name| text.contains(&format!("{name} is probably a copy")));
+    assert_eq!(named, [false, false, true], "{text}");
+}

@@ -82,7 +82,7 @@ fn in_tree_vsphere_volumes_warn_until_they_are_migrated() {
         ),
         (
             "4.16.20",
-            "pass: there is no storage cluster, and no local volume is in use",
+            "pass: no Ceph cluster and no local volume; other storage is not checked",
         ),
     ] {
         look(

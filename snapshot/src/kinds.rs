@@ -225,6 +225,7 @@ pub const KINDS: [CapturedKind; 26] = [
         "MachineHealthCheck",
         "machinehealthchecks",
         &[
+            "metadata.ownerReferences",
             "spec.selector",
             "spec.unhealthyConditions",
             "spec.maxUnhealthy",

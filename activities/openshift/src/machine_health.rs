@@ -6,7 +6,9 @@ use serde_json::json;
 use windlass_cluster::views::{MachineHealthCheck, View as _};
 use windlass_cluster::{CallError, Cluster, HealthCheckName, Patch, Query, retry_on_conflict};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::parse::duration;
 use windlass_common::rbac::{LIST_HEALTH_CHECKS, MACHINE, MACHINES, Permission, within};
+use windlass_common::text::duration::span;
 use windlass_common::text::requests::{ASSUMED, patch_line};
 use windlass_common::undone;
 use windlass_engine::{ActivityContext, ActivityError, RunId};
@@ -46,6 +48,7 @@ impl ClusterActivity for ListHealthChecks {
         Ok(health_checks(cx.world())
             .await?
             .iter()
+            .filter(|check| can_be_paused(check))
             .map(described)
             .collect())
     }
@@ -67,6 +70,24 @@ pub async fn health_checks(cluster: &Cluster) -> Result<Vec<MachineHealthCheck>,
     checks.retain(|check| check.name() != TERMINATION_HANDLER);
     checks.sort_by(|a, b| a.name().cmp(b.name()));
     Ok(checks)
+}
+
+/// The operator of Azure Red Hat OpenShift replaces the annotations of its check after each change.
+pub fn can_be_paused(check: &MachineHealthCheck) -> bool {
+    let mut owners = check.metadata.owner_references.iter().flatten();
+    !owners.any(|owner| owner.api_version.starts_with("aro.openshift.io/"))
+}
+
+/// The warning about one that [can't be paused](can_be_paused).
+pub fn stays_active(check: &MachineHealthCheck) -> String {
+    let conditions = check.spec.unhealthy_conditions.iter();
+    let limit = conditions.filter_map(|it| duration(&it.timeout).ok()).min();
+    format!(
+        "machine health check {} can replace a worker that is down for {}; Azure Red Hat \
+         OpenShift owns it, and pauses it only while the control plane updates",
+        check.name(),
+        limit.map_or("too long".to_owned(), |limit| span(limit.as_secs()))
+    )
 }
 
 /// Whether an earlier run has left one paused, so that a new run has that to finish.
@@ -176,7 +197,8 @@ impl ClusterActivity for PauseHealthCheck {
     ) -> Result<Option<String>, ActivityError> {
         let name = self.name.as_str();
         let check: Option<MachineHealthCheck> = cx.world().get(Some(NAMESPACE), name).await?;
-        let active = check.filter(|check| check.annotation(PAUSED).is_none());
+        // A run of an earlier release may have tried to pause any of them.
+        let active = check.filter(|it| can_be_paused(it) && it.annotation(PAUSED).is_none());
         Ok(active.map(|check| {
             let by = undone::by_last_writer(&check.metadata);
             format!("machine health check {name} was resumed by {by}")

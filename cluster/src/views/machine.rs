@@ -40,8 +40,17 @@ pub struct MachineHealthCheck {
 view! { MachineHealthCheck: "machine.openshift.io/v1beta1", "machinehealthchecks", Namespaced }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(rename_all = "camelCase", default)]
 pub struct MachineHealthCheckSpec {
     /// The machines it watches.
     pub selector: LabelSelector,
+    #[serde(deserialize_with = "super::nullable")]
+    pub unhealthy_conditions: Vec<UnhealthyCondition>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct UnhealthyCondition {
+    /// How long a node may have the condition: `300s`, `15m`.
+    pub timeout: String,
 }

@@ -15,7 +15,7 @@ use crate::deadline::{is_short_lived_and_on_time, synced};
 use crate::enforce_pause::POLICIES_SINCE;
 use crate::guard::policy::TICKETS;
 use crate::guard::{HELD, left_policy};
-use crate::machine_health::{described, is_ours};
+use crate::machine_health::{can_be_paused, described, is_ours, stays_active};
 use crate::node_health::{NodeHealthCheckState, version_among};
 use crate::pool::PoolState;
 use crate::rendering::{FailedSettings, WAITS_SINCE, obstacles};
@@ -267,7 +267,10 @@ fn contents(pool: &MachineConfigPool) -> &str {
 /// Which machine and node health checks the run will pause.
 pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
-    for check in facts.health_checks.iter().map(described) {
+    let mut remedy = "let a remediation finish; if a pause was forgotten, remove it (annotation \
+         cluster.x-k8s.io/paused, spec.pauseRequests)";
+    for check in facts.health_checks.iter().filter(|it| can_be_paused(it)) {
+        let check = described(check);
         let name = format!("machine health check {}", check.name);
         match check.paused {
             None => found.fine(format!("{name} will be paused and resumed")),
@@ -301,10 +304,13 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> CheckOutcome {
     if found.fine.is_empty() {
         found.fine.push("there are no health checks".to_owned());
     }
-    found.conclude(
-        "let a remediation finish; if a pause was forgotten, remove it (annotation \
-         cluster.x-k8s.io/paused, spec.pauseRequests)",
-    )
+    for check in facts.health_checks.iter().filter(|it| !can_be_paused(it)) {
+        if found.worrying.is_empty() && !found.blocks() {
+            remedy = "see that workers reboot in less time, or can be replaced without loss";
+        }
+        found.warn([stays_active(check)]);
+    }
+    found.conclude(remedy)
 }
 
 /// Signers outlast the pool pause (F5, F9). Each rotates long before expiry, so one near expiry

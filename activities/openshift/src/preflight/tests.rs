@@ -413,3 +413,20 @@ fn a_health_check_that_stays_paused_is_named() {
         &["warn health-checks: machine health check workers is still paused by run windlass/7"],
     );
 }
+
+/// upstream: aro-health-check
+#[test]
+fn a_health_check_that_cannot_be_paused_is_named_with_its_limit() {
+    let of_azure = |facts: &mut Facts| {
+        let owner = json!({"apiVersion": "aro.openshift.io/v1alpha1", "kind": "Cluster"});
+        let found = json!({
+            "metadata": {"name": "workers", "ownerReferences": [owner]},
+            "spec": {"unhealthyConditions": [{"timeout": "1h"}, {"timeout": "15m0s"}]},
+        });
+        facts.health_checks = vec![serde_json::from_value(found).unwrap()];
+    };
+    let warning = "warn health-checks: machine health check workers can replace a worker that is \
+         down for 15 min; Azure Red Hat OpenShift owns it, and pauses it only while the control \
+         plane updates";
+    check(of_azure, &[warning]);
+}

@@ -9,7 +9,7 @@ use windlass_common::card::minutes;
 use windlass_common::condition::{Concern, Reason};
 use windlass_common::text::list::and_more;
 use windlass_engine::{ActivityContext, Observer};
-use windlass_openshift::machine_health::{NAMESPACE, PAUSED, health_checks};
+use windlass_openshift::machine_health::{NAMESPACE, PAUSED, can_be_paused, health_checks};
 
 use super::{Warning, WarningKind};
 
@@ -28,7 +28,9 @@ impl ActiveChecks {
         };
         observer.with_memory(|known: &mut Self| match read {
             Ok(checks) => {
-                let active = checks.iter().filter(|it| it.annotation(PAUSED).is_none());
+                let active = checks
+                    .iter()
+                    .filter(|it| can_be_paused(it) && it.annotation(PAUSED).is_none());
                 known.names = active.map(|it| it.name().to_owned()).collect();
                 known.error = None;
             }

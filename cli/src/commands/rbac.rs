@@ -23,13 +23,16 @@ use crate::procedure::read_hooks;
 /// Print the minimum RBAC that a workflow needs, ready for `oc apply`.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The workflow; `watch` for a read-only role that also serves preflight, plan and snapshot;
-    /// `snapshot` for only that
+    /// The workflow; `watch` for a read-only role that also serves preflight, plan and snapshot, and
+    /// can read the pull secret; `snapshot` for only that command
     #[arg(default_value = EUS_UPDATE)]
     workflow: String,
     /// Options that the run will use; may be repeated
     #[arg(long, value_name = "OPTION", value_enum, value_delimiter = ',')]
     with: Vec<With>,
+    /// For `watch`: leave out MachineConfigs, which contain the cluster's pull secret
+    #[arg(long)]
+    no_pull_secret: bool,
     /// Add what the Jobs, patches and waits of these hooks need
     #[arg(long, value_name = "FILE")]
     hooks: Option<PathBuf>,
@@ -162,6 +165,8 @@ impl Args {
         if purpose == Purpose::Hooks {
             let rules = json!(roles_granting("", permissions)).to_string();
             format!("{name}:{}", &blake3::hash(rules.as_bytes()).to_hex()[..8])
+        } else if self.no_pull_secret {
+            format!("{name}-no-pull-secret")
         } else if let Some(hosted) = &self.cluster {
             format!("{name}:{}:{}", hosted.namespace, hosted.name)
         } else if self.kube_ovn_namespace != OvnNamespace::default() {
@@ -172,8 +177,13 @@ impl Args {
     }
 
     fn description(&self, purpose: Purpose) -> &'static str {
+        if self.no_pull_secret {
+            return "For watch, preflight, plan and snapshot. It only reads, and reads no Secret and \
+                    no MachineConfig.";
+        }
         if self.workflow == WATCH {
-            return "For watch, preflight, plan and snapshot. It only reads, and reads no Secret.";
+            return "For watch, preflight, plan and snapshot. It only reads. It reads no Secret, but \
+                    MachineConfigs contain the cluster's pull secret; --no-pull-secret leaves them out.";
         }
         purpose.described().1
     }
@@ -198,6 +208,11 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let workflow = &args.workflow;
     let roles = if workflow == WATCH {
         Some(read_only_role(args)?)
+    } else if args.no_pull_secret {
+        return Err(Failure::usage(
+            "--no-pull-secret is only for the read-only role",
+            "windlass rbac watch --no-pull-secret",
+        ));
     } else if workflow == SNAPSHOT {
         Some(roles::of_command(KINDS.iter().flat_map(reads).collect()))
     } else {
@@ -292,7 +307,13 @@ fn read_only_role(args: &Args) -> Result<roles::Roles, Failure> {
             "windlass rbac watch --to-user USER",
         ));
     }
-    Ok(roles::of_watch(KINDS.iter().flat_map(reads).collect()))
+    let mut roles = roles::of_watch(KINDS.iter().flat_map(reads).collect());
+    if args.no_pull_secret {
+        for permissions in roles.values_mut() {
+            permissions.retain(|one| one.resource != "machineconfigs");
+        }
+    }
+    Ok(roles)
 }
 
 /// Prints input for `oc apply -f -`.

@@ -702,3 +702,25 @@ fn roles_for_another_person_or_cluster_replace_nothing() {
         }
     }
 }
+
+#[test]
+fn the_read_only_role_admits_to_the_pull_secret_and_can_do_without() {
+    let narrow = "watch --no-pull-secret";
+    let left_out = &granted("watch") - &granted(narrow);
+    assert_eq!(
+        Vec::from_iter(left_out.iter().map(describe)),
+        ["get machineconfigs.machineconfiguration.openshift.io */*"]
+    );
+    let [full, narrow] = ["watch", narrow].map(|args| roles(args)[0]["metadata"].clone());
+    assert!(full["annotations"].to_string().contains("pull secret"));
+    assert_ne!(full["name"], narrow["name"]);
+}
+
+#[test]
+fn the_role_for_blocking_pods_reaches_only_their_namespaces() {
+    let added = &granted("eus-update --delete-blocking-pods shop,mail") - &granted("eus-update");
+    assert_eq!(
+        Vec::from_iter(added.iter().map(describe)),
+        ["delete pods mail/*", "delete pods shop/*"]
+    );
+}

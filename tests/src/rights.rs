@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use http::{Method, Request, Response, Uri};
 use serde_json::Value;
 use tower::util::{MapRequest, MapResponse};
+use windlass_activities::drain::PodDeletion;
 use windlass_activities::ovn_central::OvnNamespace;
 use windlass_activities::rbac::Permission;
 use windlass_engine::Json;
@@ -108,6 +109,9 @@ fn granted(sim: &Sim, workflow: &str, input: &Json) -> Option<Vec<Permission>> {
     let kube_ovn = kube_ovn_namespace(sim).unwrap_or_default();
     let mut roles = roles::of(workflow, &kube_ovn, hosted_cluster(input).as_ref())?;
     roles.retain(|purpose, _| purposes.contains(purpose));
+    let namespaces = settings["delete_blocking_pods"]["namespaces"].clone();
+    let namespaces: BTreeSet<String> = serde_json::from_value(namespaces).unwrap_or_default();
+    roles.insert(Purpose::DeletePods, PodDeletion::permissions(&namespaces));
     Some(
         roles
             .into_values()

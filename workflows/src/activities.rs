@@ -58,6 +58,7 @@ pub enum Purpose {
     Prepull,
     Rhel,
     Hooks,
+    DeletePods,
 }
 
 impl Purpose {
@@ -131,6 +132,11 @@ impl Purpose {
             Self::Hooks => (
                 "-hooks",
                 "For --hooks. A Job can use any ServiceAccount and Secret of its namespace.",
+            ),
+
+            Self::DeletePods => (
+                "-delete-pods",
+                "For --delete-blocking-pods: deletes any pod of this namespace, despite its PDB.",
             ),
 
             Self::Mirror => (

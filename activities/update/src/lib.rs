@@ -4,6 +4,7 @@
 //! a few nodes. [`watch`] follows an update that others make. Pools, their rounds, the update graph
 //! and the final checks are in [`windlass_openshift`], since other subjects use them.
 
+pub mod blocking_pods;
 pub mod canary;
 pub mod control_plane;
 pub mod credentials;

@@ -14,6 +14,8 @@ const HEADINGS: [(&str, &[&str]); 16] = [
             "soak",
             "pause-days",
             "prepull",
+            "delete-blocking-pods",
+            "delete-blocking-pods-after",
         ],
     ),
     (

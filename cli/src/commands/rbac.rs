@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::ValueEnum;
 use serde_json::{Value, json};
 use windlass_activities::alerts::service_account_of;
+use windlass_activities::drain::PodDeletion;
 use windlass_activities::ovn_central::OvnNamespace;
 use windlass_activities::rbac::{Grantee, Permission, bindings, on, roles_granting};
 use windlass_cluster::{HostedName, lease};
@@ -13,11 +14,12 @@ use windlass_runner::report::wrap::wrap;
 use windlass_runner::{Failure, IN_CLUSTER};
 use windlass_snapshot::{CaptureScope, CapturedKind, KINDS};
 use windlass_workflows::roles::{self, Purpose};
-use windlass_workflows::{EUS_UPDATE, WATCH};
+use windlass_workflows::{CLUSTER_UPDATE, EUS_UPDATE, WATCH};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::output::ui::Format;
+use crate::procedure::deletion::deletable_namespaces;
 use crate::procedure::read_hooks;
 
 /// Print the minimum RBAC that a workflow needs, ready for `oc apply`.
@@ -36,6 +38,10 @@ pub(crate) struct Args {
     /// Add what the Jobs, patches and waits of these hooks need
     #[arg(long, value_name = "FILE")]
     hooks: Option<PathBuf>,
+    /// Add the right to delete the pods of this namespace, for that option of the updates; may be
+    /// repeated
+    #[arg(long, value_name = "NAMESPACE")]
+    delete_blocking_pods: Vec<String>,
     /// Add what `--replica cluster` and `adopt --from cluster` need; other replicas need no
     /// permissions
     #[arg(
@@ -141,7 +147,7 @@ impl Args {
     fn wants(&self, purpose: Purpose) -> bool {
         let is_named = self.with.iter().any(|with| with.concerns() == purpose);
         match purpose {
-            Purpose::Always | Purpose::Hooks => true,
+            Purpose::Always | Purpose::Hooks | Purpose::DeletePods => true,
             Purpose::Hosts => !is_named,
             Purpose::HostedSecrets => self.wants(Purpose::Secrets),
             Purpose::Mirror => self.mirror.is_some(),
@@ -235,6 +241,9 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     if let Some(path) = &args.hooks {
         roles.insert(Purpose::Hooks, read_hooks(path)?.permissions());
     }
+    if !args.delete_blocking_pods.is_empty() {
+        roles.insert(Purpose::DeletePods, deletion_role(args)?);
+    }
     let mut objects: Vec<Value> = Vec::new();
     for (purpose, permissions) in roles.iter().filter(|(purpose, _)| args.wants(**purpose)) {
         let gives = args.description(*purpose);
@@ -294,6 +303,17 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         );
     }
     Ok(Exit::Done)
+}
+
+fn deletion_role(args: &Args) -> Result<BTreeSet<Permission>, Failure> {
+    if ![EUS_UPDATE, CLUSTER_UPDATE].contains(&args.workflow.as_str()) {
+        return Err(Failure::usage(
+            format!("only {EUS_UPDATE} and {CLUSTER_UPDATE} delete blocking pods"),
+            "leave out --delete-blocking-pods",
+        ));
+    }
+    let namespaces = deletable_namespaces(&args.delete_blocking_pods)?;
+    Ok(PodDeletion::permissions(&namespaces))
 }
 
 fn read_only_role(args: &Args) -> Result<roles::Roles, Failure> {

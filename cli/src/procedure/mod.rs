@@ -4,6 +4,7 @@ mod accept;
 mod alerts;
 mod backup;
 mod central;
+pub(crate) mod deletion;
 mod extras;
 mod hooks;
 mod hosted;

@@ -17,6 +17,7 @@ use windlass_workflows::UpdateSettings;
 
 use super::accept::AcceptArgs;
 use super::backup::BackupArgs;
+use super::deletion::DeletionArgs;
 use super::extras::ExtrasArgs;
 use super::operators::OperatorArgs;
 use super::registry::RegistryArgs;
@@ -93,6 +94,8 @@ pub(crate) struct UpdateSettingsArgs {
     /// PinnedImageSets
     #[arg(long)]
     prepull: bool,
+    #[command(flatten)]
+    deletion: DeletionArgs,
     #[command(flatten)]
     pub(crate) rhel: RhelArgs,
     #[command(flatten)]
@@ -173,6 +176,7 @@ impl UpdateSettingsArgs {
             operators: self.operators.settings()?,
             etcd_backup: self.backup.settings()?,
             prepull: self.prepull,
+            delete_blocking_pods: self.deletion.settings()?,
             rhel: self.rhel.settings(),
             vsphere_hardware: self.hardware.goal()?,
             max_unavailable: pool_sizes(&self.max_unavailable)?,

@@ -79,7 +79,7 @@ impl From<PodOutline> for Pod {
             resources: one.resources,
             ..Container::default()
         });
-        let claims = (spec.volumes.into_iter()).filter(|one| one.persistent_volume_claim.is_some());
+        let volumes = (spec.volumes.into_iter()).filter(|one| *one != Volume::default());
         let ready = (status.conditions.into_iter()).filter(|one| one.kind == "Ready");
         let ready = ready.map(|one| Condition {
             kind: one.kind,
@@ -94,7 +94,7 @@ impl From<PodOutline> for Pod {
                 affinity: spec.affinity,
                 tolerations: tight(spec.tolerations),
                 containers: tight(containers),
-                volumes: tight(claims),
+                volumes: tight(volumes),
                 termination_grace_period_seconds: spec.termination_grace_period_seconds,
                 ..PodSpec::default()
             },

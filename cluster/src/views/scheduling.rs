@@ -214,7 +214,13 @@ fn factor(suffix: &str) -> Option<i128> {
 #[serde(rename_all = "camelCase", default)]
 pub struct Volume {
     pub persistent_volume_claim: Option<ClaimReference>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host_path: Option<NodePath>,
 }
+
+/// A directory or device of the node. Only its presence matters.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct NodePath {}
 
 /// Names a claim on a persistent volume.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

@@ -219,9 +219,13 @@ fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
             unpause(&pool)?,
         ));
     }
-    if call.is::<CheckDrains>() {
-        let note =
-            "This lists the PDBs of all pools. A drain hangs on each that has a pod on its node.";
+    if let Some(CheckDrains { deletion, .. }) = call.input() {
+        let note = if deletion.is_some() {
+            "This lists the PDBs of all pools. Unlike a run, this script deletes no pod: if one of \
+             them blocks a drain, use oc delete pod yourself."
+        } else {
+            "This lists the PDBs of all pools. A drain hangs on each that has a pod on its node."
+        };
         return Some(RunbookStep::run([sh!("tight_budgets")]).note(note));
     }
     if let Some(SetMaxUnavailable { pool, value }) = call.input() {

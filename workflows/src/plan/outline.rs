@@ -4,6 +4,7 @@
 //! change.
 
 use serde::Serialize;
+use windlass_activities::drain::BlockCause;
 use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::hosted::pools::{AwaitNodePool, NodePoolGoal};
 use windlass_activities::hosted::remediation::SetPoolHealthCheck;
@@ -258,6 +259,27 @@ fn nodes_rebooted(sources: &PlanSources<'_>) -> usize {
     waiting as usize + rhel.len()
 }
 
+/// What `--delete-blocking-pods` allows, and the pods that would block as they are now.
+fn deletions(sources: &PlanSources<'_>) -> Vec<String> {
+    let Some(deletion) = &sources.draft.options.settings.delete_blocking_pods else {
+        return Vec::new();
+    };
+    let mut lines = vec![deletion.to_string()];
+    for drain in &sources.draft.findings.drains {
+        for it in drain
+            .blockers
+            .iter()
+            .filter(|it| it.cause == BlockCause::Deleted)
+        {
+            lines.push(format!(
+                "expected: {}/{} on {}",
+                it.namespace, it.pod, drain.node
+            ));
+        }
+    }
+    lines
+}
+
 fn facts(
     sources: &PlanSources<'_>,
     path: Option<&UpdatePath>,
@@ -295,6 +317,7 @@ fn facts(
             .map(|pool| ("pools", of_pool(pool))),
     );
     facts.extend(super::rhel::fact(sources));
+    facts.extend(deletions(sources).into_iter().map(|it| ("deletes", it)));
     facts.extend(sources.draft.nights.iter().filter_map(|nights| {
         let allowed = sources
             .draft

@@ -2,6 +2,7 @@
 //! clearances that expire, and one list of reverts.
 
 pub(crate) mod alerts;
+mod chance;
 mod clearance;
 mod disruption;
 mod extras;
@@ -30,6 +31,7 @@ use windlass_engine::{
 use crate::patch::Patch;
 use crate::recorded::is_own_pause;
 
+pub(crate) use chance::Chance;
 pub(crate) use clearance::{Basis, Clearance};
 pub(crate) use disruption::{Disruption, ROUND_CHECKS};
 pub use extras::Extras;

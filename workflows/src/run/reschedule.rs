@@ -60,15 +60,20 @@ impl Run {
         }
     }
 
+    /// That of the last change, whether or not it has been judged.
+    pub(super) fn newest_calendar(&self) -> Option<Calendar> {
+        let signals = self.unread(CALENDAR_SIGNAL);
+        // `calendar_in_force` reports those that can't be read.
+        let newest: CalendarChange = signals.iter().rev().find_map(|it| it.to().ok())?;
+        Some(newest.windows)
+    }
+
     /// When a window closes under the newest calendar. Less time needs no approval.
     pub(super) async fn close_in_newest_calendar(
         &self,
         close: Timestamp,
     ) -> WorkflowResult<Timestamp> {
-        let signals = self.unread(CALENDAR_SIGNAL);
-        // `calendar_in_force` reports those that can't be read.
-        let newest = signals.iter().rev().find_map(|signal| signal.to().ok());
-        let Some(CalendarChange { windows, .. }) = newest else {
+        let Some(windows) = self.newest_calendar() else {
             return Ok(close);
         };
         let found = self.step(FindClose { calendar: windows }).await?;

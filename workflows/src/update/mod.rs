@@ -4,6 +4,7 @@
 //! Seams: it uses those of `operators`, `mirror` and `vsphere`. No subject imports it.
 
 mod backup;
+mod blocking_pods;
 mod canary;
 mod cluster_update;
 mod control_plane;
@@ -31,6 +32,7 @@ mod steps;
 mod unplanned_pools;
 mod worker_pools;
 
+pub use blocking_pods::BLOCKED_SIGNAL;
 pub(crate) use canary::CANARY_DRILL;
 pub(crate) use cluster_update::CLUSTER_UPDATE;
 pub use cluster_update::{ClusterUpdate, cluster_update};

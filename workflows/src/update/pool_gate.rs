@@ -195,6 +195,7 @@ impl<'a> PoolGate<'a> {
     fn check(&self) -> CheckDrains {
         CheckDrains {
             pool: self.pool.name.clone(),
+            deletion: self.workers.settings.delete_blocking_pods.clone(),
         }
     }
 
@@ -237,12 +238,16 @@ impl<'a> PoolGate<'a> {
             let version = goal.version;
             format!("Older VMs get hardware version {version}, which can't be undone.\n")
         });
+        let deletes = match &settings.delete_blocking_pods {
+            Some(deletion) => format!("The run deletes {deletion}.\n"),
+            None => String::new(),
+        };
         let slots = at_once(*nodes, max_unavailable).to_string();
         let about = settings.estimates().pool(waiting, &slots).p50_seconds;
         let rhel = self.workers.playbooks.gate_lines(name);
         let question = format!(
-            "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{rhel}{}{hang}Approve to \
-             start{when}. Rejecting ends the run; the pool stays paused.",
+            "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{rhel}{}{deletes}{hang}\
+             Approve to start{when}. Rejecting ends the run; the pool stays paused.",
             format_duration(Duration::from_secs(about)),
             hardware.unwrap_or_default()
         );

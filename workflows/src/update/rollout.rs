@@ -133,7 +133,8 @@ impl Rollout<'_> {
         loop {
             self.unpause().await?;
             close_at_end(run, pool);
-            if playbooks.await_rollout(pool, Some(was), ahead).await? {
+            let wait = Box::pin(playbooks.await_rollout(pool, Some(was), ahead));
+            if self.unblocking(None, wait).await? {
                 break;
             }
             run.despite_pause(Box::pin(self.close_and_rest())).await?;
@@ -177,13 +178,15 @@ impl Rollout<'_> {
             was: self.was.clone(),
         };
         let seen = run.step(find).or_ask(&gate).await?;
+        let chosen = seen.under_way.keys().cloned().collect();
         let rest = AwaitRound {
             seen,
             goal: RoundGoal::Rest,
             until: None,
             stall_seconds: self.workers.playbooks.stall_seconds(),
         };
-        run.step(rest).or_ask(gate).await?;
+        let rest = run.step(rest).or_ask(gate).into_future();
+        self.unblocking(Some(&chosen), rest).await?;
         let accounts = &self.workers.safeguards.accounts;
         accounts.settle_and_open(Opened::Nothing).await
     }

@@ -1,6 +1,8 @@
 //! The rollout of a pool over as many windows as it needs. The pool rests paused, so a dead worker
 //! stops it, and is opened briefly for each round.
 
+use std::collections::BTreeSet;
+
 use windlass_activities::openshift::accounts::Opened;
 use windlass_activities::openshift::return_pool::PoolReturned;
 use windlass_activities::openshift::round::{
@@ -25,6 +27,8 @@ struct Rounds<'a> {
     seen: PoolProgress,
     /// How long its nodes took, in seconds.
     took: Vec<u64>,
+    /// The nodes that its own rounds have chosen.
+    chosen: BTreeSet<NodeName>,
 }
 
 /// Rolls a pool that has its approval for the target `seen`, its window and a healthy cluster.
@@ -37,6 +41,7 @@ pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowRe
         rollout,
         seen,
         took: Vec::new(),
+        chosen: BTreeSet::new(),
     };
     loop {
         Box::pin(rounds.await_lasting_login()).await?;
@@ -109,7 +114,11 @@ impl Rounds<'_> {
                 }
                 opened => {
                     in_vain = 0;
-                    self.see(opened?);
+                    let after = opened?;
+                    let nodes = after.under_way.keys();
+                    let new = nodes.filter(|it| !self.seen.under_way.contains_key(*it));
+                    self.chosen.extend(new.cloned());
+                    self.see(after);
                 }
             }
             let until = self.rollout.clearance.opening().latest_start();
@@ -215,6 +224,15 @@ impl Rounds<'_> {
     }
 
     async fn follow(
+        &self,
+        goal: RoundGoal,
+        until: Option<Timestamp>,
+    ) -> WorkflowResult<PoolProgress> {
+        let wait = Box::pin(self.await_round(goal, until));
+        self.rollout.unblocking(Some(&self.chosen), wait).await
+    }
+
+    async fn await_round(
         &self,
         goal: RoundGoal,
         until: Option<Timestamp>,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::backup::BackupSettings;
+use windlass_activities::drain::PodDeletion;
 use windlass_activities::openshift::estimate::Estimates;
 use windlass_activities::openshift::health::HealthProbes;
 use windlass_activities::openshift::pool::PoolState;
@@ -114,6 +115,9 @@ pub struct UpdateSettings {
     /// Whether the nodes pull the images of each release ahead of its window.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub prepull: bool,
+    /// The pods that may be deleted when they block a drain; none if absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delete_blocking_pods: Option<PodDeletion>,
     /// How RHEL nodes get the vendor's playbook; absent if the plan found none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rhel: Option<RhelSettings>,
@@ -180,6 +184,7 @@ impl UpdateSettings {
             registry: _,
             deadlines: _,
             accepted_checks: _,
+            delete_blocking_pods: _,
             left_paused: _,
             left_waves: _,
             left_guard: _,
@@ -244,6 +249,7 @@ impl UpdateSettings {
             updates_operators: self.updates_operators(),
             updates_rhel: self.rhel.is_some(),
             max_unavailable: self.max_unavailable.clone(),
+            delete_blocking_pods: self.delete_blocking_pods.clone(),
             window_seconds: self.longest_window_seconds,
             longest_step,
             prometheus: self.probes.prometheus.clone(),

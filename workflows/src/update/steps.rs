@@ -49,6 +49,9 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         update::withdraw::{WithdrawUpdate},
         windows::{FindWindow, MissedWindow},
     }),
+    Activities::Conditional(
+        cards! { update::blocking_pods::{DeleteBlockingPod, WatchBlockingPods} },
+    ),
     Activities::Optional(
         Purpose::Disconnected,
         cards! { openshift::mirrored::{FindMirrored, FindPruned}, update::target::{CheckDisconnected} },

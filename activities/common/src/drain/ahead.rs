@@ -7,7 +7,7 @@ use windlass_cluster::views::{Budget, MachineConfigPool, Node, Pod, View as _};
 use windlass_cluster::{Cluster, LastList, PoolName, Query, membership};
 use windlass_engine::{ActivityContext, ActivityError, Observer, Timestamp};
 
-use super::{Allowance, BudgetIndex, full_name};
+use super::{Allowance, BudgetIndex, PodDeletion, full_name};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
 use crate::rbac::{LIST_POOLS, Permission, on};
 
@@ -15,6 +15,9 @@ use crate::rbac::{LIST_POOLS, Permission, on};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckDrains {
     pub pool: PoolName,
+    /// Pods that the run may delete block nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletion: Option<PodDeletion>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -115,7 +118,7 @@ impl ClusterActivity for CheckDrains {
         };
         let inside: Vec<&str> = nodes.iter().filter(is_inside).map(Node::name).collect();
         Ok(DrainsChecked {
-            blocked: blocked(&inside, &pods, &budgets),
+            blocked: blocked(&inside, &pods, &budgets, self.deletion.as_ref()),
             foreign_pause: self.foreign_pause(&pools),
         })
     }
@@ -196,7 +199,12 @@ async fn may_any_be_blocked(cluster: &Cluster, budgets: &[Budget]) -> Result<boo
 }
 
 /// The PDBs that never allow an eviction from these nodes, each with one of its pods.
-fn blocked(nodes: &[&str], pods: &[Pod], budgets: &[Budget]) -> Vec<String> {
+fn blocked(
+    nodes: &[&str],
+    pods: &[Pod],
+    budgets: &[Budget],
+    deletion: Option<&PodDeletion>,
+) -> Vec<String> {
     let all = BudgetIndex::new(budgets, pods);
     let mut found: BTreeMap<String, String> = BTreeMap::new();
     for pod in pods {
@@ -209,6 +217,9 @@ fn blocked(nodes: &[&str], pods: &[Pod], budgets: &[Budget]) -> Vec<String> {
             continue;
         };
         let Some(hold) = all.hold(pod) else { continue };
+        if deletion.is_some_and(|it| it.covers(pod, &hold.budgets)) {
+            continue;
+        }
         let names = hold.names().join(" and ");
         let why = match hold.allowance {
             Allowance::Allowed | Allowance::NotNow => continue,
@@ -309,7 +320,7 @@ mod tests {
             budget("cart", "cart", 2),
             budget("mail", "mail", 1),
         ];
-        let found = blocked(&["worker-0", "worker-1"], &pods, &budgets);
+        let found = blocked(&["worker-0", "worker-1"], &pods, &budgets, None);
         assert_eq!(
             found,
             ["node worker-0: PDB shop/till never allows an eviction (pod shop/till)"]
@@ -321,11 +332,11 @@ mod tests {
         assert!(checked.beyond("PDB shop/till").is_empty());
         assert_eq!(checked.beyond("PDB shop/cart"), checked.blocked);
         let twice = [budget("till", "till", 2), budget("all", "till", 2)];
-        let found = blocked(&["worker-0"], &pods, &twice);
+        let found = blocked(&["worker-0"], &pods, &twice, None);
         assert_eq!(found.len(), 1);
         assert!(found[0].contains("cover the same pods"), "{found:?}");
         assert_eq!(
-            blocked(&["worker-1"], &pods, &budgets),
+            blocked(&["worker-1"], &pods, &budgets, None),
             Vec::<String>::new()
         );
     }

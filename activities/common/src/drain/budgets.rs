@@ -277,7 +277,8 @@ impl<'a> BudgetIndex<'a> {
         instances("replica").any(|pod| pod.is_ready() && pod.spec.node_name.as_deref() != primary)
     }
 
-    fn under(&self, budget: &'a Budget) -> impl Iterator<Item = &'a Pod> {
+    /// The pods that the PDB covers.
+    pub fn under(&self, budget: &'a Budget) -> impl Iterator<Item = &'a Pod> {
         self.beside(budget)
             .filter(|pod| budget.covers(pod.metadata.labels.as_ref()))
     }

@@ -4,6 +4,7 @@ mod ahead;
 pub mod blocked;
 pub mod budgets;
 pub mod capacity;
+mod deletion;
 mod operators;
 mod predicted;
 
@@ -11,4 +12,5 @@ pub use ahead::{CheckDrains, DrainsChecked, FindBlockedDrains, PoolPause};
 pub use blocked::{BlockedDrain, BlockedEvictions, blocked, explain_blocked_drain};
 pub use budgets::{Allowance, BudgetIndex, full_name};
 pub use capacity::{ClusterCapacity, SchedulingFailure};
+pub use deletion::{PodDeletion, is_platform_namespace};
 pub use predicted::{BlockCause, Blocker, PredictedDrain};

@@ -67,6 +67,16 @@ impl BudgetOperator {
         !matches!(self, Self::Guards | Self::HyperShift)
     }
 
+    /// What its pods are, if they must never be deleted past their PDB.
+    pub(super) fn protects(self) -> Option<&'static str> {
+        match self {
+            Self::Guards | Self::HyperShift => Some("belongs to a control plane"),
+            Self::KubeVirt => Some("belongs to a virtual machine"),
+            Self::Longhorn | Self::Rook => Some("belongs to a storage cluster"),
+            Self::CloudNativePg | Self::Elastic | Self::Strimzi | Self::Zalando => None,
+        }
+    }
+
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::CloudNativePg => "CloudNativePG",

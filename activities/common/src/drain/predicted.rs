@@ -62,6 +62,8 @@ pub enum BlockCause {
     NoRoom,
     /// No controller recreates it, so it is lost.
     Bare,
+    /// Its PDB would block the drain, and the run may delete it.
+    Deleted,
 }
 
 impl fmt::Display for BlockCause {
@@ -79,6 +81,7 @@ impl fmt::Display for BlockCause {
             Self::LocalVolume => "its volume is on this node: it is down until the node is back",
             Self::Pinned => "can run only on this node: it is down until the node is back",
             Self::NoRoom => "no other node has room for it",
+            Self::Deleted => "its PDB blocks the drain: the run deletes it",
             Self::Bare => "has no controller to recreate it: it is lost",
         })
     }

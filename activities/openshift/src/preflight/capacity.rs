@@ -6,7 +6,8 @@ use windlass_cluster::views::{MachineConfigPool, View as _};
 use windlass_common::drain::{BlockCause, BudgetIndex, SchedulingFailure};
 
 use super::{CheckFindings, CheckOutcome, Facts, Preflight, named};
-use crate::preflight::drains::{DrainPredictor, predict};
+use crate::preflight::deletions::Deletions;
+use crate::preflight::drains::DrainPredictor;
 
 /// With a pool's `maxUnavailable` largest nodes down, their pods fit on the others.
 pub(super) fn capacity(facts: &Facts, _: &Preflight) -> CheckOutcome {
@@ -87,10 +88,10 @@ fn allowed_by_budgets(facts: &Facts, pool: &MachineConfigPool) -> usize {
 }
 
 /// No drain loses or takes down a pod (F15, F35): bare pods, pinned pods, non-migratable VMs.
-pub(super) fn evictable(facts: &Facts, _: &Preflight) -> CheckOutcome {
+pub(super) fn evictable(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let mut by_cause: BTreeMap<(bool, BlockCause), Vec<String>> = BTreeMap::new();
-    for drain in predict(facts) {
+    for drain in Deletions::new(facts, plan).predict() {
         for blocker in drain.blockers {
             let pod = format!("{}/{} on {}", blocker.namespace, blocker.pod, drain.node);
             by_cause
@@ -120,7 +121,8 @@ pub(super) fn evictable(facts: &Facts, _: &Preflight) -> CheckOutcome {
             | BlockCause::Terminating
             | BlockCause::LocalVolume
             | BlockCause::Pinned
-            | BlockCause::Bare => found.warn([line]),
+            | BlockCause::Bare
+            | BlockCause::Deleted => found.warn([line]),
         }
     }
     found.unread("volumes", &facts.volumes);

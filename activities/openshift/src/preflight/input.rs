@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::PoolName;
 use windlass_common::check::AcceptedCheck;
+use windlass_common::drain::PodDeletion;
 use windlass_common::release::{Minor, Release};
 
 use crate::alerts::AlertSettings;
@@ -68,6 +69,8 @@ pub struct Preflight {
     /// The pools' `maxUnavailable` during the run, where it differs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub max_unavailable: BTreeMap<PoolName, String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delete_blocking_pods: Option<PodDeletion>,
 }
 
 /// The step of a run that needs the longest window.
@@ -100,6 +103,7 @@ impl Preflight {
             updates_operators: false,
             updates_rhel: false,
             max_unavailable: BTreeMap::new(),
+            delete_blocking_pods: None,
         }
     }
 }

@@ -3,6 +3,7 @@
 
 mod accept;
 mod capacity;
+mod deletions;
 pub mod drains;
 pub mod facts;
 mod family;
@@ -46,6 +47,7 @@ use std::sync::Arc;
 
 use windlass_cluster::Cluster;
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
+use windlass_common::drain::PodDeletion;
 use windlass_common::rbac::{Permission, READ_GATES};
 use windlass_common::release::Minor;
 use windlass_common::text::list;
@@ -53,7 +55,7 @@ use windlass_engine::{ActivityContext, ActivityError, Registry, StepDef};
 
 use crate::deadline::signer_permissions;
 use crate::preflight::rbac::{OPTIONAL_READS, REQUIRED_READS, before_reboots};
-use drains::predict;
+use deletions::Deletions;
 
 /// Runs every check and predicts every drain.
 pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
@@ -65,7 +67,7 @@ pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
         .map(|check| with_acceptance(check, &plan.accepted_checks));
     PreflightReport {
         checks: checks.collect(),
-        drains: predict(facts),
+        drains: Deletions::new(facts, plan).predict(),
         at_once: capacity::allowed_at_once(facts, plan),
         has_mirror_rules: facts.has_mirror_rules.seen() == Some(&true),
     }
@@ -98,7 +100,10 @@ impl Preflight {
         cx: ActivityContext<Cluster>,
         activities: Arc<RunActivities>,
     ) -> Result<PreflightReport, ActivityError> {
-        let required = activities.permissions(&self.activities);
+        let mut required = activities.permissions(&self.activities);
+        if let Some(deletion) = &self.delete_blocking_pods {
+            required.extend(PodDeletion::permissions(&deletion.namespaces));
+        }
         let mut facts = Box::pin(Facts::read(&cx, &self, required)).await?;
         for pool in &mut facts.pools {
             let name = windlass_cluster::PoolName::new(windlass_cluster::views::View::name(pool));

@@ -10,7 +10,7 @@ use windlass_engine::Timestamp;
 use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 
 /// The login has every permission that the run will need.
-pub(super) fn access(facts: &Facts, _: &Preflight) -> CheckOutcome {
+pub(super) fn access(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     found.block(
         facts
@@ -21,7 +21,13 @@ pub(super) fn access(facts: &Facts, _: &Preflight) -> CheckOutcome {
     );
     found.unread("the permissions of this login", &facts.denied);
     found.fine("every permission that the run needs is granted");
-    found.conclude("have what `windlass rbac eus-update` prints applied for this login")
+    let option = match &plan.delete_blocking_pods {
+        Some(deletion) => format!(" --delete-blocking-pods {}", deletion.listed()),
+        None => String::new(),
+    };
+    found.conclude(&format!(
+        "have what `windlass rbac eus-update{option}` prints applied for this login"
+    ))
 }
 
 /// A holder that renewed this recently is alive. Otherwise a starting worker finds out by watching.

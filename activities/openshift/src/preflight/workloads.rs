@@ -7,6 +7,7 @@ use windlass_common::drain::{Allowance, BudgetIndex, full_name};
 use windlass_common::release::Minor;
 use windlass_common::text::plural::count;
 
+use super::deletions::Deletions;
 use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 
 /// Maximum users listed per API.
@@ -22,10 +23,10 @@ const WALK_ALL_APIS: [&str; 4] = [
 
 /// No PDB forbids all evictions (F1, F2), and no pod has two PDBs, which makes eviction fail with a
 /// server error.
-pub(super) fn budgets(facts: &Facts, _: &Preflight) -> CheckOutcome {
+pub(super) fn budgets(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     if facts.are_drained() {
-        found.budgets(facts);
+        found.budgets(facts, &Deletions::new(facts, plan));
     } else {
         found.fine("with one control-plane node, nodes reboot without a drain");
     }
@@ -33,7 +34,7 @@ pub(super) fn budgets(facts: &Facts, _: &Preflight) -> CheckOutcome {
 }
 
 impl CheckFindings {
-    fn budgets(&mut self, facts: &Facts) {
+    fn budgets(&mut self, facts: &Facts, deletions: &Deletions<'_>) {
         let budgets = BudgetIndex::new(&facts.budgets, &facts.pods);
         for budget in &facts.budgets {
             let name = full_name(budget);
@@ -56,16 +57,23 @@ impl CheckFindings {
             };
             let advice = budgets.advice(budget).map(|advice| format!("; {advice}"));
             let line = format!("PDB {name} {line}{}", advice.unwrap_or_default());
+            let mut held = Vec::from_iter(budgets.under(budget));
+            held.retain(|pod| pod.must_be_evicted() && !pod.skips_budgets());
             if allowance == Allowance::NotNow {
                 self.warn([line]);
             } else if budgets.holds_none(budget) {
                 self.warn([format!("{line}; its pods can go only until they are ready")]);
+            } else if let Some(refusal) = held.iter().find_map(|pod| deletions.refusal(pod)) {
+                self.block([format!("{line}; {refusal}")]);
+            } else if held.iter().any(|pod| deletions.covers(&full_name(*pod))) {
+                self.warn([format!("{line}; the run deletes its pods")]);
             } else {
                 self.block([line]);
             }
         }
         let evicted = facts.pods.iter().filter(|pod| pod.must_be_evicted());
         let names: BTreeSet<String> = evicted
+            .filter(|pod| !deletions.covers(&full_name(*pod)))
             .filter_map(|pod| budgets.hold(pod))
             .filter(|hold| hold.allowance == Allowance::Several)
             .map(|hold| hold.names().join(" and "))

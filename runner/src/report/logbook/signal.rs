@@ -1,8 +1,9 @@
 //! The line for a signal that a person or the worker has sent.
 
+use windlass_activities::update::blocking_pods::OverduePod;
 use windlass_engine::{Json, Record};
 use windlass_workflows::login::LoginEnd;
-use windlass_workflows::{NEW_POOL_SIGNAL, TARGET_SIGNAL, news_in};
+use windlass_workflows::{BLOCKED_SIGNAL, NEW_POOL_SIGNAL, TARGET_SIGNAL, news_in};
 
 use super::{Tone, because};
 use crate::approval::FirstApproval;
@@ -30,6 +31,13 @@ pub(super) fn signal_line(
             None => "the runner has a new login, with no known end in the next days".to_owned(),
         };
         (Tone::Plain, line)
+    } else if signal == BLOCKED_SIGNAL
+        && let Ok(OverduePod { pod, .. }) = payload.to()
+    {
+        (
+            Tone::Bad,
+            format!("{pod}, has blocked the drain for too long"),
+        )
     } else if signal == NEW_POOL_SIGNAL
         && let Some(pool) = payload.to_value()["name"].as_str()
     {

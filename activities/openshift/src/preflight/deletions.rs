@@ -1,0 +1,67 @@
+//! What `--delete-blocking-pods` changes about the drains that would never end.
+
+use std::collections::BTreeMap;
+
+use windlass_cluster::views::{Pod, View as _};
+use windlass_common::drain::{BlockCause, BudgetIndex, PodDeletion, PredictedDrain, full_name};
+
+use super::drains::predict;
+use super::facts::Facts;
+use super::input::Preflight;
+
+pub(super) struct Deletions<'a> {
+    facts: &'a Facts,
+    /// Each pod of the option's namespaces, and why the run would not delete it.
+    refusals: BTreeMap<String, Option<&'static str>>,
+}
+
+impl<'a> Deletions<'a> {
+    pub(super) fn new(facts: &'a Facts, plan: &Preflight) -> Self {
+        let mut refusals = BTreeMap::new();
+        let Some(deletion) = &plan.delete_blocking_pods else {
+            return Self { facts, refusals };
+        };
+        let budgets = BudgetIndex::new(&facts.budgets, &facts.pods);
+        let pools = facts
+            .pools
+            .iter()
+            .filter(|it| !it.is_required_for_upgrade());
+        let nodes = Vec::from_iter(pools.flat_map(|pool| facts.members(pool)));
+        for pod in &facts.pods {
+            if deletion.namespaces.contains(pod.namespace_name()) {
+                let place = pod.spec.node_name.as_deref();
+                let refusal = if nodes.iter().any(|node| Some(node.name()) == place) {
+                    PodDeletion::refusal(pod, &budgets.on(pod))
+                } else {
+                    Some("is not on a node of a worker pool")
+                };
+                refusals.insert(full_name(pod), refusal);
+            }
+        }
+        Self { facts, refusals }
+    }
+
+    /// Whether the run may delete the pod `namespace/name`.
+    pub(super) fn covers(&self, pod: &str) -> bool {
+        self.refusals.get(pod) == Some(&None)
+    }
+
+    /// Why it would not delete a pod, although its namespace is named.
+    pub(super) fn refusal(&self, pod: &Pod) -> Option<String> {
+        let name = full_name(pod);
+        let why = (*self.refusals.get(&name)?)?;
+        Some(format!("pod {name} is not deleted, since it {why}"))
+    }
+
+    pub(super) fn predict(&self) -> Vec<PredictedDrain> {
+        let mut drains = predict(self.facts);
+        for blocker in drains.iter_mut().flat_map(|drain| &mut drain.blockers) {
+            let pod = format!("{}/{}", blocker.namespace, blocker.pod);
+            if blocker.for_ever && blocker.budget.is_some() && self.covers(&pod) {
+                blocker.cause = BlockCause::Deleted;
+                blocker.for_ever = false;
+            }
+        }
+        drains
+    }
+}

@@ -1,0 +1,122 @@
+//! `--delete-blocking-pods`: while a pool's nodes drain, deletes the pods that have blocked them
+//! for too long.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
+use std::time::Duration;
+
+use windlass_activities::update::blocking_pods::{
+    DeleteBlockingPod, OverduePod, WatchBlockingPods,
+};
+use windlass_cluster::NodeName;
+use windlass_engine::{Either, WorkflowError, WorkflowResult};
+
+use super::pool_approval::Rollout;
+use crate::run::{Basis, Boxed, Chance, is_expired};
+
+/// Says that a pod has blocked a drain for the stated time.
+pub const BLOCKED_SIGNAL: &str = "drain-blocked";
+
+/// The pause after a deletion that did not begin.
+const AFTER_EXPIRY: Duration = Duration::from_secs(60);
+
+impl Rollout<'_> {
+    /// Deletes blocking pods until `wait` ends: on the `chosen` nodes, or else in the whole pool.
+    pub(super) async fn unblocking<T>(
+        &self,
+        chosen: Option<&BTreeSet<NodeName>>,
+        mut wait: Boxed<'_, T>,
+    ) -> WorkflowResult<T> {
+        let run = self.workers.run;
+        let Some(deletion) = self.workers.settings.delete_blocking_pods.clone() else {
+            return wait.await;
+        };
+        let mut watch = WatchBlockingPods {
+            deletion,
+            pool: self.pool.name.clone(),
+            chosen: chosen.cloned(),
+            since: BTreeMap::new(),
+            not_before: run.now(),
+        };
+        let mut word = run.word();
+        loop {
+            let found = run.more_unread(BLOCKED_SIGNAL, run.unread(BLOCKED_SIGNAL).len());
+            let is_put_off = watch.not_before > run.now();
+            let new_word = async move {
+                if is_put_off {
+                    run.word_after(word).await;
+                } else {
+                    pending::<()>().await;
+                }
+            };
+            run.watch(BLOCKED_SIGNAL, &watch);
+            let first = run.race(&mut wait, run.race(found, new_word)).await;
+            run.stop_keeping(BLOCKED_SIGNAL);
+            watch.not_before = run.now();
+            word = run.word();
+            match first {
+                Either::First(done) => return done,
+                Either::Second(Either::First(())) => {}
+                Either::Second(Either::Second(())) => continue,
+            }
+            if let Some(Ok(overdue)) = run.unread(BLOCKED_SIGNAL).pop().map(|it| it.to()) {
+                run.despite_pause(Box::pin(self.delete(overdue, &mut watch)))
+                    .await?;
+            }
+        }
+    }
+
+    /// Deletes the pod if that is allowed now, and prepares the next `watch`. The node reboots next,
+    /// so that has to fit the window.
+    async fn delete(
+        &self,
+        OverduePod { pod, since }: OverduePod,
+        watch: &mut WatchBlockingPods,
+    ) -> WorkflowResult<()> {
+        let run = self.workers.run;
+        let settings = self.workers.settings;
+        watch.since = since;
+        let node = Duration::from_secs(settings.estimates().node.p90_seconds);
+        let needs = node.min(self.clearance.needs());
+        let disruption = run
+            .disruption(self.clearance.name(), "delete a pod that blocks a drain")
+            .aside()
+            .in_rounds()
+            .within(settings.windows.as_ref(), needs);
+        let opening = match disruption.chance(self.clearance.opening_for(needs)).await? {
+            Chance::Now(opening) => opening,
+            Chance::NotBefore(time) => {
+                watch.not_before = time;
+                return Ok(());
+            }
+        };
+        let clearance = disruption.ready(Basis::Checks(opening, run.now())).await?;
+        let step = run.step(DeleteBlockingPod {
+            deletion: watch.deletion.clone(),
+            pod: pod.clone(),
+        });
+        let step = step.approved(&self.approval).starts(&clearance);
+        let (outcome, may_have_begun) = step.fail_when_exhausted().traced().await;
+        let line = match outcome {
+            Ok(()) => format!("deleted {pod}"),
+            Err(failure) if is_expired(&failure) => {
+                watch.not_before = run.now().plus(AFTER_EXPIRY);
+                return Ok(());
+            }
+            // The drain stays blocked, which the wait reports. The pod's time starts again.
+            Err(WorkflowError::Activity { error, .. }) => {
+                format!("failed to delete {pod}: {}", error.message)
+            }
+            Err(ending) => {
+                if may_have_begun {
+                    run.note(format!("The run may have deleted {pod}."));
+                }
+                return Err(ending);
+            }
+        };
+        watch.since.remove(&pod.uid);
+        run.note(format!("The run {line}."));
+        run.notice(line);
+        Ok(())
+    }
+}

@@ -1,5 +1,5 @@
 //! The guard of a client's restart. An ovs-ovn pod that starts while a database is down can turn
-//! ready, and still leave its node without a pod network.
+//! ready, and still leave its node without a pod network. upstream: ovs-needs-databases
 
 use windlass_cluster::Cluster;
 use windlass_engine::ActivityError;

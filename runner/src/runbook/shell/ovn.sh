@@ -97,7 +97,7 @@ rolled_out() { stale_pods "$@" | sed 's/.*/pod & has the old addresses/' && pods
 # One at a time, since a restart interrupts the traffic of its node, which needs the databases to come back.
 restart_stale_pods() {
   local pod
-  until await pods_ready "$1" && await both_agree "$3" && holds stale_pods "$@"; do
+  until await pods_ready "$1" && holds stale_pods "$@"; do
     pod=${MISSING%%$'\n'*}
     await both_agree "$3" any
     require variable_is "$@"

@@ -126,7 +126,7 @@ fn p01_update_path_must_fit_the_cluster() {
         "platform",
         |facts, _| facts.platform = seen(json!({"status": {"controlPlaneTopology": "External"}})),
         "block: the control plane is hosted outside this cluster: run hosted-update on its \
-         management cluster",
+         management cluster, or use its provider's tools",
     );
     look(
         "platform",

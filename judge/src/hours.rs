@@ -1,12 +1,11 @@
 //! The hours that a person gave. The judge asks only what the wall clock shows at one moment.
 
-use chrono::{
-    DateTime, Datelike as _, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Utc, Weekday,
-};
+use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Utc};
 use chrono_tz::Tz;
 use serde_json::Value;
 
 use crate::cron::Cron;
+use crate::opening_days::OpeningDays;
 
 /// Windows and blackouts, in the wall-clock time of one zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +20,7 @@ pub struct Hours {
 pub enum Window {
     /// Opens on each of these days. It closes on the next day unless `until` is later than `from`.
     Weekly {
-        days: Vec<Weekday>,
+        days: OpeningDays,
         from: NaiveTime,
         until: NaiveTime,
     },
@@ -74,9 +73,8 @@ impl Hours {
 impl Window {
     /// Opens every day. Equal times mean the whole day.
     pub fn daily(from: NaiveTime, until: NaiveTime) -> Self {
-        let days = std::iter::successors(Some(Weekday::Mon), |day| Some(day.succ()));
         Self::Weekly {
-            days: days.take(7).collect(),
+            days: OpeningDays::default(),
             from,
             until,
         }
@@ -88,12 +86,12 @@ impl Window {
             Self::Cron { opens, length } => opens.has_matched(local, *length),
             Self::Weekly { days, from, until } => {
                 let time = local.time();
-                let is_today = days.contains(&local.weekday());
+                let is_today = days.contains(local.date());
                 if from < until {
                     return is_today && (*from..*until).contains(&time);
                 }
-                let yesterday = (local - TimeDelta::days(1)).weekday();
-                (is_today && *from <= time) || (days.contains(&yesterday) && time < *until)
+                let yesterday = (local - TimeDelta::days(1)).date();
+                (is_today && *from <= time) || (days.contains(yesterday) && time < *until)
             }
         }
     }
@@ -114,9 +112,8 @@ fn read_slot(slot: &Value) -> Option<Window> {
         "24:00" => Some(NaiveTime::MIN),
         text => NaiveTime::parse_from_str(text, "%H:%M").ok(),
     };
-    let days = slot["days"].as_array()?.iter().map(parsed);
     Some(Window::Weekly {
-        days: days.collect::<Option<_>>()?,
+        days: OpeningDays::read(slot)?,
         from: time("from")?,
         until: time("until")?,
     })

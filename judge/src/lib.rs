@@ -15,6 +15,7 @@ mod evidence;
 mod gates;
 mod hours;
 mod ledger;
+mod opening_days;
 mod outages;
 mod pods;
 mod power;
@@ -32,6 +33,7 @@ pub use decisions::REPORT_MARGIN;
 pub use evidence::Evidence;
 pub use hours::{Hours, Window};
 pub use ledger::{Fact, Ledger, Moment, Rule, Start, Word};
+pub use opening_days::OpeningDays;
 use verdict::Findings;
 pub use verdict::{Excuse, Excused, Verdict};
 

@@ -22,7 +22,18 @@ fn both_agree_on_every_half_hour_of_a_quarter_with_a_change_of_the_clocks() {
         json!({"slots": [{"days": ["tue"], "from": "00:00", "until": "24:00"}]}),
         json!({"once": [{"from": "2026-03-28T23:30", "until": "2026-03-30T02:30"}]}),
     ];
-    for mut written in crons.into_iter().chain(others) {
+    let limits = [
+        json!({"weeks": "odd"}),
+        json!({"weeks": "even"}),
+        json!({"of_month": ["second", "last"]}),
+        json!({"of_month": ["fifth"]}),
+        json!({"dates": ["2026-03-15", "2026-04-18"]}),
+    ];
+    let limited = limits.map(|only| {
+        let slot = json!({"days": ["sun"], "from": "22:00", "until": "06:00", "only": only});
+        json!({"slots": [slot]})
+    });
+    for mut written in crons.into_iter().chain(others).chain(limited) {
         written["zone"] = json!("Europe/Berlin");
         written["blackouts"] =
             json!([{"day": "2026-03-08"}, {"from": "2026-04-03", "until": "2026-04-07"}]);

@@ -34,6 +34,7 @@ mod state;
 mod stored_run;
 mod time;
 pub mod view;
+mod withdrawn;
 mod worker;
 mod workflow;
 mod workflow_error;

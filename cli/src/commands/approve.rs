@@ -4,12 +4,12 @@ use windlass_cluster::shell::quote;
 use windlass_engine::RunId;
 use windlass_engine::control::Action;
 use windlass_engine::view::GateView;
-use windlass_runner::approval::GatesAhead;
+use windlass_runner::approval::{GatesAhead, PlannedGate};
 use windlass_runner::report::gate_facts;
 use windlass_runner::report::printable::quoted;
 use windlass_runner::report::wrap::wrap;
 use windlass_runner::run::model::RunModel;
-use windlass_runner::{Failure, FailureClass, JournalView, local_time, user_request};
+use windlass_runner::{Delivery, Failure, FailureClass, JournalView, local_time, user_request};
 
 use crate::app::App;
 use crate::args::target::RequestTarget;
@@ -20,23 +20,26 @@ use crate::steer;
 /// Approve an open gate. The run continues at once if a runner drives it.
 ///
 /// The approval is recorded with the digest of the text that was shown, and is valid only for that
-/// text. With --ahead it is for a gate of the plan that has not opened yet.
+/// text. With --ahead it is for gates of the plan that have not opened yet.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The run: its id, a part of it, or its cluster's or fleet's name [default: the only open run]
     run: Option<String>,
-    /// The gate's name, as `windlass status` shows it [default: the only open gate, after a
-    /// confirmation]
-    gate: Option<String>,
+    /// The gate's name, as `windlass status` shows it; several with --ahead or --withdraw
+    /// [default: the only open gate, after a confirmation]
+    gate: Vec<String>,
     /// Approve only if the gate's text still has this digest
     #[arg(long, value_name = "DIGEST")]
     digest: Option<String>,
     /// Approve only if the run follows the plan with this digest
     #[arg(long, value_name = "DIGEST")]
     plan: Option<String>,
-    /// Approve a gate of the plan before it opens. It still asks if the run finds something new
+    /// Approve gates of the plan before they open. Each still asks if the run finds something new
     #[arg(long, conflicts_with = "digest")]
     ahead: bool,
+    /// Take back approvals that have not been used, so that these gates ask
+    #[arg(long, conflicts_with_all = ["digest", "ahead"])]
+    withdraw: bool,
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
@@ -44,14 +47,23 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let journal = app.runs().await?;
-    let RequestTarget { run, part } =
-        RequestTarget::of(&journal, args.run.as_deref(), args.gate.as_deref())?;
+    let (run, mut gates) = named_gates(&journal, &args)?;
     if let Some(named) = &args.plan {
         same_plan(&journal, run, named)?;
     }
     if args.ahead {
-        return approve_ahead(app, run, part.as_deref(), args.reason).await;
+        return approve_ahead(app, run, &gates, args.reason.as_deref()).await;
     }
+    if args.withdraw {
+        return withdraw(app, run, &gates, args.reason.as_deref()).await;
+    }
+    if gates.len() > 1 {
+        return Err(Failure::usage(
+            "open gates are approved one at a time",
+            "name one gate, or add --ahead for gates that have not opened",
+        ));
+    }
+    let part = gates.pop();
     let model = app.runner.model(run).await?.model;
     let view = &model.view;
     let gate = match &part {
@@ -101,37 +113,107 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     Ok(Exit::Done)
 }
 
-/// Shows what the plan said about the gate, and approves that.
-async fn approve_ahead(
-    app: &App,
-    run: RunId,
-    gate: Option<&str>,
-    reason: Option<String>,
-) -> Outcome {
+/// The run, and each gate once. The first word may be a gate of the only open run's plan.
+fn named_gates(journal: &JournalView, args: &Args) -> Result<(RunId, Vec<String>), Failure> {
+    let first = args.run.as_deref();
+    let plan = journal
+        .only_open()
+        .ok()
+        .and_then(|run| journal.plan_of(run));
+    let is_gate = plan.is_some_and(|plan| plan.gates().iter().any(|it| Some(it.as_str()) == first));
+    let second = args.gate.first().map(String::as_str);
+    let RequestTarget { run, part } = match RequestTarget::of(journal, first, second) {
+        Err(_) if is_gate => RequestTarget::of(journal, first, None)?,
+        target => target?,
+    };
+    let mut gates = Vec::from_iter(part);
+    for gate in &args.gate {
+        if !gates.contains(gate) {
+            gates.push(gate.clone());
+        }
+    }
+    Ok((run, gates))
+}
+
+/// A gate that is refused does not keep the others approved.
+async fn withdraw(app: &App, run: RunId, gates: &[String], reason: Option<&str>) -> Outcome {
+    if gates.is_empty() {
+        let next = format!("`windlass status {run:#}` shows the approved gates");
+        return Err(Failure::usage("--withdraw needs the name of a gate", next));
+    }
+    let clock = app.clock();
+    let mut refused = None;
+    for gate in gates {
+        match app
+            .runner
+            .withdraw_approval(run, gate, reason, &clock)
+            .await
+        {
+            Ok(_) => {
+                let done = format!("approval withdrawn; gate {gate} waits for a new one");
+                steer::print_done(app, run, &done);
+            }
+            Err(failure) => {
+                if let Some(earlier) = refused.replace(failure) {
+                    app.ui.fail(&earlier);
+                }
+            }
+        }
+    }
+    refused.map_or(Ok(Exit::Done), Err)
+}
+
+/// Approves none unless each can be approved ahead.
+async fn approve_ahead(app: &App, run: RunId, gates: &[String], reason: Option<&str>) -> Outcome {
     let journal = app.runner.view()?;
     let steps = journal
         .plan_of(run)
         .map(|plan| plan.steps)
         .unwrap_or_default();
-    let plan = journal.approved_digest(run);
     let view = journal.run(run)?.view;
     let ahead = GatesAhead::of(&view, &steps);
-    let Some(name) = gate else {
+    if gates.is_empty() {
         return Err(Failure::usage(
             "--ahead needs the name of a gate",
             ahead.choices(),
         ));
-    };
-    let gate = ahead.approvable(name)?;
-    let what = Action::Approve {
-        gate: gate.name.clone(),
-        in_advance: true,
-        seen: None,
-        plan,
-    };
-    // Nothing may delay it after the check: an open gate would take it, whatever its text.
-    let request = user_request(run, reason, what);
-    let delivery = app.runner.send(request, &app.clock()).await?;
+    }
+    for name in gates {
+        ahead.approvable(name)?;
+    }
+    let mut delivery = Delivery::Worker;
+    let mut incomplete = None;
+    for name in gates {
+        let what = Action::Approve {
+            gate: name.clone(),
+            in_advance: true,
+            seen: None,
+            plan: journal.approved_digest(run),
+        };
+        let view = app.runner.view()?.run(run)?.view;
+        let gate = GatesAhead::of(&view, &steps).approvable(name)?.clone();
+        // Nothing may delay it after the check: an open gate would take it, whatever its text.
+        let request = user_request(run, reason.map(str::to_owned), what);
+        match app.runner.send(request, &app.clock()).await {
+            // It is recorded, and needs another approver.
+            Err(failure) if failure.kind == FailureClass::NeedsPerson => {
+                if let Some(earlier) = incomplete.replace(failure) {
+                    app.ui.info(&earlier.message);
+                }
+            }
+            sent => {
+                delivery = sent?;
+                print_approved_ahead(app, run, &gate);
+            }
+        }
+    }
+    steer::print_next(app, run, delivery);
+    incomplete.map_or(Ok(Exit::Done), Err)
+}
+
+/// Shows what the plan said about the gate.
+fn print_approved_ahead(app: &App, run: RunId, gate: &PlannedGate) {
+    let name = &gate.name;
     if let Some(at) = gate.expected_at {
         let at = local_time::moment(at);
         app.ui
@@ -148,8 +230,6 @@ async fn approve_ahead(
     let done =
         format!("gate {name} approved in advance; it still asks if the run finds something new");
     steer::print_done(app, run, &done);
-    steer::print_next(app, run, delivery);
-    Ok(Exit::Done)
 }
 
 /// A gate's text, and what its decision needs.

@@ -181,6 +181,6 @@ fn only_a_planned_gate_that_is_still_to_come_is_approved_ahead() {
     check(
         &["reject", gate],
         2,
-        &["that still holds", " cancel ", " pause "],
+        &["that still holds", " cancel ", " --withdraw"],
     );
 }

@@ -1,7 +1,7 @@
 //! From a request to the events that record it: one pure function.
 
 use crate::control::overrides::{self, Attribution, OverriddenStep};
-use crate::control::{Action, Refusal, Request, recovery};
+use crate::control::{Action, Refusal, Request, recovery, withdrawal};
 use crate::event::Event;
 use crate::ids::CommandId;
 use crate::state::{OpenCommand, OpenRun};
@@ -41,6 +41,7 @@ pub fn decide(
     if state.ended.is_some() {
         return Err(Refusal::RunEnded { run });
     }
+    withdrawal::refuse_overtaken(state, &request.what)?;
     let event = recovery::decide(state, request);
     Ok(vec![
         event.unwrap_or_else(|| event_for(state, request, context))?,

@@ -7,12 +7,15 @@ mod overrides;
 mod recovery;
 mod refusal;
 mod request;
+mod withdrawal;
 
 pub use decide::{DecisionContext, decide, text_digest};
 pub use offline::{record_offline, record_offline_with};
 pub use recovery::{RECOVERY_SIGNAL, RESTORE_CHECK, Recovery};
 pub use refusal::Refusal;
 pub use request::{Action, Request};
+
+pub use crate::withdrawn::{WITHDRAWAL_SIGNAL, WithdrawnApproval};
 
 // Former names: see `deprecated.rs`.
 #[doc(hidden)]

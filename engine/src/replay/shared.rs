@@ -17,6 +17,7 @@ use crate::replay::pauses::HeededPauses;
 use crate::replay::{CommandKind, CommandOutcome, Lookahead, WorkflowCommand};
 use crate::state::{OpenRun, Phase};
 use crate::time::Timestamp;
+use crate::withdrawn::WithdrawnApproval;
 
 /// The patch that marks a run whose races wait for open outcomes. Earlier builds cancelled the step.
 const SPARES_STEPS: &str = "engine/await-open-outcomes";
@@ -425,6 +426,9 @@ impl ReplayState {
     }
 
     pub(crate) fn signal(&mut self, name: &str, payload: Json) {
+        if let Some(withdrawn) = WithdrawnApproval::in_signal(name, &payload) {
+            self.early_decisions.remove(&withdrawn.gate);
+        }
         match self.first_waiting(|wait| matches!(wait, SlotWait::Signal(n) if n == name)) {
             Some(id) => self.answer(id, CommandOutcome::Signal(payload)),
             None => self

@@ -12,6 +12,7 @@ use crate::state::{
     LABELS_FIELD, OpenActivity, OpenCommand, OpenRun, Pause, PendingRevert, Phase, RunEnd,
 };
 use crate::time::Timestamp;
+use crate::withdrawn::WithdrawnApproval;
 
 impl OpenRun {
     /// Starts from a history's first record; `None` unless it is `RunStarted`.
@@ -280,6 +281,10 @@ impl OpenRun {
     }
 
     fn on_signal(&mut self, name: &str, payload: &Json) {
+        if let Some(withdrawn) = WithdrawnApproval::in_signal(name, payload) {
+            self.approved.remove(&withdrawn.gate);
+            self.decided_early.remove(&withdrawn.gate);
+        }
         self.labels.extend(labels_in(payload).unwrap_or_default());
         match self.first_open(|c| matches!(c, OpenCommand::Signal { signal } if signal == name)) {
             Some(command) => drop(self.open.remove(&command)),

@@ -8,6 +8,7 @@ use crate::ids::CommandId;
 use crate::state::OpenRun;
 use crate::time::Timestamp;
 use crate::view::{Decision, GateView, ResumeView, RunView, StepKind, StepState, StepView};
+use crate::withdrawn::WithdrawnApproval;
 
 impl RunView {
     /// Starts from a history's first record; `None` unless it is `RunStarted`.
@@ -62,7 +63,7 @@ impl RunView {
                 self.close(*target, StepState::GivenUp, record.at);
             }
             Event::SignalReceived { .. } if record.event.is_observation() => {}
-            Event::SignalReceived { .. } => self.close_answered(StepState::Done, record.at),
+            Event::SignalReceived { .. } => self.signalled(record),
             Event::GateApproved {
                 gate,
                 by,
@@ -316,6 +317,14 @@ impl RunView {
         if self.state.parked.is_none() {
             self.parked_at = None;
         }
+    }
+
+    fn signalled(&mut self, record: &Record) {
+        if let Some(withdrawn) = WithdrawnApproval::in_event(&record.event) {
+            self.gates
+                .retain(|gate| gate.name != withdrawn.gate || gate.is_open());
+        }
+        self.close_answered(StepState::Done, record.at);
     }
 
     fn decided(&mut self, gate: &str, decision: Decision) {

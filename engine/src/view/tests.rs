@@ -415,3 +415,30 @@ fn resumes_and_parking_are_remembered() {
     let view = fold(vec![scheduled(0, Effect::Declare), parked(0), unparked]);
     assert_eq!((view.parked_at, view.status()), (None, RunStatus::Running));
 }
+
+#[test]
+fn a_withdrawal_opens_the_gate_unless_the_run_has_overtaken_it() {
+    use crate::control::{Action, DecisionContext, Request, WITHDRAWAL_SIGNAL, decide};
+    let withdraw = |history: Vec<Event>| {
+        let state = fold(history).state;
+        let request = Request {
+            run: state.run,
+            by: "bo".to_owned(),
+            reason: None,
+            what: Action::Signal {
+                signal: WITHDRAWAL_SIGNAL.to_owned(),
+                payload: Json::of(&serde_json::json!({"gate": "hop-2", "seq": 3})).unwrap(),
+            },
+        };
+        let context = DecisionContext {
+            registry: &crate::Registry::new(),
+            under_way: &|_| false,
+        };
+        decide(Some(&state), &request, &context)
+    };
+    assert!(withdraw(vec![approved(true), gate(0)]).is_err());
+    let withdrawn = withdraw(vec![approved(true)]).unwrap().remove(0);
+    let view = fold(vec![approved(true), withdrawn, gate(0)]);
+    assert_eq!(view.open_gates().count(), 1);
+    assert!(view.state.approved.is_empty());
+}

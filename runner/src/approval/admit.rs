@@ -2,7 +2,7 @@
 //! unless it is known to let nothing begin.
 
 use windlass_cluster::own_secrets::{TOKEN_FILE_VARIABLE, TOKEN_VARIABLE};
-use windlass_engine::control::{Action, RECOVERY_SIGNAL, Request};
+use windlass_engine::control::{Action, RECOVERY_SIGNAL, Request, WITHDRAWAL_SIGNAL};
 use windlass_engine::{Event, OpenRun, RunId};
 use windlass_workflows::calendar::CALENDAR_SIGNAL;
 use windlass_workflows::fleet::{CALENDARS_SIGNAL, CLUSTER_SIGNAL};
@@ -18,12 +18,13 @@ use crate::runner::{Runner, RunnerFuture};
 
 /// The signals that let nothing begin. Any other needs an approval. A calendar with more time opens
 /// a gate of its own.
-const HARMLESS_SIGNALS: [&str; 5] = [
+const HARMLESS_SIGNALS: [&str; 6] = [
     CALENDAR_SIGNAL,
     CALENDARS_SIGNAL,
     FILE_SIGNAL,
     PLAN_SIGNAL,
     REASON_SIGNAL,
+    WITHDRAWAL_SIGNAL,
 ];
 
 /// Whose token a request needs under a rule.

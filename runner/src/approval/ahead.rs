@@ -178,8 +178,9 @@ pub fn refuse_rejection_ahead(view: &RunView, gate: &str) -> Result<(), Failure>
                  and that still holds"
             ),
             format!(
-                "`windlass cancel {run:#}` ends the run; `windlass pause {run:#} --reason TEXT` \
-                 holds it until you unpause it"
+                "`windlass approve {run:#} {} --withdraw` makes the gate ask; `windlass cancel \
+                 {run:#}` ends the run",
+                quote(gate)
             ),
         )),
         Some(_) | None => Ok(()),

@@ -4,7 +4,9 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::control::{Action, RECOVERY_SIGNAL, Recovery, Refusal, text_digest};
+use windlass_engine::control::{
+    Action, RECOVERY_SIGNAL, Recovery, Refusal, WithdrawnApproval, text_digest,
+};
 use windlass_engine::{CommandId, Event, Json, OpenCommand, OpenRun, Record, Timestamp};
 use windlass_workflows::WINDOW_SIGNAL;
 use windlass_workflows::fleet::{CLUSTER_SIGNAL, ClusterAction, ClusterOverride};
@@ -123,6 +125,10 @@ impl ApprovalSubject {
             .then_some(Self::Pause { since })
     }
 
+    pub(super) fn is_of_gate(&self, gate: &str) -> bool {
+        matches!(self, Self::Gate { name, .. } | Self::Ahead { name } if name == gate)
+    }
+
     pub fn is_open(&self, run: &OpenRun) -> bool {
         let current = match self {
             Self::Gate { name, .. } => Self::gate(run, name),
@@ -182,6 +188,9 @@ impl FirstApproval {
     pub fn collect(found: &mut Vec<Self>, event: &Event, run: &OpenRun) {
         found.extend(Self::of(event));
         found.retain(|first| first.subject.is_open(run));
+        if let Some(withdrawn) = WithdrawnApproval::in_event(event) {
+            found.retain(|first| !first.subject.is_of_gate(&withdrawn.gate));
+        }
         if let Event::GateOpened { gate, .. } = event {
             let reached = ApprovalSubject::Ahead { name: gate.clone() };
             found.retain(|first| first.subject != reached);

@@ -12,6 +12,7 @@ mod names;
 mod quorum;
 mod rules;
 mod team;
+mod withdraw;
 
 pub use ahead::{GatesAhead, PlannedGate, is_ahead, refuse_rejection_ahead};
 pub use first::{ApprovalSubject, FirstApproval};

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use windlass_engine::control::WITHDRAWAL_SIGNAL;
 use windlass_engine::{CommandId, Effect, Event, OpenRun, Pause, Record, Timestamp};
 use windlass_workflows::calendar::CALENDAR_SIGNAL;
 use windlass_workflows::fleet::{CALENDARS_SIGNAL, CLUSTER_SIGNAL};
@@ -32,6 +33,9 @@ pub(super) struct RunPosition {
     /// The last change of its calendar, which `what` forgets too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     calendar: Option<EventMark>,
+    /// The same for the last approval that was withdrawn.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    withdrawal: Option<EventMark>,
     /// A person has ended it in a journal that was behind. No other copy of it may go on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     abandoned: bool,
@@ -52,6 +56,7 @@ enum RunMilestone {
     Wrote,
     Overridden,
     Rescheduled,
+    Withdrawn,
     Rejected,
     Cancelled,
     Completed,
@@ -84,6 +89,7 @@ pub(super) struct RunCourse {
     missing_event: Option<EventMark>,
     missing_pause: Option<EventMark>,
     missing_calendar: Option<EventMark>,
+    missing_withdrawal: Option<EventMark>,
     witness: RunPosition,
 }
 
@@ -100,9 +106,11 @@ impl RunPosition {
 
     /// Whether it shows what a person did, which no write to the cluster may follow.
     pub(super) fn is_decision(&self) -> bool {
-        use RunMilestone::{Cancelled, Overridden, Rejected, Rescheduled};
-        matches!(self.what, Overridden | Rescheduled | Rejected | Cancelled)
-            || self.pause.is_some_and(|pause| pause.seq > self.event.seq)
+        use RunMilestone::{Cancelled, Overridden, Rejected, Rescheduled, Withdrawn};
+        matches!(
+            self.what,
+            Overridden | Rescheduled | Withdrawn | Rejected | Cancelled
+        ) || self.pause.is_some_and(|pause| pause.seq > self.event.seq)
     }
 
     /// Whether a person has paused the run, or said no to it or to a part of it.
@@ -181,13 +189,20 @@ pub(crate) fn lacked_position(
     let witness = RunPosition::parse(on_lease)?;
     let may_wait = is_required && witness.what == RunMilestone::Wrote && !witness.is_stop();
     let course = RunCourse::of(history, Some(witness));
-    let has_lost_word = course.missing_calendar.is_some() || witness.abandoned;
+    let has_lost_word = course.missing_calendar.is_some()
+        || course.missing_withdrawal.is_some()
+        || witness.abandoned;
     if !course.is_stale() || (may_wait && !has_lost_word) {
         return None;
     }
     let unsaid = (course.missing_calendar).filter(|mark| *mark != witness.event);
     let calendar = unsaid.map(|mark| format!("had its calendar changed {mark}, and "));
-    Some(format!("{}{witness}", calendar.unwrap_or_default()))
+    let unsaid = course
+        .missing_withdrawal
+        .filter(|mark| *mark != witness.event);
+    let withdrawal = unsaid.map(|mark| format!("had an approval withdrawn {mark}, and "));
+    let earlier: String = calendar.into_iter().chain(withdrawal).collect();
+    Some(format!("{earlier}{witness}"))
 }
 
 impl fmt::Display for RunPosition {
@@ -197,6 +212,7 @@ impl fmt::Display for RunPosition {
             RunMilestone::Wrote => "started a step that changes the cluster",
             RunMilestone::Overridden => "had a step or cluster overridden",
             RunMilestone::Rescheduled => "had its calendar changed",
+            RunMilestone::Withdrawn => "had an approval withdrawn",
             RunMilestone::Rejected => "was rejected",
             RunMilestone::Cancelled => "was cancelled",
             RunMilestone::Completed => "completed",
@@ -236,6 +252,7 @@ impl RunCourse {
             missing_event: witness.map(|it| it.event),
             missing_pause: witness.and_then(|it| it.pause),
             missing_calendar: witness.and_then(|it| it.calendar),
+            missing_withdrawal: witness.and_then(|it| it.withdrawal),
             witness: witness.unwrap_or_default(),
             ..Self::default()
         }
@@ -254,6 +271,7 @@ impl RunCourse {
         let mark = EventMark { at, seq };
         self.missing_event.take_if(|missing| *missing == mark);
         self.missing_pause.take_if(|missing| *missing == mark);
+        self.missing_withdrawal.take_if(|missing| *missing == mark);
         self.missing_calendar.take_if(|missing| *missing == mark);
         match event {
             Event::RunStarted { workflow, .. } => {
@@ -291,6 +309,8 @@ impl RunCourse {
                 matches!(what, RunMilestone::Cancelled | RunMilestone::Rejected);
             if what == RunMilestone::Rescheduled {
                 self.position.calendar = Some(mark);
+            } else if what == RunMilestone::Withdrawn {
+                self.position.withdrawal = Some(mark);
             }
         }
     }
@@ -312,6 +332,9 @@ impl RunCourse {
                 if [CALENDAR_SIGNAL, CALENDARS_SIGNAL].contains(&signal.as_str()) =>
             {
                 RunMilestone::Rescheduled
+            }
+            Event::SignalReceived { signal, .. } if signal == WITHDRAWAL_SIGNAL => {
+                RunMilestone::Withdrawn
             }
             Event::GateRejected { .. } => RunMilestone::Rejected,
             Event::CancelRequested { .. } | Event::RunCancelled { .. } => RunMilestone::Cancelled,
@@ -380,6 +403,9 @@ mod tests {
                 'e' => serde_json::json!({"RunCancelled": {"error": "ended"}}),
                 'k' => serde_json::json!({"SignalReceived": {
                     "signal": CALENDAR_SIGNAL, "payload": null, "by": "ana",
+                }}),
+                'x' => serde_json::json!({"SignalReceived": {
+                    "signal": WITHDRAWAL_SIGNAL, "payload": null, "by": "ana",
                 }}),
                 'p' => pause("ana"),
                 'h' => pause("windlass restore check"),
@@ -487,6 +513,15 @@ mod tests {
         ] {
             let decision = RunPosition::of_last_decision(&history(journal)).unwrap();
             assert_eq!(position(lease).has(&decision), has, "{journal} on {lease}");
+        }
+    }
+
+    #[test]
+    fn a_lost_withdrawal_is_named_whatever_followed_it() {
+        for (witnessed, replica, count) in [("sx", "s", 1), ("sxw", "s", 1), ("sxw", "sx", 0)] {
+            let lacked = lacked_position(&history(replica), &position(witnessed).text(), true);
+            let named = lacked.unwrap_or_default().matches("withdrawn").count();
+            assert_eq!(named, count, "{witnessed} in {replica}");
         }
     }
 

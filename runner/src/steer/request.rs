@@ -4,7 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use windlass_engine::control::{Action, RECOVERY_SIGNAL, Refusal, Request, record_offline_with};
+use windlass_engine::control::{
+    Action, RECOVERY_SIGNAL, Refusal, Request, WITHDRAWAL_SIGNAL, record_offline_with,
+};
 use windlass_engine::journal::{Journal, JournalError};
 use windlass_engine::remote::{Remote, RemoteError};
 use windlass_engine::secrets::{scrub, scrub_json};
@@ -62,11 +64,12 @@ pub fn user_request(run: RunId, reason: Option<String>, mut what: Action) -> Req
 }
 
 /// The signals that a restore of the journal must not lose.
-const DECISIONS: [&str; 4] = [
+const DECISIONS: [&str; 5] = [
     CALENDAR_SIGNAL,
     CALENDARS_SIGNAL,
     CLUSTER_SIGNAL,
     RECOVERY_SIGNAL,
+    WITHDRAWAL_SIGNAL,
 ];
 
 /// Retries for a worker that holds the lock but is not listening yet.

@@ -17,6 +17,7 @@ mod stage;
 mod step;
 mod stops;
 pub(crate) mod window;
+mod withdrawn;
 
 use std::ops::Deref;
 use std::pin::Pin;
@@ -86,6 +87,7 @@ struct State {
     undone_judged: usize,
     undone_gates: u32,
     calendar: reschedule::Changes,
+    gates: withdrawn::AskedGates,
     irreversible_opening: Option<Opening>,
     hindrance: Option<Hindrance>,
     stages: stage::Stages,
@@ -237,6 +239,11 @@ impl Run {
     /// For a gate that holds up nothing. It is for the work beside it to come to rest.
     #[track_caller]
     pub(crate) fn ask_beside_work(&self, name: String, question: String) -> Boxed<'_, Approval> {
+        let question: String = question.into();
+        self.state()
+            .gates
+            .questions
+            .insert(name.clone(), question.clone());
         let gate = self.ctx.gate(Gate::new(&name, question));
         Box::pin(async move {
             self.take_cancel()?;

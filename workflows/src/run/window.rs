@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::card::{ClusterActivity as _, OnCluster};
 use windlass_activities::windows::{Calendar, FindWindow, Placement};
 use windlass_engine::context::ErasedCall;
+use windlass_engine::control::WITHDRAWAL_SIGNAL;
 use windlass_engine::{Either, Gate, Timestamp, WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::reschedule::listed;
@@ -149,6 +150,7 @@ pub(super) async fn in_window(
     let mut answered = 0;
     let mut has_lifted = false;
     let opening = loop {
+        let withdrawals = Box::pin(run.ask_again_if_withdrawn()).await?;
         if let Some(News { signal, answer }) = news
             && run.unread(signal).len() > answered
         {
@@ -163,6 +165,7 @@ pub(super) async fn in_window(
                 None => std::future::pending().await,
             }
         };
+        let has_news = run.race(has_news, run.more_unread(WITHDRAWAL_SIGNAL, withdrawals));
         let changed = run.race(run.revised(asked.revision), has_news);
         if let Some(freeze) = run.freeze_within(needs()) {
             if is_at_rest {

@@ -2,7 +2,7 @@
 
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::windows::FindWindow;
-use windlass_engine::control::{Action, Request};
+use windlass_engine::control::{Action, Request, WithdrawnApproval};
 use windlass_engine::view::{RunView, StepKind};
 use windlass_engine::{Json, OpenCommand, OpenRun, RunId};
 use windlass_workflows::{NEWS, Override, WINDOW_SIGNAL};
@@ -102,13 +102,19 @@ impl Resumption<'_> {
 }
 
 /// The gates of the run's plan that are not decided yet. One that is open with news, or has opened
-/// again after an approval, needs a person.
+/// again after an approval, needs a person. So does one whose approval was withdrawn.
 fn undecided_gates(journal: &JournalView, run: RunId) -> Vec<String> {
     let records: Vec<_> = journal.records_of(run).map_while(Result::ok).collect();
-    let planned = journal
+    let mut planned = journal
         .plan_of(run)
         .map(|plan| plan.gates())
         .unwrap_or_default();
+    for withdrawn in records
+        .iter()
+        .filter_map(|it| WithdrawnApproval::in_event(&it.event))
+    {
+        planned.retain(|gate| *gate != withdrawn.gate);
+    }
     let view = RunView::fold(&records);
     let decided = |name: &String| {
         view.as_ref().is_some_and(|v| {

@@ -1,6 +1,7 @@
 //! The line for a signal that a person or the worker has sent.
 
 use windlass_activities::update::blocking_pods::OverduePod;
+use windlass_engine::control::WithdrawnApproval;
 use windlass_engine::{Json, Record};
 use windlass_workflows::login::LoginEnd;
 use windlass_workflows::{BLOCKED_SIGNAL, NEW_POOL_SIGNAL, TARGET_SIGNAL, news_in};
@@ -58,6 +59,11 @@ fn signal_sent(record: &Record, signal: &str, payload: &Json, by: &str) -> Strin
     if let Some(first) = FirstApproval::of(&record.event) {
         let reason = because(first.reason.as_ref());
         return format!("{by} approved {}, {}{reason}", first.subject, first.tally());
+    }
+    if let Some(WithdrawnApproval { gate, reason, .. }) = WithdrawnApproval::in_event(&record.event)
+    {
+        let reason = because(reason.as_ref());
+        return format!("{by} withdrew the approval of gate {gate}{reason}");
     }
     if let Some((what, reason)) = change_in(signal, payload) {
         return format!("{by} {what}{}", because(reason.as_ref()));

@@ -1,0 +1,122 @@
+//! Withdraws an approval that has not been used.
+
+use std::sync::Arc;
+
+use windlass_activities::hooks::is_hook_activity;
+use windlass_engine::control::{Action, WITHDRAWAL_SIGNAL, WithdrawnApproval};
+use windlass_engine::view::{RunView, StepKind};
+use windlass_engine::{Clock, Effect, Event, Json, Record, RunId, replay};
+use windlass_workflows::WINDOW_SIGNAL;
+
+use super::{FirstApproval, is_ahead};
+use crate::failure::{Failure, FailureClass};
+use crate::inspect::workers::offline_registry;
+use crate::runner::{Runner, RunnerFuture};
+use crate::steer::request::{Delivery, user_request};
+
+/// A run that is at work may record an event between the check and the request.
+const MAX_TRIES: u32 = 20;
+
+impl Runner {
+    /// Makes a gate wait for a new approval. Like any stop, it needs no token.
+    pub fn withdraw_approval<'a>(
+        &'a self,
+        run: RunId,
+        gate: &'a str,
+        reason: Option<&'a str>,
+        clock: &'a Arc<dyn Clock>,
+    ) -> RunnerFuture<'a, Delivery> {
+        Box::pin(async move {
+            for _ in 0..MAX_TRIES {
+                let history = self.history(run)?;
+                let events = history.len();
+                let planned = self.view()?.plan_of(run).map(|plan| plan.gates());
+                let action = withdrawal(history, &planned.unwrap_or_default(), gate, reason)
+                    .map_err(|why| not_withdrawn(run, gate, &why))?;
+                let request = user_request(run, reason.map(str::to_owned), action);
+                let sent = self.send(request, clock).await;
+                let is_refused = matches!(&sent, Err(it) if it.kind == FailureClass::NotFound);
+                if !is_refused || self.history(run)?.len() == events {
+                    return sent;
+                }
+            }
+            Err(not_withdrawn(run, gate, "the run goes on too fast"))
+        })
+    }
+}
+
+/// The request, or why there is none. `planned` are the gates of the run's plan.
+fn withdrawal(
+    history: Vec<Record>,
+    planned: &[String],
+    gate: &str,
+    reason: Option<&str>,
+) -> Result<Action, String> {
+    let view = RunView::fold(&history).filter(|view| view.state.ended.is_none());
+    let view = view.ok_or("the run has ended")?;
+    let is_partial = FirstApproval::open_in(&history)
+        .iter()
+        .any(|first| first.subject.is_of_gate(gate));
+    let decided = view
+        .gates
+        .iter()
+        .find(|it| it.name == gate && it.decision.is_some());
+    if decided.is_none() && !is_partial {
+        return Err("it has no approval".to_owned());
+    }
+    let is_passed = decided.is_some_and(|it| !is_ahead(it));
+    let next = replay(history, &offline_registry())
+        .map_err(|_| "this build can't replay the run; see `windlass check`")?
+        .asked;
+    if is_passed && !is_unused(&view, planned, gate) {
+        return Err("the run has used the approval".to_owned());
+    }
+    let is_too_late = if is_passed {
+        !next.is_empty() || !awaits_window(&view)
+    } else {
+        let opens =
+            |event: &Event| matches!(event, Event::GateOpened { gate: it, .. } if it == gate);
+        decided.is_some() && next.iter().any(opens)
+    };
+    if is_too_late {
+        return Err("the run has passed it, and does not wait for a window now".to_owned());
+    }
+    let withdrawn = WithdrawnApproval {
+        gate: gate.to_owned(),
+        seq: view.state.next_seq,
+        is_passed,
+        reason: reason.map(str::to_owned),
+    };
+    Ok(Action::Signal {
+        signal: WITHDRAWAL_SIGNAL.to_owned(),
+        payload: Json::of(&withdrawn).map_err(|error| error.to_string())?,
+    })
+}
+
+/// Whether it is the last of the plan's gates that was passed, and all since can be undone.
+fn is_unused(view: &RunView, planned: &[String], gate: &str) -> bool {
+    let last = view.steps.iter().rev().find(|step| match &step.kind {
+        StepKind::Gate { name } => planned.contains(name),
+        StepKind::Activity { name, class, .. } => {
+            matches!(class, Effect::Once | Effect::Irreversible) && !is_hook_activity(name)
+        }
+        StepKind::Timer { .. } | StepKind::Signal { .. } => false,
+    });
+    last.is_some_and(|step| matches!(&step.kind, StepKind::Gate { name } if name == gate))
+}
+
+/// Only there does a workflow ask again.
+fn awaits_window(view: &RunView) -> bool {
+    view.current()
+        .any(|step| matches!(&step.kind, StepKind::Signal { name } if name == WINDOW_SIGNAL))
+}
+
+fn not_withdrawn(run: RunId, gate: &str, why: &str) -> Failure {
+    Failure::usage(
+        format!("nothing was withdrawn at gate {gate} of run {run:#}: {why}"),
+        format!(
+            "`windlass status {run:#}` shows its gates; `windlass pause {run:#} --reason TEXT` \
+             holds what has not begun"
+        ),
+    )
+}

@@ -147,6 +147,8 @@ pub enum RunnerEvent<'a> {
         position: &'a str,
     },
     RunAdopted {
+        /// The replica has every change to the cluster, and every stop.
+        is_complete: bool,
         run: RunId,
         events: usize,
         journal: &'a str,

@@ -1,6 +1,6 @@
 //! The entry point. Each operation is in the file of its name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -54,6 +54,8 @@ pub struct Runner {
     /// By cluster id.
     pub(crate) clocks: Arc<Mutex<BTreeMap<String, Arc<dyn Clock>>>>,
     pub(crate) followed: Option<Arc<Mutex<FollowedRuns>>>,
+    /// The runs to which this process has added a request without a runner.
+    pub(crate) unreplicated: Arc<Mutex<BTreeSet<RunId>>>,
 }
 
 impl Runner {
@@ -85,6 +87,7 @@ impl Runner {
             leases: HeldLeases::default(),
             token: None,
             clocks: Arc::default(),
+            unreplicated: Arc::default(),
             followed: None,
         }
     }

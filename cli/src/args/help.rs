@@ -121,7 +121,7 @@ const EXAMPLES: &[(&str, &str)] = &[
         "serve",
         "windlass serve\nwindlass serve --listen 0.0.0.0:8642 --tls-cert tls.crt --tls-key tls.key",
     ),
-    ("adopt", "windlass adopt --from /mnt/share/windlass"),
+    ("adopt", "windlass adopt --reason 'night shift'"),
     ("watch", "windlass watch --context prod --reason CHG-4711"),
     ("list", "windlass list --open"),
     (

@@ -4,26 +4,27 @@ use std::path::{Path, PathBuf};
 
 use windlass_activities::backup::BackupSettings;
 use windlass_engine::RunId;
-use windlass_runner::{AdoptOptions, Adopted, Failure};
+use windlass_runner::{AdoptOptions, Adopted, Failure, IN_CLUSTER};
 
 use crate::app::App;
 use crate::args::local_consent::{ConsentPrompt, LocalConsent};
 use crate::args::replica::ReplicaArgs;
+use crate::commands::status;
 use crate::exit::{Exit, Outcome};
 use crate::live::drive::drive;
 use crate::output::ui::NEXT;
 
-/// Take over the open runs of a lost machine from the replica of its journal, and continue them.
+/// Take over the open runs of a colleague or a lost machine from their replica, and continue them.
 ///
-/// A required replica has every step, so its runs continue at once. Any other may lack the last
-/// steps, which may have changed the cluster: its runs are taken over paused, so that you can check
-/// first.
+/// After an orderly stop, such as Ctrl-C, the runs go on; at a terminal, you first see where they
+/// stand. So do those of a required replica. Any other may lack the last steps, which may have
+/// changed the cluster: its runs are taken over paused, so that you can check first.
 ///
 /// For a migration that was started by hand, without a run, use `windlass adopt-procedure`.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The replica: the directory that was given to --replica, or `cluster`
-    #[arg(long, value_name = "PLACE")]
+    #[arg(long, value_name = "PLACE", default_value = IN_CLUSTER)]
     from: String,
     /// The run: its id, a part of it, or its cluster's or fleet's name [default: all open runs]
     run: Option<String>,
@@ -62,15 +63,28 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         session,
         runs,
         paused,
+        is_handover,
     } = app
         .runner
         .adopt(&app.cluster_access(), &options, &prompt)
         .await?;
-    if args.no_drive || paused == runs.len() {
+    let mut goes_on = Ok(!args.no_drive && paused < runs.len());
+    if is_handover && app.ui.asks && matches!(goes_on, Ok(true)) {
+        goes_on = offer_to_continue(app, &runs).await;
+    }
+    if !matches!(goes_on, Ok(true)) {
         session.close().await?;
+        goes_on?;
         return Ok(print_next(app, &runs, paused));
     }
     drive(app, session).await?.conclude(app)
+}
+
+async fn offer_to_continue(app: &App, runs: &[RunId]) -> Result<bool, Failure> {
+    for run in runs {
+        status::print(app, *run).await?;
+    }
+    Ok(app.ui.confirm("Continue on this machine? [y/N]").await)
 }
 
 fn backup_dir(dir: &Path) -> Result<PathBuf, Failure> {

@@ -162,6 +162,12 @@ impl CliCommand {
     }
 
     pub(crate) async fn run(self, app: &App) -> Outcome {
+        let outcome = Box::pin(self.dispatch(app)).await;
+        app.runner.replicate_requests().await;
+        outcome
+    }
+
+    async fn dispatch(self, app: &App) -> Outcome {
         if app.global.is_runbook() && !matches!(self, Self::Plan(_) | Self::Status(_)) {
             let message = "only `windlass plan` and `windlass status` print a runbook";
             return Err(Failure::usage(message, "use -o table, json or yaml"));

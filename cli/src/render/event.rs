@@ -128,7 +128,8 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             run,
             events,
             journal,
-        } => adopted(run, events, journal),
+            is_complete,
+        } => return adopted(run, events, journal, is_complete),
         RunnerEvent::RunEndCopied(run) => {
             format!(
                 "run {run:#} has ended since this journal's backup; its history is complete now"
@@ -158,11 +159,17 @@ fn other_cluster(run: RunId, bound_to: &str, connected_to: &str) -> String {
     )
 }
 
-fn adopted(run: RunId, events: usize, journal: &str) -> String {
-    format!(
-        "run {run:#} adopted: {} from journal {journal}",
-        format::count(events, "event")
-    )
+fn adopted(run: RunId, events: usize, journal: &str, is_complete: bool) -> Vec<String> {
+    let events = format::count(events, "event");
+    let coverage = if is_complete {
+        "  the replica is complete: it has every change that was made to the cluster"
+    } else {
+        "  the replica may be incomplete: later steps, unknown here, may have changed the cluster"
+    };
+    vec![
+        format!("run {run:#} adopted: {events} from journal {journal}"),
+        coverage.to_owned(),
+    ]
 }
 
 const SERVER_UNVERIFIED: &str =
@@ -292,10 +299,5 @@ fn adoptable(replica: &str, found: &Adoptable, now: Timestamp) -> Vec<String> {
         format::count(found.records.len(), "event"),
         ago(last.at, now),
     );
-    let coverage = if found.required {
-        "  the replica was required: it has every change that was made to the cluster"
-    } else {
-        "  the replica was not required: later steps, unknown here, may have changed the cluster"
-    };
-    vec![summary, coverage.to_owned()]
+    vec![summary]
 }

@@ -90,7 +90,11 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     expect(&history, 0, "windlass noted: paused pool worker");
 
     // An adoption that is refused leaves the run with the journal that has it.
-    run("note latest diverged");
+    expect(&run("note latest diverged"), 5, "was adopted by");
+    let away = path("away");
+    std::fs::rename(sim.kubeconfig(), &away).unwrap();
+    assert_eq!(run("note latest diverged").code, 0);
+    std::fs::rename(&away, sim.kubeconfig()).unwrap();
     let refused = run(&adopt);
     assert!(refused.err.contains("different event"), "{}", refused.err);
     let resumed = other("resume");

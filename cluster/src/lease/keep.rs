@@ -29,6 +29,7 @@ pub struct LeaseGuard {
     trouble: watch::Receiver<Option<String>>,
     journal: String,
     adopted: BTreeMap<RunId, Adopter>,
+    pub(super) was_released: bool,
     _reservation: LeaseReservation,
 }
 
@@ -64,6 +65,7 @@ impl LeaseGuard {
             trouble,
             journal,
             adopted: current.adopted,
+            was_released: false,
             _reservation: reservation,
         }
     }
@@ -71,6 +73,11 @@ impl LeaseGuard {
     /// The acquisition count. Writes from older epochs are rejected.
     pub fn epoch(&self) -> u64 {
         self.fence.epoch()
+    }
+
+    /// Whether its last holder gave it up in an orderly way.
+    pub fn was_released(&self) -> bool {
+        self.was_released
     }
 
     /// How far the cluster's runs have come.

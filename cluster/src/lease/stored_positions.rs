@@ -32,6 +32,14 @@ pub async fn read_adopter(cluster: &Cluster, run: RunId) -> Result<Option<Adopte
     Ok(current.and_then(|mut it| it.adopted.remove(&run)))
 }
 
+/// Whether there is a lease, and its last holder has given it up. Read-only.
+///
+/// # Errors
+/// If the lease cannot be read.
+pub async fn is_released(cluster: &Cluster) -> Result<bool, CallError> {
+    Ok(take::read(cluster).await?.is_some_and(|it| it.is_free()))
+}
+
 /// Sets the position of a run that the lease's holder does not drive. `choose` gets the one that is
 /// there, and returns `None` to leave it. False if there is no lease.
 ///

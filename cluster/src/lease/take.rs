@@ -150,7 +150,8 @@ pub async fn take(
                 cluster.transport.guard(fence.clone());
                 cluster.transport.claim.get_or_init(|| claim.clone());
                 let journal = claim.holder.journal.clone();
-                let held = LeaseGuard::new(cluster, fence, journal, current, reservation);
+                let mut held = LeaseGuard::new(cluster, fence, journal, current, reservation);
+                held.was_released = found.current.as_ref().is_some_and(LeaseRecord::is_free);
                 if let Some(other) = other {
                     settle(&held, cluster, &other.owner.who, on_progress).await?;
                 }

@@ -1,4 +1,4 @@
-//! Taking over the open runs of a lost machine from the replica of its journal.
+//! Taking over the open runs of another machine from the replica of its journal.
 
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -28,10 +28,11 @@ use crate::inspect::select::is_named;
 use crate::journal::{ImportMarker, matches_id, short_ids};
 use crate::labels;
 use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource};
-use crate::restore::lacked_position;
+use crate::restore::{is_position, lacked_position, lacks_pause};
 use crate::run::recorded::ADOPTED;
 use crate::run::recorded::adopted_from;
 use crate::runner::{Runner, RunnerFuture};
+use crate::stops::RunWord;
 
 #[derive(Clone, Debug)]
 pub struct AdoptOptions {
@@ -70,6 +71,8 @@ pub struct Adopted {
     pub runs: Vec<RunId>,
     /// How many are paused. Adoption pauses a run if the replica may lack its last steps.
     pub paused: usize,
+    /// Whether their last runner stopped in an orderly way.
+    pub is_handover: bool,
 }
 
 impl Runner {
@@ -119,6 +122,7 @@ impl RunAdoption<'_> {
                 session: Session::open(self.runner, clock, None, &ReplicaOptions::default())?,
                 runs: Vec::new(),
                 paused: 0,
+                is_handover: false,
             });
         }
         let found = select_runs(self.options, &self.source, open)?;
@@ -250,11 +254,9 @@ impl RunAdoption<'_> {
         let adopted: Vec<OpenRun> = states(&found, &runs).collect();
         let mut paused = 0;
         for found in found.into_iter().filter(|found| runs.contains(&found.run)) {
-            let is_superseded = self.is_superseded(&ownership, &found);
-            let on_lease = ownership.positions().on_lease(found.run);
-            let is_paused = self.import(&mut session, found, is_superseded, on_lease.as_deref())?;
-            paused += usize::from(is_paused);
+            paused += usize::from(self.import(&mut session, found, &ownership)?);
         }
+        let is_handover = ownership.was_released();
         for run in &adopted {
             writes.extend(make_safe.start_left_vms(run).await);
         }
@@ -269,6 +271,7 @@ impl RunAdoption<'_> {
             session,
             runs,
             paused,
+            is_handover,
         })
     }
 
@@ -320,9 +323,11 @@ impl RunAdoption<'_> {
         &self,
         session: &mut Session,
         found: Adoptable,
-        is_superseded: bool,
-        on_lease: Option<&str>,
+        ownership: &Ownership,
     ) -> Result<bool, Failure> {
+        let is_superseded = self.is_superseded(ownership, &found);
+        let on_lease = ownership.positions().on_lease(found.run);
+        let on_lease = on_lease.as_deref();
         let Adoptable {
             run,
             journal: origin,
@@ -344,8 +349,16 @@ impl RunAdoption<'_> {
         let already_ours = started_here || history.iter().any(is_adoption);
         // Even a required replica is behind if it comes from a backup.
         let lacked = on_lease.and_then(|position| lacked_position(&history, position, required));
-        let is_complete = (required || already_ours) && !is_superseded && lacked.is_none();
-        let earlier_pause = OpenRun::fold(&history).and_then(|state| state.paused);
+        // A runner puts each write on the lease before it makes it, and each stop before it leaves.
+        let is_handover = ownership.was_released() && on_lease.is_some_and(is_position);
+        let is_complete =
+            (required || already_ours || is_handover) && !is_superseded && lacked.is_none();
+        let own_pause = OpenRun::fold(&history).and_then(|state| state.paused);
+        let mut lost_pause = None;
+        if own_pause.is_none() && on_lease.is_some_and(|it| lacks_pause(&history, it)) {
+            lost_pause = ownership.stops.listed_pause(&RunWord::of(run, &history));
+        }
+        let earlier_pause = own_pause.or_else(|| lost_pause.clone());
         let was_paused = earlier_pause.is_some();
 
         let mut events = Vec::new();
@@ -358,6 +371,7 @@ impl RunAdoption<'_> {
                 reason: self.options.reason(),
             });
         }
+        events.extend(lost_pause.map(|Pause { by, reason, .. }| Event::RunPaused { by, reason }));
         // The person who lifts an earlier pause must learn of a loss too.
         if lacked.is_some() || (!is_complete && !was_paused) {
             events.push(Event::RunPaused {
@@ -377,6 +391,7 @@ impl RunAdoption<'_> {
                 run,
                 events: history.len(),
                 journal: &origin,
+                is_complete,
             }
         });
         if let Some(position) = &lacked {

@@ -174,6 +174,11 @@ impl Ownership {
         self.held.epoch()
     }
 
+    /// Whether the runner before this one stopped in an orderly way.
+    pub(crate) fn was_released(&self) -> bool {
+        self.held.was_released()
+    }
+
     pub(crate) fn take_safe_writes(&mut self) -> Vec<SafeWrite> {
         std::mem::take(&mut self.safe_writes)
     }
@@ -202,7 +207,7 @@ impl Ownership {
             adopter.who, adopter.journal
         );
         let next = format!(
-            "if that machine is lost, take the run back with `windlass adopt --from cluster`, or \
+            "once it has stopped there, take the run back with `windlass adopt --from cluster`, or \
              from the directory given to --replica; to end only this journal's copy: `windlass \
              cancel {run:#} --abandon --reason '…'`"
         );

@@ -19,6 +19,7 @@ pub(crate) use lost::or_give_up_replica;
 pub use options::ReplicaOptions;
 pub(crate) use replicas::{ClusterReplication, Replicas};
 pub use saved::IN_CLUSTER;
+pub(crate) use saved::SavedReplica;
 pub(crate) use source::ReplicaSource;
 pub use source::WITHOUT_REPLICA;
 pub use status::{ReplicaStatus, has_replica, is_replica_chosen};

@@ -205,6 +205,17 @@ pub(crate) fn lacked_position(
     Some(format!("{earlier}{witness}"))
 }
 
+/// Whether windlass wrote this position, so that a history can be compared with it.
+pub(crate) fn is_position(on_lease: &str) -> bool {
+    RunPosition::parse(on_lease).is_some()
+}
+
+/// Whether the run was paused after the end of this history.
+pub(crate) fn lacks_pause(history: &[Record], on_lease: &str) -> bool {
+    let course = RunCourse::of(history, RunPosition::parse(on_lease));
+    course.is_stale() && course.missing_pause.is_some()
+}
+
 impl fmt::Display for RunPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match self.what {

@@ -20,7 +20,7 @@ use crate::run::recorded::RESTORED;
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::on_own_thread;
 
-pub(crate) use course::lacked_position;
+pub(crate) use course::{is_position, lacked_position, lacks_pause};
 pub use review::{RunFate, RunReview};
 pub use stops::LeaseStop;
 pub(crate) use stops::cancelled_on_lease;

@@ -5,6 +5,7 @@ use std::panic::resume_unwind;
 
 use serde::Serialize;
 use tokio::task::JoinSet;
+use windlass_cluster::lease::{Stop, read_stops};
 use windlass_cluster::views::{
     ClusterVersion, Conditions as _, MachineConfigPool, Node, View as _,
 };
@@ -23,6 +24,7 @@ use crate::inspect::unrecorded::marked_changes;
 use crate::report::{change, format, list};
 use crate::run::recorded::{self, RestoreHold, abandoned_error, ends_for_restore, why_ended};
 use crate::runner::{Runner, RunnerFuture};
+use crate::stops::RunWord;
 
 /// How many clusters are asked at once.
 const AT_ONCE: usize = 32;
@@ -52,6 +54,9 @@ pub struct RunReview {
     has_lost_stop: bool,
     #[serde(skip)]
     pause: Option<Pause>,
+    /// One that only the cluster's list has.
+    #[serde(skip)]
+    listed_pause: Option<Pause>,
     #[serde(skip)]
     children: Vec<RunId>,
 }
@@ -69,6 +74,8 @@ pub enum RunFate {
 /// What a cluster said, or why it said nothing.
 struct ClusterReport {
     positions: Result<BTreeMap<RunId, RunPosition>, Failure>,
+    /// Empty if unread. The run's runner obeys them all the same.
+    stops: Vec<Stop>,
     state: String,
 }
 
@@ -130,9 +137,12 @@ impl RunReview {
                 by: pause.by.clone(),
                 reason: format!("{} (kept by {by} after a restore{reason})", pause.reason),
             },
-            (RunFate::Pause, None) => Recovery::Pause {
-                by: by.to_owned(),
-                reason: format!("it had a pause that the restore has lost{reason}"),
+            (RunFate::Pause, None) => match self.listed_pause.clone() {
+                Some(Pause { by, reason, .. }) => Recovery::Pause { by, reason },
+                None => Recovery::Pause {
+                    by: by.to_owned(),
+                    reason: format!("it had a pause that the restore has lost{reason}"),
+                },
             },
         };
         let payload = Json::of(&recovery).map_err(|error| {
@@ -280,8 +290,18 @@ impl Runner {
                 || course.pause.is_some()
                 || hold.is_some_and(|hold| hold.was_stopped),
             pause: course.pause,
+            listed_pause: report.and_then(|it| self.listed_pause(run, history, it)),
             children: open_children(history),
         })
+    }
+
+    fn listed_pause(
+        &self,
+        run: &OpenRun,
+        history: &[Record],
+        report: &ClusterReport,
+    ) -> Option<Pause> {
+        RunWord::of(run.run, history).listed_pause(&report.stops, self.clock_of_run(run).now())
     }
 
     /// The clusters on which a fleet has come further than the journal knows.
@@ -344,15 +364,22 @@ impl Runner {
         match answered(self.connect_to(id)).await {
             Ok(cluster) => ClusterReport {
                 positions: answered(read_positions(&cluster)).await,
+                stops: answered(stops_of(&cluster)).await.unwrap_or_default(),
                 state: (answered(describe(&cluster)).await)
                     .unwrap_or_else(|failure| format!("unknown: {failure}")),
             },
             Err(failure) => ClusterReport {
                 positions: Err(failure),
+                stops: Vec::new(),
                 state: "unknown".to_owned(),
             },
         }
     }
+}
+
+async fn stops_of(cluster: &Cluster) -> Result<Vec<Stop>, Failure> {
+    let list = read_stops(cluster).await;
+    Ok(list.map_err(|error| unanswered(&error))?.stops)
 }
 
 /// Where the history stood before it was held.
@@ -455,6 +482,7 @@ mod tests {
             [(Continue, false), (Pause, true), (End, false), (End, true)]
         {
             let review = RunReview {
+                listed_pause: None,
                 run: RunId::of_key("test", "run"),
                 workflow: String::new(),
                 name: String::new(),
@@ -479,6 +507,7 @@ mod tests {
         let used = BTreeMap::from([(RunId::of_key("test", "run"), RunPosition::default())]);
         let answers = [Err(unanswered(&"away")), Ok(BTreeMap::new()), Ok(used)];
         let [away, without, with] = answers.map(|positions| ClusterReport {
+            stops: Vec::new(),
             positions,
             state: String::new(),
         });

@@ -77,8 +77,8 @@ pub(crate) fn out_of_reach(run: RunId, adopter: &Adopter) -> Failure {
             adopter.who, adopter.journal
         ),
         format!(
-            "give the command there, or take the run back with `windlass adopt --from cluster \
-             --force`; {end_copy}"
+            "give the command there, or take the run back with `windlass adopt` once that runner \
+             has stopped; {end_copy}"
         ),
     )
 }

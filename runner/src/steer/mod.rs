@@ -3,5 +3,6 @@
 pub(crate) mod abandon;
 pub(crate) mod adopter;
 pub(crate) mod lost_reply;
+mod replicate;
 pub(crate) mod request;
 pub(crate) mod reschedule;

@@ -88,7 +88,7 @@ impl Runner {
             // The decision about a restored run is about this journal's copy.
             let is_recovery =
                 matches!(&request.what, Action::Signal { signal, .. } if signal == RECOVERY_SIGNAL);
-            if is_decision(&request) && !is_recovery {
+            if !is_recovery && !is_restore_check(&request.by) {
                 self.refuse_if_adopted(request.run).await?;
             }
             let sent = self.send_unconfirmed(request, clock).await?;
@@ -186,7 +186,10 @@ impl Runner {
         Box::pin(async move {
             let run = request.run;
             let undriven = match self.hand_in(request, clock).await? {
-                Recorder::Command => return Ok(Delivery::Offline),
+                Recorder::Command => {
+                    self.note_unreplicated(run);
+                    return Ok(Delivery::Offline);
+                }
                 Recorder::Worker(mut worker) => worker.undriven().await.unwrap_or_default(),
                 Recorder::Etcd => self.undriven().await,
             };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use windlass_cluster::lease::{self, Stop, StopList};
 use windlass_cluster::{CallError, Cluster};
-use windlass_engine::{Event, PendingWrite, Permission, RunId, Timestamp, WorkerHandle};
+use windlass_engine::{Event, Pause, PendingWrite, Permission, RunId, Timestamp, WorkerHandle};
 
 use super::{RunWord, describe};
 
@@ -39,6 +39,11 @@ impl StopKeeper {
     pub(crate) fn add(&self, run: RunId, word: RunWord) {
         self.runs
             .send_modify(|runs| _ = runs.insert(run, Box::new(word)));
+    }
+
+    /// See [`RunWord::listed_pause`].
+    pub(crate) fn listed_pause(&self, word: &RunWord) -> Option<Pause> {
+        word.listed_pause(&self.list.borrow().stops, self.cluster.time())
     }
 
     /// For an event that is durable.

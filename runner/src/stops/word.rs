@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::lease::{MAX_STOP_TEXT, Stop, StopKind, StopList};
 use windlass_engine::control::{Action, Request};
-use windlass_engine::{Event, Json, Record, RunId, Timestamp};
+use windlass_engine::{Event, Json, Pause, Record, RunId, Timestamp};
 use windlass_workflows::OVN_TO_SDN;
 use windlass_workflows::stops::{Freezes, STOPS_SIGNAL};
 
@@ -252,6 +252,18 @@ impl RunWord {
             .filter(|_| is_open)
             .cloned()
             .collect()
+    }
+
+    /// The pause that its runner would take from the list next. A history that has lost its pause
+    /// gets that back in these words, so that one `unpause` lifts it in both places.
+    pub(crate) fn listed_pause(&self, stops: &[Stop], now: Timestamp) -> Option<Pause> {
+        let mut unheard = self.unheard_pauses(stops, now).into_iter();
+        let stop = unheard.find(|stop| stop.pauses(self.run))?;
+        Some(Pause {
+            reason: obeying(&stop.reason, &stop.id),
+            by: stop.by,
+            since: now,
+        })
     }
 
     /// Whether the run knows of these freezes, and of no others.

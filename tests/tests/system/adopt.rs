@@ -277,7 +277,7 @@ async fn adoption_from_required_replica_resumes_without_repeating_steps() {
             output_text(&adopted)
         );
         assert!(
-            output_text(&adopted).contains("the replica was required: it has every change"),
+            output_text(&adopted).contains("the replica is complete: it has every change"),
             "seed {seed}: {}",
             output_text(&adopted)
         );

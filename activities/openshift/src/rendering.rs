@@ -138,7 +138,7 @@ pub fn obstacles(pool: &MachineConfigPool, failed: &[FailedSettings]) -> Vec<Str
 }
 
 /// `None` if the configuration is gone, does not say, or may not be read.
-async fn release_of(cluster: &Cluster, config: &str) -> Result<Option<String>, CallError> {
+pub async fn release_of(cluster: &Cluster, config: &str) -> Result<Option<String>, CallError> {
     if config.is_empty() {
         return Ok(None);
     }

@@ -22,6 +22,9 @@ use crate::live::canvas::Canvas;
 /// Number of finished steps listed.
 const DONE: usize = 2;
 
+/// A daemon's message can fill a screen.
+const PROBLEM_LENGTH: usize = 400;
+
 /// Number of upcoming steps listed.
 const AHEAD: usize = 3;
 
@@ -77,10 +80,13 @@ fn watch_frame(board: &RunModel, watch: &WatchStatus<'_>, canvas: &Canvas) -> Ve
             lines.extend(canvas.text(&format!("      {remedy}"), &canvas.dim));
         }
     } else {
-        lines.extend(canvas.text(&format!(" ! {}", watch.headline()), &canvas.bad));
+        lines.extend(canvas.text(&format!(" ! {}", watch.headline(None)), &canvas.bad));
     }
     for line in watch.progress_table(None) {
         lines.push(canvas.row(&format!("   {line}"), "", &Style::new()));
+    }
+    for line in watch.alerts().iter().take(WAITS) {
+        lines.push(canvas.row(&format!("   alert: {line}"), "", &canvas.dim));
     }
     if let Some(gap) = unseen(watch.log).pop() {
         lines.extend(canvas.text(&format!(" – not seen: {gap}"), &canvas.dim));
@@ -299,11 +305,9 @@ fn current(
         .findings
         .iter()
         .partition(|finding| finding.severity <= Severity::Slow);
-    for finding in &grave {
-        lines.extend(canvas.text(
-            &format!("   {}", cause::line(finding, situation.now)),
-            &canvas.bad,
-        ));
+    for finding in grave.iter().take(cause::MOST_FINDINGS) {
+        let line = format::one_line(&cause::line(finding, situation.now), PROBLEM_LENGTH);
+        lines.extend(canvas.text(&format!("   {line}"), &canvas.bad));
         lines.extend(
             finding
                 .look

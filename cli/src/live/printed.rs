@@ -27,7 +27,7 @@ impl Printed {
             .iter()
             .take_while(|finding| finding.severity <= Severity::Slow)
             .count()
-            .max(1);
+            .clamp(1, cause::MOST_FINDINGS);
         let line = |text: String| text.split_whitespace().collect::<Vec<_>>().join(" ");
         Self {
             at,

@@ -18,6 +18,7 @@ use windlass_workflows::recorded::is_deadline_timer;
 use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WINDOW_SIGNAL};
 
 use crate::report::format;
+use crate::report::wrap::two_lines;
 use crate::run::kind::RunKind;
 use crate::run::recorded::is_about_whole_hop;
 
@@ -49,6 +50,9 @@ impl fmt::Display for StepTrouble {
         }
     }
 }
+
+/// Findings that a screen lists, unless it is `explain`.
+pub const MOST_FINDINGS: usize = 8;
 
 /// A step is late once it exceeds its estimate by both 25% and this much.
 const TOLERANCE: Duration = Duration::from_secs(2 * 60);
@@ -110,8 +114,20 @@ impl<'a> Situation<'a> {
             .min_by_key(|finding| finding.severity)
     }
 
-    /// The cause in one line: `Stuck for 1 h 51 min: node worker-0 does not drain: …`.
-    pub fn headline(&self) -> Option<String> {
+    /// The cause in at most two lines: `Stuck for 1 h 51 min: node worker-0 does not drain: …`.
+    pub fn headline(&self, width: Option<usize>) -> Option<String> {
+        Some(two_lines(&self.whole_headline()?, width))
+    }
+
+    /// The cause in full, if the headline has no room for it.
+    pub fn whole_cause(&self, width: Option<usize>) -> Option<String> {
+        if self.headline(width)? == format::one_line(&self.whole_headline()?, usize::MAX) {
+            return None;
+        }
+        Some(marked(&self.cause()?))
+    }
+
+    fn whole_headline(&self) -> Option<String> {
         let cause = self.cause()?;
         let lasted = cause
             .since
@@ -418,6 +434,15 @@ pub fn line(finding: &Finding, now: Timestamp) -> String {
         None => String::new(),
     };
     format!("{}{lasted}", marked(finding))
+}
+
+/// The first lines, and where to find the others.
+pub(crate) fn abridged(mut lines: Vec<String>) -> Vec<String> {
+    if lines.len() > MOST_FINDINGS {
+        let more = lines.split_off(MOST_FINDINGS - 1).len();
+        lines.push(format!("and {more} more, which `windlass explain` lists"));
+    }
+    lines
 }
 
 /// Whether the node table already shows the finding.

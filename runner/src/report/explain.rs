@@ -184,6 +184,7 @@ fn under_way(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
     {
         evidence.push(format!("since {}", local_time::moment(since)));
     }
+    evidence.extend(details.situation().whole_cause(width));
     evidence.extend(details.evidence(width.unwrap_or(usize::MAX)));
     let mut options = options::of_run(details);
     for gate in view.open_gates() {
@@ -199,7 +200,7 @@ fn under_way(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
     // Earlier approvals would push a cause off the screen.
     evidence.extend(decisions(details).filter(|_| details.situation().cause().is_none()));
     Reasons {
-        headline: headline(details),
+        headline: headline(details, width),
         evidence,
         options,
     }
@@ -207,13 +208,14 @@ fn under_way(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
 
 fn watching(details: &RunDetails<'_>, watch: &WatchStatus<'_>, width: Option<usize>) -> Reasons {
     let width = width.map(|width| width.saturating_sub(2));
-    let headline = watch.headline();
-    let mut evidence = watch.findings();
+    let headline = watch.headline(width);
+    let mut evidence = watch.whole_findings(width);
     for warning in &watch.log.warnings {
         if !headline.ends_with(&warning.text) {
             evidence.push(format!("warning: {}", watch.warning(warning)));
         }
     }
+    evidence.extend(watch.alerts().iter().map(|it| format!("alert: {it}")));
     evidence.extend(watch.progress_table(width));
     evidence.extend(watch.node_tables(width));
     for gap in latest_unseen(watch.log) {
@@ -226,7 +228,7 @@ fn watching(details: &RunDetails<'_>, watch: &WatchStatus<'_>, width: Option<usi
     }
 }
 
-fn headline(details: &RunDetails<'_>) -> String {
+fn headline(details: &RunDetails<'_>, width: Option<usize>) -> String {
     let view = &details.run.view;
     let situation = details.situation();
     if let Some(obstacle) = &details.run.obstacle
@@ -283,7 +285,7 @@ fn headline(details: &RunDetails<'_>) -> String {
     if let Some(awaited) = RunSchedule::of(view).awaited(details.now) {
         return format!("Waiting for a maintenance window {awaited}.");
     }
-    if let Some(headline) = situation.headline() {
+    if let Some(headline) = situation.headline(width) {
         return headline;
     }
     let steps = situation.steps();

@@ -1,14 +1,31 @@
 //! The nodes of a pool that is rolling out, as a table.
 
+use std::collections::BTreeMap;
+
 use windlass_activities::condition::{NodePhase, NodeRollout, PoolRollout};
 use windlass_engine::Timestamp;
 
 use crate::report::cause::rough;
 use crate::report::columns::columns;
+use crate::report::format::one_line;
+
+/// The findings have the whole message.
+const MESSAGE_WIDTH: usize = 120;
 
 /// A title and up to `rows` nodes, problem nodes first. The rest are counted.
 pub fn table(
     rollout: &PoolRollout,
+    now: Timestamp,
+    width: Option<usize>,
+    rows: usize,
+) -> Vec<String> {
+    table_with_releases(rollout, &BTreeMap::new(), now, width, rows)
+}
+
+/// The same with each node's release, if any is known.
+pub(crate) fn table_with_releases(
+    rollout: &PoolRollout,
+    releases: &BTreeMap<String, String>,
     now: Timestamp,
     width: Option<usize>,
     rows: usize,
@@ -24,17 +41,22 @@ pub fn table(
         } else {
             ""
         };
-        let header = ["NODE", "PHASE", "FOR", message].map(str::to_owned);
-        let cells: Vec<[String; 4]> = std::iter::once(header)
-            .chain(shown.iter().map(|node| cells(node, now)))
-            .collect();
-        lines.extend(columns(&cells, width).lines().map(str::to_owned));
+        let header = ["NODE", "PHASE", "FOR", "RELEASE", message].map(str::to_owned);
+        let cells =
+            std::iter::once(header).chain(shown.iter().map(|node| cells(node, releases, now)));
+        let text = if releases.is_empty() {
+            let cells = cells.map(|[node, phase, age, _, message]| [node, phase, age, message]);
+            columns(&cells.collect::<Vec<_>>(), width)
+        } else {
+            columns(&cells.collect::<Vec<_>>(), width)
+        };
+        lines.extend(text.lines().map(str::to_owned));
     }
     lines.extend(left_out(rollout, shown));
     lines
 }
 
-fn cells(node: &NodeRollout, now: Timestamp) -> [String; 4] {
+fn cells(node: &NodeRollout, releases: &BTreeMap<String, String>, now: Timestamp) -> [String; 5] {
     let lasted = match node.since {
         Some(since) if node.may_be_older => format!("≥ {}", rough(now.since(since))),
         Some(since) => rough(now.since(since)),
@@ -43,12 +65,16 @@ fn cells(node: &NodeRollout, now: Timestamp) -> [String; 4] {
     let trouble = node
         .trouble
         .as_ref()
-        .map(|what| format!("!! {what}"))
+        .map(|what| format!("!! {}", one_line(what, MESSAGE_WIDTH)))
         .unwrap_or_default();
     [
         node.name.clone(),
         word(node.phase).to_owned(),
         lasted,
+        releases
+            .get(&node.name)
+            .map_or("?", String::as_str)
+            .to_owned(),
         trouble,
     ]
 }

@@ -12,7 +12,7 @@ use super::forecast::TimeRemaining;
 use crate::approval::is_ahead;
 use crate::labels;
 use crate::local_time;
-use crate::report::cause::rough;
+use crate::report::cause::{abridged, rough};
 use crate::report::change::{ChangeFate, ChangeGroup};
 use crate::report::forecast::ends_about;
 use crate::report::format::{self, PushLine as _};
@@ -23,7 +23,7 @@ use crate::report::result::{follow_up, result};
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
 use crate::report::watch::{WatchStatus, latest_unseen};
-use crate::report::wrap::wrap;
+use crate::report::wrap::{two_lines, wrap};
 use crate::report::{backups, change, gate_facts, logbook, options, parked, replica, rollout};
 use crate::run::recorded::PauseCause;
 use crate::run::state::RunState;
@@ -289,14 +289,21 @@ impl RunDetails<'_> {
             return vec![("now", self.under_way(width))];
         };
         let width = Some(width.saturating_sub(2));
-        let mut now = vec![watch.summary()];
+        let mut now = vec![watch.summary(width)];
         if let Some(look) = watch.cause().and_then(|cause| cause.look) {
             now.push(format!("  {}", self.run.hints.complete(&look)));
         }
-        now.extend(watch.findings());
+        let brief = |lines: Vec<String>| -> Vec<String> {
+            abridged(lines)
+                .iter()
+                .map(|it| two_lines(it, width))
+                .collect()
+        };
+        now.extend(brief(watch.findings()));
         vec![
             ("now", now),
             ("warnings", self.warnings(&watch)),
+            ("alerts", brief(watch.alerts())),
             ("progress", watch.progress_table(width)),
             ("nodes", watch.node_tables(width)),
         ]
@@ -316,25 +323,30 @@ impl RunDetails<'_> {
     /// The current work, blockers first.
     fn under_way(&self, width: usize) -> Vec<String> {
         let situation = self.situation();
-        let mut lines: Vec<String> = situation.headline().into_iter().collect();
+        let inner = Some(width.saturating_sub(2));
+        let mut lines: Vec<String> = situation.headline(inner).into_iter().collect();
         lines.extend(
             situation
                 .cause()
                 .and_then(|cause| cause.look)
                 .map(|look| format!("  {}", self.run.hints.complete(&look))),
         );
-        lines.extend(self.evidence(width));
+        lines.extend(self.with_work(abridged(situation.others()), width));
         lines
     }
 
     /// The details below the headline: findings, updating nodes and steps.
     pub fn evidence(&self, width: usize) -> Vec<String> {
+        self.with_work(self.situation().others(), width)
+    }
+
+    fn with_work(&self, findings: Vec<String>, width: usize) -> Vec<String> {
         if self.fleet.is_some() {
             // Its table says more than its steps.
             return Vec::new();
         }
         let situation = self.situation();
-        let mut lines = situation.others();
+        let mut lines = findings;
         for pool in situation.rollouts() {
             lines.extend(rollout::table(
                 &pool,

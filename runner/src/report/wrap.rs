@@ -1,5 +1,6 @@
 //! Word wrapping.
 
+use crate::report::format::one_line;
 use crate::report::hints::is_command;
 use crate::report::printable::{GUTTER, visible};
 
@@ -34,6 +35,20 @@ pub fn fit(text: &str, width: usize, hang: usize) -> Vec<String> {
         .into_iter()
         .flat_map(broken)
         .collect()
+}
+
+/// The text on one line, cut so that [`wrap`] makes at most two of it.
+pub fn two_lines(text: &str, width: Option<usize>) -> String {
+    /// Also for output that is not wrapped.
+    const WIDEST: usize = 120;
+    let width = width.unwrap_or(WIDEST).clamp(20, WIDEST);
+    let mut length = 2 * width;
+    let mut cut = one_line(text, length);
+    while wrap_line(&cut, width, 2).len() > 2 {
+        length -= 1;
+        cut = one_line(&cut, length);
+    }
+    cut
 }
 
 fn wrap_line(line: &str, width: usize, hang: usize) -> Vec<String> {

@@ -98,7 +98,11 @@ fn evidence(run: &TrackedRun, details: &RunDetails<'_>, explanation: &Explanatio
         if run.state().awaits_recovery() || run.state().is_suspended() && details.fleet.is_none() {
             parked::explain(run.state(), &details.run.hints)
         } else {
-            details.evidence(usize::MAX)
+            let cause = details.situation().whole_cause(None);
+            cause
+                .into_iter()
+                .chain(details.evidence(usize::MAX))
+                .collect()
         };
     let obstacle = run.obstacle();
     let obstacle = obstacle.filter(|obstacle| !explanation.headline.contains(*obstacle));

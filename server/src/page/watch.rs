@@ -11,9 +11,12 @@ use super::widgets::NAME_WIDTH;
 /// The headline, the warnings and the other findings.
 pub(super) fn situation(watch: &WatchStatus<'_>) -> Markup {
     html! {
-        p.headline { (text::shown(&watch.summary())) }
+        p.headline { (text::shown(&watch.summary(None))) }
         @for warning in &watch.log.warnings { p.obstacle.warning { (text::shown(&watch.warning(warning))) } }
-        ul.evidence { @for line in watch.findings() { li { (text::shown(&line)) } } }
+        ul.evidence {
+            @for line in watch.whole_findings(None) { li { (text::shown(&line)) } }
+            @for line in watch.alerts() { li { "alert: " (text::shown(&line)) } }
+        }
     }
 }
 

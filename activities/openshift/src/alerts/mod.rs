@@ -5,6 +5,7 @@ pub mod reading;
 mod route;
 mod settings;
 mod silence;
+mod watched;
 
 pub use find::check;
 pub use find::{
@@ -13,3 +14,4 @@ pub use find::{
 pub use route::service_account_of;
 pub use settings::{AlertMode, AlertNote, AlertSettings, WATCHDOG};
 pub use silence::{SilenceAlerts, SilenceGoal};
+pub use watched::WatchedAlert;

@@ -128,6 +128,10 @@ impl PrometheusAlert {
         self.label("severity") == "critical"
     }
 
+    pub(super) fn is_warning(&self) -> bool {
+        self.label("severity") == "warning"
+    }
+
     /// The rules of tenants always set a namespace.
     fn is_of_platform(&self) -> bool {
         let namespace = self.label("namespace");
@@ -172,15 +176,18 @@ impl PrometheusAlert {
 
     pub fn describe(&self) -> String {
         let whose = bracketed(&self.whose(&["namespace", "name", "node", "pod", "job"]));
-        let summary = ["summary", "message", "description"]
-            .into_iter()
-            .find_map(|key| self.annotations.get(key));
-        let summary = summary
-            .map(|text| format!(": {}", trimmed(text)))
-            .unwrap_or_default();
         let name = self.name();
         let since = &self.active_at;
-        trimmed(&format!("{name} has been firing since {since}{whose}")) + &summary
+        trimmed(&format!("{name} has been firing since {since}{whose}")) + &self.summary()
+    }
+
+    /// With a leading colon, or empty.
+    pub(super) fn summary(&self) -> String {
+        ["summary", "message", "description"]
+            .into_iter()
+            .find_map(|key| self.annotations.get(key))
+            .map(|text| format!(": {}", trimmed(text)))
+            .unwrap_or_default()
     }
 
     fn whose(&self, keys: &[&str]) -> Vec<String> {

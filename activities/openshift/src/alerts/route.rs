@@ -30,6 +30,8 @@ pub(super) struct MonitoringService {
     account: &'static str,
     /// The kind and name of the stock role. What it must allow differs between releases.
     role: (&'static str, &'static str),
+    /// Asking for the account's token is a `POST`, which a watch never sends.
+    uses_account: bool,
 }
 
 pub(super) const THANOS: MonitoringService = MonitoringService {
@@ -37,6 +39,12 @@ pub(super) const THANOS: MonitoringService = MonitoringService {
     option: "alerts",
     account: "windlass-alerts",
     role: ("ClusterRole", "cluster-monitoring-view"),
+    uses_account: true,
+};
+
+pub(super) const THANOS_AS_LOGIN: MonitoringService = MonitoringService {
+    uses_account: false,
+    ..THANOS
 };
 
 pub(super) const ALERTMANAGER: MonitoringService = MonitoringService {
@@ -44,6 +52,7 @@ pub(super) const ALERTMANAGER: MonitoringService = MonitoringService {
     option: "silence",
     account: "windlass-silence",
     role: ("Role", "monitoring-alertmanager-edit"),
+    uses_account: true,
 };
 
 /// The service account whose tokens a permission gives, and its binding; nothing for others.
@@ -83,12 +92,14 @@ pub(super) struct RouteClient<'a> {
 
 impl MonitoringService {
     pub(super) fn permissions(&self) -> Vec<Permission> {
-        let own = [
-            within(NAMESPACE, "get", "route.openshift.io", "routes").named(self.route),
-            within(lease::NAMESPACE, "get", "", "serviceaccounts").named(self.account),
-            self.token_request(),
-        ];
-        own.into_iter().chain(READ_AUTHORITIES).collect()
+        let route = within(NAMESPACE, "get", "route.openshift.io", "routes").named(self.route);
+        let mut all = vec![route];
+        if self.uses_account {
+            all.push(within(lease::NAMESPACE, "get", "", "serviceaccounts").named(self.account));
+            all.push(self.token_request());
+        }
+        all.extend(READ_AUTHORITIES);
+        all
     }
 
     fn token_request(&self) -> Permission {
@@ -140,6 +151,9 @@ impl MonitoringService {
 
     /// That of our service account if it exists, and otherwise the login's own, as `oc` does.
     async fn token(&self, cluster: &Cluster) -> Result<Option<BearerToken>, String> {
+        if !self.uses_account {
+            return cluster.login_token().await;
+        }
         match cluster.request_token(lease::NAMESPACE, self.account).await {
             Ok(Some(token)) => Ok(Some(token)),
             Err(error) if !error.is_forbidden() => Err(error.to_string()),
@@ -151,6 +165,10 @@ impl MonitoringService {
     }
 
     fn with_remedy(&self, why: &str) -> String {
+        if !self.uses_account {
+            let (_, role) = self.role;
+            return format!("{why}; the login needs `windlass rbac watch` and the role {role}");
+        }
         let option = self.option;
         format!("{why}; `windlass rbac WORKFLOW --with {option}` prints what to apply")
     }

@@ -34,7 +34,7 @@ impl Grants {
     }
 
     /// `None` if there is no guard; a person may have lifted it.
-    pub(super) async fn read(cluster: &Cluster) -> Result<Option<Self>, ActivityError> {
+    pub async fn read(cluster: &Cluster) -> Result<Option<Self>, ActivityError> {
         let Some(policy) = cluster
             .get::<AdmissionPolicy>(None, TICKETS)
             .await

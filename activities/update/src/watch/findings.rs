@@ -1,12 +1,12 @@
 //! Why a stage is not over, by the conditions that a run waits on.
 
 use windlass_cluster::views::{
-    ClusterVersion, Conditions as _, MachineConfigPool, Status, View as _,
+    ClusterVersion, Conditions as _, HistoryState, MachineConfigPool, Status, View as _,
 };
 use windlass_cluster::{PoolName, Snapshot};
 use windlass_common::condition::recorded::{SubjectKind, UPDATE};
 use windlass_common::condition::{
-    Concern, Reason, control_plane_done, operator_troubles, pool_rolled_out,
+    Concern, Reason, Round, control_plane_done, operator_troubles, pool_rolled_out,
 };
 use windlass_openshift::guard::GUARDED;
 use windlass_openshift::guard::policy::{TICKETS, VERSION};
@@ -94,12 +94,33 @@ fn control_plane(snapshot: &Snapshot, cluster: &ClusterVersion) -> Vec<Reason> {
     if let Some(release) = release_under_way(cluster) {
         reasons.extend_from_slice(control_plane_done(snapshot, &release).reasons());
     }
+    reasons.extend(unfinished_update(cluster));
     reasons
+}
+
+fn unfinished_update(cluster: &ClusterVersion) -> Option<Reason> {
+    let [current, previous, ..] = cluster.status.history.as_slice() else {
+        return None;
+    };
+    if [current.state, previous.state].contains(&HistoryState::Completed) {
+        return None;
+    }
+    let last = cluster.completed().map_or("none", |it| it.version.as_str());
+    let what = format!(
+        "to {} never completed; last complete release: {last}",
+        previous.version
+    );
+    Some(Reason::waiting("the previous update", what).graded(Concern::Odd))
 }
 
 fn of_pool(snapshot: &Snapshot, pool: &MachineConfigPool) -> Vec<Reason> {
     if pool.spec.paused {
-        return vec![Reason::waiting(subject(pool), "is paused")];
+        let mut reasons = vec![Reason::waiting(subject(pool), "is paused")];
+        let round = Round::of(snapshot, pool);
+        if !round.under_way.is_empty() {
+            reasons.extend(round.progress());
+        }
+        return reasons;
     }
     let verdict = pool_rolled_out(snapshot, &PoolName::new(pool.name()), None);
     verdict.reasons().to_vec()

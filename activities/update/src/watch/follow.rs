@@ -1,10 +1,8 @@
 //! The two reads of a watch: where an update stands, and the wait for its next stage.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
 use windlass_cluster::views::ClusterVersion;
 use windlass_cluster::{Cluster, PoolName, Snapshot};
 use windlass_common::card::{
@@ -16,14 +14,19 @@ use windlass_common::rbac::{LIST_HEALTH_CHECKS, Permission, WAIT};
 use windlass_common::text::list::and_more;
 use windlass_common::wait::reporter::Reporter;
 use windlass_common::wait::{WaitOptions, wait_for};
-use windlass_engine::{ActivityContext, ActivityError, Json, Observer, RetryPolicy};
+use windlass_engine::{ActivityContext, ActivityError, Observer, RetryPolicy};
+use windlass_openshift::alerts::WatchedAlert;
+use windlass_openshift::estimate::ReadEstimates;
 use windlass_openshift::rendering::{LIST_SETTINGS, READ_RENDERED};
 
 use super::findings::reasons;
 use super::health_checks::ActiveChecks;
+use super::policy::PolicyState;
+use super::releases::ConfigReleases;
+use super::report::WatchReporter;
 use super::sight::Sight;
 use super::warnings::warnings;
-use super::{Gap, Overview, Sighting, SkippedPools, Stage, Warning, WatchReport};
+use super::{Gap, Overview, Sighting, SkippedPools, Stage, Warning};
 
 /// Longer than any cluster lives. A watch has no say in how long a stage takes.
 const STAGE_LIMIT: Duration = minutes(10 * 365 * 24 * 60);
@@ -56,7 +59,9 @@ impl ClusterActivity for FindUpdate {
         let seen = wait_for(&cx, options, |_| met()).await?.snapshot;
         let version = version_in(&seen)?;
         let skipped = SkippedPools::read(cx.world(), &seen, version).await?;
-        Ok(Sighting::first(&seen, version, skipped))
+        let mut releases = ConfigReleases::default();
+        releases.learn(cx.world(), &seen).await?;
+        Ok(Sighting::first(&seen, version, skipped, &releases))
     }
 }
 
@@ -89,7 +94,11 @@ impl ClusterActivity for FollowUpdate {
     }
 
     fn permissions() -> Vec<Permission> {
-        [WAIT, &LIST_SETTINGS, &[READ_RENDERED, LIST_HEALTH_CHECKS]].concat()
+        let mut all = [WAIT, &LIST_SETTINGS, &[READ_RENDERED, LIST_HEALTH_CHECKS]].concat();
+        all.push(PolicyState::permission());
+        all.extend(ReadEstimates::permissions());
+        all.extend(WatchedAlert::permissions());
+        all
     }
 
     fn limits(&self) -> ActivityOptions {
@@ -103,10 +112,11 @@ impl ClusterActivity for FollowUpdate {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Sighting, ActivityError> {
-        let (overview, latest) = watch::channel(self.last.overview.clone());
-        let cx = reporting(cx, latest);
+        let reporter = WatchReporter::new(cx);
+        reporter.set(|it| &mut it.overview, self.last.overview.clone());
+        let cx = reporter.context();
         loop {
-            match self.next_stage(&cx, &overview).await {
+            match self.next_stage(&cx, &reporter).await {
                 Ok(next) => return Ok(next),
                 // A failed attempt would be an event, for each try of a long outage.
                 Err(error) => Reporter::new(&cx).give(&[blindness(&error)]),
@@ -124,21 +134,27 @@ impl FollowUpdate {
     async fn next_stage(
         &self,
         cx: &ActivityContext<Cluster>,
-        overview: &watch::Sender<Overview>,
+        reporter: &WatchReporter,
     ) -> Result<Sighting, ActivityError> {
         let is_moving = self.last.stage.is_moving();
         if is_moving {
             ActiveChecks::read(cx.world()).await;
         }
+        PolicyState::read(cx.world()).await;
+        let has_begun = !matches!(self.last.stage, Stage::Idle { .. });
+        let every = minutes(if is_moving { 2 } else { 10 });
         // While nothing is being updated, a node that leaves or reboots holds nothing up.
         let options = WaitOptions {
             alone: !is_moving,
             ..WaitOptions::default()
         };
-        let waiting = wait_for(cx, options, |snapshot| self.judge(cx, snapshot, overview));
+        let waiting = wait_for(cx, options, |snapshot| self.judge(cx, snapshot, reporter));
         let seen = tokio::select! {
             outcome = waiting => outcome?.snapshot,
             never = ActiveChecks::keep_reading(cx), if is_moving => match never {},
+            never = PolicyState::keep_reading(cx) => match never {},
+            never = reporter.follow_releases(every), if has_begun => match never {},
+            never = reporter.follow_alerts(self.last.hop_began(), every), if has_begun => match never {},
         };
         let version = version_in(&seen)?;
         let skipped = SkippedPools::read(cx.world(), &seen, version).await?;
@@ -150,13 +166,16 @@ impl FollowUpdate {
         &self,
         cx: &ActivityContext<Cluster>,
         snapshot: &Snapshot,
-        overview: &watch::Sender<Overview>,
+        reporter: &WatchReporter,
     ) -> Verdict {
         let Some(cluster) = snapshot.version() else {
             return Verdict::not_yet(Reason::waiting("the cluster", "shows no ClusterVersion"));
         };
         let skipped = &self.last.skipped;
-        overview.send_replace(Overview::of(snapshot, cluster, skipped));
+        reporter.set(
+            |it| &mut it.overview,
+            Overview::of(snapshot, cluster, skipped),
+        );
         let stage = Stage::of(snapshot, cluster, self.last.settled_at.as_deref(), skipped);
         let mut reasons = reasons(snapshot, cluster, &stage, skipped);
         if let Some(observer) = Observer::current() {
@@ -174,7 +193,8 @@ impl FollowUpdate {
                 let what = format!("can't be saved beside the journal: {error}");
                 reasons.push(Reason::waiting("the time of this look", what).graded(Concern::Odd));
             }
-            let mut warnings = warnings(snapshot, cluster, &stage);
+            let policy = observer.with_memory(|policy: &mut PolicyState| policy.clone());
+            let mut warnings = warnings(snapshot, cluster, &stage, &policy);
             if self.last.stage.is_moving() && stage.is_moving() {
                 let checks = observer.with_memory(|checks: &mut ActiveChecks| checks.clone());
                 warnings.extend(checks.warning());
@@ -195,21 +215,6 @@ fn record_warnings(observer: &Observer, warnings: &[Warning]) {
     if before.as_deref() != Some(warnings) {
         observer.record(Warning::KIND, &warnings);
     }
-}
-
-/// Adds the latest overview to each report of the wait.
-fn reporting(
-    cx: ActivityContext<Cluster>,
-    latest: watch::Receiver<Overview>,
-) -> ActivityContext<Cluster> {
-    cx.clone()
-        .with_details(Arc::new(move |text: String, details: Json| {
-            let details = WatchReport {
-                report: details.to().unwrap_or_default(),
-                overview: latest.borrow().clone(),
-            };
-            cx.progress_with(text, &details);
-        }))
 }
 
 fn blindness(error: &ActivityError) -> Reason {

@@ -5,7 +5,6 @@ use windlass_cluster::views::{
     ClusterVersion, Condition, Conditions as _, MachineConfigPool, View as _,
 };
 use windlass_cluster::{PoolName, Snapshot};
-use windlass_common::condition::WaitReport;
 use windlass_common::recorder::HopState;
 use windlass_engine::Timestamp;
 use windlass_openshift::estimate;
@@ -13,14 +12,6 @@ use windlass_openshift::estimate;
 use super::SkippedPools;
 use super::stage::is_updated;
 use super::warnings::deadline_of;
-
-/// The details of a watch's progress. They can also be read as a plain [`WaitReport`].
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct WatchReport {
-    #[serde(flatten)]
-    pub report: WaitReport,
-    pub overview: Overview,
-}
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Overview {
@@ -61,9 +52,14 @@ impl Overview {
                 .collect(),
             ..Self::default()
         };
+        // In a move to the multi-architecture image, every operator has the version from the start.
+        let hop = overview.hop.as_ref();
+        let keeps_version = hop
+            .is_some_and(|it| it.completed_at.is_none() && it.from.as_ref() == Some(&it.version));
         for operator in snapshot.release_operators() {
             overview.operators += 1;
-            if operator.rolled_out() == Some(cluster.status.desired.version.as_str()) {
+            let is_last = keeps_version && operator.name() == "machine-config";
+            if !is_last && operator.rolled_out() == Some(cluster.status.desired.version.as_str()) {
                 overview.operators_updated += 1;
             } else if operator.holds("Progressing").is_some() {
                 overview.operators_updating.push(operator.name().to_owned());

@@ -11,6 +11,7 @@ use windlass_common::condition::moves;
 use windlass_common::release::{Minor, Release};
 use windlass_engine::Timestamp;
 
+use super::releases::ConfigReleases;
 use super::{Overview, SkippedPools};
 
 /// `version` is that of the control plane, or the one that it moves to.
@@ -29,7 +30,7 @@ pub enum Stage {
         version: String,
         goal: Minor,
     },
-    /// These pools are rolling out.
+    /// These pools are rolling out, or are paused with nodes under way.
     Pools {
         version: String,
         pools: Vec<PoolName>,
@@ -78,7 +79,7 @@ impl Stage {
         let mut rolling = Vec::new();
         let mut paused = Vec::new();
         for pool in pools_behind(snapshot, skipped) {
-            if pool.spec.paused {
+            if pool.spec.paused && !snapshot.nodes_of(pool).any(moves) {
                 paused.push(PoolName::new(pool.name()));
             } else {
                 rolling.push(PoolName::new(pool.name()));
@@ -126,15 +127,27 @@ impl Sighting {
         lost.map(|(name, _)| name.clone()).collect()
     }
 
+    /// When the latest hop began, or was seen to be requested.
+    pub(super) fn hop_began(&self) -> Timestamp {
+        let is_in_hop = matches!(self.stage, Stage::ControlPlane { .. });
+        match &self.overview.hop {
+            Some(hop) if !is_in_hop || hop.completed_at.is_none() => {
+                hop.started_at.unwrap_or(self.at)
+            }
+            Some(_) | None => self.at,
+        }
+    }
+
     pub(super) fn first(
         snapshot: &Snapshot,
         cluster: &ClusterVersion,
         skipped: SkippedPools,
+        releases: &ConfigReleases,
     ) -> Self {
         Self::of(
             snapshot,
             cluster,
-            settled_at(snapshot, cluster, &skipped),
+            settled_at(snapshot, cluster, &skipped, releases),
             skipped,
         )
     }
@@ -249,16 +262,35 @@ fn settled_at(
     snapshot: &Snapshot,
     cluster: &ClusterVersion,
     skipped: &SkippedPools,
+    releases: &ConfigReleases,
 ) -> Option<String> {
     let head = cluster.status.history.first()?;
     let mut behind = pools_behind(snapshot, skipped).into_iter();
     let is_settled = head.state == HistoryState::Completed
-        && !behind.any(|pool| skipped.contains(pool) || lacks_release(snapshot, cluster, pool));
+        && !behind
+            .any(|pool| skipped.contains(pool) || lacks_release(snapshot, cluster, pool, releases));
     is_settled.then(|| head.version.clone())
 }
 
 /// Tells the rest of an update from a later change of a MachineConfig.
-fn lacks_release(snapshot: &Snapshot, cluster: &ClusterVersion, pool: &MachineConfigPool) -> bool {
+fn lacks_release(
+    snapshot: &Snapshot,
+    cluster: &ClusterVersion,
+    pool: &MachineConfigPool,
+    releases: &ConfigReleases,
+) -> bool {
+    let version = &cluster.status.desired.version;
+    let known = releases.of_pool(snapshot, pool).nodes;
+    if known.values().any(|release| release != version) {
+        return true;
+    }
+    let previous = cluster.status.history.get(1);
+    if known.len() == snapshot.nodes_of(pool).count()
+        && previous.is_none_or(|it| it.version != *version)
+    {
+        return false;
+    }
+    // Only signs are left: a release can't be read, or the last update kept the version.
     let behind_since = pool.condition("Updated").and_then(Condition::since);
     if behind_since <= hop_completed_at(cluster) {
         return true;

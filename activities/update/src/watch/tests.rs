@@ -1,14 +1,16 @@
 use std::sync::Arc;
 
-use windlass_cluster::Snapshot;
 use windlass_cluster::testing::fixtures::{at, condition, healthy, node, pool, version};
-use windlass_cluster::views::{DesiredUpdate, Status};
+use windlass_cluster::views::{DesiredUpdate, HistoryState, Status};
+use windlass_cluster::{PoolName, RenderedConfig, Snapshot};
 use windlass_common::card::ClusterActivity as _;
-use windlass_openshift::guard::HELD;
+use windlass_openshift::guard::{Grants, HELD};
 
 use super::WarningKind::{
     self, DeadlineAhead, DeadlineNear, DeadlinePassed, Forgotten, HeldByPolicy, NotPaused,
 };
+use super::policy::PolicyState;
+use super::releases::ConfigReleases;
 use super::{FollowUpdate, Sighting, SkippedPools, Stage};
 
 /// The control plane has just reached a release, and the workers have not.
@@ -40,11 +42,32 @@ fn requested(channel: &str, release: &str) -> Snapshot {
     snapshot
 }
 
+fn first(snapshot: &Snapshot) -> Sighting {
+    let cluster = snapshot.version().unwrap();
+    Sighting::first(
+        snapshot,
+        cluster,
+        SkippedPools::default(),
+        &ConfigReleases::default(),
+    )
+}
+
+fn findings(snapshot: &Snapshot) -> Vec<String> {
+    let seen = first(snapshot);
+    let reasons = super::findings::reasons(
+        snapshot,
+        snapshot.version().unwrap(),
+        &seen.stage,
+        &seen.skipped,
+    );
+    reasons.iter().map(ToString::to_string).collect()
+}
+
 #[track_caller]
 fn check(snapshot: &Snapshot, step: &str, expect: &[WarningKind]) {
     let cluster = snapshot.version().unwrap();
-    let last = Sighting::first(snapshot, cluster, SkippedPools::default());
-    let warnings = super::warnings::warnings(snapshot, cluster, &last.stage);
+    let last = first(snapshot);
+    let warnings = super::warnings::warnings(snapshot, cluster, &last.stage, &PolicyState::Unread);
     let kinds: Vec<WarningKind> = warnings.iter().map(|it| it.kind).collect();
     assert_eq!(kinds, expect);
     assert_eq!(FollowUpdate { last }.summary(), step);
@@ -85,7 +108,7 @@ fn a_paused_pool_is_first_forgotten_and_then_late() {
 }
 
 #[test]
-fn a_policy_is_named_once_it_has_held_an_open_pool_for_longer_than_a_round() {
+fn an_unread_policy_is_named_once_a_pool_is_open_for_longer_than_a_round() {
     let mut snapshot = after_hop("eus-4.18", "4.18.5", false);
     pool(&mut snapshot, "worker", |it| {
         it.metadata.annotations = Some([(HELD.to_owned(), String::new())].into());
@@ -115,7 +138,7 @@ fn a_new_machine_config_is_no_update() {
 #[test]
 fn a_withdrawn_request_completes_nothing() {
     let asked = requested("stable-4.16", "4.16.21");
-    let first = Sighting::first(&asked, asked.version().unwrap(), SkippedPools::default());
+    let first = first(&asked);
     let later = healthy();
     let next = Sighting::of(
         &later,
@@ -149,10 +172,86 @@ fn a_deadline_says_what_unpausing_costs() {
         let mut snapshot = after_hop("eus-4.18", release, true);
         snapshot.now = at(55 * 24 * 60);
         let cluster = snapshot.version().unwrap();
-        let stage = Sighting::first(&snapshot, cluster, SkippedPools::default()).stage;
-        let warning = super::warnings::warnings(&snapshot, cluster, &stage)
+        let stage = first(&snapshot).stage;
+        let warning = super::warnings::warnings(&snapshot, cluster, &stage, &PolicyState::Unread)
             .pop()
             .unwrap();
         assert!(warning.text.ends_with(end), "{}", warning.text);
+    }
+}
+
+#[test]
+fn a_policy_is_named_at_once_unless_it_lets_the_pool_roll() {
+    let mut snapshot = after_hop("eus-4.18", "4.18.5", false);
+    pool(&mut snapshot, "worker", |it| {
+        it.status.conditions = vec![condition("Updating", Status::True, "")];
+    });
+    let is_named = |grants: &Grants, minute: i64| {
+        let policy = PolicyState::InForce {
+            grants: grants.clone(),
+            at: at(minute),
+        };
+        policy
+            .warning(&snapshot, &snapshot.pools["worker"])
+            .is_some()
+    };
+    let mut grants = Grants::default();
+    assert!(!is_named(&grants, -121) && is_named(&grants, -119));
+    let config = RenderedConfig::new("rendered-worker-r1");
+    grants.tickets.insert(config, at(-110).to_datetime());
+    assert!(!is_named(&grants, -119) && is_named(&grants, -109));
+    grants.released.insert(PoolName::new("worker"));
+    assert!(!is_named(&grants, -109));
+}
+
+#[test]
+fn a_chosen_node_is_followed_in_a_paused_pool() {
+    let mut snapshot = after_hop("eus-4.18", "4.18.5", true);
+    node(&mut snapshot, "worker-0", |it| {
+        for (key, value) in [("state", "Working"), ("desiredDrain", "drain-r1")] {
+            let key = format!("machineconfiguration.openshift.io/{key}");
+            it.metadata
+                .annotations
+                .get_or_insert_default()
+                .insert(key, value.to_owned());
+        }
+    });
+    snapshot.draining_since = Arc::new([("worker-0".to_owned(), at(-11))].into());
+    check(&snapshot, "watch pool worker update to 4.18.5", &[]);
+    let found = findings(&snapshot).join("; ");
+    assert!(found.contains("!! node worker-0 does not drain"), "{found}");
+}
+
+#[test]
+fn the_release_of_the_nodes_tells_whether_an_update_is_over() {
+    let snapshot = after_hop("stable-4.16", "4.16.21", false);
+    let config = snapshot.nodes["worker-0"].current_config();
+    for (release, is_moving) in [("4.16.20", true), ("4.16.21", false)] {
+        let releases = ConfigReleases([(config.to_owned(), Some(release.to_owned()))].into());
+        let seen = Sighting::first(
+            &snapshot,
+            snapshot.version().unwrap(),
+            SkippedPools::default(),
+            &releases,
+        );
+        assert_eq!(seen.stage.is_moving(), is_moving, "{release}");
+    }
+}
+
+#[test]
+fn an_earlier_update_that_never_completed_is_noted() {
+    let mut snapshot = healthy();
+    let note =
+        "note: the previous update to 4.16.21 never completed; last complete release: 4.16.20";
+    for (release, expect) in [("4.16.21", vec![]), ("4.16.22", vec![note])] {
+        version(&mut snapshot, |it| {
+            let mut entry = it.status.history[0].clone();
+            entry.state = HistoryState::Partial;
+            entry.version = release.to_owned();
+            it.status.history.insert(0, entry);
+        });
+        let mut found = findings(&snapshot);
+        found.retain(|it| it.contains("previous update"));
+        assert_eq!(found, expect);
     }
 }

@@ -9,22 +9,19 @@ use windlass_cluster::views::{
 use windlass_cluster::{PoolName, Snapshot};
 use windlass_engine::Timestamp;
 use windlass_openshift::deadline::{Deadline, PausedPool, pause_limit};
-use windlass_openshift::guard::policy::{TICKETS, VERSION, lift_command};
-use windlass_openshift::guard::{GUARDED, HELD};
 
+use super::policy::PolicyState;
 use super::stage::{goal_beyond, hop_completed_at};
 use super::{Stage, Warning, WarningKind};
 
 /// A team that takes one pool each night is not warned.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(36 * 3600);
 
-/// A run that lives keeps a pool open for seconds, and for minutes only if it has hundreds of nodes.
-const LONGER_THAN_A_ROUND: Duration = Duration::from_secs(15 * 60);
-
 pub(super) fn warnings(
     snapshot: &Snapshot,
     cluster: &ClusterVersion,
     stage: &Stage,
+    policy: &PolicyState,
 ) -> Vec<Warning> {
     let mut found = Vec::new();
     for pool in worker_pools(snapshot) {
@@ -32,10 +29,12 @@ pub(super) fn warnings(
             found.extend(forgotten(snapshot, cluster, stage, pool));
             found.extend(near_deadline(stage, pool, snapshot.now));
         } else {
+            found.extend(policy.warning(snapshot, pool));
             found.extend(not_paused(snapshot, cluster, stage, pool));
-            found.extend(held_by_policy(pool, snapshot.now));
         }
     }
+    // The first one is the headline.
+    found.sort_by_key(|it| it.kind != WarningKind::HeldByPolicy);
     found
 }
 
@@ -66,27 +65,6 @@ fn not_paused(
              for {goal}"
         ),
         remedy: set_paused(pool, true),
-        pool: Some(name),
-    })
-}
-
-/// The cluster shows such a refusal only in the controller's log.
-fn held_by_policy(pool: &MachineConfigPool, now: Timestamp) -> Option<Warning> {
-    let opened = pool.holds("Updating")?.since()?;
-    if pool.annotation(HELD).is_none() || now.since(opened) < LONGER_THAN_A_ROUND {
-        return None;
-    }
-    let name = PoolName::new(pool.name());
-    Some(Warning {
-        kind: WarningKind::HeldByPolicy,
-        text: format!(
-            "pool {name} is not paused, but admission policy {TICKETS} of a windlass run holds its \
-             nodes; if that run is lost, they wait indefinitely"
-        ),
-        remedy: format!(
-            "{} {VERSION} --ignore-not-found && oc annotate mcp --all {HELD}- {GUARDED}-",
-            lift_command(TICKETS)
-        ),
         pool: Some(name),
     })
 }

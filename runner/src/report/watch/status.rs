@@ -1,16 +1,18 @@
 //! An open watch at one moment. What it does not see now is shown with its age, or not at all.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use windlass_activities::condition::Finding;
-use windlass_activities::update::watch::{Overview, Stage, Warning, WatchLog, WatchReport};
+use windlass_activities::condition::{Finding, Severity};
+use windlass_activities::update::watch::{Stage, Warning, WarningKind, WatchLog, WatchReport};
 use windlass_engine::Timestamp;
 
 use super::progress::{PartProgress, describe_hop, parts};
 use crate::local_time;
 use crate::report::cause::{Situation, rough};
 use crate::report::columns::columns;
+use crate::report::wrap::two_lines;
 use crate::report::{format, rollout};
 
 /// A watch looks every minute. One that has not for this long hangs in a request.
@@ -49,21 +51,21 @@ impl WatchStatus<'_> {
     }
 
     /// The most important thing to know, in one sentence.
-    pub fn headline(&self) -> String {
+    pub fn headline(&self, width: Option<usize>) -> String {
         match self.log.warnings.first() {
             Some(warning) if self.sees_cluster() && self.cause().is_none() => {
-                format!("Warning: {}", warning.text)
+                two_lines(&format!("Warning: {}", warning.text), width)
             }
-            Some(_) | None => self.summary(),
+            Some(_) | None => self.summary(width),
         }
     }
 
     /// The headline of a view that lists the warnings below it.
-    pub fn summary(&self) -> String {
+    pub fn summary(&self, width: Option<usize>) -> String {
         if let Some(why) = self.blindness() {
             return format!("No view of the cluster: {why}");
         }
-        if let Some(cause) = self.situation.headline() {
+        if let Some(cause) = self.situation.headline(width) {
             return cause;
         }
         let stage = describe(self.stage);
@@ -104,6 +106,33 @@ impl WatchStatus<'_> {
         lines
     }
 
+    /// The same, after the cause in full if the headline has no room for it.
+    pub fn whole_findings(&self, width: Option<usize>) -> Vec<String> {
+        let mut lines = self.findings();
+        if self.sees_cluster() {
+            lines.splice(..0, self.situation.whole_cause(width));
+        }
+        lines
+    }
+
+    /// A line for each alert that concerns the update, or for why none can be read.
+    pub fn alerts(&self) -> Vec<String> {
+        let alerts = match self.report().and_then(|it| it.alerts) {
+            Some(Ok(alerts)) => alerts,
+            Some(Err(why)) => return vec![format!("not checked: {why}")],
+            None => return Vec::new(),
+        };
+        let lines = alerts.into_iter().map(|alert| match alert.since {
+            Some(since) => format!(
+                "for {}: {}",
+                rough(self.situation.now.since(since)),
+                alert.text
+            ),
+            None => alert.text,
+        });
+        lines.collect()
+    }
+
     /// Its text, with its age if it may be out of date.
     pub fn warning(&self, warning: &Warning) -> String {
         if self.sees_cluster() {
@@ -114,12 +143,17 @@ impl WatchStatus<'_> {
 
     /// The versions and times of the latest hop.
     pub fn hop(&self) -> Option<String> {
-        describe_hop(self.stage, &self.overview()?, self.situation.now)
+        describe_hop(
+            self.stage,
+            &self.report()?,
+            self.is_stuck(),
+            self.situation.now,
+        )
     }
 
     pub fn parts(&self) -> Vec<PartProgress> {
-        match self.overview() {
-            Some(overview) => parts(self.stage, &overview),
+        match self.report() {
+            Some(report) => parts(self.stage, &report, self.is_stuck()),
             None => Vec::new(),
         }
     }
@@ -144,8 +178,15 @@ impl WatchStatus<'_> {
     pub fn node_tables(&self, width: Option<usize>) -> Vec<String> {
         let mut lines = Vec::new();
         if self.sees_cluster() {
+            let releases = self.node_releases();
             for pool in self.situation.rollouts() {
-                lines.extend(rollout::table(&pool, self.situation.now, width, usize::MAX));
+                lines.extend(rollout::table_with_releases(
+                    &pool,
+                    &releases,
+                    self.situation.now,
+                    width,
+                    usize::MAX,
+                ));
             }
         }
         lines
@@ -153,8 +194,8 @@ impl WatchStatus<'_> {
 
     /// The nearest limit of a paused pool. It comes closer whether or not anyone looks.
     pub fn deadline(&self) -> Option<Timestamp> {
-        let overview = match self.overview() {
-            Some(overview) => overview,
+        let overview = match self.report() {
+            Some(report) => report.overview,
             None => self.log.last.as_ref()?.overview.clone(),
         };
         overview.pools.iter().filter_map(|pool| pool.deadline).min()
@@ -175,26 +216,48 @@ impl WatchStatus<'_> {
                 "state": part.state.as_str(),
                 "updated": part.updated,
                 "total": part.total,
+                "seconds_left": part.left.map(|left| left.as_secs()),
             }));
         }
+        let alerts = open.and_then(Self::report).and_then(|it| it.alerts?.ok());
+        let alerts: Option<Vec<Value>> = alerts.map(|alerts| {
+            let each = alerts.iter();
+            each.map(|it| json!({"text": it.text, "since": it.since.map(format::rfc3339)}))
+                .collect()
+        });
         Some(json!({
             "stage": stage,
             "sees_cluster": open.is_some_and(Self::sees_cluster),
             "last_seen_at": open.map(Self::last_seen_at).map(format::rfc3339),
             "joined_at": log.joined_at.map(format::rfc3339),
             "progress": progress,
+            "node_releases": open.map(Self::node_releases).unwrap_or_default(),
+            "alerts": alerts,
             "warnings": log.warnings,
             "gaps": gaps,
         }))
     }
 
-    fn overview(&self) -> Option<Overview> {
+    /// No one can tell how long a stuck update will take.
+    fn is_stuck(&self) -> bool {
+        let mut warnings = self.log.warnings.iter();
+        self.cause()
+            .is_some_and(|it| it.severity == Severity::Problem)
+            || warnings.any(|it| it.kind == WarningKind::HeldByPolicy)
+    }
+
+    fn node_releases(&self) -> BTreeMap<String, String> {
+        let pools = self.report().unwrap_or_default().releases;
+        pools.into_values().flat_map(|pool| pool.nodes).collect()
+    }
+
+    fn report(&self) -> Option<WatchReport> {
         if !self.sees_cluster() {
             return None;
         }
         let step = self.situation.view.current().next()?;
         let details = self.situation.progress_of(step)?.details.as_ref()?;
-        Some(details.to::<WatchReport>().ok()?.overview)
+        details.to().ok()
     }
 
     /// The latest time at which it is known to have seen the cluster.

@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 use windlass_activities::recorder::{ClusterChanges, HopState};
-use windlass_activities::update::watch::{Gap, GapCause, Warning};
+use windlass_activities::update::watch::{Gap, GapCause, Stage, Warning, WatchReport};
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::RunView;
 use windlass_engine::{
@@ -11,6 +11,7 @@ use crate::report::cluster_history::ClusterHistory;
 use crate::report::explain::explain;
 use crate::report::logbook::Logbook;
 use crate::report::run_details::RunDetails;
+use crate::report::wrap::{two_lines, wrap};
 use crate::run::model::RunModel;
 
 fn at(minute: i64) -> Timestamp {
@@ -26,7 +27,7 @@ fn hop(version: &str, started: i64, completed: Option<i64>) -> HopState {
     }
 }
 
-/// Early in a hop: `worker` is up to date with the old release.
+/// Early in a hop: `worker` is up to date with the old release, and was cordoned for a moment.
 fn overview() -> Value {
     json!({
         "hop": hop("4.17.11", 10, None),
@@ -34,7 +35,7 @@ fn overview() -> Value {
         "operators": 33,
         "operators_updated": 2,
         "operators_updating": ["etcd"],
-        "pools": [{"pool": "worker", "paused": false, "updated": 4, "total": 4, "completed_at": at(0)}],
+        "pools": [{"pool": "worker", "paused": false, "updated": 4, "total": 4, "completed_at": at(15)}],
     })
 }
 
@@ -73,8 +74,9 @@ fn check(problem: Option<&str>, shown: &[&str], absent: &[&str]) {
         run.apply(record);
     }
     if let Some(text) = problem {
-        let report =
-            json!({"findings": [{"severity": "problem", "text": text}], "overview": overview()});
+        let report = json!({"findings": [{"severity": "problem", "text": text}], "overview": overview(),
+                "releases": {"worker": {"target": "4.16.21", "nodes": {"a": "4.16.21"}, "at_once": 1}},
+                "alerts": {"Ok": [{"text": "DiskFull (critical)", "since": at(50)}]}});
         run.on_progress(&Progress {
             run: records[0].run,
             command: CommandId(0),
@@ -113,7 +115,8 @@ fn a_stuck_update_shows_cause_and_progress_but_no_override() {
         "warning: pool worker is not paused",
         "4.16.21 to 4.17.11: 45 min so far; the control plane usually takes 1 h",
         "control plane updating 2 of 33 operators now: etcd",
-        "pool worker pending 0 of 4 nodes",
+        "pool worker pending 0 of 4 nodes 1 at 4.16.21",
+        "alert: for 5 min: DiskFull (critical)",
         "the update began before the watch",
         "oc patch mcp worker",
     ];
@@ -179,4 +182,41 @@ fn the_history_does_not_repeat_a_warning_when_another_is_fixed() {
     let mut logbook = Logbook::plain();
     let text: String = records.iter().map(|it| logbook.lines(it)).collect();
     assert_eq!(text.matches("warning: worker").count(), 1, "{text}");
+}
+
+#[test]
+fn a_long_cause_is_cut_in_the_headline_and_whole_below_it() {
+    let cause = format!(
+        "operator etcd is degraded: {}the end",
+        "no quorum\n".repeat(400)
+    );
+    check(
+        Some(&cause),
+        &["… !! operator etcd is degraded", "the end"],
+        &[],
+    );
+    for width in [40, 80, 100] {
+        assert_eq!(wrap(&two_lines(&cause, Some(width)), width, 2).len(), 2);
+    }
+}
+
+#[test]
+fn the_time_left_follows_the_masters_once_they_update() {
+    let stage = Stage::ControlPlane {
+        version: "4.17.11".to_owned(),
+    };
+    for (target, minute, is_stuck, expect) in [
+        ("4.16.21", 20, false, "10 min so far, about 50 min left;"),
+        ("4.16.21", 65, false, "55 min so far, about 15 min left;"),
+        ("4.17.11", 20, false, "10 min so far, about 10 min left;"),
+        ("4.17.11", 20, true, "10 min so far;"),
+    ] {
+        let mut overview = overview();
+        overview["pools"] = json!([{"pool": "master", "paused": false, "updated": 1, "total": 3}]);
+        let report = json!({"overview": overview, "usual_node_seconds": 300,
+            "releases": {"master": {"target": target, "nodes": {}, "at_once": 1}}});
+        let report: WatchReport = serde_json::from_value(report).unwrap();
+        let line = super::progress::describe_hop(&stage, &report, is_stuck, at(minute)).unwrap();
+        assert!(line.contains(expect), "{line}");
+    }
 }

@@ -14,12 +14,10 @@ use windlass_engine::ActivityError;
 
 use crate::client::Cluster;
 use crate::error::{ApiCall, CallError, CallFailure};
+pub use crate::ids::FIELD_MANAGER;
 use crate::progress::CallEvent;
 use crate::transport::{ApiResponse, Projection, unreadable};
 use crate::views::{ApiResource, PageSummary, Pod, PodOutline, View};
-
-/// Our name in `managedFields`.
-pub const FIELD_MANAGER: &str = "windlass";
 
 /// Objects per page, as with kubectl.
 const PAGE: u32 = 500;

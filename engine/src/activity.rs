@@ -328,6 +328,16 @@ pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static
         std::future::ready(Ok(false))
     }
 
+    /// For a kept change that is undone again and again: whether something else does its job right
+    /// now. While that holds, it is made again only once a minute. Default: no.
+    fn may_back_off(
+        &self,
+        cx: ActivityContext<Self::World>,
+    ) -> impl Future<Output = Result<bool, ActivityError>> + Send {
+        let _ = cx;
+        std::future::ready(Ok(false))
+    }
+
     /// Waits until [`check_undone`](Self::check_undone) is worth calling again, or a
     /// [watch](crate::WorkflowContext::watch) is worth running again. Default: a minute.
     fn await_undone(&self, cx: ActivityContext<Self::World>) -> impl Future<Output = ()> + Send {

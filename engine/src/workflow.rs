@@ -70,6 +70,7 @@ pub(crate) struct ActivityEntry {
     pub(crate) outcome_check: OutcomeCheckFn,
     pub(crate) check_undone: ActivityFn<Option<String>>,
     pub(crate) is_covered: ActivityFn<bool>,
+    pub(crate) may_back_off: ActivityFn<bool>,
     pub(crate) await_undone: ActivityFn<()>,
     /// With its interval.
     pub(crate) renew: Option<(Duration, RenewFn)>,
@@ -181,6 +182,7 @@ impl Registry {
             outcome_check,
             check_undone: Arc::new(|_, _| Ok(async { Ok(None) }.boxed())),
             is_covered: Arc::new(|_, _| Ok(async { Ok(false) }.boxed())),
+            may_back_off: Arc::new(|_, _| Ok(async { Ok(false) }.boxed())),
             await_undone: Arc::new(|_, _| Ok(std::future::pending().boxed())),
             renew: None,
             requests: Arc::new(|_| Vec::new()),

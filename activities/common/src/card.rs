@@ -118,6 +118,14 @@ pub trait ClusterActivity: Serialize + DeserializeOwned + Clone + Send + Sync + 
         ready(Ok(false))
     }
 
+    /// For a kept change that is undone again and again: whether its restore can safely wait.
+    fn may_back_off(
+        &self,
+        _cx: ActivityContext<Cluster>,
+    ) -> impl Future<Output = Result<bool, ActivityError>> + Send {
+        ready(Ok(false))
+    }
+
     /// Waits until [`Self::check_undone`] is worth calling again, or a watch is worth running again.
     fn await_undone(&self, cx: ActivityContext<Cluster>) -> impl Future<Output = ()> + Send {
         cx.into_sleep(minutes(1))

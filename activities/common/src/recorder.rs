@@ -101,6 +101,9 @@ pub struct NodeState {
     pub target: Option<String>,
     /// The start of its boot id.
     pub boot: String,
+    /// Tells a node from its replacement of the same name. Only a settled node has it on record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uid: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cordoned_at: Option<Timestamp>,
     /// When `Ready` last changed.
@@ -348,6 +351,7 @@ fn state_of(node: &Node, snapshot: &Snapshot) -> NodeState {
         config: node.current_config().to_owned(),
         target: is_moving.then(|| node.desired_config().to_owned()),
         boot: node.status.node_info.boot_id.chars().take(8).collect(),
+        uid: (stage == NodeStage::Settled).then(|| node.uid_text().chars().rev().take(8).collect()),
         cordoned_at: node.cordoned_at(),
         ready_changed_at: node.condition("Ready").and_then(Condition::since),
     }

@@ -4,7 +4,8 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::{Deserialize, Serialize};
 use windlass_engine::Timestamp;
 
-use super::{Condition, LabelSelector, Node, ObjectName, View as _, view};
+use super::{Condition, Conditions as _, LabelSelector, Node, ObjectName, Status, View as _, view};
+use crate::ids::FIELD_MANAGER;
 
 /// Nodes that are configured and rebooted together.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -100,13 +101,45 @@ pub struct CertificateExpiry {
 const REQUIRED: &str = "operator.machineconfiguration.openshift.io/required-for-upgrade";
 
 impl MachineConfigPool {
+    /// The annotation with the time of windlass's first pause, and the configuration that the pool's
+    /// nodes had then.
+    pub const PAUSED_SINCE: &'static str = "windlass.dev/paused-since";
+
+    /// The value of [`Self::PAUSED_SINCE`] for a pause that begins at this time.
+    pub fn pause_record(&self, at: Timestamp) -> String {
+        let at = at.to_datetime().format("%Y-%m-%dT%H:%M:%SZ");
+        format!("{at} {}", self.status.configuration.name)
+    }
+
+    /// `None` once the pool has completed a rollout since.
+    pub fn recorded_pause(&self) -> Option<Timestamp> {
+        let (at, config) = self.annotation(Self::PAUSED_SINCE)?.split_once(' ')?;
+        let at: DateTime<Utc> = at.parse().ok()?;
+        (config == self.status.configuration.name).then(|| at.into())
+    }
+
+    /// The field manager that paused the pool, and since when at the latest. Rounds and later runs
+    /// write windlass's pause again, so that counts from its record, or else from when the pool fell
+    /// behind.
+    pub fn paused_by(&self) -> Option<(&str, Timestamp)> {
+        let (by, written) = self.last_pause_write()?;
+        if by != FIELD_MANAGER {
+            return Some((by, written));
+        }
+        let behind = self
+            .condition("Updated")
+            .filter(|it| it.status == Status::False);
+        let earlier = [self.recorded_pause(), behind.and_then(Condition::since)];
+        Some((by, earlier.into_iter().flatten().fold(written, Ord::min)))
+    }
+
     /// Whether a control-plane update includes the pool, and so cannot finish while it is paused.
     pub fn is_required_for_upgrade(&self) -> bool {
         self.name() == "master" || self.has_label(REQUIRED)
     }
 
     /// The field manager that paused the pool and its last write time, if recorded.
-    pub fn paused_by(&self) -> Option<(&str, Timestamp)> {
+    fn last_pause_write(&self) -> Option<(&str, Timestamp)> {
         let entries = self
             .metadata
             .managed_fields

@@ -23,6 +23,12 @@ use crate::workflow::{ActivityEntry, AttemptSetting, guarded};
 /// The pause after a change was made again, so that two controllers don't race at full speed.
 const AFTER_RESTORE: Duration = Duration::from_secs(1);
 
+/// So many restores in a row, each within [`BACK_OFF`] of the pause before it, are a fight.
+const FIGHT: u32 = 3;
+
+/// The writes of a fight make those of the object's own controller conflict. This leaves it time.
+const BACK_OFF: Duration = Duration::from_secs(60);
+
 /// The pause after a check or a restore has failed.
 const AFTER_ERROR: Duration = Duration::from_secs(15);
 
@@ -312,10 +318,21 @@ impl Keeper {
 
     async fn keep_restoring(&self) {
         let clock = &self.setting.clock;
+        let mut in_a_row = 0;
         loop {
+            let began = clock.now();
             let pause = match self.watch_once().await {
                 Ok(()) if self.is_watch || self.upkeep == Upkeep::WhileSuspended => return,
-                Ok(()) => AFTER_RESTORE,
+                Ok(()) => {
+                    if clock.now().since(began) > BACK_OFF {
+                        in_a_row = 0;
+                    }
+                    in_a_row += 1;
+                    if in_a_row >= FIGHT {
+                        self.back_off().await;
+                    }
+                    AFTER_RESTORE
+                }
                 Err(error) => {
                     let run = self.setting.attempt.run;
                     tracing::debug!(%run, key = self.key, "can't check or restore it: {error}");
@@ -323,6 +340,17 @@ impl Keeper {
                 }
             };
             clock.sleep(pause).await;
+        }
+    }
+
+    /// Ends as soon as the change is needed again, or that is in doubt.
+    async fn back_off(&self) {
+        for _ in 0..BACK_OFF.as_secs() / AFTER_RESTORE.as_secs() {
+            let answer = guarded(|| (self.entry.may_back_off)(&self.input, self.setting.clone()));
+            if !matches!(answer.await, Ok(true)) {
+                return;
+            }
+            self.setting.clock.sleep(AFTER_RESTORE).await;
         }
     }
 

@@ -22,6 +22,7 @@ trait AnyActivity<W>: Send + Sync {
     fn check_outcome(&self, cx: ActivityContext<W>) -> Answer<'_, OutcomeCheck<Json>>;
     fn check_undone(&self, cx: ActivityContext<W>) -> Answer<'_, Option<String>>;
     fn is_covered(&self, cx: ActivityContext<W>) -> Answer<'_, bool>;
+    fn may_back_off(&self, cx: ActivityContext<W>) -> Answer<'_, bool>;
     fn await_undone(&self, cx: ActivityContext<W>) -> BoxFuture<'_, ()>;
     fn renew(&self, cx: ActivityContext<W>, in_flight: Vec<Progress>) -> BoxFuture<'_, ()>;
     fn requests(&self) -> Vec<String>;
@@ -42,6 +43,10 @@ impl<A: Activity> AnyActivity<A::World> for A {
 
     fn is_covered(&self, cx: ActivityContext<A::World>) -> Answer<'_, bool> {
         Box::pin(Activity::is_covered(self, cx))
+    }
+
+    fn may_back_off(&self, cx: ActivityContext<A::World>) -> Answer<'_, bool> {
+        Box::pin(Activity::may_back_off(self, cx))
     }
 
     fn await_undone(&self, cx: ActivityContext<A::World>) -> BoxFuture<'_, ()> {
@@ -115,6 +120,9 @@ pub(super) fn entry<W: Send + Sync + 'static>(
         }),
         is_covered: bind(read, world, |activity, cx| {
             Box::pin(async move { activity.is_covered(cx).await })
+        }),
+        may_back_off: bind(read, world, |activity, cx| {
+            Box::pin(async move { activity.may_back_off(cx).await })
         }),
         await_undone: bind(read, world, |activity, cx| {
             Box::pin(async move {

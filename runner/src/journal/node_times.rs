@@ -69,6 +69,7 @@ mod tests {
             down: started,
             back,
             is_done: true,
+            has_rebooted: true,
             ..NodeUpdate::default()
         }
     }

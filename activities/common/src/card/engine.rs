@@ -63,6 +63,13 @@ impl<A: ClusterActivity> Activity for OnCluster<A> {
         self.0.is_covered(cx)
     }
 
+    fn may_back_off(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> impl Future<Output = Result<bool, ActivityError>> + Send {
+        self.0.may_back_off(cx)
+    }
+
     fn await_undone(&self, cx: ActivityContext<Cluster>) -> impl Future<Output = ()> + Send {
         self.0.await_undone(cx)
     }

@@ -27,6 +27,18 @@ pub struct DrainsChecked {
     /// The pool's pause, if that is not windlass's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub foreign_pause: Option<PoolPause>,
+    /// `None` if the nodes were not read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub size: Option<RolloutSize>,
+}
+
+/// A pool's nodes at the time of a check.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RolloutSize {
+    pub target: String,
+    pub nodes: u32,
+    /// Those that have not been chosen for the target.
+    pub waiting: u32,
 }
 
 /// A pause as recorded by the server.
@@ -51,6 +63,22 @@ impl PoolPause {
 }
 
 impl CheckDrains {
+    fn size(&self, pools: &[MachineConfigPool], nodes: &[Node]) -> Option<RolloutSize> {
+        let pool = pools.iter().find(|it| it.name() == self.pool.as_str())?;
+        let mut size = RolloutSize {
+            target: pool.spec.configuration.name.clone(),
+            nodes: 0,
+            waiting: 0,
+        };
+        for node in nodes {
+            if membership(node, pools.iter()).is_some_and(|it| it.name() == pool.name()) {
+                size.nodes += 1;
+                size.waiting += u32::from(node.desired_config() != size.target);
+            }
+        }
+        Some(size)
+    }
+
     fn foreign_pause(&self, pools: &[MachineConfigPool]) -> Option<PoolPause> {
         let pool = pools.iter().find(|it| it.name() == self.pool.as_str())?;
         PoolPause::of(pool).filter(|pause| !pause.is_ours())
@@ -120,6 +148,7 @@ impl ClusterActivity for CheckDrains {
         Ok(DrainsChecked {
             blocked: blocked(&inside, &pods, &budgets, self.deletion.as_ref()),
             foreign_pause: self.foreign_pause(&pools),
+            size: self.size(&pools, &nodes),
         })
     }
 }
@@ -161,6 +190,7 @@ impl ClusterActivity for FindBlockedDrains {
             return Ok(DrainsChecked {
                 blocked: Vec::new(),
                 foreign_pause: self.0.foreign_pause(&pools),
+                size: None,
             });
         }
         self.0.run(cx).await
@@ -328,6 +358,7 @@ mod tests {
         let checked = DrainsChecked {
             blocked: found,
             foreign_pause: None,
+            size: None,
         };
         assert!(checked.beyond("PDB shop/till").is_empty());
         assert_eq!(checked.beyond("PDB shop/cart"), checked.blocked);

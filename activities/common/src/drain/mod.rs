@@ -8,7 +8,7 @@ mod deletion;
 mod operators;
 mod predicted;
 
-pub use ahead::{CheckDrains, DrainsChecked, FindBlockedDrains, PoolPause};
+pub use ahead::{CheckDrains, DrainsChecked, FindBlockedDrains, PoolPause, RolloutSize};
 pub use blocked::{BlockedDrain, BlockedEvictions, blocked, explain_blocked_drain};
 pub use budgets::{Allowance, BudgetIndex, full_name};
 pub use capacity::{ClusterCapacity, SchedulingFailure};

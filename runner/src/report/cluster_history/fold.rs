@@ -65,6 +65,8 @@ struct NodeTrack {
     /// Its state before the update.
     before: NodeState,
     update: Option<NodeUpdate>,
+    /// Whether it was seen to drain or go down in that.
+    was_disrupted: bool,
 }
 
 impl HistoryFold {
@@ -173,14 +175,17 @@ impl HistoryFold {
         let first = || NodeTrack {
             before: state.clone(),
             update: None,
+            was_disrupted: false,
         };
         let track = self.nodes.entry(state.name.clone()).or_insert_with(first);
+        track.was_disrupted |= !matches!(state.stage, NodeStage::Settled | NodeStage::Working);
         let before = &track.before;
         let update = track.update.get_or_insert_with(|| NodeUpdate {
             node: state.name.clone(),
             pool: state.pool.clone(),
             ..NodeUpdate::default()
         });
+        update.has_rebooted |= state.boot != before.boot;
         let was_back = update.back.is_some();
         advance(update, before, &state, seen);
         if let Some(back) = update
@@ -191,11 +196,17 @@ impl HistoryFold {
             update.holds.retain(|hold| !outdated.contains(hold));
         }
         if state.stage == NodeStage::Settled {
-            // A node that has joined, changed its pool or was only unready has not been updated.
-            let has_moved = state.boot != before.boot
-                || (content(&state.config) != content(&before.config) && !before.config.is_empty());
+            // A node that has joined, was replaced or was only unready has not been updated. Nor
+            // has one that took a configuration without a drain or a reboot.
+            let is_replaced = before.uid.is_some() && state.uid != before.uid;
+            let is_reconfigured =
+                content(&state.config) != content(&before.config) && !before.config.is_empty();
+            let has_booted = state.boot != before.boot;
             let update = track.update.take();
-            self.finished.extend(update.filter(|_| has_moved));
+            if !is_replaced && (has_booted || is_reconfigured && track.was_disrupted) {
+                self.finished.extend(update);
+            }
+            track.was_disrupted = false;
             track.before = state;
         }
     }
@@ -371,6 +382,7 @@ mod tests {
             config: "c".to_owned(),
             target: None,
             boot: boot.to_owned(),
+            uid: None,
             cordoned_at: (stage != NodeStage::Settled).then_some(at(1)),
             ready_changed_at: Some(at(ready_minute)),
         };
@@ -394,19 +406,31 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_only_changes_its_pool_is_not_listed() {
-        for (config, updates) in [("rendered-worker-1a", 0), ("rendered-worker-2b", 1)] {
+    fn only_a_node_that_drained_or_rebooted_is_listed() {
+        use NodeStage::{Down, Draining, Settled, Working};
+        for (stage, config, boot, uid, is_typical) in [
+            (Working, "rendered-worker-1a", "1", "a", None),
+            (Working, "rendered-canary-2b", "1", "a", None),
+            (Draining, "rendered-canary-2b", "1", "a", Some(false)),
+            (Draining, "rendered-canary-2b", "2", "a", Some(true)),
+            (Down, "rendered-canary-1a", "2", "a", Some(false)),
+            (Down, "rendered-canary-2b", "2", "replaced", None),
+        ] {
             let mut fold = HistoryFold::default();
-            for (stage, config) in [
-                (NodeStage::Settled, "rendered-canary-1a"),
-                (NodeStage::Working, "rendered-canary-1a"),
-                (NodeStage::Settled, config),
+            for (stage, config, boot, uid) in [
+                (Settled, "rendered-canary-1a", "1", "a"),
+                (stage, "rendered-canary-1a", "1", "a"),
+                (Settled, config, boot, uid),
             ] {
-                let mut changes = node(1, stage, "same", 0);
+                let mut changes = node(1, stage, boot, 0);
                 changes.nodes[0].config = config.to_owned();
+                changes.nodes[0].uid = Some(uid.to_owned());
+                changes.nodes[0].cordoned_at = None;
                 fold.changed(changes);
             }
-            assert_eq!(fold.finish().nodes.len(), updates, "{config}");
+            let history = fold.finish();
+            let found = history.nodes.first().map(|it| history.is_typical(it));
+            assert_eq!(found, is_typical, "{stage:?} {config} {boot} {uid}");
         }
     }
 
@@ -431,6 +455,7 @@ mod tests {
             down: Some(exact(at(20))),
             back: Some(exact(at(25))),
             is_done: true,
+            has_rebooted: true,
             holds: vec!["does not drain".to_owned()],
             ..NodeUpdate::default()
         };

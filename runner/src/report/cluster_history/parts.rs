@@ -61,6 +61,8 @@ pub struct NodeUpdate {
     pub back: Option<Moment>,
     pub uncordoned: Option<Moment>,
     pub is_done: bool,
+    /// Whether it has a new boot ID.
+    pub has_rebooted: bool,
     /// What delayed it.
     pub holds: Vec<String>,
 }
@@ -96,9 +98,12 @@ impl ClusterHistory {
         self.nodes.iter().filter(|node| node.pool.is_none())
     }
 
-    /// Whether a node's time says something about the next update. A watch also records crashes,
-    /// changes that need no reboot, and updates of which it missed a part.
+    /// Whether a node's time says something about the next update. That of a crash does not, nor of
+    /// a change without a reboot, nor of an update of which a watch missed a part.
     pub(crate) fn is_typical(&self, node: &NodeUpdate) -> bool {
+        if !node.has_rebooted || node.started.is_none() {
+            return false;
+        }
         if self.watch.stage.is_none() {
             return true;
         }

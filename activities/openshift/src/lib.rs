@@ -25,6 +25,7 @@ pub mod max_unavailable;
 pub mod mirrored;
 pub mod node_health;
 pub mod operator_limit;
+pub mod pause;
 pub mod pending;
 pub mod pool;
 pub mod preflight;

@@ -4,7 +4,6 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use windlass_cluster::views::{Condition, Conditions as _, MachineConfigPool, View as _};
 use windlass_cluster::{Cluster, Patch, PoolName, Query, RenderedConfig, Snapshot};
 use windlass_common::card::{
@@ -14,13 +13,15 @@ use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{Verdict, pool_rolled_out};
 pub use windlass_common::drain::PoolPause;
 use windlass_common::rbac::{LIST_POOLS, PATCH_POOL, Permission, READ_POOL, WAIT};
-use windlass_common::text::requests::{ASSUMED, patch_line};
+use windlass_common::text::requests::ASSUMED;
 use windlass_common::undone;
 use windlass_common::wait::{WaitOptions, wait_for};
 use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck, Timestamp, Undone, Upkeep};
 
+use crate::guard::urgent::{has_rolled_by_hand, rolls_by_hand};
 use crate::guard::{grants, marks};
 use crate::max_unavailable;
+use crate::pause::{pause, paused_line, unpause_patch};
 use crate::rendering::{LIST_SETTINGS, refuse_skipped};
 pub use crate::rendering::{RENDER_LIMIT, target};
 use crate::rhel::nodes::{RhelNode, stalled};
@@ -79,11 +80,7 @@ impl PoolState {
         self.paused && self.target != self.rolled_out
     }
 
-    /// Whether an earlier run has left it so, also one that this journal does not know.
-    pub fn is_left_mid_update(&self) -> bool {
-        self.waits_for_update() && self.is_paused_by_us()
-    }
-
+    /// Whether a run has paused it, also one that this journal does not know.
     pub fn is_paused_by_us(&self) -> bool {
         self.pause.as_ref().is_some_and(PoolPause::is_ours)
     }
@@ -238,13 +235,13 @@ impl ClusterActivity for PausePool {
             );
             return Err(ActivityError::permanent("not-pausable", message));
         }
-        if pool.spec.paused {
+        if !self.is_due(&pool) {
             return Ok(PoolPaused {
                 pool: PoolState::of(&pool),
                 already: true,
             });
         }
-        let paused = set_paused(cx.world(), &self.pool, true).await?;
+        let paused = pause(cx.world(), &pool).await?;
         Ok(PoolPaused {
             pool: PoolState::of(&paused),
             already: false,
@@ -256,10 +253,12 @@ impl ClusterActivity for PausePool {
         cx: ActivityContext<Cluster>,
     ) -> Result<Option<String>, ActivityError> {
         let pool: Option<MachineConfigPool> = cx.world().get(None, self.pool.as_str()).await?;
-        Ok(pool.filter(|pool| !pool.spec.paused).map(|pool| {
+        Ok(pool.filter(|pool| self.is_due(pool)).map(|pool| {
             let field = "/f:spec/f:paused";
             let how = if undone::is_ours(&pool.metadata, field) {
                 INTERRUPTED.to_owned()
+            } else if has_rolled_by_hand(&pool) {
+                "has finished its urgent rollout, and lacks its pause".to_owned()
             } else {
                 format!("was unpaused by {}", undone::by(&pool.metadata, field))
             };
@@ -270,35 +269,32 @@ impl ClusterActivity for PausePool {
     /// The annotation spares a run without the guard a request that its role may not allow.
     async fn is_covered(&self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
         let pool: Option<MachineConfigPool> = cx.world().get(None, self.pool.as_str()).await?;
+        if pool.as_ref().is_some_and(has_rolled_by_hand) {
+            return Ok(true);
+        }
         let is_marked = pool.is_some_and(|pool| pool.annotation(marks::HELD).is_some());
         Ok(is_marked && marks::holds(cx.world(), &self.pool).await?)
+    }
+
+    async fn may_back_off(&self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
+        let pool: MachineConfigPool = cx.world().must_get(None, self.pool.as_str()).await?;
+        marks::refuses(cx.world(), &pool).await
     }
 
     async fn await_undone(&self, cx: ActivityContext<Cluster>) {
         let is_unpaused = |snapshot: &Snapshot| {
             let pool = snapshot.pool(&self.pool);
-            pool.is_some_and(|pool| !pool.spec.paused)
+            pool.is_some_and(|pool| self.is_due(pool))
         };
         undone::await_sign(&cx, undone::AT_ONCE, &is_unpaused).await;
     }
 }
 
-pub async fn set_paused(
-    cluster: &Cluster,
-    pool: &PoolName,
-    paused: bool,
-) -> Result<MachineConfigPool, ActivityError> {
-    Ok(cluster
-        .patch(None, pool.as_str(), &paused_patch(paused))
-        .await?)
-}
-
-fn paused_patch(paused: bool) -> Patch {
-    Patch::Merge(json!({"spec": {"paused": paused}}))
-}
-
-pub fn paused_line(pool: &PoolName, paused: bool) -> String {
-    patch_line::<MachineConfigPool>(None, pool.as_str(), &paused_patch(paused))
+impl PausePool {
+    /// Only an update gives way to an administrator's rollout.
+    fn is_due(&self, pool: &MachineConfigPool) -> bool {
+        !pool.spec.paused && (self.even_required || !rolls_by_hand(pool))
+    }
 }
 
 /// Unpauses a pool, so its nodes start to drain and reboot.
@@ -349,7 +345,8 @@ impl ClusterActivity for ReleasePool {
             marks::release(cx.world(), &pool).await?;
         }
         let released = if pool.spec.paused {
-            set_paused(cx.world(), &self.pool, false).await?
+            let patch = Patch::Merge(unpause_patch(&pool));
+            cx.world().patch(None, self.pool.as_str(), &patch).await?
         } else {
             pool
         };

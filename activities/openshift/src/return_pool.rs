@@ -10,10 +10,12 @@ use windlass_common::rbac::{
 };
 use windlass_engine::{ActivityContext, ActivityError};
 
+use crate::guard::urgent::rolls_by_hand;
 use crate::guard::{grants, marks};
 use crate::image_mode::ImageMode;
+use crate::pause::{pause, paused_line, unpause_patch};
 use crate::pending::pending_update;
-use crate::pool::{paused_line, set_paused, target};
+use crate::pool::target;
 use crate::rendering::{READ_RENDERED, outdated_target};
 
 /// Reverts a pause, but only if no update is under way, and the pool has no nodes or nothing to roll
@@ -85,20 +87,20 @@ impl ClusterActivity for ReturnPool {
         };
         // An open pool that the guard holds has not rolled, whatever its pause says.
         let is_held = self.is_guarded && marks::holds(cluster, &self.pool).await?;
-        if !pool.spec.paused && !is_held {
+        if !pool.spec.paused && !is_held && !rolls_by_hand(&pool) {
             return Ok(PoolReturned::AlreadyReturned);
         }
         let outcome = outcome_of_unpause(cluster, &pool).await?;
         if outcome != PoolReturned::Returned {
             if !pool.spec.paused {
-                set_paused(cluster, &self.pool, true).await?;
+                pause(cluster, &pool).await?;
             }
             return Ok(outcome);
         }
         if pool.spec.paused {
             // It may have got another target since it was read.
-            let seen = &pool.metadata.resource_version;
-            let patch = json!({"metadata": {"resourceVersion": seen}, "spec": {"paused": false}});
+            let mut patch = unpause_patch(&pool);
+            patch["metadata"]["resourceVersion"] = json!(pool.metadata.resource_version);
             cluster
                 .patch::<MachineConfigPool>(None, self.pool.as_str(), &Patch::Merge(patch))
                 .await
@@ -111,7 +113,7 @@ impl ClusterActivity for ReturnPool {
     }
 }
 
-/// `Returned` if no node of the pool would reboot once nothing holds it, and `Owed` otherwise.
+/// `Returned` if no node of the pool would reboot unasked once nothing holds it, and else `Owed`.
 pub async fn outcome_of_unpause(
     cluster: &Cluster,
     pool: &MachineConfigPool,
@@ -121,6 +123,9 @@ pub async fn outcome_of_unpause(
     // empty one may get a node before that.
     if let Some(why) = pending_update(&version) {
         return Ok(PoolReturned::Owed { why });
+    }
+    if rolls_by_hand(pool) {
+        return Ok(PoolReturned::Returned);
     }
     let members = members(cluster, pool).await?;
     if members.is_empty() && pool.status.machine_count == 0 {

@@ -21,7 +21,9 @@ use windlass_engine::{
 };
 
 use crate::guard;
-use crate::pool::{RENDER_LIMIT, paused_line, rollout_limit, set_paused};
+use crate::guard::urgent::rolls_by_hand;
+use crate::pause::{pause_again, paused_line};
+use crate::pool::{RENDER_LIMIT, rollout_limit};
 use crate::rhel::nodes::{RhelNode, stalled};
 use crate::verify::version_troubles;
 
@@ -125,7 +127,7 @@ impl PoolProgress {
     async fn when_closed(&self, cx: &ActivityContext<Cluster>) -> Result<Self, ActivityError> {
         self.when(cx, |Round { pool, .. }, _| {
             let subject = || SubjectKind::Pool.named(&self.pool);
-            if pool.spec.paused {
+            if pool.spec.paused || rolls_by_hand(pool) {
                 Ok(Vec::from_iter(
                     (!pool.is_observed()).then(|| Reason::waiting(subject(), NOT_OBSERVED)),
                 ))
@@ -192,7 +194,7 @@ impl ClusterActivity for FindRollout {
 }
 
 /// Unpauses a pool until its controller has chosen nodes, and pauses it again. Does nothing if the
-/// pool has another target, or nodes were chosen since this look at it.
+/// pool has another target or rolls by hand, or nodes were chosen since this look at it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OpenRound {
     #[serde(flatten)]
@@ -269,7 +271,12 @@ impl ClusterActivity for OpenRound {
                 return Err(ActivityError::transient("api-lost", "the API server does not answer"));
             }
         };
-        if self.seen.is_overtaken_by(&before) {
+        let is_by_hand = cluster
+            .snapshots()
+            .borrow()
+            .pool(pool)
+            .is_some_and(rolls_by_hand);
+        if is_by_hand || self.seen.is_overtaken_by(&before) {
             return Ok(before);
         }
         let limit = open_limit(before.nodes).max(at_least);
@@ -348,7 +355,7 @@ impl OpenRound {
 
     /// The ticket stays until the controller's pass is over, so that it can fill every slot.
     async fn close(&self, cx: &ActivityContext<Cluster>) -> Result<PoolProgress, ActivityError> {
-        set_paused(cx.world(), &self.seen.pool, true).await?;
+        pause_again(cx.world(), &self.seen.pool).await?;
         let closed = self.seen.when_closed(cx).await;
         if !self.is_guarded {
             return closed;
@@ -541,6 +548,7 @@ impl AwaitRound {
         }
         let is_met = match self.goal {
             RoundGoal::Room if round.waiting == 0 || target != self.seen.target.as_str() => true,
+            RoundGoal::Room if rolls_by_hand(pool) => false,
             RoundGoal::Room if round.has_room() && !blocked.iter().any(still_drains) => {
                 troubles = round.troubles();
                 let version = snapshot.version().into_iter();

@@ -20,6 +20,7 @@ use windlass_common::wait::{SETTLED, wait_for};
 use windlass_engine::{ActivityContext, ActivityError};
 
 use crate::guard::HELD;
+use crate::guard::urgent::rolls_by_hand;
 use crate::machine_health::{described, health_checks, is_ours};
 use crate::rendering::{READ_RENDERED, verify_nodes};
 use crate::tenants::{LIST_HOSTED, await_hosted_etcds};
@@ -112,7 +113,7 @@ pub fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
         // A paused pool is behind on purpose, but can still be degraded. So is one that is open
         // under the guard.
         let verdict = pool_rolled_out(snapshot, &PoolName::new(pool.name()), None);
-        if pool.spec.paused || pool.annotation(HELD).is_some() {
+        if pool.spec.paused || pool.annotation(HELD).is_some() && !rolls_by_hand(pool) {
             reasons.extend(pool_troubles(pool));
         } else {
             reasons.extend_from_slice(verdict.reasons());

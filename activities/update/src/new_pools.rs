@@ -9,7 +9,10 @@ use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::rbac::{LIST_POOLS, PATCH_POOL, Permission};
 use windlass_common::undone;
 use windlass_engine::{ActivityContext, ActivityError, Upkeep};
-use windlass_openshift::pool::{ListPools, PoolState, set_paused};
+use windlass_openshift::guard::urgent::rolls_by_hand;
+use windlass_openshift::guard::{GUARDED, mark_held, refuses};
+use windlass_openshift::pause::pause;
+use windlass_openshift::pool::{ListPools, PoolState};
 
 /// A run keeps this, and takes the pools over when it next lists them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -20,6 +23,7 @@ pub struct PauseNewPools {
 impl PauseNewPools {
     fn is_due(&self, pool: &MachineConfigPool) -> bool {
         !pool.spec.paused
+            && !rolls_by_hand(pool)
             && !pool.is_required_for_upgrade()
             && !self.known.contains(&PoolName::new(pool.name()))
     }
@@ -50,8 +54,14 @@ impl ClusterActivity for PauseNewPools {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
-        for pool in self.due(cx.world()).await? {
-            set_paused(cx.world(), &PoolName::new(pool.name()), true).await?;
+        let cluster = cx.world();
+        let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
+        let is_guarded = pools.iter().any(|pool| pool.annotation(GUARDED).is_some());
+        for pool in pools.iter().filter(|pool| self.is_due(pool)) {
+            pause(cluster, pool).await?;
+            if is_guarded {
+                mark_held(cluster, pool, cx.attempt().run).await?;
+            }
         }
         Ok(())
     }
@@ -68,6 +78,15 @@ impl ClusterActivity for PauseNewPools {
 
     /// A new pool is no reason to stop. If its nodes have moved, that is reported by itself.
     async fn is_covered(&self, _: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
+        Ok(true)
+    }
+
+    async fn may_back_off(&self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
+        for pool in self.due(cx.world()).await? {
+            if !refuses(cx.world(), &pool).await? {
+                return Ok(false);
+            }
+        }
         Ok(true)
     }
 

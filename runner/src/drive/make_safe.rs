@@ -64,7 +64,9 @@ impl MakeSafe {
             pool: pool.clone(),
             even_required: false,
         };
-        self.write(*run, pause).await?;
+        if self.write(*run, pause).await?.already {
+            return Ok(None);
+        }
         self.runner.report(RunnerEvent::PoolClosed(pool.as_str()));
         let text = format!("paused pool {pool}, which an interrupted round had left open");
         Ok(Some(SafeWrite::new(&self.runner, *run, text)))

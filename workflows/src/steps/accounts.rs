@@ -100,6 +100,9 @@ impl Accounts {
         let survey = run.step(ReadNodes {}).await?;
         let unasked = self.change(|ledger| {
             let unasked = ledger.unasked(&survey);
+            if let Some(unasked) = &unasked {
+                ledger.note_reported(unasked.clone());
+            }
             ledger.start_from(survey);
             ledger.opened = opened;
             unasked

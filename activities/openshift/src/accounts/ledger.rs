@@ -1,12 +1,13 @@
 //! Compares what the nodes have done with what a run has opened for.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{NodeName, PoolName, RenderedConfig, Snapshot};
 
+use super::deed::{Deed, Sign};
 use super::marks::NodeMarks;
 use super::survey::{NodeMark, NodeSurvey, PoolSurvey, content_of};
 
@@ -40,6 +41,8 @@ pub struct NodeLedger {
     sent: BTreeMap<NodeName, RenderedConfig>,
     /// What last happened to the pause of each pool.
     pub suspects: BTreeMap<PoolName, String>,
+    /// The rollouts by hand that were reported, each with the content of its configuration.
+    by_hand: BTreeSet<(PoolName, String)>,
 }
 
 /// For each mark of one ledger, the node that last fitted it. A watch replaces a node that changes.
@@ -54,17 +57,8 @@ pub struct Unasked {
     marks: BTreeMap<NodeName, NodeMark>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     gone: Vec<NodeName>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Deed {
-    /// It went to the target of the round that is open.
-    JoinedRound,
-    Updated,
-    Rebooted,
-    Cordoned,
-    /// It has no mark, and has its pool's target. It may have been installed with that.
-    Appeared,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    by_hand: Vec<(PoolName, String)>,
 }
 
 impl NodeLedger {
@@ -84,10 +78,13 @@ impl NodeLedger {
             let has_joined = |(name, now): &(&NodeName, &NodeMark)| {
                 let before = self.marks.get(*name);
                 now.config == content_of(target.as_str())
-                    && before.is_some_and(|before| before.config != now.config)
+                    && before.is_some_and(|before| {
+                        before.config != now.config && !now.is_replacement_of(before)
+                    })
             };
             *taken += unasked.marks.iter().filter(has_joined).count();
         }
+        self.by_hand.extend(unasked.by_hand);
         self.marks.extend(unasked.marks);
         for node in &unasked.gone {
             self.marks.remove(node);
@@ -123,22 +120,36 @@ impl NodeLedger {
         !self.marks.is_empty() && marks.next().is_none()
     }
 
+    /// For a survey that replaces the marks, so nothing can wait for a later one.
     pub fn unasked(&self, survey: &NodeSurvey) -> Option<Unasked> {
+        self.report(survey, |_| true)
+    }
+
+    /// For the watch, which waits until a new configuration drains or reboots a node.
+    pub(super) fn unasked_so_far(&self, survey: &NodeSurvey) -> Option<Unasked> {
+        self.report(survey, |deed| !deed.is_in_doubt())
+    }
+
+    fn report(&self, survey: &NodeSurvey, is_due: fn(&Deed) -> bool) -> Option<Unasked> {
         // The first survey has nothing to be compared with.
         if self.marks.is_empty() {
             return None;
         }
         let mut sentences = Vec::new();
         let mut marks = BTreeMap::new();
-        let deeds: Vec<_> = survey
+        let mut by_hand = Vec::new();
+        let mut deeds: Vec<_> = survey
             .0
             .iter()
             .map(|(name, pool)| self.deeds(name, pool))
             .collect();
+        for of_pool in &mut deeds {
+            of_pool.retain(|deed, _| is_due(deed));
+        }
         let has_any_updated = deeds
             .iter()
             .flat_map(BTreeMap::keys)
-            .any(|deed| matches!(deed, Deed::Updated | Deed::JoinedRound));
+            .any(|deed| matches!(deed, Deed::Updated(_) | Deed::JoinedRound(_)));
         // Autoscalers add and remove nodes all day, so that alone is not news.
         let was_open = has_any_updated || self.was_pause_undone(survey);
         for ((name, pool), deeds) in survey.0.iter().zip(deeds) {
@@ -146,7 +157,10 @@ impl NodeLedger {
                 if deed == Deed::Appeared && !was_open {
                     continue;
                 }
-                sentences.push(self.sentence(deed, &nodes, name, pool));
+                if deed == Deed::RolledByHand {
+                    by_hand.extend(pool.by_hand.clone().map(|config| (name.clone(), config)));
+                }
+                sentences.push(deed.sentence(&nodes, name, self.cause(name, pool)));
                 marks.extend(
                     nodes
                         .into_iter()
@@ -167,6 +181,7 @@ impl NodeLedger {
             what: sentences.join("; "),
             marks,
             gone,
+            by_hand,
         })
     }
 
@@ -214,7 +229,7 @@ impl NodeLedger {
         for (node, now) in &pool.nodes {
             let deed = match self.marks.get(node) {
                 Some(before) if before == now => None,
-                Some(before) => self.deed(node, before, now, round),
+                Some(before) => self.deed(node, before, round, name, pool),
                 None if now.config == pool.target && !self.sent.contains_key(node) => {
                     Some(Deed::Appeared)
                 }
@@ -224,7 +239,9 @@ impl NodeLedger {
                 deeds.entry(deed).or_default().push(node);
             }
         }
-        deeds.retain(|deed, nodes| *deed != Deed::JoinedRound || nodes.len() > free_slots);
+        deeds.retain(|deed, nodes| {
+            !matches!(deed, Deed::JoinedRound(_)) || nodes.len() > free_slots
+        });
         deeds
     }
 
@@ -232,63 +249,54 @@ impl NodeLedger {
         &self,
         node: &NodeName,
         before: &NodeMark,
-        now: &NodeMark,
         round: Option<&RenderedConfig>,
-    ) -> Option<Deed> {
-        let is_at = |target: &RenderedConfig| content_of(target.as_str()) == now.config;
-        let has_booted = before.boot.is_some() && now.boot.is_some() && now.boot != before.boot;
-        if self.sent.get(node).is_some_and(is_at) {
-            None
-        } else if now.config != before.config && round.is_some_and(is_at) {
-            Some(Deed::JoinedRound)
-        } else if now.config != before.config {
-            Some(Deed::Updated)
-        } else if has_booted && self.opened != Opened::Reboots {
-            Some(Deed::Rebooted)
-        } else {
-            (now.is_cordoned && !before.is_cordoned).then_some(Deed::Cordoned)
-        }
-    }
-
-    fn sentence(
-        &self,
-        deed: Deed,
-        nodes: &[&NodeName],
         name: &PoolName,
         pool: &PoolSurvey,
-    ) -> String {
-        let names: Vec<&str> = nodes.iter().map(|node| node.as_str()).collect();
-        let (noun, was) = if nodes.len() == 1 {
-            ("node", "was")
-        } else {
-            ("nodes", "were")
-        };
-        let subject = format!("{noun} {}", names.join(", "));
-        match deed {
-            Deed::JoinedRound => format!(
-                "{subject} began to drain and reboot, which is more than the round allowed \
-                 (likely cause: {})",
-                self.cause(name, pool)
-                    .unwrap_or_else(|| format!("pool {name} stayed open"))
-            ),
-            Deed::Updated => format!(
-                "{subject} began to drain and reboot unasked (likely cause: {})",
-                self.cause(name, pool).unwrap_or_else(|| format!(
-                    "pool {name} was open, and had another configuration for its nodes"
-                ))
-            ),
-            Deed::Rebooted => format!(
-                "{subject} rebooted unasked, without a new configuration (likely cause: a crash, a \
-                 person or another operator)"
-            ),
-            Deed::Appeared => {
-                format!("{subject} joined pool {name}, and may have rebooted unasked since")
-            }
-            Deed::Cordoned => format!(
-                "{subject} {was} cordoned, and may be drained (likely cause: a person or another \
-                 operator)"
-            ),
+    ) -> Option<Deed> {
+        let now = &pool.nodes[node];
+        let is_at = |target: &RenderedConfig| content_of(target.as_str()) == now.config;
+        if now.is_replacement_of(before) {
+            return Some(Deed::Replaced);
         }
+        if self.sent.get(node).is_some_and(is_at) {
+            return None;
+        }
+        let is_reboot_planned = self.opened == Opened::Reboots;
+        let cordoned = (now.is_cordoned && !before.is_cordoned).then_some(Deed::Cordoned);
+        if now.config == before.config {
+            let has_booted = before.boot.is_some() && now.boot.is_some() && now.boot != before.boot;
+            return if has_booted && !is_reboot_planned {
+                Some(Deed::Rebooted)
+            } else {
+                cordoned
+            };
+        }
+        if self.by_hand.contains(&(name.clone(), now.config.clone())) {
+            return None;
+        }
+        if pool.by_hand.as_ref() == Some(&now.config) {
+            return Some(Deed::RolledByHand);
+        }
+        if round.is_some_and(is_at) {
+            // They count together, however far each has come.
+            let sign = if now.uid.is_some() {
+                Sign::Unknown
+            } else {
+                Sign::Assumed
+            };
+            return Some(Deed::JoinedRound(sign));
+        }
+        let has_booted = match now.has_booted_since(before) {
+            Some(true) if is_reboot_planned => None,
+            known => known,
+        };
+        let Some(sign) = Sign::of(now, has_booted) else {
+            return cordoned;
+        };
+        Some(match &before.pool {
+            Some(from) if from != name => Deed::Moved(from.clone(), sign),
+            Some(_) | None => Deed::Updated(sign),
+        })
     }
 
     fn cause(&self, name: &PoolName, pool: &PoolSurvey) -> Option<String> {
@@ -309,6 +317,7 @@ mod tests {
     use windlass_cluster::testing::fixtures::{healthy, node};
 
     use super::*;
+    use crate::accounts::survey::{Unsettled, UpdatePhase};
 
     /// A paused pool with one slot. Each node is given as its configuration and its boot.
     fn survey(nodes: [(&str, &str); 3]) -> NodeSurvey {
@@ -316,6 +325,12 @@ mod tests {
             config: config.to_owned(),
             boot: (!boot.is_empty()).then(|| boot.to_owned()),
             is_cordoned: false,
+            uid: Some("first".to_owned()),
+            pool: Some("worker".into()),
+            unsettled: boot.is_empty().then(|| Unsettled {
+                boot: "1".to_owned(),
+                phase: UpdatePhase::Draining,
+            }),
         };
         let names = ["a", "b", "c"].map(NodeName::new);
         let pool = PoolSurvey {
@@ -323,6 +338,7 @@ mod tests {
             target: "new".to_owned(),
             is_required: false,
             unpaused_by: None,
+            by_hand: None,
             nodes: names.into_iter().zip(nodes.map(mark)).collect(),
         };
         NodeSurvey([("worker".into(), pool)].into())
@@ -416,7 +432,7 @@ mod tests {
         assert_reports(
             &mut ledger,
             [MOVING, OLD, OLD],
-            "node a began to drain and reboot unasked",
+            "node a began to drain unasked",
         );
         assert_eq!(ledger.unasked(&survey([NEW, OLD, OLD])), None);
         assert_reports(
@@ -477,8 +493,8 @@ mod tests {
         });
         assert_eq!(ledger.unasked(&survey([NEW, OLD, OLD])), None);
         assert!(ledger.unasked(&survey([("other", ""), OLD, OLD])).is_some());
-        assert_reports(&mut ledger, [NEW, MOVING, OLD], "nodes a, b began");
-        assert_reports(&mut ledger, [NEW, NEW, MOVING], "node c began");
+        assert_reports(&mut ledger, [NEW, MOVING, OLD], "nodes a, b got");
+        assert_reports(&mut ledger, [NEW, NEW, MOVING], "node c got");
     }
 
     #[test]
@@ -489,5 +505,71 @@ mod tests {
             now.0.get_mut(&"worker".into()).unwrap().unpaused_by = Some(actor.to_owned());
             assert_eq!(ledger.unasked(&now).is_some(), is_reported);
         }
+    }
+
+    fn mark<'a>(survey: &'a mut NodeSurvey, node: &str) -> &'a mut NodeMark {
+        let pool = survey.0.get_mut(&"worker".into()).unwrap();
+        pool.nodes.get_mut(&NodeName::new(node)).unwrap()
+    }
+
+    /// upstream: changes-without-reboot
+    #[test]
+    fn a_new_configuration_is_no_reboot() {
+        let mut ledger = ledger(Opened::Nothing);
+        assert_eq!(ledger.unasked(&survey([("new", "1"); 3])), None);
+        let mut chosen = survey([MOVING, OLD, OLD]);
+        mark(&mut chosen, "a").unsettled.as_mut().unwrap().phase = UpdatePhase::Chosen;
+        assert_eq!(ledger.unasked_so_far(&chosen), None);
+        let last_look = ledger.unasked(&chosen).unwrap().what;
+        assert!(last_look.starts_with("node a got a new configuration unasked, which may"));
+        assert_reports(
+            &mut ledger,
+            [NEW, OLD, OLD],
+            "node a rebooted unasked, with a new",
+        );
+    }
+
+    #[test]
+    fn replaced_and_moved_nodes_do_not_overflow_a_round() {
+        let mut ledger = ledger(Opened::Round {
+            pool: "worker".into(),
+            target: "rendered-worker-new".into(),
+            taken: 0,
+        });
+        let mut now = survey([NEW, ("other", "2"), NEW]);
+        mark(&mut now, "c").uid = Some("second".to_owned());
+        let worker = now.0.get_mut(&"worker".into()).unwrap();
+        let moved = worker.nodes.remove_entry(&NodeName::new("b"));
+        let infra = PoolSurvey {
+            nodes: moved.into_iter().collect(),
+            ..worker.clone()
+        };
+        now.0.insert("infra".into(), infra);
+        let unasked = ledger.unasked(&now).unwrap();
+        assert_eq!(
+            unasked.what,
+            "node b moved from pool worker to pool infra, and rebooted; node c was replaced under \
+             the same name"
+        );
+        ledger.note_reported(unasked);
+        assert_eq!(ledger.unasked(&now), None);
+    }
+
+    /// Catches: an open run of 0.3 that has reported a node no longer replays.
+    #[test]
+    fn a_released_survey_gives_the_released_report() {
+        let survey = |config: &str| -> NodeSurvey {
+            let nodes = serde_json::json!({"a": {"config": config, "boot": "1"}});
+            let pools = serde_json::json!({"worker": {"slots": 1, "nodes": nodes}});
+            serde_json::from_value(pools).unwrap()
+        };
+        let mut ledger = NodeLedger::default();
+        ledger.start_from(survey("old"));
+        let what = "node a began to drain and reboot unasked (likely cause: pool worker was open, \
+                    and had another configuration for its nodes)";
+        assert_eq!(
+            serde_json::json!(ledger.unasked(&survey("new"))),
+            serde_json::json!({"what": what, "marks": {"a": {"config": "new", "boot": "1"}}})
+        );
     }
 }

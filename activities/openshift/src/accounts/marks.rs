@@ -95,7 +95,7 @@ mod tests {
             let mark = NodeMark {
                 config: "old".to_owned(),
                 boot: Some(boot.to_owned()),
-                is_cordoned: false,
+                ..NodeMark::default()
             };
             marks.insert(NodeName::new("a"), mark);
             assert_ne!(earlier, marks);

@@ -1,5 +1,6 @@
 //! Accounts for every drain and reboot during an update, also while no worker ran.
 
+mod deed;
 mod ledger;
 mod marks;
 mod survey;
@@ -75,7 +76,7 @@ impl ClusterActivity for WatchNodes {
             return Ok(None);
         }
         // The watches may be older than the ledger, and have no field managers.
-        Ok(self.0.unasked(&NodeSurvey::read(cx.world()).await?))
+        Ok(self.0.unasked_so_far(&NodeSurvey::read(cx.world()).await?))
     }
 
     async fn await_undone(&self, cx: ActivityContext<Cluster>) {
@@ -99,7 +100,8 @@ impl ClusterActivity for WatchNodes {
 impl WatchNodes {
     fn is_accounted_for(&self, snapshot: &Snapshot, fitting: &mut FittingNodes) -> bool {
         self.0.is_as_expected(snapshot, fitting)
-            || NodeSurvey::of(snapshot).is_some_and(|survey| self.0.unasked(&survey).is_none())
+            || NodeSurvey::of(snapshot)
+                .is_some_and(|survey| self.0.unasked_so_far(&survey).is_none())
     }
 }
 

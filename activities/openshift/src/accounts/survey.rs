@@ -11,6 +11,7 @@ use windlass_common::undone;
 use windlass_engine::ActivityError;
 
 use crate::cordon::is_cordoned_by_us;
+use crate::guard::urgent::ROLL_NOW;
 use crate::rhel::nodes::is_rhel;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -27,10 +28,13 @@ pub(super) struct PoolSurvey {
     /// `None` if it is paused, or is one that no run pauses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) unpaused_by: Option<String>,
+    /// The content of the configuration that an administrator has released it for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) by_hand: Option<String>,
     pub(super) nodes: BTreeMap<NodeName, NodeMark>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(super) struct NodeMark {
     /// The [content](content_of) of the configuration that it was sent to.
     pub(super) config: String,
@@ -40,6 +44,37 @@ pub(super) struct NodeMark {
     /// By another actor than its update or a run.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) is_cordoned: bool,
+    /// The marks of release 0.3 lack this, and the fields below.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) uid: Option<String>,
+    /// The pool that its configuration is of.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) pool: Option<PoolName>,
+    /// Takes the place of `boot` while a reboot may be due.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) unsettled: Option<Unsettled>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Unsettled {
+    pub(super) boot: String,
+    pub(super) phase: UpdatePhase,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum UpdatePhase {
+    /// A RHEL node that has its configuration.
+    Idle,
+    /// Its daemon has not asked for a drain, and may need none.
+    Chosen,
+    Draining,
+}
+
+/// Of `rendered-POOL-HASH`.
+fn pool_of(config: &str) -> Option<PoolName> {
+    let (pool, _) = config.strip_prefix("rendered-")?.rsplit_once('-')?;
+    Some(PoolName::new(pool))
 }
 
 /// So much of a hash or a boot ID tells two apart. The history has both for each node.
@@ -98,6 +133,9 @@ impl PoolSurvey {
             target: content_of(pool.spec.configuration.name.as_str()).to_owned(),
             is_required,
             unpaused_by,
+            by_hand: pool
+                .annotation(ROLL_NOW)
+                .map(|it| content_of(it).to_owned()),
             nodes: configured
                 .map(|it| (NodeName::new(it.name()), NodeMark::of(it)))
                 .collect(),
@@ -118,13 +156,50 @@ impl NodeMark {
         rests_as_marked || *self == Self::of(node)
     }
 
+    pub(super) fn is_replacement_of(&self, before: &Self) -> bool {
+        before.uid.is_some() && self.uid != before.uid
+    }
+
+    pub(super) fn phase(&self) -> UpdatePhase {
+        self.unsettled
+            .as_ref()
+            .map_or(UpdatePhase::Idle, |it| it.phase)
+    }
+
+    /// `None` if that is unknown, or an earlier update may have rebooted it.
+    pub(super) fn has_booted_since(&self, before: &Self) -> Option<bool> {
+        if before.phase() != UpdatePhase::Idle {
+            return None;
+        }
+        Some(self.last_boot()? != before.last_boot()?)
+    }
+
+    fn last_boot(&self) -> Option<&String> {
+        self.boot
+            .as_ref()
+            .or(self.unsettled.as_ref().map(|it| &it.boot))
+    }
+
     pub(super) fn of(node: &Node) -> Self {
         let should_rest = !moves(node) && !is_rhel(node);
         let boot = &node.status.node_info.boot_id;
+        let phase = if !moves(node) {
+            UpdatePhase::Idle
+        } else if node.is_drained_by_operator() {
+            UpdatePhase::Draining
+        } else {
+            UpdatePhase::Chosen
+        };
         Self {
             config: content_of(node.desired_config()).to_owned(),
             boot: (should_rest && !boot.is_empty()).then(|| shortened(boot).to_owned()),
             is_cordoned: should_rest && node.spec.unschedulable && !is_cordoned_by_us(node),
+            uid: Some(shortened(node.uid_text()).to_owned()),
+            pool: pool_of(node.desired_config()),
+            unsettled: (!should_rest).then(|| Unsettled {
+                boot: shortened(boot).to_owned(),
+                phase,
+            }),
         }
     }
 }

@@ -12,6 +12,7 @@ use windlass_common::text::requests::patch_line;
 use windlass_engine::ActivityError;
 
 use super::names::{TICKETS, lift_command};
+use super::urgent::is_urgent_ticket;
 
 /// The first variables of the policy, in this order.
 const NAMES: [&str; 2] = ["tickets", "released"];
@@ -71,6 +72,11 @@ impl Grants {
         }
     }
 
+    /// An administrator's ticket stays.
+    fn end_round(&mut self) {
+        self.tickets.retain(|_, until| is_urgent_ticket(*until));
+    }
+
     fn patch(&self) -> Patch {
         let variables = self.variables().into_iter().enumerate();
         let changes = variables.map(|(index, (_, expression))| replacement(index, &expression));
@@ -110,7 +116,7 @@ fn variable<T: DeserializeOwned>(
     })
 }
 
-/// Lets the controller send nodes to this configuration, and to no other, for so long.
+/// Lets the controller send nodes to this configuration for so long.
 pub async fn issue_ticket(
     cluster: &Cluster,
     config: &RenderedConfig,
@@ -118,19 +124,21 @@ pub async fn issue_ticket(
 ) -> Result<(), ActivityError> {
     Grants::change(cluster, |grants| {
         let until = cluster.time().plus(lasts).to_datetime().trunc_subsecs(0);
-        grants.tickets = BTreeMap::from([(config.clone(), until)]);
+        grants.end_round();
+        grants.tickets.insert(config.clone(), until);
     })
     .await
 }
 
 pub async fn withdraw_tickets(cluster: &Cluster) -> Result<(), ActivityError> {
-    Grants::change(cluster, |grants| grants.tickets.clear()).await
+    Grants::change(cluster, Grants::end_round).await
 }
 
-/// How long the last ticket still holds.
+/// How long the ticket of the last round still holds.
 pub async fn tickets_hold_for(cluster: &Cluster) -> Result<Duration, ActivityError> {
     let grants = Grants::read(cluster).await?.unwrap_or_default();
-    let last = grants.tickets.into_values().max();
+    let tickets = grants.tickets.into_values();
+    let last = tickets.filter(|until| !is_urgent_ticket(*until)).max();
     let left = last.map(|until| until - cluster.time().to_datetime());
     Ok(left.and_then(|it| it.to_std().ok()).unwrap_or_default())
 }

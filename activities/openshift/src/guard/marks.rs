@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde_json::json;
-use windlass_cluster::views::{MachineConfigPool, View as _};
-use windlass_cluster::{Cluster, Patch, PoolName};
+use windlass_cluster::views::{AdmissionPolicyBinding, MachineConfigPool, View as _};
+use windlass_cluster::{Cluster, Patch, PoolName, RenderedConfig};
 use windlass_engine::ActivityError;
 
 use super::grants::Grants;
@@ -76,6 +76,23 @@ impl<'a> Marks<'a> {
 pub async fn holds(cluster: &Cluster, pool: &PoolName) -> Result<bool, ActivityError> {
     let grants = Grants::read(cluster).await?;
     Ok(grants.is_some_and(|it| !it.released.contains(pool)))
+}
+
+/// Whether no node of the pool can start an update now, even without its pause. The annotation
+/// spares a run without the guard a request that its role may not allow.
+pub async fn refuses(cluster: &Cluster, pool: &MachineConfigPool) -> Result<bool, ActivityError> {
+    if pool.annotation(HELD).is_none() {
+        return Ok(false);
+    }
+    let Some(grants) = Grants::read(cluster).await? else {
+        return Ok(false);
+    };
+    let ticket = grants
+        .tickets
+        .get(&RenderedConfig::new(&pool.spec.configuration.name));
+    let has_ticket = ticket.is_some_and(|until| *until > cluster.time().to_datetime());
+    let binding: Option<AdmissionPolicyBinding> = cluster.get(None, TICKETS).await?;
+    Ok(binding.is_some() && !has_ticket && !grants.released.contains(&PoolName::new(pool.name())))
 }
 
 /// From now on the pool rolls whenever it is not paused.

@@ -9,6 +9,7 @@ pub(crate) mod marks;
 mod names;
 pub mod policy;
 mod presence;
+pub mod urgent;
 
 use std::collections::BTreeSet;
 
@@ -18,26 +19,43 @@ use windlass_cluster::{Cluster, PoolName, Query};
 use windlass_common::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use windlass_common::rbac::{LIST_POOLS, PATCH_POOL, Permission, on};
 use windlass_common::text::requests::patch_line;
-use windlass_engine::{ActivityContext, ActivityError};
+use windlass_engine::{ActivityContext, ActivityError, RunId};
 
 use crate::enforce_pause::{
     BINDINGS, GROUP, HELD_BY, POLICIES, create_named, delete_named, delete_pause_policy,
 };
-use crate::pool::{PoolState, set_paused};
+use crate::pause::pause;
+use crate::pool::PoolState;
 use crate::return_pool::{PoolReturned, ReturnPool, outcome_of_unpause};
 pub use grants::Grants;
 pub use grants::{issue_ticket, release_line, ticket_lines, tickets_hold_for, withdraw_tickets};
 use marks::Marks;
-pub use marks::{GUARDED, HELD, holds, left_policy};
+pub use marks::{GUARDED, HELD, holds, left_policy, refuses};
 use policy::{TICKETS, VERSION, binding, lift_command, tickets_policy, version_policy};
-pub use presence::{FindGuardObstacle, WatchGuard};
+pub use presence::{FindGuardObstacle, WatchGuard, find_lifted};
 
-fn held_text(run: &str) -> String {
+/// It stays true if someone deletes the policy while no runner is active.
+fn held_text(run: &str, pool: &str) -> String {
     format!(
-        "The nodes of this pool start an update only in a round of windlass run {run}, even if the \
-         pool is unpaused. To lift that, pause the pools that must not reboot, then run: {}",
+        "windlass run {run} keeps this pool paused. As long as admission policy {TICKETS} exists, \
+         an unpause alone updates no node.\nTo roll an urgent fix now, let any update of the control \
+         plane finish, apply the fix, and wait until the pool has rendered it. The nodes also get \
+         the control plane's release. Then run:\n{}\nThe run lets the pool finish, pauses it \
+         again, and goes on.\nTo lift the policy for all pools, pause those that must not reboot, \
+         then run: {}",
+        urgent::urgent_commands(pool),
         lift_command(TICKETS)
     )
+}
+
+/// Says on the pool that the guard holds it, and how to roll it all the same.
+pub async fn mark_held(
+    cluster: &Cluster,
+    pool: &MachineConfigPool,
+    run: RunId,
+) -> Result<(), ActivityError> {
+    let text = held_text(&format!("{run:#}"), pool.name());
+    Marks::Held(&text).put_on(cluster, pool).await
 }
 
 /// The pools that the guard holds.
@@ -111,9 +129,10 @@ impl ClusterActivity for GuardPools {
             .map(|it| format!("POST {} {it}", AdmissionPolicy::RESOURCE.path(None)));
         let bindings = [binding(TICKETS), binding(VERSION)]
             .map(|it| format!("POST {} {it}", AdmissionPolicyBinding::RESOURCE.path(None)));
-        let held = Marks::Held(&held_text("RUN")).patch();
-        let pools = self.pools.iter();
-        let annotated = pools.map(|it| patch_line::<MachineConfigPool>(None, it.as_str(), &held));
+        let annotated = self.pools.iter().map(|pool| {
+            let held = Marks::Held(&held_text("RUN", pool.as_str())).patch();
+            patch_line::<MachineConfigPool>(None, pool.as_str(), &held)
+        });
         let created = policies.into_iter().chain(bindings);
         let created = created.filter(|_| !self.only_adds);
         created.chain(annotated).collect()
@@ -142,9 +161,8 @@ impl ClusterActivity for GuardPools {
         let all: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
         let is_named = |name: &str| self.pools.iter().any(|it| it.as_str() == name);
         // The annotations come first: by them a later run finds the guard of a lost one.
-        let text = held_text(&format!("{:#}", cx.attempt().run));
         for pool in all.iter().filter(|pool| is_named(pool.name())) {
-            Marks::Held(&text).put_on(cluster, pool).await?;
+            mark_held(cluster, pool, cx.attempt().run).await?;
         }
         if !self.only_adds {
             let others = all.iter().map(View::name).filter(|name| !is_named(name));
@@ -200,7 +218,7 @@ impl ClusterActivity for CloseHeldPools {
                 continue;
             }
             if let PoolReturned::Owed { .. } = outcome_of_unpause(cluster, &pool).await? {
-                set_paused(cluster, &state.name, true).await?;
+                pause(cluster, &pool).await?;
                 closed.push(state);
             }
         }

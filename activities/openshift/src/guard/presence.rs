@@ -39,6 +39,21 @@ impl ClusterActivity for FindGuardObstacle {
     }
 }
 
+/// Says so if the policy on nodes is no longer in force.
+pub async fn find_lifted(cluster: &Cluster) -> Result<Option<String>, ActivityError> {
+    let exists = cluster
+        .get::<AdmissionPolicy>(None, TICKETS)
+        .await?
+        .is_some()
+        && cluster
+            .get::<AdmissionPolicyBinding>(None, TICKETS)
+            .await?
+            .is_some();
+    Ok((!exists).then(|| {
+        format!("admission policy {TICKETS} was lifted, so only their pauses hold the pools")
+    }))
+}
+
 /// Says that a person has lifted the guard. Roles allow no watch on policies, so it reads them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct WatchGuard {}
@@ -62,18 +77,7 @@ impl ClusterActivity for WatchGuard {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
-        let cluster = cx.world();
-        let exists = cluster
-            .get::<AdmissionPolicy>(None, TICKETS)
-            .await?
-            .is_some()
-            && cluster
-                .get::<AdmissionPolicyBinding>(None, TICKETS)
-                .await?
-                .is_some();
-        Ok((!exists).then(|| {
-            format!("admission policy {TICKETS} was lifted, so only their pauses hold the pools")
-        }))
+        find_lifted(cx.world()).await
     }
 
     async fn await_undone(&self, cx: ActivityContext<Cluster>) {

@@ -14,6 +14,7 @@ use super::{CheckFindings, CheckOutcome, Facts, OptionalRead, Preflight, named};
 use crate::deadline::{is_short_lived_and_on_time, synced};
 use crate::enforce_pause::POLICIES_SINCE;
 use crate::guard::policy::TICKETS;
+use crate::guard::urgent::rolls_by_hand;
 use crate::guard::{HELD, left_policy};
 use crate::machine_health::{can_be_paused, described, is_ours, stays_active};
 use crate::node_health::{NodeHealthCheckState, version_among};
@@ -74,7 +75,7 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
                 "pool {name} is paused behind the control plane{by}"
             )]);
         } else if pool.spec.paused && plan.left_paused.iter().any(|left| left.as_str() == name)
-            || PoolState::of(pool).is_left_mid_update()
+            || PoolState::of(pool).is_paused_by_us()
         {
             found.warn([format!(
                 "pool {name} is still paused from an earlier run, which this one continues"
@@ -101,7 +102,7 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
                 format!("pool {name} is moving to {target}: {updated} of {all} nodes updated");
             if rhel_nodes.iter().any(|node| node.pool.as_str() == name) {
                 found.warn([format!("{moving}; this run finishes its RHEL nodes")]);
-            } else if pool.annotation(HELD).is_some() {
+            } else if pool.annotation(HELD).is_some() && !rolls_by_hand(pool) {
                 found.block([format!(
                     "pool {name} is not paused, and only an earlier run's admission policy \
                      {TICKETS} holds its nodes; pause it: oc patch mcp/{name} --type=merge -p \

@@ -42,8 +42,8 @@ fn nodes_that_rebooted_while_no_worker_ran_are_named_once_however_the_run_goes_o
                 cluster.send(Action::Cancel).unwrap().unwrap();
             }
             cluster.resume(None).await.unwrap();
-            let line = "nodes worker-0, worker-1, worker-2 began to drain and reboot unasked \
-                        (likely cause: pool worker was unpaused by compliance-operator)";
+            let line = "nodes worker-0, worker-1, worker-2 rebooted unasked, with a new \
+                        configuration (likely cause: pool worker was unpaused by compliance-operator)";
             assert_eq!(reported(&cluster), [line]);
             if !is_cancelled {
                 cluster.approve(GATE).await.unwrap();

@@ -328,6 +328,6 @@ fn a_rollout_after_the_switch_is_reported_and_the_reboots_of_the_switch_are_not(
         cluster.sim.clock().sleep(DAY).await;
         cluster.resume(None).await.unwrap();
         let end = format!("{:?}", cluster.state().unwrap().ended.unwrap());
-        assert!(end.contains("began to drain and reboot unasked"), "{end}");
+        assert!(end.contains("began to drain unasked"), "{end}");
     });
 }

@@ -52,7 +52,7 @@ pub use run::{Extras, NEWS, Run, WINDOW_CLOSE};
 pub use steps::accounts::news_in;
 pub use steps::pools::paused_pool;
 pub use update::settings::{InheritedOption, UpdateSettings};
-pub use update::{BLOCKED_SIGNAL, NEW_POOL_SIGNAL, TARGET_SIGNAL, is_guard};
+pub use update::{BLOCKED_SIGNAL, NEW_POOL_SIGNAL, TARGET_SIGNAL, is_guard, lifted_text};
 pub use vsphere::stopped_vm;
 
 // The registered names.

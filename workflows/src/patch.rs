@@ -189,6 +189,10 @@ patches! {
         WithdrawalCalms = "withdrawal-calms",
     }
     since "0.4" {
+        /// A pool's gate that opens for another configuration says what has changed.
+        ConfigChangesNamed = "config-changes-named",
+        /// An update that continues another first resumes the health checks that it left paused.
+        ContinuationsResumeChecks = "continuations-resume-checks",
         /// The gate of a kick counts the member that joins first.
         CountJoiningMember = "count-joining-member",
         /// An update that ends early pauses a pool that it has unpaused as a whole.

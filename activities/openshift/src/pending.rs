@@ -36,6 +36,33 @@ impl ClusterActivity for FindPendingReboots {
     }
 }
 
+/// Whether no node is about to reboot. A plan assumes that one is, so that its digest does not
+/// depend on the moment.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FindNodesAtRest {}
+
+impl ClusterActivity for FindNodesAtRest {
+    card!("find-nodes-at-rest", Observe);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = bool;
+
+    fn summary(&self) -> String {
+        FindPendingReboots {}.summary()
+    }
+
+    fn assumed(&self) -> Option<bool> {
+        Some(false)
+    }
+
+    fn permissions() -> Vec<Permission> {
+        FindPendingReboots::permissions()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
+        Ok(FindPendingReboots {}.run(cx).await?.is_none())
+    }
+}
+
 /// Describes an update that is under way, or that the cluster may start at any time.
 pub fn pending_update(version: &ClusterVersion) -> Option<String> {
     let desired = &version.status.desired;

@@ -6,6 +6,7 @@
 
 pub mod blocking_pods;
 pub mod canary;
+pub mod config_change;
 pub mod control_plane;
 pub mod credentials;
 pub mod gitops;

@@ -90,7 +90,13 @@ impl Leftover {
                 vec![change::describe(held)]
             },
         };
-        let mut all: Vec<Self> = run.held.iter().map(of).collect();
+        let mut held = run.held.clone();
+        for (key, change) in &mut held {
+            if let Some(text) = survey.correction(run.run, key) {
+                text.clone_into(&mut change.text);
+            }
+        }
+        let mut all: Vec<Self> = held.iter().map(of).collect();
         all.sort_by_key(|it| (is_request(&it.key), it.fate));
         all
     }

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use windlass_activities::hooks::{HookAction, HookPatch};
 use windlass_activities::in_force::is_in_force;
+use windlass_activities::openshift::guard::find_lifted;
 use windlass_cluster::Cluster;
 use windlass_engine::{ActivityError, Json, OpenRun, RunId};
 use windlass_workflows::fate::Harm;
-use windlass_workflows::hook_and_stage;
+use windlass_workflows::{hook_and_stage, is_guard, lifted_text};
 
 use crate::connect::locate::no_context;
 use crate::failure::Failure;
@@ -25,6 +26,8 @@ use crate::runner::Runner;
 #[derive(Default)]
 pub struct ChangeSurvey {
     pub(super) in_force: BTreeMap<(RunId, String), bool>,
+    /// What the record of a run does not know yet about a change.
+    corrections: BTreeMap<(RunId, String), String>,
     /// The name of a cluster, and why it could not be read.
     pub failures: Vec<(String, String)>,
 }
@@ -39,6 +42,13 @@ impl ChangeSurvey {
     /// `None` if it was not checked.
     pub fn is_in_force(&self, run: RunId, key: &str) -> Option<bool> {
         self.in_force.get(&(run, key.to_owned())).copied()
+    }
+
+    /// What to say instead of the record, if someone has removed a part of the change.
+    pub fn correction(&self, run: RunId, key: &str) -> Option<&str> {
+        self.corrections
+            .get(&(run, key.to_owned()))
+            .map(String::as_str)
     }
 
     /// Only an ended run's change is gone permanently. An open run may make it again.
@@ -81,6 +91,18 @@ impl ChangeSurvey {
                     Ok(Some(found)) => _ = self.in_force.insert((run.run, key.clone()), found),
                     Ok(None) => {}
                     Err(error) => self.failures.push((runner.run_label(run), error.message)),
+                }
+                if is_guard(key) && self.is_in_force(run.run, key) == Some(true) {
+                    let read = Box::pin(find_lifted(&cluster));
+                    match within_limit(async { Ok(read.await) }).await? {
+                        Ok(Some(what)) => {
+                            _ = self
+                                .corrections
+                                .insert((run.run, key.clone()), lifted_text(&what))
+                        }
+                        Ok(None) => {}
+                        Err(error) => self.failures.push((runner.run_label(run), error.message)),
+                    }
                 }
             }
             if let Some(model) = model {
@@ -156,6 +178,7 @@ impl Runner {
         let mut all = ChangeSurvey::default();
         for one in tasks.join_all().await {
             all.in_force.extend(one.in_force);
+            all.corrections.extend(one.corrections);
             all.failures.extend(one.failures);
         }
         all.failures.sort();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use windlass_activities::hosted::ResolveHosted;
 use windlass_activities::openshift::estimate::{Estimates, ReadEstimates};
+use windlass_activities::openshift::pool::ListPools;
 use windlass_activities::operators::ListPackages;
 use windlass_activities::ovn_central::check::CentralReport;
 use windlass_activities::preflight::PreflightReport;
@@ -153,8 +154,16 @@ impl Planner {
         inventory: &Inventory,
     ) -> Result<(), Failure> {
         let Self { cluster, clock, .. } = self;
-        if !cluster.left_paused().is_empty() {
-            input.inherit_paused_pools(cluster.left_paused());
+        // The journal that knew of a pause may be lost.
+        let mut left_paused = cluster.left_paused().to_vec();
+        let pools = Survey { cluster, clock }.read(ListPools {}).await?;
+        for pool in pools {
+            if pool.is_paused_by_us() && !left_paused.contains(&pool.name) {
+                left_paused.push(pool.name);
+            }
+        }
+        if !left_paused.is_empty() {
+            input.inherit_paused_pools(&left_paused);
         }
         let hooks = &mut input.extras_mut().hooks;
         if !hooks.is_empty()

@@ -8,7 +8,7 @@ use windlass_activities::openshift::machine_health::{
 use windlass_activities::openshift::node_health::{
     ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck,
 };
-use windlass_activities::openshift::pending::FindPendingReboots;
+use windlass_activities::openshift::pending::{FindNodesAtRest, FindPendingReboots};
 use windlass_cluster::HealthCheckName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
@@ -117,6 +117,16 @@ pub(crate) async fn resume_health_checks(run: &Run) -> WorkflowResult<()> {
     run.settle(PENDING_REBOOTS);
     run.revert(Rank::MachineHealthCheck).await?;
     run.revert(Rank::NodeHealthCheck).await
+}
+
+/// Resumes those that an earlier run left paused, if its reboots are over. The first gate or window
+/// of this run may be days away.
+pub(crate) async fn resume_left_health_checks(run: &Run) -> WorkflowResult<()> {
+    if run.patched(Patch::ContinuationsResumeChecks) && run.step(FindNodesAtRest {}).await? {
+        pause_health_checks(run, Reboots::Over).await?;
+        resume_health_checks(run).await?;
+    }
+    Ok(())
 }
 
 /// Leaves them paused and on record when the run ends. `why` is reported then.

@@ -22,6 +22,11 @@ pub fn is_guard(key: &str) -> bool {
     key == guard_key()
 }
 
+/// The text of the change once a person has lifted the policy on nodes.
+pub fn lifted_text(what: &str) -> String {
+    with_removal(&format!("{what}; its other objects remain"))
+}
+
 fn with_removal(state: &str) -> String {
     format!(
         "{state}. To remove them by hand, which lets unpaused pools roll: oc delete \
@@ -72,11 +77,7 @@ pub(super) async fn note_when_lifted(run: &Run) -> WorkflowResult<()> {
     if let Some(what) = what.filter(|_| is_guarded(run)) {
         // A record keeps its first text.
         run.mark_reverted(guard_key());
-        run.hold(
-            guard_key(),
-            with_removal(&format!("{what}; its other objects remain")),
-            &(),
-        )?;
+        run.hold(guard_key(), lifted_text(&what), &())?;
         run.add_interference(what);
     }
     Ok(())

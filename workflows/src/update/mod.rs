@@ -39,6 +39,6 @@ pub use cluster_update::{ClusterUpdate, cluster_update};
 pub(crate) use control_plane::PREPARATION;
 pub(crate) use eus_update::EUS_UPDATE;
 pub use eus_update::{EusUpdate, eus_update};
-pub use guard::is_guard;
+pub use guard::{is_guard, lifted_text};
 pub use new_pools::NEW_POOL_SIGNAL;
 pub use pool_gate::TARGET_SIGNAL;

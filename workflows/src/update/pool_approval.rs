@@ -39,7 +39,7 @@ impl<'a> Rollout<'a> {
         let WorkerPools { run, settings, .. } = *workers;
         run.status(format!("pool {}", pool.name));
         workers.playbooks.nodes.follow(waves);
-        let gate = Arc::new(PoolGate::new(workers, pool, waves));
+        let gate = Arc::new(PoolGate::new(workers, pool, was, waves));
         let name = format!("pool-{}", pool.name);
         let rendered = FindSkippedPools::Rendered(pool.name.clone());
         Box::pin(refuse_skipped_pools(run, &name, rendered)).await?;
@@ -90,11 +90,11 @@ impl<'a> Rollout<'a> {
         }
         // With windows, the approval comes first, in working hours.
         let (approval, clearance) = if settings.windows.is_some() {
-            let approval = gate.ask(Vec::new()).await?;
+            let approval = gate.ask().await?;
             (approval, disruption.ready(Basis::Nothing).await?)
         } else {
             let clearance = disruption.ready(Basis::Nothing).await?;
-            (gate.ask(Vec::new()).await?, clearance)
+            (gate.ask().await?, clearance)
         };
         Ok(Self {
             workers,

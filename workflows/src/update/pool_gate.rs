@@ -8,6 +8,7 @@ use windlass_activities::openshift::estimate::at_once;
 use windlass_activities::openshift::pool::{PoolPause, PoolState};
 use windlass_activities::preflight::shows_pause;
 use windlass_activities::update::canary::{AwaitWaveRendered, Wave};
+use windlass_activities::update::config_change::{ConfigChange, FindConfigChange};
 use windlass_activities::update::new_target::FindNewTarget;
 use windlass_cluster::RenderedConfig;
 use windlass_engine::{Approval, WorkflowResult};
@@ -18,6 +19,21 @@ use crate::patch::Patch;
 
 /// Says that a pool which rolls in rounds has got this configuration.
 pub const TARGET_SIGNAL: &str = "new-target";
+
+fn describe(target: &RenderedConfig, change: &ConfigChange) -> String {
+    let what = match change.what.join(", ").as_str() {
+        "" => "could not be read".to_owned(),
+        names => names.to_owned(),
+    };
+    let effect = if change.again > 0 {
+        "; nodes that were updated already go first, and may reboot again"
+    } else if change.spared > 0 {
+        "; by default, nodes that were updated already apply that without a drain or a reboot"
+    } else {
+        ""
+    };
+    format!("the pool has another configuration now, {target} (what changed: {what}){effect}")
+}
 
 /// A paused pool is easily forgotten and gets no updates, but unpausing reboots every node. So each
 /// needs approval.
@@ -32,10 +48,17 @@ pub(super) struct PoolGate<'a> {
     shown_pause: Mutex<Option<PoolPause>>,
     /// The configurations that the next round may lead to.
     targets: Mutex<Vec<RenderedConfig>>,
+    /// The configuration that its nodes leave.
+    was: &'a RenderedConfig,
 }
 
 impl<'a> PoolGate<'a> {
-    pub(super) fn new(workers: &'a WorkerPools<'a>, pool: &'a PoolState, waves: &[Wave]) -> Self {
+    pub(super) fn new(
+        workers: &'a WorkerPools<'a>,
+        pool: &'a PoolState,
+        was: &'a RenderedConfig,
+        waves: &[Wave],
+    ) -> Self {
         let shown_pause = if shows_pause(workers.shown, &pool.name) {
             pool.pause.clone()
         } else {
@@ -48,6 +71,7 @@ impl<'a> PoolGate<'a> {
             approved: Mutex::default(),
             shown_pause: Mutex::new(shown_pause),
             targets: Mutex::default(),
+            was,
         }
     }
 
@@ -74,17 +98,30 @@ impl<'a> PoolGate<'a> {
             return Ok(());
         }
         self.workers.run.stop_keeping(TARGET_SIGNAL);
-        let news = format!(
-            "the pool has another configuration now, {target}; nodes that were updated already \
-             reboot again, and go first"
-        );
-        self.ask(vec![news]).await?;
+        let change = self.find_change(target).await?;
+        let spared = Some((target, change.spared));
+        self.ask_with(vec![describe(target, &change)], spared)
+            .await?;
         if !self.workers.settings.guards_cluster {
             self.targets().clear();
         }
         self.targets().push(target.clone());
         self.watch_target();
         Ok(())
+    }
+
+    async fn find_change(&self, target: &RenderedConfig) -> WorkflowResult<ConfigChange> {
+        let run = self.workers.run;
+        if !run.patched_onward(Patch::ConfigChangesNamed) {
+            return Ok(ConfigChange::default());
+        }
+        let pool = &self.pool.name;
+        let find = FindConfigChange {
+            pool: pool.clone(),
+            from: self.targets().first().unwrap_or(self.was).clone(),
+            to: target.clone(),
+        };
+        run.step(find).or_ask(format!("rollout-{pool}")).await
     }
 
     /// The target is read again after each answer, since the change may have been taken back.
@@ -117,14 +154,28 @@ impl<'a> PoolGate<'a> {
         self.targets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) async fn ask(&self, mut news: Vec<String>) -> WorkflowResult<Approval> {
+    pub(super) async fn ask(&self) -> WorkflowResult<Approval> {
+        self.ask_with(Vec::new(), None).await
+    }
+
+    /// `spared` says how many nodes reach a target without a reboot.
+    async fn ask_with(
+        &self,
+        mut news: Vec<String>,
+        spared: Option<(&RenderedConfig, u32)>,
+    ) -> WorkflowResult<Approval> {
         let run = self.workers.run;
         news.extend(self.workers.safeguards.unplanned.news(&self.pool.name));
         news.extend(self.workers.playbooks.news(&self.pool.name).await?);
         if !run.patched(Patch::DrainsBeforeRelease) {
             return self.ask_about(&DrainsChecked::default(), &news).await;
         }
-        let drains = run.step(self.check()).await?;
+        let mut drains = run.step(self.check()).await?;
+        if let (Some(size), Some((target, spared))) = (&mut drains.size, spared)
+            && size.target == target.as_str()
+        {
+            size.waiting = size.waiting.saturating_sub(spared);
+        }
         news.extend(drains.beyond(self.workers.shown));
         news.extend(self.new_pause(&drains));
         self.ask_about(&drains, &news).await
@@ -203,19 +254,22 @@ impl<'a> PoolGate<'a> {
         let WorkerPools { run, settings, .. } = *self.workers;
         let PoolState {
             name,
-            nodes,
             max_unavailable,
             ..
         } = self.pool;
-        // The news may be another target, which is for all nodes.
-        let waiting = if news.is_empty() {
-            self.pool.nodes_to_update()
-        } else {
-            *nodes
+        let (nodes, waiting) = match &drains.size {
+            // The update's configuration is not rendered yet.
+            Some(size) if size.target == self.was.as_str() => (size.nodes, size.nodes),
+            Some(size) => (size.nodes, size.waiting),
+            None if news.is_empty() => (self.pool.nodes, self.pool.nodes_to_update()),
+            // The news may be another target, which is for all nodes.
+            None => (self.pool.nodes, self.pool.nodes),
         };
-        let its_nodes = if *nodes == 1 {
+        let its_nodes = if waiting == 0 {
+            "None of its nodes has to reboot for its present configuration".to_owned()
+        } else if nodes == 1 {
             "Its node drains and reboots".to_owned()
-        } else if waiting < *nodes {
+        } else if waiting < nodes {
             format!(
                 "{waiting} of its {nodes} nodes will drain and reboot, {max_unavailable} at a time"
             )
@@ -242,7 +296,7 @@ impl<'a> PoolGate<'a> {
             Some(deletion) => format!("The run deletes {deletion}.\n"),
             None => String::new(),
         };
-        let slots = at_once(*nodes, max_unavailable).to_string();
+        let slots = at_once(nodes, max_unavailable).to_string();
         let about = settings.estimates().pool(waiting, &slots).p50_seconds;
         let rhel = self.workers.playbooks.gate_lines(name);
         let question = format!(

@@ -29,7 +29,9 @@ use crate::operators::Operators;
 use crate::patch::Patch;
 use crate::run::Run;
 use crate::steps::backup::back_up_etcd;
-use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
+use crate::steps::health_checks::{
+    Reboots, pause_health_checks, resume_health_checks, resume_left_health_checks,
+};
 use crate::steps::pools::pools_to_pause;
 use crate::vsphere::ride::verify_hardware;
 
@@ -44,6 +46,9 @@ pub(crate) async fn update_along(
     let forecast = forecast_update(run, settings, route.from, route.hops).await?;
     keep_freeze_after_hops(run, settings, Some(route.from));
     note_continuation_at_end(run, settings, &route.continue_command);
+    if !settings.left_paused.is_empty() {
+        Box::pin(resume_left_health_checks(run)).await?;
+    }
     let safeguards = &Safeguards::new(run, settings);
     let playbooks = &Playbooks::new(run, settings, route.from, safeguards);
     playbooks.check_rhel_nodes(route.hops.last()).await?;

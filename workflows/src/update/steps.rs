@@ -29,6 +29,8 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         openshift::admin_ack::{AcknowledgeGate, ReadGates},
         update::canary::{FindLeftWaves},
         openshift::channel::{AwaitUpdatesRetrieved, SetChannel},
+        update::config_change::{FindConfigChange},
+        openshift::pending::{FindNodesAtRest},
         update::control_plane::{AwaitControlPlane, ReadUpdateState, RequestUpdate},
         openshift::deadline::{ReadDeadlines},
         openshift::estimate::{ReadEstimates},

@@ -263,7 +263,8 @@ pub(crate) async fn is_unfinished(cluster: &Cluster) -> Result<bool, ActivityErr
     let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
     let waits = |pool: &MachineConfigPool| {
         let has_newcomer = pool.status.updated_machine_count < pool.status.machine_count;
-        PoolState::of(pool).waits_for_update() || pool.spec.paused && has_newcomer
+        let state = PoolState::of(pool);
+        state.waits_for_update() || state.is_paused_by_us() || pool.spec.paused && has_newcomer
     };
     if pools.iter().any(waits)
         || left_policy(&pools).is_some()

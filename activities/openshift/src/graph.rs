@@ -1,5 +1,6 @@
 //! The update graph: which release may follow which, as the update service serves it.
 
+mod exact;
 pub mod hop;
 pub mod risks;
 pub mod saved;
@@ -370,7 +371,7 @@ mod tests {
 
     use super::*;
 
-    fn graph(
+    pub(super) fn graph(
         nodes: &[&str],
         edges: &[(&str, &str)],
         conditional: &[(&str, &str, &str)],

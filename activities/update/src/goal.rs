@@ -1,5 +1,6 @@
 //! Whether a cluster has reached the goal of an update.
 
+use semver::Version;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{ClusterVersion, HistoryState, MachineConfigPool, View as _};
 use windlass_cluster::{Cluster, Query};
@@ -17,6 +18,7 @@ use crate::target::{ResolveTarget, Wanted, is_unfinished};
 #[serde(rename_all = "snake_case")]
 pub enum FindReached {
     Minor(Minor),
+    Version(Version),
     Release(ResolveTarget),
 }
 
@@ -80,19 +82,23 @@ impl FindReached {
     ) -> Result<Option<&'static str>, ActivityError> {
         let order = match self {
             Self::Minor(target) => Minor::of(&release.version).cmp(&target),
+            Self::Version(target) => release.version.cmp(&target),
             Self::Release(mut resolve) => match &resolve.wanted {
                 Wanted::Version(target) => release.version.cmp(target),
                 Wanted::Digest(image) => {
                     let is_same = Release::unnamed(image).digest() == release.digest();
                     return Ok(is_same.then_some(""));
                 }
-                Wanted::Newest => {
+                Wanted::Newest | Wanted::NewestPatch => {
+                    let remark = if resolve.wanted == Wanted::Newest {
+                        ", and no newer release is offered"
+                    } else {
+                        ", and no newer patch is offered"
+                    };
                     // Without offers, each accepted risk would be refused as unknown.
                     resolve.accept_risks.clear();
                     return match resolve.run(cx.clone()).await {
-                        Err(error) if error.code == "no-update" => {
-                            Ok(Some(", and no newer release is offered"))
-                        }
+                        Err(error) if error.code == "no-update" => Ok(Some(remark)),
                         Err(error) if error.kind != FailureKind::Permanent => Err(error),
                         // The plan reports the refusal.
                         Ok(_) | Err(_) => Ok(None),

@@ -1,6 +1,8 @@
 //! Resolves the hops of an update along the update graph.
 
-use semver::Version;
+mod exact;
+
+pub use semver::Version;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{ClusterVersion, Conditions as _, MachineConfigPool, Node, Status};
 use windlass_cluster::{Channel, Cluster, Query};
@@ -10,7 +12,7 @@ use windlass_common::release::{Minor, Release, present};
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::channel::{follows, refuse_unoffered};
 pub use windlass_openshift::graph::hop::{Hop, OWN_LIST, architecture};
-use windlass_openshift::graph::{Allowed, GraphQuery, NoPath, UpdateGraph, risks, saved, service};
+use windlass_openshift::graph::{Allowed, GraphQuery, UpdateGraph, risks, saved, service};
 use windlass_openshift::guard::left_policy;
 use windlass_openshift::machine_health::is_any_left_paused;
 use windlass_openshift::registry::RegistryAccess;
@@ -22,6 +24,9 @@ pub struct ResolvePath {
     /// The channel whose graph is used: `eus-4.18`.
     pub channel: Channel,
     pub target: Minor,
+    /// The releases that were named, at most one of each minor. Other hops take the newest.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exact: Vec<Version>,
     /// Risks accepted by name; edges with only these may be used.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accept_risks: Vec<String>,
@@ -75,6 +80,25 @@ impl ClusterActivity for ResolvePath {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdatePath, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         let from = present(&version)?;
+        let (ahead, notes) = exact::still_ahead(&self.exact, &from.version, self.target)?;
+        let rest = Self {
+            exact: ahead.clone(),
+            ..self
+        };
+        let mut path = Box::pin(rest.resolve(&cx, version, from)).await?;
+        exact::refuse_others(&ahead, &path.hops)?;
+        path.notes.extend(notes);
+        Ok(path)
+    }
+}
+
+impl ResolvePath {
+    async fn resolve(
+        self,
+        cx: &ActivityContext<Cluster>,
+        version: ClusterVersion,
+        from: Release,
+    ) -> Result<UpdatePath, ActivityError> {
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         let is_at_target = Minor::of(&from.version) == self.target;
         if let Err(refusal) = check_target(&from.version, self.target, &nodes)
@@ -107,14 +131,12 @@ impl ClusterActivity for ResolvePath {
             Ok((graph, source)) => {
                 self.refuse_unknown_risks(&graph)?;
                 self.along(&version, from, &graph, source)
-                    .map_err(|error| ActivityError::permanent("no-path", error.to_string()))
+                    .map_err(|error| ActivityError::permanent("no-path", error))
             }
             Err(why) => self.without_graph(&version, from, &why),
         }
     }
-}
 
-impl ResolvePath {
     /// The control plane is at the target and only nodes remain, so there are no hops.
     fn only_pools(self, from: Release) -> UpdatePath {
         let note = format!(
@@ -157,15 +179,16 @@ impl ResolvePath {
         from: Release,
         graph: &UpdateGraph,
         source: String,
-    ) -> Result<UpdatePath, NoPath> {
+    ) -> Result<UpdatePath, String> {
         // The cluster has evaluated the conditional edges from its release; the graph alone cannot.
         let judged: Vec<Version> = version
             .recommended()
             .filter_map(|release| release.version.parse().ok())
             .collect();
-        let path = graph.path(
+        let path = graph.path_through(
             &from.version,
             self.target,
+            &self.exact,
             Allowed {
                 judged: &judged,
                 accepted: &self.accept_risks,
@@ -207,7 +230,9 @@ impl ResolvePath {
             })
             .collect();
         if let Some(first) = hops.first_mut() {
-            first.release = newest_acceptable(version, first.minor, &self.accept_risks);
+            let named = exact::in_own_list(&self, version, first.minor, why)?;
+            first.release =
+                named.or_else(|| newest_acceptable(version, first.minor, &self.accept_risks));
             if first.release.is_none() {
                 return Err(ActivityError::permanent(
                     "no-graph",
@@ -492,6 +517,7 @@ mod tests {
             let input = ResolvePath {
                 channel,
                 target,
+                exact: Vec::new(),
                 accept_risks: Vec::new(),
                 upstream: None,
                 graphs: Vec::new(),

@@ -211,7 +211,7 @@ const EXAMPLES: &[(&str, &str)] = &[
 /// Each workflow's required arguments, for the examples.
 const NEEDED: [(&str, &str); 16] = [
     ("eus-update", " --to 4.18"),
-    ("cluster-update", " --to latest"),
+    ("cluster-update", " --to latest-patch"),
     (
         "release-mirror",
         " --to 4.18 --registry mirror.example.com:8443",

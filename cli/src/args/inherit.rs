@@ -71,7 +71,7 @@ impl InheritArgs {
             app.ui.info(&format!("inherits the {inherited}"));
         }
         let _reading = ReadProgress::of(planner.cluster(), &app.ui);
-        let mut prepared = workflow.prepare_input(planner, input).await?;
+        let mut prepared = planner.plan(input, !workflow.names_layered()).await?;
         let fact = |inherited| {
             (
                 "inherits".to_owned(),

@@ -20,15 +20,16 @@ mod words;
 use central::{CentralArgs, CentralReplaceArgs};
 use clap::{Args, Subcommand};
 use network::{FromKuryrArgs, ManualArgs, ManualKuryrArgs, OrLive, ToOvnArgs, ToSdnArgs};
+use semver::Version;
 use windlass_activities::parse;
 use windlass_activities::registry::Image;
+use windlass_activities::release::Minor;
 use windlass_activities::update::target::Wanted;
 use windlass_cluster::Channel;
 use windlass_runner::{
-    ClusterAccess, ClusterStanding, EarlierFleet, Failure, MemberStanding, Planner, PreparedRun,
-    Runner, WorkflowInput,
+    ClusterAccess, ClusterStanding, EarlierFleet, Failure, MemberStanding, Planner, Runner,
+    WorkflowInput,
 };
-use windlass_workflows::plan::Outline;
 use windlass_workflows::update::{ClusterUpdate, EusUpdate};
 use windlass_workflows::{
     CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE,
@@ -90,9 +91,12 @@ impl ManualProcedure {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct EusUpdateArgs {
-    /// Target minor release, the next EUS release after the current one, e.g. 4.18
-    #[arg(long, value_name = "MINOR")]
+    /// The next EUS release: 4.18 for the newest of it, or exactly 4.18.3
+    #[arg(long, value_name = "VERSION")]
     pub(crate) to: Option<String>,
+    /// The exact release of a hop on the way, e.g. 4.17.9 [default: the newest that leads on]
+    #[arg(long, value_name = "VERSION")]
+    via: Vec<String>,
     /// The release of a hop by digest, for clusters without an update service:
     /// registry/repository@sha256:…; once for each hop
     #[arg(long, value_name = "IMAGE", conflicts_with = "channel")]
@@ -109,7 +113,7 @@ pub(crate) struct EusUpdateArgs {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ClusterUpdateArgs {
-    /// Target release: a version, or `latest` for the newest that the channel recommends
+    /// Target release: a version, `latest-patch`, or `latest`, which may be the next minor release
     #[arg(long, value_name = "VERSION", conflicts_with = "to_image")]
     pub(crate) to: Option<String>,
     /// Target release by digest, for clusters without an update service:
@@ -183,13 +187,7 @@ impl Procedure {
 
     /// The plan of what is left to do, unless the cluster is at the target.
     pub(crate) async fn standing(&self, planner: &Planner) -> Result<ClusterStanding, Failure> {
-        let standing = planner
-            .standing(self.input()?, !self.names_layered())
-            .await?;
-        if let ClusterStanding::Work(prepared) = &standing {
-            self.refuse_other_release(&prepared.outline)?;
-        }
-        Ok(standing)
+        planner.standing(self.input()?, !self.names_layered()).await
     }
 
     /// The same for a cluster of a fleet, which may adopt an open run.
@@ -207,46 +205,7 @@ impl Procedure {
             self.input()?,
             !self.names_layered(),
         );
-        let standing = standing.await?;
-        if let MemberStanding::Work(prepared, None) = &standing {
-            self.refuse_other_release(&prepared.outline)?;
-        }
-        Ok(standing)
-    }
-
-    pub(crate) async fn prepare_input(
-        &self,
-        planner: &Planner,
-        input: WorkflowInput,
-    ) -> Result<PreparedRun, Failure> {
-        let prepared = planner.plan(input, !self.names_layered()).await?;
-        self.refuse_other_release(&prepared.outline)?;
-        Ok(prepared)
-    }
-
-    /// An EUS update targets its channel's newest release. Refuses a different explicit version
-    /// rather than silently replacing it.
-    fn refuse_other_release(&self, outline: &Outline) -> Result<(), Failure> {
-        let Self::EusUpdate(args) = self else {
-            return Ok(());
-        };
-        let typed = args
-            .to
-            .as_deref()
-            .and_then(|to| parse::version(to).ok())
-            .map(|version| version.to_string());
-        match (typed, outline.updates.last()) {
-            (Some(typed), Some(last)) if typed != *last && parse::version(last).is_ok() => {
-                Err(Failure::usage(
-                    format!(
-                        "eus-update goes to the newest release that the channel offers, {last}, \
-                         not to {typed}"
-                    ),
-                    format!("--to {last}"),
-                ))
-            }
-            _ => Ok(()),
-        }
+        standing.await
     }
 }
 
@@ -264,7 +223,35 @@ fn days(text: &str) -> Result<u32, String> {
 /// Keyword for the newest release.
 pub(crate) const LATEST: &str = "latest";
 
+/// The same within the cluster's minor release.
+const LATEST_PATCH: &str = "latest-patch";
+
 impl EusUpdateArgs {
+    /// The releases of `--via`, in order.
+    fn on_the_way(&self, target: Minor) -> Result<Vec<Version>, Failure> {
+        let next = "name at most one release of each minor between the two EUS releases";
+        let mut releases: Vec<Version> = Vec::new();
+        for text in words::listed(&self.via) {
+            let version = parse::version(&text).map_err(|error| Failure::usage(error, next))?;
+            let minor = Minor::of(&version);
+            if minor.is_eus() || minor.next_eus() != target {
+                return Err(Failure::usage(
+                    format!("--via {version} is not a hop on the way to {target}"),
+                    next,
+                ));
+            }
+            if releases.iter().any(|other| Minor::of(other) == minor) {
+                return Err(Failure::usage(
+                    format!("--via names two releases of {minor}"),
+                    next,
+                ));
+            }
+            releases.push(version);
+        }
+        releases.sort();
+        Ok(releases)
+    }
+
     fn input(&self) -> Result<EusUpdate, Failure> {
         let typed = self.to.as_ref().ok_or_else(|| {
             Failure::usage(
@@ -283,9 +270,22 @@ impl EusUpdateArgs {
         for image in &images {
             (image.parse::<Image>()).map_err(|error| Failure::usage(error, next))?;
         }
+        let mut exact = self.on_the_way(target)?;
+        // `4.18.03` must not pass for the minor release.
+        if typed
+            .split('.')
+            .nth(2)
+            .is_some_and(|it| it.contains(char::is_numeric))
+        {
+            let version = parse::version(typed);
+            exact.push(
+                version.map_err(|error| Failure::usage(error, "write it as in: --to 4.18.3"))?,
+            );
+        }
         Ok(EusUpdate {
             channel,
             target,
+            exact,
             images,
             pause_days: self.pause_days,
             planned: None,
@@ -299,14 +299,17 @@ impl ClusterUpdateArgs {
         let wanted = match (&self.to, &self.to_image) {
             (_, Some(image)) => Wanted::Digest(image.clone()),
             (Some(version), None) if version.eq_ignore_ascii_case(LATEST) => Wanted::Newest,
+            (Some(version), None) if version.eq_ignore_ascii_case(LATEST_PATCH) => {
+                Wanted::NewestPatch
+            }
             (Some(version), None) => {
-                let next = "write the whole version, or --to latest for the newest in the channel";
+                let next = "write the whole version, or --to latest-patch for the newest patch";
                 Wanted::Version(
                     parse::version(version).map_err(|error| Failure::usage(error, next))?,
                 )
             }
             (None, None) => {
-                let next = "add --to, for instance: --to 4.16.30, or --to latest";
+                let next = "add --to, for instance: --to 4.16.30, or --to latest-patch";
                 return Err(Failure::usage(
                     "cluster-update needs the target release",
                     next,

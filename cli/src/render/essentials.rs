@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use windlass_activities::parse;
+use windlass_activities::release::Minor;
 use windlass_activities::windows::{Blackout, Calendar, RecurringWindow};
 use windlass_runner::report::forecast::ends_about;
 use windlass_runner::report::format::{self, PushLine as _};
@@ -32,10 +34,26 @@ pub(crate) fn title(plan: &Plan, outline: &Outline) -> String {
     }
 }
 
-/// `2 updates, 9 nodes reboot, 3 approvals, about 3 h (P90 7 h)`, and a line on the windows.
+/// `1 minor update (4.16 to 4.17)`. A release that is known only by its digest may be of any kind.
+fn updates(outline: &Outline) -> Option<String> {
+    let minor = |text: &String| match parse::version(text) {
+        Ok(version) => Some(Minor::of(&version)),
+        Err(_) => parse::minor(text).ok(),
+    };
+    let to = minor(outline.updates.last()?);
+    let count = outline.updates.len();
+    Some(match outline.from.as_ref().and_then(minor).zip(to) {
+        Some((from, to)) if from < to => {
+            format!("{} ({from} to {to})", format::count(count, "minor update"))
+        }
+        Some((from, to)) if from == to => format::count(count, "patch update"),
+        Some(_) | None => format::count(count, "update"),
+    })
+}
+
+/// `1 patch update, 9 nodes reboot, 3 approvals, about 3 h (P90 7 h)`, and a line on the windows.
 pub(crate) fn summary(outline: &Outline) -> String {
-    let updates =
-        (!outline.updates.is_empty()).then(|| format::count(outline.updates.len(), "update"));
+    let updates = updates(outline);
     let nodes = match outline.nodes_rebooted {
         0 if outline.drains_every_node => "every node drains and may reboot".to_owned(),
         0 => "no node reboots".to_owned(),
@@ -171,6 +189,22 @@ mod tests {
         check(197 * 60, "3 h");
         check(32 * 3600 + 60, "32 h");
         check(5 * 86_400 + 3600, "5 d");
+    }
+
+    #[test]
+    fn the_summary_says_whether_a_minor_release_is_crossed() {
+        for (to, expect) in [
+            ("4.16.25", "1 patch update"),
+            ("4.17.9", "1 minor update (4.16 to 4.17)"),
+            ("sha256:0123", "1 update"),
+        ] {
+            let outline = Outline {
+                from: Some("4.16.21".to_owned()),
+                updates: vec![to.to_owned()],
+                ..Outline::default()
+            };
+            assert_eq!(updates(&outline).unwrap(), expect);
+        }
     }
 
     #[test]

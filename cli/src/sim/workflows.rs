@@ -128,7 +128,7 @@ impl Procedure {
         let mut input = self.input()?;
         let hooks = &mut input.extras_mut().hooks;
         hooks.is_rehearsal = !hooks.is_empty();
-        self.prepare_input(planner, input).await
+        planner.plan(input, !self.names_layered()).await
     }
 }
 

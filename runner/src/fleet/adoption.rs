@@ -8,6 +8,7 @@ use windlass_workflows::fleet::FleetInput;
 use windlass_workflows::has_goal;
 use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::plan::{Outline, digest_of_options};
+use windlass_workflows::update::EusUpdate;
 
 use super::input::fleet_input;
 use crate::begin::watch::is_watch;
@@ -171,7 +172,12 @@ impl Runner {
         let first = fleet_of(&view.by).and_then(|parent| journal.records_of(parent).next()?.ok());
         let parent = first.as_ref().and_then(OpenRun::begin);
         let is_of_namesake = parent.is_some_and(|parent| is_fleet_named(&parent, fleet));
-        let has_same_settings = digest_of_options(&state.input) == digest_of_options(input);
+        let updates = input
+            .to::<EusUpdate>()
+            .ok()
+            .zip(state.input.to::<EusUpdate>().ok());
+        let has_same_settings = digest_of_options(&state.input) == digest_of_options(input)
+            && updates.is_none_or(|(ours, theirs)| ours.is_on_path_of(&theirs));
         let is_outdated = !has_same_settings && has_goal(workflow);
         Ok(
             (is_of_namesake || has_same_settings).then_some(AdoptableRun {

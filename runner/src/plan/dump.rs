@@ -105,7 +105,7 @@ impl Planner {
         } else if let WorkflowInput::Cluster(update) = input {
             let minor = match &update.wanted {
                 Wanted::Version(version) => Minor::of(version),
-                Wanted::Newest | Wanted::Digest(_) => {
+                Wanted::Newest | Wanted::NewestPatch | Wanted::Digest(_) => {
                     Minor::of(&self.read_version().await?.1.version)
                 }
             };

@@ -158,7 +158,7 @@ impl WorkflowInput {
     pub(crate) fn with_approved_target(&self, approved: &PlanScope) -> Option<Self> {
         let mut input = self.clone();
         if let Self::Cluster(update) = &mut input
-            && update.wanted == Wanted::Newest
+            && matches!(update.wanted, Wanted::Newest | Wanted::NewestPatch)
         {
             let planned = update.planned.as_ref()?;
             update.wanted = Wanted::Version(planned.release.version.clone());

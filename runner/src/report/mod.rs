@@ -28,6 +28,7 @@ pub mod parked;
 pub mod person;
 pub mod plan;
 pub mod printable;
+mod repeat;
 pub mod replica;
 pub mod requests;
 pub mod result;

@@ -1,8 +1,11 @@
 //! Turns a workflow's machine-readable result into a sentence.
 
 use serde_json::Value;
+use windlass_cluster::shell;
 use windlass_engine::{Json, OpenRun, RunEnd};
 use windlass_workflows::fleet::{FLEET, FleetReport};
+
+use super::repeat;
 
 /// `4.16.11 to 4.18.5`, from a report or an earlier build's output; `None` if there is nothing to
 /// show.
@@ -37,10 +40,18 @@ fn last_release(report: &Value) -> Option<String> {
 
 /// Manual follow-up tasks of a completed run, line by line.
 pub fn follow_up(run: &OpenRun) -> Vec<String> {
-    match run.workflow.as_str() {
-        FLEET => reported(run, &["skipped", "retried"]),
-        _ => reported(run, &["follow_up", "hooks", "notices"]),
+    if run.workflow == FLEET {
+        return reported(run, &["skipped", "retried"]);
     }
+    let mut lines = reported(run, &["follow_up", "hooks", "notices"]);
+    if let Some(options) = repeat::options(run) {
+        let options = shell::join(options);
+        lines.push(format!(
+            "same releases elsewhere: {} {options}",
+            run.workflow
+        ));
+    }
+    lines
 }
 
 /// What other actors undid during a completed run, line by line. Other runs have it in their error.

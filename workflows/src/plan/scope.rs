@@ -73,6 +73,8 @@ fn keep_options(input: &mut Value) {
         return;
     };
     fields.retain(|name, _| !FOUND.contains(&name.as_str()));
+    // The lines have these releases, so naming the one that would be chosen changes no digest.
+    fields.remove("exact");
     for (name, value) in fields {
         match (name.as_str(), value) {
             ("terms" | "migration" | "extras" | "hooks", inner) => keep_options(inner),

@@ -7,9 +7,9 @@ use windlass_activities::openshift::graph::UNREAD;
 use windlass_activities::preflight::Preflight;
 use windlass_activities::release::Minor;
 use windlass_activities::update::goal::FindReached;
-use windlass_activities::update::path::{Hop, ResolvePath, UpdatePath};
+use windlass_activities::update::path::{Hop, ResolvePath, UpdatePath, Version};
 use windlass_cluster::Channel;
-use windlass_cluster::shell::quote;
+use windlass_cluster::shell;
 use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 
 use super::gitops::keep_freeze_after_hops;
@@ -34,6 +34,9 @@ pub struct EusUpdate {
     pub channel: Channel,
     /// The target minor release: `4.18`.
     pub target: Minor,
+    /// The releases that were named, at most one of each minor. Other hops take the newest.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exact: Vec<Version>,
     /// The release of each hop by digest. The channel is then neither read nor set.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub images: Vec<String>,
@@ -60,10 +63,39 @@ impl EusUpdate {
         }
     }
 
+    fn exact_target(&self) -> Option<&Version> {
+        self.exact.iter().find(|it| Minor::of(it) == self.target)
+    }
+
+    /// Whether the plan of `other` has each release that this one names.
+    pub fn is_on_path_of(&self, other: &Self) -> bool {
+        let mut known: Vec<&Version> = other.exact.iter().collect();
+        if let Some(path) = &other.planned {
+            let hops = path.hops.iter().filter_map(|hop| hop.release.as_ref());
+            known.extend(hops.chain([&path.from]).map(|release| &release.version));
+        }
+        self.exact.iter().all(|version| known.contains(&version))
+    }
+
+    /// The options that choose its releases.
+    pub fn release_options(&self) -> Vec<String> {
+        let target = self.exact_target();
+        let to = target.map_or_else(|| self.target.to_string(), ToString::to_string);
+        let mut options = vec!["--to".to_owned(), to];
+        for image in &self.images {
+            options.extend(["--to-image".to_owned(), image.clone()]);
+        }
+        for via in self.exact.iter().filter(|it| Some(*it) != target) {
+            options.extend(["--via".to_owned(), via.to_string()]);
+        }
+        options
+    }
+
     pub fn resolve_path(&self) -> ResolvePath {
         ResolvePath {
             channel: self.channel.clone(),
             target: self.target,
+            exact: self.exact.clone(),
             accept_risks: self.settings.accepted_risks.clone(),
             upstream: self.settings.upstream.clone(),
             graphs: self.settings.graphs.clone(),
@@ -94,8 +126,10 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
     input: InputForm::Own,
     options: |input| Ok(input.to::<EusUpdate>()?.settings.into()),
     goal: Some(|input| {
-        let minor = input.to::<EusUpdate>()?.target;
-        Ok(Goal::Release(Box::new(FindReached::Minor(minor))))
+        let input = input.to::<EusUpdate>()?;
+        let exact = input.exact_target().cloned();
+        let find = exact.map_or(FindReached::Minor(input.target), FindReached::Version);
+        Ok(Goal::Release(Box::new(find)))
     }),
     inherits_from: Some(InheritsFrom::Update),
     register: |declaration, registry| declaration.bind(registry, eus_update),
@@ -126,12 +160,10 @@ pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateRepo
 }
 
 fn continue_command(input: &EusUpdate) -> String {
-    let mut command = format!("windlass start eus-update --to {}", input.target);
-    for image in &input.images {
-        command.push_str(" --to-image ");
-        command.push_str(&quote(image));
-    }
-    command
+    format!(
+        "windlass start eus-update {}",
+        shell::join(input.release_options())
+    )
 }
 
 fn checks(run: &Run, input: &EusUpdate) -> Preflight {

@@ -42,3 +42,4 @@ pub use eus_update::{EusUpdate, eus_update};
 pub use guard::{is_guard, lifted_text};
 pub use new_pools::NEW_POOL_SIGNAL;
 pub use pool_gate::TARGET_SIGNAL;
+pub use steps::UpdateReport;

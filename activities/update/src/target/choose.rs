@@ -27,7 +27,7 @@ pub(super) fn choose(
 ) -> Result<Choice, ActivityError> {
     let offers = with_accepted(market, accepted);
     match wanted {
-        Wanted::Newest => newest(from, market, offers, accepted),
+        Wanted::Newest | Wanted::NewestPatch => newest(from, wanted, market, offers, accepted),
         Wanted::Version(version) => {
             refuse_direction(from, version)?;
             let Some(offer) = offers
@@ -60,6 +60,7 @@ fn with_accepted(market: &AvailableUpdates, accepted: &[String]) -> Vec<Offer> {
 
 fn newest(
     from: &Release,
+    wanted: &Wanted,
     market: &AvailableUpdates,
     offers: Vec<Offer>,
     accepted: &[String],
@@ -73,7 +74,12 @@ fn newest(
         "any update on offer",
     )?;
     let near = |offer: &Offer| refuse_direction(from, &offer.release.version).is_ok();
-    let offers: Vec<Offer> = offers.into_iter().filter(near).collect();
+    let mut offers: Vec<Offer> = offers.into_iter().filter(near).collect();
+    let mut update = "update";
+    if *wanted == Wanted::NewestPatch {
+        offers.retain(|offer| Minor::of(&offer.release.version) == Minor::of(&from.version));
+        update = "patch update";
+    }
     let clean = |offer: &Offer| !offer.risks.iter().any(Risk::blocks);
     let Some(chosen) = offers
         .iter()
@@ -81,7 +87,7 @@ fn newest(
         .or_else(|| (!offers.is_empty()).then_some(0))
     else {
         let message = format!(
-            "no update is offered from {} by {}; wait until there is one, or choose another \
+            "no {update} is offered from {} by {}; wait until there is one, or choose another \
              channel",
             from.title(),
             market.source

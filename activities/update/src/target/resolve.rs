@@ -29,6 +29,8 @@ use crate::rhel::RhelNode;
 pub enum Wanted {
     /// The newest that the channel offers from the current release.
     Newest,
+    /// The same within the current minor release.
+    NewestPatch,
     Version(Version),
     /// `repository@sha256:…`, for clusters without a reachable update service.
     Digest(String),
@@ -37,10 +39,13 @@ pub enum Wanted {
 impl FromStr for Wanted {
     type Err = String;
 
-    /// Reads `newest`, `4.17.9` or `repository@sha256:…`.
+    /// Reads `newest`, `latest-patch`, `4.17.9` or `repository@sha256:…`.
     fn from_str(text: &str) -> Result<Self, String> {
         if matches!(text, "newest" | "latest") {
             return Ok(Self::Newest);
+        }
+        if text == "latest-patch" {
+            return Ok(Self::NewestPatch);
         }
         if text.contains('/') || text.contains('@') {
             return check_pullspec(text).map(|()| Self::Digest(text.to_owned()));
@@ -57,6 +62,7 @@ impl fmt::Display for Wanted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Newest => f.write_str("the newest release"),
+            Self::NewestPatch => f.write_str("the newest patch release"),
             Self::Version(version) => version.fmt(f),
             Self::Digest(image) => f.write_str(image),
         }
@@ -236,7 +242,9 @@ impl ResolveTarget {
         let is_new = |image: &str| !market.knows(image) && !image.ends_with(from.digest());
         let image = match &self.wanted {
             Wanted::Digest(image) if is_new(image) => image,
-            Wanted::Digest(_) | Wanted::Newest | Wanted::Version(_) => return Ok(None),
+            Wanted::Digest(_) | Wanted::Newest | Wanted::NewestPatch | Wanted::Version(_) => {
+                return Ok(None);
+            }
         };
         let note = match read_payload(cluster, version, &self.registry, image).await? {
             Ok(payload) => {

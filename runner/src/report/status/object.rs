@@ -15,7 +15,7 @@ use crate::report::person::gates_to_come;
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
 use crate::report::watch::WatchStatus;
-use crate::report::{format, logbook, replica};
+use crate::report::{format, logbook, repeat, replica};
 use crate::run::recorded::fleet_of;
 use crate::stops;
 
@@ -61,6 +61,8 @@ pub struct Object {
     parked: Option<String>,
     error: Option<String>,
     output: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    repeat: Option<Vec<String>>,
 }
 
 #[derive(Serialize)]
@@ -97,6 +99,7 @@ impl RunDetails<'_> {
         Object {
             row: ListedRun::of(&view.state),
             ended_at: view.ended_at.map(format::rfc3339),
+            repeat: repeat::options(&view.state),
             steps_done: view.steps_done(),
             worker: self
                 .worker

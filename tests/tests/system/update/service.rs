@@ -48,6 +48,7 @@ async fn resolve(cluster: &Arc<Cluster>) -> Result<UpdatePath, ActivityError> {
     let activity = ResolvePath {
         channel,
         target,
+        exact: Vec::new(),
         accept_risks: Vec::new(),
         upstream: None,
         graphs: Vec::new(),

@@ -303,3 +303,20 @@ fn an_empty_list_is_nothing_to_choose_from() {
     );
     assert!(refusal.message.ends_with("--channel"), "{refusal}");
 }
+
+#[test]
+fn the_newest_patch_never_leaves_the_minor_release() {
+    let mut market = AvailableUpdates {
+        offers: vec![
+            offer("4.17.9", &[]),
+            offer("4.16.23", &[]),
+            offer("4.16.25", &[]),
+        ],
+        ..market()
+    };
+    check("latest-patch", &market, &[], Ok("4.16.25"));
+    market.offers.truncate(1);
+    let nothing = "no-update: no patch update is offered from 4.16.20 by the list; wait until \
+         there is one, or choose another channel";
+    check("latest-patch", &market, &[], Err(nothing));
+}

@@ -5,7 +5,7 @@ use std::future::Future;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use chrono::TimeDelta;
@@ -35,6 +35,8 @@ pub(super) struct MachineState {
     pub(super) skew: TimeDelta,
     /// Whether its processes are broken on purpose, so that they see no stop on a lease.
     pub(super) is_blind_to_stops: bool,
+    /// Whether its runners have `--notify`.
+    pub(super) notifies: bool,
 }
 
 pub(super) struct Machine {
@@ -42,6 +44,10 @@ pub(super) struct Machine {
     dir: PathBuf,
     pub(super) sims: Vec<Arc<Sim>>,
     clock: Arc<MachineClock>,
+    /// Of the last `oc login`.
+    token: Mutex<Option<String>>,
+    /// Each with its time, as `EVENT: TEXT`.
+    pub(super) notifications: Mutex<Vec<(Timestamp, String)>>,
 }
 
 impl Machine {
@@ -57,6 +63,8 @@ impl Machine {
             dir,
             sims,
             clock,
+            token: Mutex::default(),
+            notifications: Mutex::default(),
         });
         machine.write_kubeconfig();
         machine
@@ -64,6 +72,17 @@ impl Machine {
 
     pub(super) fn kubeconfig(&self) -> PathBuf {
         self.dir.join("kubeconfig")
+    }
+
+    /// `oc login` to the first cluster. It lasts for a day.
+    pub(super) fn log_in(&self) {
+        let token = self.sims[0].service().log_in(TimeDelta::days(1));
+        *self.token.lock().unwrap() = Some(token);
+        self.write_kubeconfig();
+    }
+
+    pub(super) fn token(&self) -> Option<String> {
+        self.token.lock().unwrap().clone()
     }
 
     pub(super) fn config(&self) -> PathBuf {
@@ -138,13 +157,16 @@ impl Machine {
         let cluster =
             |name| json!({"name": name, "cluster": {"server": format!("https://{name}.invalid")}});
         let entry = |name| json!({"name": name, "context": {"cluster": name, "user": "admin"}});
+        let user = self
+            .token()
+            .map_or_else(|| json!({}), |token| json!({"token": token}));
         let document = json!({
             "apiVersion": "v1",
             "kind": "Config",
             "clusters": names.clone().map(cluster).collect::<Vec<_>>(),
             "contexts": names.map(entry).collect::<Vec<_>>(),
             "current-context": context(0),
-            "users": [{"name": "admin", "user": {}}],
+            "users": [{"name": "admin", "user": user}],
         });
         fs::write(self.kubeconfig(), document.to_string()).unwrap();
     }

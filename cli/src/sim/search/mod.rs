@@ -5,6 +5,7 @@
 //! CONTRIBUTING.md says how to run it.
 
 mod accounts;
+mod blocked_drains;
 mod cast;
 mod checks;
 mod cluster;
@@ -17,6 +18,7 @@ mod machine;
 mod mishaps;
 mod neighbours;
 mod objections;
+mod pager;
 mod person;
 mod play;
 mod process;
@@ -27,6 +29,7 @@ mod shrink;
 mod story;
 mod table;
 mod tally;
+mod three_weeks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Permissions;
@@ -61,6 +64,7 @@ struct Telling {
     /// The disruptions that came while the promise was weaker.
     unasked: usize,
     disruptions: usize,
+    deleted_pods: usize,
     tally: Tally,
     /// When the first cluster left its balancer, and when it came back, in turn.
     balancer_moves: Vec<DateTime<Utc>>,
@@ -104,6 +108,7 @@ impl Telling {
             Self {
                 unasked: clusters.clone().map(|it| it.exposure.unasked).sum(),
                 disruptions: clusters.map(|it| it.sim.disruptions().len()).sum(),
+                deleted_pods: play.clusters[0].sim.audit().deleted_pods().len(),
                 balancer_moves: checks::balancer_moves(&play.clusters[0].sim),
                 notes: play.machines.iter().flat_map(|it| it.own_notes()).collect(),
                 script: play.script,

@@ -20,7 +20,7 @@ const GPU: &str = "gpu";
 const GPU_ROLE: &str = "node-role.kubernetes.io/gpu";
 
 /// The worker that neighbours pick on, and the one that changes its pool.
-const VICTIM: &str = "worker-0";
+pub(super) const VICTIM: &str = "worker-0";
 const MOVER: &str = "worker-1";
 
 impl Play {

@@ -37,6 +37,7 @@ impl Play {
                 Some(gate) => self.approve(&run, gate).await,
                 None => self.approve_ahead(&run, cluster).await,
             },
+            (Verb::Withdraw, Some(run), _) => self.withdraw(&run, cluster).await,
             (Verb::Reject, Some(run), _) => {
                 let is_notice = |gate: &str| NOTICES.iter().any(|it| gate.starts_with(it));
                 if let Some(gate) = run.open_gates().find(|gate| !is_notice(gate))
@@ -189,11 +190,30 @@ impl Play {
         }
     }
 
-    async fn approve_ahead(&mut self, run: &OpenRun, cluster: usize) {
+    fn planned_gates(&self, run: &OpenRun) -> Vec<String> {
         let journal = JournalView::open(&self.machines[self.desk].journal()).unwrap();
         let plan = journal.plan_of(run.run);
-        drop(journal);
-        let Some(gate) = plan.and_then(|plan| plan.gates().pop()) else {
+        plan.map(|plan| plan.gates()).unwrap_or_default()
+    }
+
+    async fn withdraw(&mut self, run: &OpenRun, cluster: usize) {
+        let mut gates = self.planned_gates(run);
+        if let Some(gate) = gates.pop()
+            && self.steer("approve", run, &[&gate, "--withdraw"]).await
+        {
+            let cluster = &mut self.clusters[cluster];
+            if std::mem::take(&mut cluster.approves_plan) {
+                for other in gates {
+                    cluster.say(Word::Approve(other));
+                }
+            }
+            cluster.approved_ahead.retain(|it| *it != gate);
+            cluster.say(Word::Withdraw(gate));
+        }
+    }
+
+    async fn approve_ahead(&mut self, run: &OpenRun, cluster: usize) {
+        let Some(gate) = self.planned_gates(run).pop() else {
             return;
         };
         let typed = Moment::from(&*self.clusters[cluster].sim);

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use clap::FromArgMatches as _;
 use futures::StreamExt as _;
+use http::header::AUTHORIZATION;
 use http::{Method, Request, Response};
 use http_body_util::BodyExt as _;
 use kube::client::Body;
@@ -26,6 +27,7 @@ use windlass_sim::api::ResponseBody;
 
 use super::cast::{BASTION, COLLEAGUE, STOP};
 use super::machine::{Machine, cluster_of};
+use super::pager::Pager;
 use crate::app::App;
 use crate::args::config::Config;
 use crate::args::root::{self, Cli};
@@ -149,6 +151,8 @@ impl Process {
         self.state().worker = Some(worker.handle().clone());
         self.state().tasks.push(worker.abort_handle());
         self.tell(News::WorkerStarted);
+        let mut pager = Pager::new(&self.machine, worker.handle());
+        let mut paging = Box::pin(pager.run());
         let mut finished = worker.finish_each();
         let mut is_open = true;
         let runs = loop {
@@ -161,8 +165,11 @@ impl Process {
                     Err(RecvError::Lagged(missed)) => panic!("the story missed {missed} updates"),
                 },
                 runs = &mut finished => break runs,
+                never = &mut paging => match never {},
             }
         };
+        drop(paging);
+        pager.catch_up();
         self.state().worker = None;
         runs
     }
@@ -234,8 +241,12 @@ impl Process {
     async fn request(
         self: Arc<Self>,
         cluster: usize,
-        request: Request<Body>,
+        mut request: Request<Body>,
     ) -> Result<Response<ResponseBody>, BoxError> {
+        if let Some(token) = self.machine.token() {
+            let bearer = format!("Bearer {token}").parse().unwrap();
+            request.headers_mut().insert(AUTHORIZATION, bearer);
+        }
         let uri = request.uri().to_string();
         let is_write = request.method() != Method::GET && is_of_a_step(&uri);
         if is_write {
@@ -309,6 +320,9 @@ impl SimulatedHost for Host {
     }
 
     fn user(&self) -> Option<String> {
+        if self.0.machine.token().is_some() {
+            return Some(format!("{}@laptop", self.0.machine.name));
+        }
         (self.0.news.0 == BASTION).then(|| format!("{COLLEAGUE}@{}", self.0.machine.name))
     }
 }

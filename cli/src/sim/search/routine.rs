@@ -9,6 +9,7 @@ use windlass_workflows::WINDOW_SIGNAL;
 
 use super::finding::FindingKind;
 use super::machine::context;
+use super::neighbours::VICTIM;
 use super::play::Play;
 use super::setting::Replica;
 use super::story::{Cue, Verb};
@@ -144,6 +145,7 @@ impl Play {
                 return self.pass(TimeDelta::seconds(seconds.into())).await;
             }
             Cue::VmStops => return self.await_stopping_vm(began + CUE_LIMIT).await,
+            Cue::Drain => return self.await_drain(began + CUE_LIMIT).await,
             Cue::Later { minutes } => began + TimeDelta::minutes(minutes.into()),
             Cue::Close => self.next_close() - TimeDelta::minutes(8),
             Cue::Write(_)
@@ -164,11 +166,23 @@ impl Play {
             }
             Cue::WaitForWindow => play.open_runs().any(waits_for_window),
             Cue::OpenPool => play.openings > openings,
-            Cue::Unattended { .. } | Cue::Later { .. } | Cue::Close | Cue::VmStops | Cue::End => {
-                false
-            }
+            Cue::Unattended { .. }
+            | Cue::Later { .. }
+            | Cue::Close
+            | Cue::VmStops
+            | Cue::Drain
+            | Cue::End => false,
         };
         self.attend(limit, has_come).await;
+    }
+
+    /// A drain ends no step of the play, so it is noticed up to five minutes late.
+    async fn await_drain(&mut self, limit: DateTime<Utc>) {
+        let sim = self.clusters[0].sim.clone();
+        while self.now() < limit && sim.disruptions().iter().all(|it| it.node != VICTIM) {
+            self.attend(self.now() + TimeDelta::minutes(5), |_| false)
+                .await;
+        }
     }
 
     /// A call to vCenter ends no step of the play.

@@ -1,8 +1,9 @@
 //! Where a story plays: the workflow with its options, the clusters, and how it is started.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use chrono::{DateTime, NaiveDate, NaiveTime, Utc};
+use chrono::{DateTime, NaiveDate, NaiveTime, TimeDelta, Utc};
 use clap::{FromArgMatches as _, Subcommand as _};
 use serde_json::{Map, Value, json};
 use windlass_judge::{Hours, Start, Window};
@@ -57,6 +58,9 @@ const OF_UPDATES: &[Choice] = &[
 ];
 pub(super) const GUARD: Choice = ("enforce-pause", "");
 pub(super) const NO_GUARD: Choice = ("no-enforce-pause", "");
+/// `Trouble::NewPdb` is in the first of these namespaces.
+pub(super) const DELETE_PODS: Choice = ("delete-blocking-pods", "legacy");
+pub(super) const DELETE_OTHER_PODS: Choice = (DELETE_PODS.0, "shop");
 const HOP: Choice = ("expect-hop", "80m");
 const SHOP: Choice = ("cluster", "clusters/shop");
 const LEAVES: Choice = ("node", "control-plane-2");
@@ -267,7 +271,12 @@ impl Setting {
             .needed
             .iter()
             .find(|(name, _)| *name == "cluster");
+        let mut deletes_pods = BTreeMap::new();
+        if let Some((_, namespace)) = self.options.iter().find(|it| it.0 == DELETE_PODS.0) {
+            deletes_pods.insert((*namespace).to_owned(), TimeDelta::minutes(30));
+        }
         Start {
+            deletes_pods,
             hosted: hosted.map(|(_, name)| name.trim_start_matches("clusters/").to_owned()),
             hours: self.hours(blackouts),
             rounds: self.is_update() && self.windows.is_some(),

@@ -3,7 +3,7 @@
 use windlass_sim::Rng;
 
 use super::draw::{pick, weighted};
-use super::setting::{GUARD, Hook, Launch, NO_GUARD, Setting};
+use super::setting::{DELETE_OTHER_PODS, DELETE_PODS, GUARD, Hook, Launch, NO_GUARD, Setting};
 use super::setting_of;
 
 #[derive(Clone, Debug)]
@@ -32,6 +32,8 @@ pub(super) enum Cue {
     WaitForWindow,
     /// A pool that was paused has just been opened.
     OpenPool,
+    /// The drain of the node that neighbours pick on has begun.
+    Drain,
     /// A guest has been told to shut down.
     VmStops,
     /// Shortly before a window closes.
@@ -84,6 +86,8 @@ pub(super) enum Terminal {
 pub(super) enum Verb {
     /// The open gate, or else the last one of the plan, with `--ahead`.
     Approve,
+    /// The approval of the plan's last gate.
+    Withdraw,
     Reject,
     Pause,
     Unpause,
@@ -182,11 +186,40 @@ impl Story {
                 .push(if is_guarded { GUARD } else { NO_GUARD });
         }
         add_objections(&mut rng, &setting, &mut events);
-        Self {
+        let mut story = Self {
             seed,
             setting,
             events,
+        };
+        match seed % 6 {
+            1 if story.setting.is_update() => story.add_blocked_drain(&mut rng),
+            // An approval is in the journal, and so is its withdrawal.
+            2 | 5 if story.journal_events() == 0 => story.add_withdrawal(&mut rng),
+            _ => {}
         }
+        story
+    }
+
+    /// A PDB holds a drain, and the first scene plays while its pod may soon be deleted.
+    fn add_blocked_drain(&mut self, rng: &mut Rng) {
+        let option = weighted(rng, &[(4, DELETE_PODS), (1, DELETE_OTHER_PODS)]);
+        self.setting.options.push(option);
+        self.events[0].0 = Cue::Drain;
+        let pdb = Deed::Neighbour(Meddling::Trouble(Trouble::NewPdb, 600), 0);
+        self.events.insert(0, (Cue::Write(1), pdb));
+    }
+
+    fn add_withdrawal(&mut self, rng: &mut Rng) {
+        let any = draw_cue(rng, &self.setting);
+        let cue = pick(
+            rng,
+            &[Cue::Write(1), Cue::Later { minutes: 10 }, Cue::Close, any],
+        );
+        let scene = [
+            (Cue::Unattended { seconds: 1 }, Deed::Say(Verb::Approve, 0)),
+            (cue, Deed::Say(Verb::Withdraw, 0)),
+        ];
+        self.events.splice(0..0, scene);
     }
 
     /// How many of its events bring in another journal, or take a copy away.
@@ -463,6 +496,7 @@ fn fits_verb(verb: Verb, setting: &Setting) -> bool {
         Verb::Now => setting.windows.is_some(),
         Verb::Adopt => !setting.is_fleet(),
         Verb::Approve
+        | Verb::Withdraw
         | Verb::Reject
         | Verb::Pause
         | Verb::Unpause

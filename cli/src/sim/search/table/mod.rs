@@ -8,7 +8,7 @@ mod cell;
 mod check;
 mod evening;
 mod options;
-mod scene;
+pub(super) mod scene;
 mod script;
 
 use std::collections::BTreeSet;

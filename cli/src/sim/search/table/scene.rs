@@ -30,26 +30,26 @@ const COMMAND_LIMIT: TimeDelta = TimeDelta::minutes(10);
 const LOOK_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Laptop {
+pub(in crate::sim::search) enum Laptop {
     Ana,
     Ben,
 }
 
 /// A command, which may still be running.
 #[derive(Clone)]
-pub(super) struct Typed(Arc<Process>);
+pub(in crate::sim::search) struct Typed(Arc<Process>);
 
 impl Typed {
-    pub(super) fn failure(&self) -> Option<Failure> {
+    pub(in crate::sim::search) fn failure(&self) -> Option<Failure> {
         self.0.state().outcome.clone()?.err()
     }
 
-    pub(super) fn stdout(&self) -> String {
+    pub(in crate::sim::search) fn stdout(&self) -> String {
         self.0.state().stdout.clone()
     }
 
     /// All that it has printed, with its error.
-    pub(super) fn text(&self) -> String {
+    pub(in crate::sim::search) fn text(&self) -> String {
         let error = self.failure().map(|it| it.with_next()).unwrap_or_default();
         let stderr = self.0.state().stderr.join("\n");
         format!("{}{stderr}\n{error}", self.stdout())
@@ -62,8 +62,8 @@ impl Typed {
     }
 }
 
-pub(super) struct Scene {
-    pub(super) sim: Arc<Sim>,
+pub(in crate::sim::search) struct Scene {
+    pub(in crate::sim::search) sim: Arc<Sim>,
     pub(super) script: Option<Script>,
     machines: [Arc<Machine>; 2],
     log: Vec<(String, Option<Typed>)>,
@@ -71,7 +71,7 @@ pub(super) struct Scene {
 }
 
 impl Scene {
-    pub(super) fn new(shape: ClusterShape, begins_at: DateTime<Utc>) -> Self {
+    pub(in crate::sim::search) fn new(shape: ClusterShape, begins_at: DateTime<Utc>) -> Self {
         // In memory, a sync costs nothing.
         let place = Some(Path::new("/dev/shm")).filter(|dir| dir.is_dir());
         let scratch = tempfile::Builder::new()
@@ -90,11 +90,11 @@ impl Scene {
         }
     }
 
-    pub(super) fn now(&self) -> DateTime<Utc> {
+    pub(in crate::sim::search) fn now(&self) -> DateTime<Utc> {
         self.sim.clock().now()
     }
 
-    pub(super) fn machine(&self, laptop: Laptop) -> &Arc<Machine> {
+    pub(in crate::sim::search) fn machine(&self, laptop: Laptop) -> &Arc<Machine> {
         &self.machines[laptop as usize]
     }
 
@@ -114,7 +114,7 @@ impl Scene {
     }
 
     /// Returns when the command has ended, or has become a runner.
-    pub(super) async fn command(&mut self, laptop: Laptop, line: &str) -> Typed {
+    pub(in crate::sim::search) async fn command(&mut self, laptop: Laptop, line: &str) -> Typed {
         let words = shlex::split(line).unwrap();
         let news = (laptop as usize, mpsc::unbounded_channel().0);
         let rng = Rng::new(self.log.len() as u64);
@@ -177,7 +177,7 @@ impl Scene {
         all.filter(move |it| it.is_alive() && Arc::ptr_eq(&it.machine, machine))
     }
 
-    pub(super) fn has_runner(&self, laptop: Laptop) -> bool {
+    pub(in crate::sim::search) fn has_runner(&self, laptop: Laptop) -> bool {
         self.processes(laptop).next().is_some()
     }
 
@@ -189,7 +189,7 @@ impl Scene {
     }
 
     /// Ctrl-C for each command but a server.
-    pub(super) async fn interrupt(&mut self, laptop: Laptop) {
+    pub(in crate::sim::search) async fn interrupt(&mut self, laptop: Laptop) {
         self.note(&format!("{laptop:?}$ kill -INT %windlass"));
         let commands = || self.processes(laptop).filter(|it| !it.is_server);
         commands().for_each(|it| it.interrupt());

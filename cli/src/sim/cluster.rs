@@ -129,6 +129,9 @@ impl ShapeArgs {
         };
         let epoch = copied.as_ref().map_or_else(epoch, |copied| copied.taken);
         notes.extend(copied.iter().flat_map(SnapshotFile::notes));
+        // A bug report's troubles are what it is rehearsed for.
+        let dumped = copied.as_ref().filter(|_| report.is_none());
+        let stuck = dumped.map(SnapshotFile::stuck).unwrap_or_default();
         let mut shape = match copied {
             Some(copied) => copied.shape(self.seed()),
             None => self.shape()?,
@@ -146,6 +149,7 @@ impl ShapeArgs {
             scenario,
             epoch,
             notes,
+            stuck,
             has_faults: !faults.is_empty(),
         })
     }
@@ -266,6 +270,7 @@ pub(crate) struct PlannedSim {
     pub(crate) epoch: DateTime<Utc>,
     scenario: Scenario,
     notes: Vec<String>,
+    stuck: Vec<String>,
     has_faults: bool,
 }
 
@@ -303,6 +308,21 @@ impl PlannedSim {
             )
         };
         Sim::start_with(self.shape, self.scenario, clock, Arc::new(raft)).map_err(unbuildable)
+    }
+
+    /// The simulation starts after the current hop, which would hide that it does not finish.
+    pub(crate) fn refuse_stuck(&self) -> Result<(), Failure> {
+        if self.stuck.is_empty() {
+            return Ok(());
+        }
+        let causes = self.stuck.join("\n  ");
+        Err(Failure::new(
+            FailureClass::Failed,
+            format!(
+                "the update in this dump is stuck, so its rest can't be rehearsed:\n  {causes}"
+            ),
+            "fix that, and take a new dump; `windlass watch` follows the update on the cluster",
+        ))
     }
 
     /// Reports where the simulation differs from the snapshot.

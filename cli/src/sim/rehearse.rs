@@ -103,7 +103,13 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
     }
     let speed = cluster::checked_speed(args.speed.unwrap_or(1.0))?;
     let planned = args.shape.plan(|shape| workflow.adapt(shape))?;
+    planned.refuse_stuck()?;
     planned.print_notes(&app.ui);
+    let lacking = planned
+        .shape
+        .copied
+        .as_ref()
+        .map(|it| it.incomplete.clone());
     workflow.fill_in(&planned.shape);
     let clock = SimClock::new(planned.epoch, speed);
     let sim = planned.start_settled(clock).await?;
@@ -140,7 +146,8 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
         // The day after the run passes at once.
         tokio::time::pause();
     }
-    let rehearsal = judge(&sim, person, &baseline, &prepared.plan, run, dir).await?;
+    let mut rehearsal = judge(&sim, person, &baseline, &prepared.plan, run, dir).await?;
+    rehearsal.lacking = lacking.unwrap_or_default();
     report(app, &rehearsal, exit)
 }
 

@@ -62,6 +62,9 @@ pub(crate) struct Rehearsal {
     kind: RehearsalKind,
     #[serde(skip)]
     has_budgets: bool,
+    /// The resources that its dump does not have in full.
+    #[serde(skip)]
+    pub(super) lacking: Vec<String>,
     still_held: Vec<String>,
     events: u64,
     journal: PathBuf,
@@ -279,6 +282,7 @@ impl Rehearsal {
             violations: before.violations(view, sim).await,
             rule: RuleReport::default(),
             kind: RehearsalKind::of(view, sim),
+            lacking: Vec::new(),
             has_budgets: !sim.store().list(&PDBS).is_empty(),
             still_held: view
                 .state
@@ -453,6 +457,10 @@ impl Rehearsal {
             if self.state == RunStatus::Completed {
                 text.push_str(self.rule.conclusion());
             }
+        }
+        if self.state == RunStatus::Completed && !self.lacking.is_empty() {
+            let lacking = self.lacking.join(", ");
+            text.line(format!("Not verified: what the dump lacks of {lacking}"));
         }
         text
     }

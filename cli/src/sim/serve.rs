@@ -203,7 +203,7 @@ async fn serve_frozen(app: &App, args: &Args, clock: SimClock) -> Outcome {
         .map(load)
         .transpose()?
         .unwrap_or_default();
-    if let Some(skipped) = frozen.skipped_summary() {
+    for skipped in frozen.skipped() {
         app.ui.info(&format!("note: {skipped}"));
     }
     for (kind, count) in frozen.left_out() {

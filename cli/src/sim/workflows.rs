@@ -93,6 +93,9 @@ impl Procedure {
                     if unfinished.is_some() {
                         args.to.get_or_insert_with(|| shape.version.clone());
                     }
+                    if args.to.is_none() {
+                        args.to = shape.copied.as_ref().and_then(|it| it.repeated.clone());
+                    }
                     default(&mut args.to, LATEST);
                 }
             }

@@ -6,14 +6,19 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use windlass_sim::graph::Release;
-use windlass_sim::store::resources::{ALL, CLUSTERVERSIONS, MACHINECONFIGPOOLS, NODES, PDBS};
+use windlass_sim::store::resources::{
+    ALL, CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINECONFIGPOOLS, NODES, PDBS,
+};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
 use crate::support::{CliHarness, CommandOutput};
 
 /// Long ago: its certificates have expired by now.
 fn cluster() -> Sim {
-    let shape = ClusterShape::default().with_pools("worker=2").unwrap();
+    cluster_of(ClusterShape::default().with_pools("worker=2").unwrap())
+}
+
+fn cluster_of(shape: ClusterShape) -> Sim {
     let clock = SimClock::new("2024-03-04T06:00:00Z".parse().unwrap(), 1.0);
     Sim::start(shape, Scenario::calm(), clock).unwrap()
 }
@@ -90,7 +95,15 @@ async fn what_a_dump_lacks_neither_passes_nor_blocks() {
     let scoped = cli.path("dump/cluster-scoped-resources");
     fs::remove_file(scoped.join("machineconfiguration.openshift.io/machineconfigs.yaml")).unwrap();
     add(&cli, "webhook.yaml", WEBHOOK);
-    let lacking = ["access", "budgets", "clock", "rendered-configs", "webhooks"];
+    let lacking = [
+        "access",
+        "budgets",
+        "clock",
+        "path",
+        "rendered-configs",
+        "risks",
+        "webhooks",
+    ];
     let mut expect = lacking.map(|id| (id, "not_checked")).to_vec();
     expect.extend(["certificates", "nodes", "operators"].map(|id| (id, "pass")));
     expect_verdicts(&cli, &expect);
@@ -212,6 +225,117 @@ async fn a_rehearsal_without_pdbs_does_not_vouch_for_them() {
     }
     let said = run(&cli, "rehearse cluster-update").out;
     assert!(said.contains("Not verified: drains"), "{said}");
+}
+
+/// upstream: must-gather-alerts
+#[tokio::test(start_paused = true)]
+async fn saved_alerts_are_judged_like_live_ones() {
+    let sim = cluster();
+    let anonymize = |version: &mut Value| version["spec"]["clusterID"] = json!("");
+    sim.store()
+        .modify(&CLUSTERVERSIONS, None, "version", anonymize)
+        .unwrap();
+    let cli = gather(&sim);
+    for (watchdog, other, verdict) in [
+        ("firing", "firing", "warn"),
+        ("firing", "pending", "pass"),
+        ("pending", "pending", "not_checked"),
+    ] {
+        let alerts = json!([
+            { "labels": { "alertname": "Watchdog" }, "state": watchdog },
+            { "labels": { "alertname": "DiskFull", "severity": "critical" }, "state": other },
+        ]);
+        let groups = json!([{ "rules": [{ "alerts": alerts }] }]);
+        let rules = json!({ "status": "success", "data": { "groups": groups } });
+        add(&cli, "monitoring/prometheus/rules.json", &rules.to_string());
+        expect_verdicts(&cli, &[("alerts", verdict)]);
+    }
+}
+
+fn trouble_dns(sim: &Sim, kind: &str, minutes: i64) {
+    let since = sim.clock().now() - chrono::TimeDelta::minutes(minutes);
+    let trouble = |operator: &mut Value| {
+        let conditions = operator["status"]["conditions"].as_array_mut().unwrap();
+        let found = conditions.iter_mut().find(|it| it["type"] == kind).unwrap();
+        found["status"] = json!("True");
+        found["lastTransitionTime"] = json!(since);
+    };
+    sim.store()
+        .modify(&CLUSTEROPERATORS, None, "dns", trouble)
+        .unwrap();
+}
+
+/// An update to the installed release, in a channel of the cluster's own.
+fn mark_updating(sim: &Sim, previous: &str) {
+    let update = |version: &mut Value| {
+        version["spec"]["channel"] = json!("nightly");
+        let history = &mut version["status"]["history"];
+        let mut before = history[0].clone();
+        before["version"] = json!(previous);
+        before["image"] = json!(format!("example.com/release@sha256:{}", "7e".repeat(32)));
+        history[0]["state"] = json!("Partial");
+        *history = json!([history[0], before]);
+    };
+    sim.store()
+        .modify(&CLUSTERVERSIONS, None, "version", update)
+        .unwrap();
+}
+
+fn expect_rehearsal(cli: &CliHarness, completes: bool, expect: &str) {
+    add(cli, "timestamp", "2024-03-04 06:00:00.0 +0000 UTC");
+    let output = run(cli, "rehearse cluster-update");
+    let said = output.transcript();
+    let words = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(
+        (output.code == 0) == completes && words.contains(expect),
+        "{said}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_operator_and_missing_replica_sets_stop_no_rehearsal() {
+    let sim = cluster();
+    trouble_dns(&sim, "Progressing", 2);
+    let cli = gather(&sim);
+    for namespace in fs::read_dir(cli.path("dump/namespaces")).unwrap() {
+        let owners = namespace.unwrap().path().join("apps");
+        if owners.exists() {
+            fs::remove_dir_all(owners).unwrap();
+        }
+    }
+    expect_rehearsal(&cli, true, "operators settle: dns (Progressing=True");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_update_of_only_the_control_plane_is_repeated_unless_it_is_stuck() {
+    let sim = cluster_of(ClusterShape::default().with_nodes("3+0").unwrap());
+    mark_updating(&sim, "4.16.1");
+    trouble_dns(&sim, "Degraded", 2);
+    expect_rehearsal(&gather(&sim), true, "repeats that update from 4.16.1");
+    trouble_dns(&sim, "Degraded", 60);
+    expect_rehearsal(
+        &gather(&sim),
+        false,
+        "rehearsed: ClusterOperator dns (Degraded=True",
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_of_architecture_is_rehearsed_from_trimmed_nodes() {
+    let sim = cluster();
+    mark_updating(&sim, &ClusterShape::default().version);
+    let render = |pool: &mut Value| pool["spec"]["configuration"]["name"] = json!("rendered-next");
+    sim.store()
+        .modify(&MACHINECONFIGPOOLS, None, "worker", render)
+        .unwrap();
+    for name in ["worker-0", "worker-1"] {
+        let trim = |node: &mut Value| node["status"]["nodeInfo"] = json!({});
+        sim.store().modify(&NODES, None, name, trim).unwrap();
+    }
+    let report = report(&gather(&sim), "rehearse cluster-update");
+    let mut reboots = report["reboots"].as_object().unwrap().clone();
+    reboots.retain(|_, times| *times != 0);
+    assert_eq!(json!(reboots), json!({ "worker-0": 1, "worker-1": 1 }));
 }
 
 #[test]

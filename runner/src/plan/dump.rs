@@ -117,13 +117,13 @@ impl Planner {
             return Err(failure);
         };
         let mut report = Survey { cluster, clock }.read(checks).await?;
-        (dump.review)(&mut report);
         let is_gap = dump.why_no_plan.is_some() || failure == no_list();
         let mut plan = refused_plan(vec![failure.message], Some(failure.next));
         if is_gap {
             plan.verdict = CheckVerdict::NotChecked;
         }
         report.checks.push(plan);
+        (dump.review)(&mut report);
         Ok(report)
     }
 

@@ -1,8 +1,10 @@
 //! The objects of a cluster from a dump, served as they are: no controller changes them.
 
+mod alerts;
 mod coverage;
 mod documents;
 mod files;
+mod insights;
 mod layout;
 mod place;
 mod read;
@@ -29,6 +31,8 @@ use crate::world::snapshot::YEARS;
 use coverage::DumpCoverage;
 use read::{ObjectReader, ReadMode};
 
+const MOST_NAMED: usize = 100;
+
 /// The objects of a cluster, status included.
 #[derive(Clone, Debug, Default)]
 pub struct FrozenCluster {
@@ -37,6 +41,7 @@ pub struct FrozenCluster {
     /// Why each file or object could not be read.
     skipped: Vec<String>,
     coverage: DumpCoverage,
+    alerts: Option<Vec<Value>>,
     /// If the dump states it.
     taken: Option<DateTime<Utc>>,
 }
@@ -105,12 +110,19 @@ impl FrozenCluster {
         }
     }
 
-    /// One line about the files and objects that could not be read, if any.
-    pub fn skipped_summary(&self) -> Option<String> {
-        Some(match self.skipped.split_first()? {
-            (only, []) => format!("skipped: {only}"),
-            (first, others) => format!("skipped: {first}; and {} more", others.len()),
-        })
+    /// A line for each file and object that could not be read.
+    pub fn skipped(&self) -> Vec<String> {
+        let named = self.skipped.iter().take(MOST_NAMED);
+        let mut lines: Vec<String> = named.map(|it| format!("skipped: {it}")).collect();
+        if self.skipped.len() > MOST_NAMED {
+            lines.push(format!("skipped: {} more", self.skipped.len() - MOST_NAMED));
+        }
+        lines
+    }
+
+    /// The pending and firing alerts, as Prometheus lists them, if the dump has saved them.
+    pub fn alerts(&self) -> Option<&[Value]> {
+        self.alerts.as_deref()
     }
 
     pub fn len(&self) -> usize {

@@ -11,7 +11,7 @@ use windlass_common::rbac::Permission;
 use windlass_common::text::list;
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
-use super::reading::{ALERTS_PATH, PrometheusAlert, active, fired, fired_path};
+use super::reading::{ALERTS_PATH, PrometheusAlert, active, fired, fired_path, trusted};
 use super::route::{RouteClient, THANOS};
 use super::settings::{AlertNote, AlertSettings};
 use super::silence::can_silence;
@@ -56,7 +56,6 @@ fn firing(alerts: &[PrometheusAlert]) -> impl Iterator<Item = &PrometheusAlert> 
 
 /// P19, on the cluster's own monitoring. It never blocks a plan: the run may be days away.
 pub async fn check(cluster: &Cluster, settings: &AlertSettings) -> Check {
-    let mut found = CheckFindings::default();
     let alerts = async {
         if settings.reads() {
             Some(connect_and_read(cluster).await)
@@ -71,6 +70,26 @@ pub async fn check(cluster: &Cluster, settings: &AlertSettings) -> Check {
         }
     };
     let (alerts, unsilenced) = futures::join!(Box::pin(alerts), Box::pin(silences));
+    verdict(alerts, unsilenced, settings)
+}
+
+/// P19, on alerts that were saved from Prometheus.
+pub fn check_saved(saved: &[serde_json::Value], settings: &AlertSettings) -> Check {
+    let alerts: Result<Vec<_>, _> = saved.iter().map(PrometheusAlert::deserialize).collect();
+    let alerts = alerts.map_err(|_| "the saved alerts are damaged".to_owned());
+    verdict(
+        settings.reads().then(|| alerts.and_then(trusted)),
+        None,
+        settings,
+    )
+}
+
+fn verdict(
+    alerts: Option<Result<Vec<PrometheusAlert>, String>>,
+    unsilenced: Option<String>,
+    settings: &AlertSettings,
+) -> Check {
+    let mut found = CheckFindings::default();
     let mut stops = false;
     match alerts {
         None => found.unknown("--alerts is off", "use --alerts warn"),

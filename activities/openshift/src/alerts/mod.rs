@@ -7,10 +7,10 @@ mod settings;
 mod silence;
 mod watched;
 
-pub use find::check;
 pub use find::{
     AlertsSeen, Baseline, FindAlerts, FindBlockingAlerts, FindNewAlerts, NOT_CHECKED, Objection,
 };
+pub use find::{check, check_saved};
 pub use route::service_account_of;
 pub use settings::{AlertMode, AlertNote, AlertSettings, WATCHDOG};
 pub use silence::{SilenceAlerts, SilenceGoal};

@@ -67,7 +67,10 @@ pub struct PrometheusAlert {
 /// The pending and firing alerts, sorted. A Prometheus that has just started, or has no rules, also
 /// lists none, so only an answer with `Watchdog` counts.
 pub fn active(answer: &HttpResponse) -> Result<Vec<PrometheusAlert>, String> {
-    let mut alerts = data(answer)?.alerts;
+    trusted(data(answer)?.alerts)
+}
+
+pub(super) fn trusted(mut alerts: Vec<PrometheusAlert>) -> Result<Vec<PrometheusAlert>, String> {
     if !(alerts.iter()).any(|alert| alert.name() == WATCHDOG && alert.is_firing()) {
         return Err(format!(
             "the alert {WATCHDOG} is not firing, so others may be missing too"
@@ -175,7 +178,15 @@ impl PrometheusAlert {
     }
 
     pub fn describe(&self) -> String {
-        let whose = bracketed(&self.whose(&["namespace", "name", "node", "pod", "job"]));
+        let keys = [
+            "namespace",
+            "name",
+            "node",
+            "poddisruptionbudget",
+            "pod",
+            "job",
+        ];
+        let whose = bracketed(&self.whose(&keys));
         let name = self.name();
         let since = &self.active_at;
         trimmed(&format!("{name} has been firing since {since}{whose}")) + &self.summary()

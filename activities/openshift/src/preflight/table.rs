@@ -68,7 +68,7 @@ pub const CHECKS: &[CheckRow] = &[
         .also_before(Reboots),
     CheckRow::new("P12", "etcd", "etcd has its quorum")
         .calls(quorum::etcd)
-        .reads(&[Fact::Nodes, Fact::Etcd])
+        .reads(&[Fact::Nodes, Fact::Pools, Fact::Etcd])
         .also_before(Reboots)
         .firm("a reboot could lose etcd's quorum, and the cluster with it"),
     CheckRow::new("P12", "backup", "there is a backup of etcd")
@@ -152,7 +152,7 @@ pub const CHECKS: &[CheckRow] = &[
     CheckRow::new("P52", "hosted-clusters", "the hosted clusters on this cluster survive its drains")
         .calls(tenants::hosted_clusters)
         .only_if(|facts, _| tenants::is_management_cluster(facts))
-        .reads(&[Fact::Hosted, Fact::Pods])
+        .reads(&[Fact::Hosted, Fact::Pods, Fact::Nodes, Fact::Installed])
         .also_before(Reboots),
 ];
 
@@ -213,7 +213,12 @@ pub const RECONCILERS: CheckRow = CheckRow::new(
     "no controller (GitOps) reverts the run's changes",
 )
 .calls(reconcilers::reconcilers)
-.reads(&[Fact::Pools, Fact::HealthChecks, Fact::FieldOwners]);
+.reads(&[
+    Fact::Pools,
+    Fact::HealthChecks,
+    Fact::NodeHealthChecks,
+    Fact::FieldOwners,
+]);
 
 pub const STORAGE: CheckRow =
     CheckRow::new("P30", "storage", "storage survives the reboot of a node")
@@ -228,7 +233,7 @@ pub const WEBHOOKS: CheckRow = CheckRow::new(
     "webhooks with failurePolicy Fail stay up while nodes reboot",
 )
 .calls(webhooks::webhooks)
-.reads(&[Fact::Webhooks, Fact::Services, Fact::Pods])
+.reads(&[Fact::Webhooks, Fact::Services, Fact::Pods, Fact::Nodes])
 .also_before(Drains);
 
 pub(super) fn of_scopes(scopes: &[CheckScope]) -> impl Iterator<Item = &'static CheckRow> {

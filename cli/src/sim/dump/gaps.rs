@@ -3,18 +3,27 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use windlass_activities::preflight::{CHECKS, Check, CheckRow, CheckVerdict, PreflightReport};
+use windlass_activities::alerts::check_saved;
+use windlass_activities::preflight::{
+    CHECKS, Check, CheckRow, CheckVerdict, PLAN_CHECK, PreflightReport,
+};
+use windlass_runner::WorkflowInput;
 use windlass_sim::FrozenCluster;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, NODES, PDBS, PODS};
 
 use super::needs::{DumpPart, LIVE_CHECKS, parts_of};
 
-const ADD_WORKLOADS: &str = "add the output of `oc get pod,pdb,service,namespace -A -o json` to \
-     the dump; what it has shows no problem";
+const ADD_WORKLOADS: &str =
+    "add the output of `oc get pod,pdb,service,namespace -A -o json` to the dump";
+
+/// They pass on the understanding that a plan has found the releases.
+const OF_RELEASES: [&str; 2] = ["path", "risks"];
 
 pub(super) struct DumpGaps {
     by_check: BTreeMap<&'static str, CheckGaps>,
     has_workloads: bool,
+    /// The verdict on the alerts that the dump has saved.
+    alerts: Option<Check>,
 }
 
 #[derive(Default)]
@@ -43,7 +52,7 @@ impl CheckGaps {
 }
 
 impl DumpGaps {
-    pub(super) fn of(dump: &FrozenCluster) -> Self {
+    pub(super) fn of(dump: &FrozenCluster, mut input: WorkflowInput) -> Self {
         let mut by_check = BTreeMap::new();
         for row in CHECKS {
             by_check.insert(row.id, CheckGaps::of(row, dump));
@@ -55,18 +64,50 @@ impl DumpGaps {
             };
             by_check.insert(id, gaps);
         }
+        let mut lacks = |id: &'static str, what: &str| {
+            by_check
+                .entry(id)
+                .or_default()
+                .missing
+                .push(what.to_owned());
+        };
+        if matches!(&input, WorkflowInput::Eus(eus) if eus.settings.graphs.is_empty()) {
+            for id in OF_RELEASES {
+                lacks(id, "the update graph (--graph FILE)");
+            }
+        }
+        if dump
+            .of(&NODES)
+            .any(|it| it["status"]["allocatable"].is_null())
+        {
+            lacks("capacity", "the size of each node");
+            lacks("images", "the size of each node");
+        }
+        let settings = input.extras_mut().alerts.take().unwrap_or_default();
+        let alerts = dump.alerts().map(|it| check_saved(it, &settings));
         let has_workloads = [&NODES, &PODS, &PDBS]
             .iter()
             .all(|it| dump.covers(it, "", ""));
         Self {
             by_check,
             has_workloads,
+            alerts,
         }
     }
 
     pub(super) fn review(&self, report: &mut PreflightReport) {
+        let is_unplanned = report.checks.iter().any(|it| it.id == PLAN_CHECK);
         for check in &mut report.checks {
+            if let Some(saved) = self.alerts.as_ref().filter(|it| it.id == check.id) {
+                check.clone_from(saved);
+            }
             self.review_check(check);
+            if is_unplanned
+                && check.verdict == CheckVerdict::Pass
+                && OF_RELEASES.contains(&check.id.as_str())
+            {
+                mark_unchecked(check, "without a plan, the releases are not known");
+            }
         }
         report.checks.dedup();
         if !self.has_workloads {
@@ -118,6 +159,8 @@ fn missing(dump: &FrozenCluster, part: DumpPart) -> Option<String> {
         DumpPart::FieldOwners => return Some("managedFields".to_owned()),
         DumpPart::Updates if version["status"].get("availableUpdates").is_some() => return None,
         DumpPart::Updates => return Some("the updates on offer".to_owned()),
+        DumpPart::Alerts if dump.alerts().is_some() => return None,
+        DumpPart::Alerts => return Some("which alerts are firing".to_owned()),
         DumpPart::Live(what) => return Some(what.to_owned()),
     };
     let plural = resource.plural;

@@ -39,10 +39,10 @@ pub(crate) async fn planner(
         ));
     }
     // A mistake in the options should not wait for a large archive.
-    workflow.input()?;
+    let input = workflow.input()?;
     let mut dump = FrozenCluster::load_dump(path)
         .map_err(|error| Failure::usage(error.to_string(), error.advice()))?;
-    if let Some(skipped) = dump.skipped_summary() {
+    for skipped in dump.skipped() {
         app.ui.info(&format!("note: {skipped}"));
     }
     if dump.of(&CLUSTERVERSIONS).next().is_none() {
@@ -55,7 +55,7 @@ pub(crate) async fn planner(
         "read {} of {date}; ages and dates count from then",
         format::count(dump.len(), "object")
     ));
-    let gaps = DumpGaps::of(&dump);
+    let gaps = DumpGaps::of(&dump, input);
     let source = DumpSource {
         description: format!("a dump of {date}; this plan can't be started"),
         why_no_plan: why_no_plan(&dump),

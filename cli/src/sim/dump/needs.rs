@@ -4,7 +4,7 @@ use windlass_activities::preflight::Fact;
 use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources as r;
 
-use DumpPart::{All, FieldOwners, Live, Named, Updates, Within};
+use DumpPart::{Alerts, All, FieldOwners, Live, Named, Updates, Within};
 
 #[derive(Clone, Copy)]
 pub(super) enum DumpPart {
@@ -17,6 +17,8 @@ pub(super) enum DumpPart {
     FieldOwners,
     /// The updates that the cluster is offered.
     Updates,
+    /// A saved answer of Prometheus or Alertmanager.
+    Alerts,
     /// Something that no dump has.
     Live(&'static str),
 }
@@ -43,7 +45,7 @@ pub(super) fn parts_of(fact: Fact) -> Vec<DumpPart> {
             Named(&r::CONFIGMAPS, MANAGED, "admin-gates"),
             Named(&r::CONFIGMAPS, "openshift-config", "admin-acks"),
         ],
-        Fact::Alerts => vec![Live("which alerts are firing")],
+        Fact::Alerts => vec![Alerts],
         Fact::Budgets => vec![All(&r::PDBS)],
         Fact::ClockSkew => vec![Live("the cluster's clock")],
         Fact::Credentials => vec![

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 use windlass_sim::FrozenCluster;
 use windlass_sim::store::resources::{
-    MACHINECONFIGPOOLS, MACHINECONFIGS, MUTATINGWEBHOOKS, NODES, PODS, SERVICES, WEBHOOKS,
+    CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINECONFIGS, MUTATINGWEBHOOKS, NODES, PODS, SERVICES,
+    WEBHOOKS,
 };
 
 const CONFIG_NAMES: [&str; 3] = [
@@ -17,6 +18,17 @@ const CONFIG_NAMES: [&str; 3] = [
 ];
 
 pub(super) fn add(dump: &mut FrozenCluster) {
+    // People remove the id before they share a dump.
+    let mut versions: Vec<Value> = dump.of(&CLUSTERVERSIONS).cloned().collect();
+    for version in &mut versions {
+        if version["spec"]["clusterID"]
+            .as_str()
+            .is_none_or(str::is_empty)
+        {
+            version["spec"]["clusterID"] = json!("unknown");
+        }
+    }
+    dump.replace(&CLUSTERVERSIONS, versions);
     if !dump.covers(&MACHINECONFIGS, "", "") {
         dump.replace(&MACHINECONFIGS, assumed_configs(dump));
     }

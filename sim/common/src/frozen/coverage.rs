@@ -1,6 +1,6 @@
 //! Tells "the cluster has none" from "the dump does not say".
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use windlass_snapshot::{CaptureScope, KINDS};
@@ -10,11 +10,12 @@ use super::place::FilePlace;
 use crate::store::ResourceType;
 use crate::store::resources::{
     APIREQUESTCOUNTS, CERTIFICATESIGNINGREQUESTS, CLUSTEROPERATORS, CLUSTERSERVICEVERSIONS,
-    CONFIGMAPS, CRDS, IMAGECONTENTSOURCEPOLICIES, MACHINECONFIGPOOLS, MACHINECONFIGS,
-    MUTATINGWEBHOOKS, NAMESPACES, NODES, PERSISTENTVOLUMES, SECRETS, SUBSCRIPTIONS, WEBHOOKS,
-    loadable,
+    CONFIGMAPS, CRDS, DEPLOYMENTS, IMAGECONTENTSOURCEPOLICIES, MACHINECONFIGPOOLS, MACHINECONFIGS,
+    MUTATINGWEBHOOKS, NAMESPACES, NODES, PDBS, PERSISTENTVOLUMES, PODS, REPLICASETS, SECRETS,
+    STATEFULSETS, SUBSCRIPTIONS, WEBHOOKS, loadable,
 };
-use crate::world::json::{name, text};
+use crate::world::json::{self, annotation, name, text};
+use crate::world::pools::mco;
 use crate::world::served_as;
 use crate::world::snapshot::SnapshotFile;
 
@@ -29,6 +30,9 @@ const GATHERED: [&ResourceType; 5] = [
 
 /// `oc adm inspect` also fetches single ones of these, so one does not stand for all.
 const PICKED: [&ResourceType; 4] = [&CRDS, &MUTATINGWEBHOOKS, &NAMESPACES, &WEBHOOKS];
+
+/// What people add to a dump with `-A`. Webhooks bring single Services along.
+const WORKLOADS: [&ResourceType; 5] = [&DEPLOYMENTS, &PDBS, &PODS, &REPLICASETS, &STATEFULSETS];
 
 /// Every cluster has these. If a dump has none, someone has removed them.
 const NEVER_EMPTY: [&ResourceType; 4] = [
@@ -56,6 +60,8 @@ pub(super) struct DumpCoverage {
     incomplete: BTreeSet<String>,
     /// Whether the operators were inspected, which also fetches their related objects.
     has_related_objects: bool,
+    /// By resource: the namespaces and names of the objects that came in files of their own.
+    singles: BTreeMap<String, BTreeSet<(String, String)>>,
 }
 
 /// As a CustomResourceDefinition is named.
@@ -68,7 +74,7 @@ fn part(resource: &ResourceType, namespace: &str, name: &str) -> [String; 3] {
 }
 
 impl DumpCoverage {
-    fn add(&mut self, resource: &ResourceType, namespace: &str) {
+    pub(super) fn add(&mut self, resource: &ResourceType, namespace: &str) {
         self.parts.insert(part(resource, namespace, ""));
     }
 
@@ -91,6 +97,36 @@ impl DumpCoverage {
         }
     }
 
+    /// For a file with one object and no list. Someone may have asked for it by name.
+    pub(super) fn note_single(
+        &mut self,
+        resource: &ResourceType,
+        object: &Value,
+        place: FilePlace<'_>,
+    ) {
+        self.has_related_objects |= place == FilePlace::Cluster && *resource == CLUSTEROPERATORS;
+        if !resource.namespaced || place == FilePlace::Requested {
+            let singles = self.singles.entry(full_name(resource)).or_default();
+            singles.insert((json::namespace(object).to_owned(), name(object).to_owned()));
+        }
+    }
+
+    /// Whether the single objects look like the answer to `oc adm inspect PLURAL -A`.
+    fn are_singles_all(&self, resource: &ResourceType) -> bool {
+        let Some(singles) = self.singles.get(&full_name(resource)) else {
+            return false;
+        };
+        if !resource.namespaced {
+            // The pools tell whether nodes are missing.
+            let is_only = *resource == NODES || singles.iter().all(|(_, name)| name == "cluster");
+            return !PICKED.contains(&resource) && (is_only || singles.len() > 1);
+        }
+        let namespaces: BTreeSet<&str> = singles.iter().map(|it| it.0.as_str()).collect();
+        WORKLOADS.contains(&resource)
+            && namespaces.len() > 1
+            && namespaces.iter().any(|it| it.starts_with("openshift-"))
+    }
+
     /// For a file with objects of these namespaces.
     pub(super) fn note_objects(
         &mut self,
@@ -111,7 +147,10 @@ impl DumpCoverage {
                     _ => self.add(resource, ""),
                 }
             }
-            FilePlace::Cluster | FilePlace::Loose | FilePlace::Namespace(_) => {}
+            FilePlace::Cluster
+            | FilePlace::Loose
+            | FilePlace::Namespace(_)
+            | FilePlace::Requested => {}
         }
     }
 
@@ -141,11 +180,18 @@ impl DumpCoverage {
             it.plural == text(related, "/resource") && it.group == text(related, "/group")
         };
         let namespace = text(related, "/namespace");
-        if text(related, "/name").is_empty()
-            && let Some(resource) = loadable().find(is_it)
-            && resource.namespaced != namespace.is_empty()
-        {
+        let Some(resource) = loadable().find(is_it) else {
+            return;
+        };
+        let wanted = text(related, "/name");
+        if wanted.is_empty() && resource.namespaced != namespace.is_empty() {
             self.add(resource, namespace);
+        }
+        // They came with their operator, and say nothing about other namespaces.
+        if resource.namespaced
+            && let Some(singles) = self.singles.get_mut(&full_name(resource))
+        {
+            singles.retain(|it| it.0 != namespace || !(wanted.is_empty() || it.1 == wanted));
         }
     }
 }
@@ -170,6 +216,26 @@ impl FrozenCluster {
             .any(|it| name(it) == wanted && text(it, "/metadata/namespace") == namespace)
     }
 
+    /// Only the pools say how many nodes there are, and only the nodes show that a pool is missing.
+    fn compare_pools_and_nodes(&mut self) {
+        let pools = self.of(&MACHINECONFIGPOOLS);
+        let sizes = pools.filter_map(|pool| pool["status"]["machineCount"].as_u64());
+        let expected = sizes.fold(0, u64::saturating_add);
+        let present = self.of(&NODES).count() as u64;
+        let known: BTreeSet<&str> = self.of(&MACHINECONFIGPOOLS).map(name).collect();
+        let lacks_pool = self.of(&NODES).any(|node| {
+            let config = annotation(node, &mco("desiredConfig")).strip_prefix("rendered-");
+            let parts = config.and_then(|it| it.rsplit_once('-'));
+            parts.is_some_and(|(pool, _)| !known.contains(pool))
+        });
+        if lacks_pool && expected < present {
+            self.coverage.note_loss(&MACHINECONFIGPOOLS);
+        }
+        if expected > present || !self.covers(&MACHINECONFIGPOOLS, "", "") {
+            self.coverage.note_loss(&NODES);
+        }
+    }
+
     /// Adds what follows from the objects of all files together.
     pub(super) fn complete_coverage(&mut self) {
         let mut coverage = std::mem::take(&mut self.coverage);
@@ -185,17 +251,18 @@ impl FrozenCluster {
                 }
             }
         }
+        for resource in loadable() {
+            if coverage.are_singles_all(resource) {
+                coverage.add(resource, "");
+            }
+        }
         for (resource, name) in LANDMARKS {
             if !self.has(resource, "", name) {
                 coverage.note_loss(resource);
             }
         }
-        let pools = self.of(&MACHINECONFIGPOOLS);
-        let sizes = pools.filter_map(|pool| pool["status"]["machineCount"].as_u64());
-        if sizes.fold(0, u64::saturating_add) > self.of(&NODES).count() as u64 {
-            coverage.note_loss(&NODES);
-        }
         self.coverage = coverage;
+        self.compare_pools_and_nodes();
         if self.covers(&CRDS, "", "") {
             for resource in loadable().filter(|resource| resource.custom) {
                 if !self.has(&CRDS, "", &full_name(resource)) && self.of(resource).next().is_none()

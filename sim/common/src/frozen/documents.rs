@@ -18,7 +18,7 @@ pub(super) const WRITE_IT: &str =
 pub(super) const CORRECT_IT: &str = "correct or remove that object; nothing was served";
 
 /// An object's position: its document, and its index if that is a list.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct DocumentPosition {
     document: usize,
     item: Option<usize>,

@@ -4,18 +4,20 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 
 use chrono::DateTime;
-use serde_json::Value;
+use serde_json::{Value, json};
 use windlass_input::InputError;
-use windlass_input::limits::{SNAPSHOT_OBJECTS, size_text};
+use windlass_input::limits::{SNAPSHOT, SNAPSHOT_OBJECTS, size_text};
 
-use super::FrozenCluster;
 use super::documents::{
     CORRECT_IT, DocumentError, DocumentPosition, WRITE_IT, check, documents, entries, line, named,
     resource, too_many_objects, type_name,
 };
 use super::files::{self, DUMP, DumpFiles};
-use super::place::{FilePlace, TIMESTAMP, VERSION, resources_of};
+use super::place::{
+    FilePlace, TIMESTAMP, VERSION, has_known_name, resources_of, without_compression,
+};
 use super::slim::{slim, weight_bytes};
+use super::{FrozenCluster, alerts, insights};
 use crate::store::ResourceType;
 use crate::world::json::{label, name, namespace, text};
 use crate::world::served_as;
@@ -61,8 +63,9 @@ impl ObjectReader {
             DumpFiles::Directory => {
                 files::in_directory(path, &mut |file, text| reader.visit(file, text))?;
             }
-            DumpFiles::Archive(stream) => {
-                files::in_archive(stream, &mut |file, text| reader.visit(file, text))?;
+            DumpFiles::Zip => files::in_zip(path, &mut |file, text| reader.visit(file, text))?,
+            DumpFiles::Tar(stream) => {
+                files::in_tar(stream, &mut |file, text| reader.visit(file, text))?;
             }
         }
         reader.check_whole()?;
@@ -120,8 +123,15 @@ impl ObjectReader {
 
     /// One of many files: if it can't be read, the others still count.
     fn visit(&mut self, file: &Path, text: Result<String, InputError>) -> Result<(), InputError> {
-        if let Err(error) = text.and_then(|text| self.read_member(file, &text)) {
-            for resource in resources_of(file) {
+        let plain = without_compression(file);
+        if let Err(error) = text.and_then(|text| self.read_member(&plain, &text)) {
+            let mut lost = vec![];
+            // A table in `nodes.txt` takes nothing from `nodes.yaml`.
+            if has_known_name(&plain) {
+                lost = resources_of(&plain);
+                lost.extend(insights::resource_of(&plain).map(|(resource, _)| resource));
+            }
+            for resource in lost {
                 self.cluster.coverage.note_loss(resource);
             }
             let file = file.display();
@@ -147,12 +157,44 @@ impl ObjectReader {
             if text.lines().next() == Some("openshift/must-gather") {
                 self.cluster.coverage.note_must_gather();
             }
+        } else if let Some(alerts) = alerts::read(file, text)? {
+            self.kept_bytes += alerts.iter().map(weight_bytes).sum::<usize>();
+            self.cluster.alerts.get_or_insert_default().extend(alerts);
+        } else if self.read_insights(file, text)? {
+            return Ok(());
         } else if text.contains("apiVersion") {
             self.read_file(FilePlace::of(file), text)?;
         } else if FilePlace::of(file) != FilePlace::Loose && !resources_of(file).is_empty() {
             return Err(InputError::new("it has no objects", WRITE_IT));
         }
         Ok(())
+    }
+
+    /// Returns whether it is a file of an Insights archive.
+    fn read_insights(&mut self, file: &Path, text: &str) -> Result<bool, InputError> {
+        let coverage = &mut self.cluster.coverage;
+        if file.ends_with(insights::REPORT) {
+            let report: Value = SNAPSHOT.json(text)?;
+            for (resource, is_whole) in insights::outcomes(&report) {
+                if is_whole {
+                    coverage.add(resource, "");
+                } else {
+                    coverage.note_loss(resource);
+                }
+            }
+            return Ok(true);
+        }
+        let Some((resource, is_whole)) = insights::resource_of(file) else {
+            return Ok(insights::is_excerpt(file));
+        };
+        let Some(object) = insights::object(file, resource, SNAPSHOT.json(text)?) else {
+            return Ok(false);
+        };
+        if is_whole {
+            coverage.add(resource, "");
+        }
+        self.add(DocumentPosition::default(), object);
+        Ok(true)
     }
 
     fn read_file(&mut self, place: FilePlace<'_>, content: &str) -> Result<(), InputError> {
@@ -162,8 +204,14 @@ impl ObjectReader {
             return Ok(());
         }
         let mut namespaces = BTreeMap::new();
-        for (number, document) in documents(content)?.into_iter().enumerate() {
-            let document = unwrapped(document)?;
+        let documents = documents(content)?;
+        let is_single = matches!(documents.as_slice(), [only] if !name(only).is_empty());
+        for (number, document) in documents.into_iter().enumerate() {
+            let mut document = unwrapped(document)?;
+            if is_dump && document.is_array() {
+                let items = std::mem::replace(&mut document, json!({ "kind": "List" }));
+                document["items"] = items;
+            }
             if is_dump && document.get("windlass").is_some() {
                 let snapshot = serde_json::from_value(document);
                 self.keep_snapshot(snapshot.map_err(|e| InputError::new(e.to_string(), WRITE_IT))?);
@@ -175,7 +223,9 @@ impl ObjectReader {
                 self.cluster.coverage.note_list(resource, place);
             }
             for (at, object) in entries(number, document).map_err(|it| it.located(content))? {
-                if let Some(resource) = resource_of(&object) {
+                if is_single && let Some(resource) = resource_of(&object) {
+                    self.cluster.coverage.note_single(resource, &object, place);
+                } else if let Some(resource) = resource_of(&object) {
                     let of_kind = namespaces.entry((resource.group, resource.plural));
                     let (_, seen) = of_kind.or_insert((resource, BTreeSet::new()));
                     seen.insert(namespace(&object).to_owned());

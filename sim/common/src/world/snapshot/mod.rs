@@ -2,6 +2,8 @@
 
 mod build;
 mod notes;
+mod passing;
+mod releases;
 mod settle;
 mod to_shape;
 
@@ -40,9 +42,15 @@ pub struct SnapshotFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub graph: Option<UpdateGraph>,
     pub objects: Vec<Value>,
-    /// What the dump lacked that it was made from.
+    /// What could not be read of the dump that it was made from.
     #[serde(skip)]
     pub gaps: Vec<String>,
+    /// The resources of which that dump does not have all objects.
+    #[serde(skip)]
+    pub incomplete: Vec<String>,
+    /// The target of an update that the simulated cluster has been taken back from.
+    #[serde(skip)]
+    pub repeated: Option<String>,
 }
 
 /// Size in bytes from which parsing YAML is worth two threads.
@@ -80,6 +88,8 @@ impl SnapshotFile {
             graph: None,
             objects: vec![],
             gaps: vec![],
+            incomplete: vec![],
+            repeated: None,
         }
     }
 

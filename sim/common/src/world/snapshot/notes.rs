@@ -15,6 +15,12 @@ impl SnapshotFile {
     pub fn notes(&self) -> Vec<String> {
         let mut notes: Vec<String> = self.unread.iter().map(|what| unread(what)).collect();
         notes.extend(self.gaps.iter().cloned());
+        if !self.incomplete.is_empty() {
+            let missing = self.incomplete.join(", ");
+            notes.push(format!(
+                "the dump does not have all {missing}, so a real run may differ"
+            ));
+        }
         if self.graph.is_none() {
             notes.push(
                 "the update graph is not in the snapshot; it is generated from the version"
@@ -24,6 +30,7 @@ impl SnapshotFile {
         notes.extend(self.foreign());
         notes.extend(self.version());
         notes.extend(self.operators());
+        notes.extend(self.passing_note());
         notes.extend(self.pools());
         notes.extend(self.nodes());
         notes.extend(self.workloads());
@@ -50,7 +57,18 @@ impl SnapshotFile {
             return vec![];
         };
         let mut notes = vec![];
-        if self.is_updating() {
+        if let Some(channel) = self.substitute_channel() {
+            notes.push(match text(version, "/spec/channel") {
+                "" => format!("the cluster has no channel; the rehearsal uses {channel}"),
+                own => format!("channel {own} is not simulated; the rehearsal uses {channel}"),
+            });
+        }
+        if let Some(previous) = self.repeats_from() {
+            notes.push(format!(
+                "an update was in progress, with only the control plane left; the rehearsal \
+                 repeats that update from {previous}"
+            ));
+        } else if self.is_updating() {
             notes.push(format!(
                 "an update was in progress; the rehearsal starts with {} installed on the control \
                  plane",
@@ -98,7 +116,7 @@ impl SnapshotFile {
                     "pool {pool_name} was not paused; the rehearsal pauses it, and then updates \
                      its remaining nodes"
                 ));
-            } else if !is_paused && wanted != has {
+            } else if !is_paused && wanted != has && !has.is_empty() {
                 notes.push(format!(
                     "pool {pool_name} was being updated; the rehearsal starts with the pool up \
                      to date"

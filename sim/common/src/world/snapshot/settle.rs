@@ -37,6 +37,8 @@ impl SnapshotFile {
 
     /// The same cluster with nothing under way.
     pub(super) fn settled(mut self) -> Self {
+        let previous = self.repeats_from().map(str::to_owned);
+        self.rest_operators();
         self.start_displaced_pods();
         self.stop_pools();
         let updating = self.is_updating();
@@ -45,10 +47,12 @@ impl SnapshotFile {
         for object in &mut self.objects {
             match object["kind"].as_str() {
                 Some("ClusterVersion") if updating => complete(object, &taken),
-                Some("ClusterOperator") if updating => rest(object),
                 Some("Node") if moving.contains(name(object)) => arrive(object),
                 _ => {}
             }
+        }
+        if let Some(previous) = previous {
+            self.take_back(&previous);
         }
         self
     }
@@ -97,15 +101,13 @@ impl SnapshotFile {
     /// Makes the pods ready that were just starting, or whose node was rebooting.
     fn start_displaced_pods(&mut self) {
         let mut rebooting = self.moving_nodes();
-        if rebooting.is_empty() && !self.is_updating() {
-            return;
-        }
+        let is_busy = !rebooting.is_empty() || self.is_updating();
         for node in self.of("Node").filter(|node| node_ready(node)) {
             rebooting.remove(name(node));
         }
         for pod in self.objects.iter_mut().filter(|it| it["kind"] == "Pod") {
             let since = condition(pod, "Ready").and_then(|it| time(it, "/lastTransitionTime"));
-            if since.is_none_or(|since| self.taken - since < POD_START)
+            if since.map_or(is_busy, |since| self.taken - since < POD_START)
                 || rebooting.contains(text(pod, "/spec/nodeName"))
             {
                 pod["status"]["conditions"] = json!([{ "type": "Ready", "status": "True" }]);
@@ -138,14 +140,20 @@ impl SnapshotFile {
         }
     }
 
-    /// The newest of the cluster's earlier releases that fits a node's kubelet.
+    /// The newest of the cluster's earlier releases that fits a node's kubelet, if that is known.
     fn older_release(&self, node: &Value) -> Option<Release> {
         let history = self.one("ClusterVersion")?["status"]["history"].as_array()?;
         let kubelet = text(node, "/status/nodeInfo/kubeletVersion");
-        let older = history.iter().skip(1);
-        older
-            .map(|entry| Release::unlisted(text(entry, "/version")))
-            .find(|release| minor(&release.kubelet()) == minor(kubelet))
+        let target = self.version_field("/status/desired/version");
+        for entry in history.iter().skip(1) {
+            let mut release = Release::unlisted(text(entry, "/version"));
+            // A change of architecture keeps the version. Any other payload can stand for the old one.
+            release.multi = release.version == target;
+            if kubelet.is_empty() || minor(&release.kubelet()) == minor(kubelet) {
+                return Some(release);
+            }
+        }
+        None
     }
 
     /// The oldest release of a paused pool, if one is behind the control plane.
@@ -228,6 +236,9 @@ impl SnapshotFile {
     /// Keeps the waiting nodes of paused pools on their old release.
     pub(super) fn hold_back(&self, store: &Store) -> Result<(), ApiError> {
         let nodes = self.waiting_nodes();
+        let lacks_kubelet =
+            |node: &&Value| text(node, "/status/nodeInfo/kubeletVersion").is_empty();
+        let unversioned: BTreeSet<&str> = self.of("Node").filter(lacks_kubelet).map(name).collect();
         for (pool, release) in self.held_back() {
             let Some(object) = store.get(&MACHINECONFIGPOOLS, None, &pool) else {
                 continue;
@@ -248,11 +259,18 @@ impl SnapshotFile {
                 plugin.unwrap_or_default().into(),
             );
             let config = name(&old).to_owned();
+            if config == target {
+                continue;
+            }
             store.create(&MACHINECONFIGS, old)?;
             for node in nodes.get(&pool).into_iter().flatten() {
                 store.modify(&NODES, None, node, |node| {
                     for key in ["currentConfig", "desiredConfig"] {
                         annotate(node, &mco(key), &config);
+                    }
+                    // Without a kubelet in the snapshot, the node was given the control plane's.
+                    if unversioned.contains(name(node)) {
+                        node["status"]["nodeInfo"]["kubeletVersion"] = json!(release.kubelet());
                     }
                 })?;
             }
@@ -308,19 +326,6 @@ fn complete(version: &mut Value, now: &str) {
     {
         newest["state"] = json!("Completed");
         newest["completionTime"] = json!(now);
-    }
-}
-
-/// Marks an operator as done progressing. Its other conditions may outlast the update.
-fn rest(operator: &mut Value) {
-    let conditions = operator["status"]["conditions"]
-        .as_array_mut()
-        .into_iter()
-        .flatten();
-    for condition in conditions
-        .filter(|condition| condition["type"] == "Progressing" && condition["status"] == "True")
-    {
-        (condition["status"], condition["reason"]) = (json!("False"), json!("AsExpected"));
     }
 }
 

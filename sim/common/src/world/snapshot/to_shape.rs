@@ -15,10 +15,12 @@ use crate::world::{config, graph, json};
 impl SnapshotFile {
     /// The shape of a simulated cluster that looks like this.
     pub fn shape(self, seed: u64) -> ClusterShape {
-        self.settled().shape_at_rest(seed)
+        let own = self.version_field("/spec/channel").to_owned();
+        let channel = self.substitute_channel().unwrap_or(own);
+        self.settled().shape_at_rest(seed, channel)
     }
 
-    fn shape_at_rest(self, seed: u64) -> ClusterShape {
+    fn shape_at_rest(self, seed: u64, channel: String) -> ClusterShape {
         let pools = self.nodes_by_pool();
         let count = |pool: &str| {
             pools
@@ -47,10 +49,7 @@ impl SnapshotFile {
             seed,
             control_plane: count("master"),
             pools: pool_shapes.collect(),
-            channel: self
-                .one("ClusterVersion")
-                .map_or("", |v| text(v, "/spec/channel"))
-                .to_owned(),
+            channel,
             workloads_per_node: 0,
             health_check_minutes: None,
             signer_days: self.signer_days(),

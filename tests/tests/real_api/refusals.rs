@@ -16,7 +16,9 @@ async fn a_budget_that_holds_an_eviction_is_named() -> Result<()> {
         workloads_per_node: 6,
         ..small_cluster()
     };
-    let Some(cluster) = RealCluster::start(shape, "cluster-update").await? else {
+    // The role alone deletes nothing.
+    let rbac = "cluster-update --delete-blocking-pods shop-0";
+    let Some(cluster) = RealCluster::start(shape, rbac).await? else {
         return Ok(());
     };
     let budget = json!({
@@ -52,6 +54,7 @@ async fn a_budget_that_holds_an_eviction_is_named() -> Result<()> {
     };
     cluster.until("the PDB in `explain`", is_named).await?;
     assert!(evictions(201).is_empty());
+    assert!(deletions(&cluster).is_empty());
 
     cluster
         .admin
@@ -60,6 +63,54 @@ async fn a_budget_that_holds_an_eviction_is_named() -> Result<()> {
     let is_granted = async || Ok(!evictions(201).is_empty());
     cluster.until("an eviction", is_granted).await?;
     drop(worker);
+    cluster.finish().await
+}
+
+fn deletions(cluster: &RealCluster) -> Vec<AuditEvent> {
+    cluster.audited(|it| {
+        it.is_by(crate::audit::WINDLASS) && it.verb == "delete" && it.object_ref.resource == "pods"
+    })
+}
+
+/// upstream: deletion-asks-no-budget
+#[tokio::test]
+async fn a_blocking_pod_is_deleted_only_in_the_named_namespace() -> Result<()> {
+    // PDBs hold pods of `ledger` and of `treasury` on the first worker.
+    let shape = ClusterShape {
+        single_replicas: 1,
+        doubly_guarded: 1,
+        ..small_cluster()
+    };
+    let update = "cluster-update --delete-blocking-pods ledger";
+    let Some(cluster) = RealCluster::start(shape, update).await? else {
+        return Ok(());
+    };
+    let both = format!("preflight {update},treasury --to 4.16.25");
+    let checked = cluster.windlass(&both).await?;
+    let lacks_role = checked.stdout.contains("delete pods in namespace treasury");
+    assert!(checked.code == Some(1) && lacks_role, "{checked:?}");
+
+    let worker = cluster.worker(&format!(
+        "start {update} --delete-blocking-pods-after 1m --to 4.16.25 --yes --accept-check budgets \
+         --reason test"
+    ));
+    let is_deleted = async || Ok(!deletions(&cluster).is_empty());
+    cluster.until("the deletion", is_deleted).await?;
+    let long_overdue = cluster.sim.clock().now() + std::time::Duration::from_secs(300);
+    let is_later = async || Ok(cluster.sim.clock().now() > long_overdue);
+    cluster
+        .until("the time of the other pods", is_later)
+        .await?;
+    let explained = cluster.windlass("explain").await?.stdout;
+    assert!(explained.contains("treasury/vault-0"), "{explained}");
+    drop(worker);
+
+    let [deletion] = <[_; 1]>::try_from(deletions(&cluster)).expect("there is one");
+    assert_eq!(deletion.object_ref.namespace, "ledger");
+    assert_eq!(deletion.code(), 200);
+    let options = &deletion.request_object;
+    assert!(options["preconditions"]["uid"].is_string(), "{options}");
+    assert!(options["gracePeriodSeconds"].is_null(), "{options}");
     cluster.finish().await
 }
 

@@ -430,3 +430,38 @@ fn a_health_check_that_cannot_be_paused_is_named_with_its_limit() {
          plane updates";
     check(of_azure, &[warning]);
 }
+
+#[test]
+fn a_pdb_still_blocks_unless_the_run_may_delete_all_its_pods() {
+    let never = "PDB shop/cart never allows an eviction: 2 of 2 pods are healthy and 2 must stay \
+         healthy";
+    let on_master =
+        "pod shop/on-master-0 is not deleted, since it is not on a node of a worker pool";
+    for (namespace, second, expect) in [
+        (
+            "shop",
+            "worker-1",
+            format!("warn: {never}; the run deletes its pods"),
+        ),
+        ("mail", "worker-1", format!("block: {never}")),
+        ("shop", "master-0", format!("block: {never}; {on_master}")),
+    ] {
+        let edit = |facts: &mut Facts, plan: &mut Preflight| {
+            facts.budgets = vec![budget("cart", 0, 2, 2, 2)];
+            for node in ["worker-0", second] {
+                let name = format!("on-{node}");
+                let pod = json!({
+                    "metadata": {"name": name, "namespace": "shop", "labels": {"app": "cart"}},
+                    "spec": {"nodeName": node},
+                    "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+                });
+                facts.pods.push(serde_json::from_value(pod).unwrap());
+            }
+            plan.delete_blocking_pods = Some(PodDeletion {
+                namespaces: [namespace.to_owned()].into(),
+                after_seconds: 60,
+            });
+        };
+        look("budgets", edit, &expect);
+    }
+}

@@ -121,3 +121,17 @@ fn an_unpause_while_no_worker_ran_is_found_before_the_next_step() {
         assert_eq!(undone(&cluster.history()).len(), 1);
     });
 }
+
+/// upstream: aro-health-check
+#[tokio::test(start_paused = true)]
+async fn an_update_does_not_fight_the_operator_of_azure_over_its_health_check() {
+    let shape = crate::shapes::quick().with(windlass_sim::shape::Extra::AroHealthCheck);
+    let cluster = TestCluster::new("eus-update", shape, Scenario::default());
+    drive(&cluster, json!({}), &GATES, async {}).await;
+    cluster.assert_completed();
+    let writes = cluster.effects().join("\n");
+    assert!(
+        writes.contains("worker-health") && !writes.contains("aro-"),
+        "{writes}"
+    );
+}

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Serialize;
+use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::update::blocking_pods::DeleteBlockingPod;
 use windlass_cluster::shell::quote;
 use windlass_engine::view::{RunStatus, RunView, StepKind, StepState};
 use windlass_engine::{Record, RunEnd, Timestamp};
@@ -62,6 +64,8 @@ pub(crate) struct Rehearsal {
     kind: RehearsalKind,
     #[serde(skip)]
     has_budgets: bool,
+    #[serde(skip)]
+    has_deleted_pods: bool,
     /// The resources that its dump does not have in full.
     #[serde(skip)]
     pub(super) lacking: Vec<String>,
@@ -97,8 +101,12 @@ impl RehearsalKind {
         }
     }
 
-    fn verified(self, has_budgets: bool) -> &'static str {
+    fn verified(self, has_budgets: bool, has_deleted_pods: bool) -> &'static str {
         match self {
+            Self::Update if has_deleted_pods => {
+                "Verified: each update requested once, no extra reboots, everything unpaused\n\
+                 Pods were deleted despite their PDBs\n"
+            }
             Self::Update if !has_budgets => {
                 "Verified: each update requested once, no extra reboots, everything unpaused\n\
                  Not verified: drains, since the simulated cluster has no PDBs\n"
@@ -284,6 +292,11 @@ impl Rehearsal {
             kind: RehearsalKind::of(view, sim),
             lacking: Vec::new(),
             has_budgets: !sim.store().list(&PDBS).is_empty(),
+            has_deleted_pods: view.steps.iter().any(|step| {
+                step.state == StepState::Done
+                    && matches!(&step.kind, StepKind::Activity { name, .. }
+                        if name == DeleteBlockingPod::NAME.as_str())
+            }),
             still_held: view
                 .state
                 .held
@@ -443,7 +456,7 @@ impl Rehearsal {
             text.push_str(match self.state {
                 // The invariants leave out what was excused, such as a scripted reboot.
                 RunStatus::Completed if !self.rule.excused.is_empty() => "",
-                RunStatus::Completed => self.kind.verified(self.has_budgets),
+                RunStatus::Completed => self.kind.verified(self.has_budgets, self.has_deleted_pods),
                 RunStatus::Failed | RunStatus::Cancelled if self.still_held.is_empty() => {
                     "All temporary changes were reverted\n"
                 }

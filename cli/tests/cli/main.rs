@@ -25,6 +25,7 @@ mod overrides;
 mod rehearse;
 mod rehearse_continued;
 mod served;
+mod shifts;
 mod stops;
 mod streams;
 mod support;

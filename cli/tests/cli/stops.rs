@@ -7,7 +7,7 @@ use crate::served::Served;
 use crate::support::{CliHarness, CommandOutput};
 
 /// Runs a command as this person, on a machine of their own.
-fn as_person(cli: &CliHarness, sim: &Served, name: &str, line: &str) -> CommandOutput {
+pub(crate) fn as_person(cli: &CliHarness, sim: &Served, name: &str, line: &str) -> CommandOutput {
     let kubeconfig = sim.kubeconfig();
     let journal = cli.path(name).display().to_string();
     let options = ["--kubeconfig", &kubeconfig, "--journal", &journal];

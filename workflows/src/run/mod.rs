@@ -239,7 +239,6 @@ impl Run {
     /// For a gate that holds up nothing. It is for the work beside it to come to rest.
     #[track_caller]
     pub(crate) fn ask_beside_work(&self, name: String, question: String) -> Boxed<'_, Approval> {
-        let question: String = question.into();
         self.state()
             .gates
             .questions

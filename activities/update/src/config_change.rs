@@ -94,7 +94,7 @@ enum ConfigPart {
 type ConfigParts = BTreeMap<ConfigPart, Value>;
 
 impl ConfigPart {
-    /// By default, in every supported release.
+    /// Unless a node disruption policy says otherwise.
     fn needs_no_reboot(&self) -> bool {
         match self {
             Self::File(path) => path == PULL_SECRET || path == KUBELET_CA,

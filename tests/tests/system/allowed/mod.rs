@@ -2,6 +2,7 @@
 //! other controllers, and with approvals given in advance.
 
 mod accounts;
+mod between_nights;
 mod blocking_pods;
 mod calendar;
 mod decisions;

@@ -10,7 +10,8 @@ use windlass_activities::openshift::guard::Grants;
 use windlass_activities::openshift::guard::policy::{
     CONTROLLER, TICKETS, VERSION, binding, tickets_policy, version_policy,
 };
-use windlass_sim::store::resources::CLUSTERVERSIONS;
+use windlass_activities::openshift::guard::urgent::{rolls_by_hand, urgent_commands};
+use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS};
 
 use crate::control_plane::{ADMIN, Api, ControlPlane};
 use crate::objects::definition;
@@ -126,6 +127,41 @@ async fn only_a_ticket_moves_a_worker(admin: &Api, controller: &Api) -> Result<(
     until("lifted", async || moves("rendered-worker-b").await).await
 }
 
+async fn an_administrator_releases_one_pool(plane: &ControlPlane, admin: &Api) -> Result<()> {
+    if !has_programs()? {
+        return Ok(());
+    }
+    admin.create(&definition(&MACHINECONFIGPOOLS)).await?;
+    let pool = json!({
+        "apiVersion": "machineconfiguration.openshift.io/v1",
+        "kind": "MachineConfigPool",
+        "metadata": {"name": "infra"},
+        "spec": {"paused": true, "configuration": {"name": "rendered-infra-fix"}},
+    });
+    until("served", async || Ok(admin.create(&pool).await.is_ok())).await?;
+    admin.create(&tickets_policy(&Grants::default())).await?;
+    let controller = plane.api(CONTROLLER).await?;
+    let moves = async |config| may_set(&controller, "w", CONFIG, config).await;
+    until("refused", async || Ok(!moves("rendered-infra-fix").await?)).await?;
+
+    let kubeconfig = plane.kubeconfig(ADMIN, None)?;
+    let released = tokio::process::Command::new("bash")
+        .args(["-ec", &urgent_commands("infra")])
+        .env("HOME", kubeconfig.with_extension("urgent"))
+        .env("KUBECONFIG", kubeconfig)
+        .output()
+        .await?;
+    ensure!(released.status.success(), "{released:?}");
+    until("released", async || moves("rendered-infra-fix").await).await?;
+    assert!(!moves("rendered-infra-next").await?);
+    assert!(!moves("rendered-worker-fix").await?);
+    let path = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools/infra";
+    assert!(rolls_by_hand(&serde_json::from_value(
+        admin.get(path).await?
+    )?));
+    Ok(())
+}
+
 /// upstream: policy-sees-the-field-manager
 async fn only_windlass_chooses_the_release(admin: &Api) -> Result<()> {
     admin.create(&definition(&CLUSTERVERSIONS)).await?;
@@ -190,6 +226,7 @@ async fn the_server_refuses_what_the_guard_has_not_granted() -> Result<()> {
     };
     let admin = plane.api(ADMIN).await?;
     only_a_ticket_moves_a_worker(&admin, &plane.api(CONTROLLER).await?).await?;
+    an_administrator_releases_one_pool(&plane, &admin).await?;
     only_windlass_chooses_the_release(&admin).await?;
     anyone_withdraws_a_request(&plane, &admin).await
 }

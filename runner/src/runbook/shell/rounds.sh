@@ -40,7 +40,7 @@ roll() {
     target=$(target_of "$1")
     before=$(waiting "$1")
     if [ "$target" != "$(cat "$FILES/target-$1")" ]; then
-      gate "release-pool-$1" "The pool has another configuration now. Nodes that are done reboot again."
+      gate "release-pool-$1" "The pool has another configuration now. Nodes that are done may reboot again."
       echo "$target" >"$FILES/target-$1"
     elif may_begin "$3" "$4"; then
       round "$1" "$target" "$before"

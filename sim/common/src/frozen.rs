@@ -24,7 +24,9 @@ use windlass_input::InputError;
 use crate::api::ApiService;
 use crate::clock::SimClock;
 use crate::rng::Rng;
-use crate::store::resources::{ALL, CLUSTEROPERATORS, MUTATINGWEBHOOKS, NODES, WEBHOOKS, every};
+use crate::store::resources::{
+    ALL, CLUSTEROPERATORS, IMAGES_CONFIG, MUTATINGWEBHOOKS, NODES, WEBHOOKS, every,
+};
 use crate::store::{ResourceType, Store};
 use crate::world::json::{name, namespace, text, time};
 use crate::world::snapshot::YEARS;
@@ -141,7 +143,9 @@ impl FrozenCluster {
     /// An API server with exactly these objects.
     pub fn serve(self, clock: SimClock) -> ApiService {
         let version = self.kubernetes();
-        let is_usual = |r: &ResourceType| ALL.contains(&r) || r.group == WEBHOOKS.group;
+        let is_usual = |r: &ResourceType| {
+            ALL.contains(&r) || r.group == WEBHOOKS.group || r.same(&IMAGES_CONFIG)
+        };
         let is_all_usual = self.objects.iter().all(|(resource, _)| is_usual(resource));
         let store = Store::new(clock, 0);
         for (resource, object) in self.objects {
@@ -150,7 +154,7 @@ impl FrozenCluster {
         if !is_all_usual {
             store.serve(every());
         }
-        store.serve_also(&[&MUTATINGWEBHOOKS, &WEBHOOKS]);
+        store.serve_also(&[&IMAGES_CONFIG, &MUTATINGWEBHOOKS, &WEBHOOKS]);
         let service = ApiService::new(store);
         if let Some(version) = version {
             service.set_version(&version);

@@ -38,7 +38,7 @@ pub const CHECKS: &[CheckRow] = &[
         .needs(&[Fact::Pools]),
     CheckRow::new("P06", "rendered-configs", "rendered configurations exist, and pools can get new ones")
         .calls(pools::rendered_configs)
-        .reads(&[Fact::Nodes, Fact::Pools, Fact::RenderedConfigs, Fact::FailedSettings])
+        .reads(&[Fact::Nodes, Fact::Pools, Fact::RenderedConfigs, Fact::FailedSettings, Fact::Registries])
         .also_before(Reboots),
     CheckRow::new("P07", "nodes", "nodes are ready and not being changed")
         .calls(nodes::nodes)

@@ -76,6 +76,12 @@ pub(super) fn parts_of(fact: Fact) -> Vec<DumpPart> {
         Fact::Platform => vec![All(&r::INFRASTRUCTURES)],
         Fact::Pods => vec![All(&r::PODS)],
         Fact::Pools => vec![All(&r::MACHINECONFIGPOOLS)],
+        Fact::Registries => vec![
+            All(&r::IMAGECONTENTSOURCEPOLICIES),
+            All(&r::IMAGEDIGESTMIRRORSETS),
+            All(&r::IMAGETAGMIRRORSETS),
+            All(&r::IMAGES_CONFIG),
+        ],
         Fact::Replicas => vec![
             Within(&r::DEPLOYMENTS, "openshift-image-registry"),
             Within(&r::DEPLOYMENTS, "openshift-ingress"),

@@ -12,10 +12,11 @@ pub(super) const REPORT: &str = "insights-operator/gathers.json";
 
 /// The paths of a resource's files without `.json`, and its gatherer if that takes all objects.
 #[rustfmt::skip]
-const PARTS: [(&str, &ResourceType, Option<&str>); 19] = [
+const PARTS: [(&str, &ResourceType, Option<&str>); 20] = [
     ("config/certificatesigningrequests/*", &r::CERTIFICATESIGNINGREQUESTS, None),
     ("config/clusteroperator/*", &r::CLUSTEROPERATORS, Some("operators")),
     ("config/containerruntimeconfigs/*", &r::CONTAINERRUNTIMECONFIGS, Some("container_runtime_configs")),
+    ("config/image", &r::IMAGES_CONFIG, Some("image")),
     ("config/infrastructure", &r::INFRASTRUCTURES, Some("infrastructures")),
     ("config/kubeletconfigs/*", &r::KUBELETCONFIGS, Some("kubeletconfigs")),
     ("config/machineconfigpools/*", &r::MACHINECONFIGPOOLS, Some("machine_config_pools")),

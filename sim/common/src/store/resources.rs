@@ -88,7 +88,7 @@ pub fn every() -> impl Iterator<Item = &'static ResourceType> {
 
 /// The resources whose objects may come from a file.
 pub(crate) fn loadable() -> impl Iterator<Item = &'static ResourceType> {
-    every().chain([&MUTATINGWEBHOOKS, &WEBHOOKS])
+    every().chain([&IMAGES_CONFIG, &MUTATINGWEBHOOKS, &WEBHOOKS])
 }
 
 /// Finds a resource by its path.
@@ -330,6 +330,13 @@ pub const IMAGETAGMIRRORSETS: ResourceType = custom(
         "ImageTagMirrorSet",
     ],
     &["itms"],
+)
+.with_status();
+pub const IMAGES_CONFIG: ResourceType = custom(
+    "config.openshift.io",
+    "v1",
+    ["images", "image", "Image"],
+    &[],
 )
 .with_status();
 pub const PROXIES: ResourceType = custom(

@@ -145,6 +145,7 @@ pub enum Fact {
     Pods,
     Policies,
     Pools,
+    Registries,
     /// `unrendered`, `copied_configs` and `outdated_targets`.
     RenderedConfigs,
     Replicas,

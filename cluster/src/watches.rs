@@ -15,7 +15,7 @@ use windlass_engine::Timestamp;
 
 use crate::connect::error::{LoginError, root_cause};
 use crate::connect::refusal::NOT_READY;
-use crate::error::LOGIN_ENDED;
+use crate::error::{LOGIN_ENDED, is_of_rbac};
 use crate::ids::ClusterId;
 use crate::snapshot::{Objects, Snapshot, WatchProblem, WatchProblemKind, WatchState};
 use crate::transport::{ApiTransport, Projection, call_on, get_part_unfenced, get_unfenced};
@@ -349,6 +349,11 @@ async fn note_watch_error<K: Watched>(
     board: &watch::Sender<Snapshot>,
     error: &watcher::Error,
 ) {
+    let is_of_proxy = matches!(
+        error,
+        watcher::Error::InitialListFailed(kube::Error::Api(status))
+        | watcher::Error::WatchStartFailed(kube::Error::Api(status)) if !is_of_rbac(status)
+    );
     let (code, error) = match error {
         watcher::Error::InitialListFailed(error)
         | watcher::Error::WatchStartFailed(error)
@@ -385,6 +390,9 @@ async fn note_watch_error<K: Watched>(
                 WatchProblemKind::Login,
                 LOGIN_ENDED.to_owned(),
             );
+        }
+        Some(403) if is_of_proxy => {
+            note_trouble::<K>(transport, board, WatchProblemKind::Permission, error);
         }
         Some(403) => {
             let permissions = ["list", "watch"]

@@ -205,6 +205,8 @@ patches! {
         LeftEmptyPools = "left-empty-pools",
         /// An adopted run resumes a health check that it had paused in a step that is lost.
         LostCheckPauses = "lost-check-pauses",
+        /// A restore checks its rights before the removal, and asks if a request fails after it.
+        RestoresAskForRights = "restores-ask-for-rights",
         /// A paused run closes its pool, withdraws its request and resumes the health checks.
         StoppedRunsRest = "stopped-runs-rest",
     }

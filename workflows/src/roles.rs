@@ -244,7 +244,7 @@ pub(crate) async fn check_writes(
     let main = of(workflow, kube_ovn, None)?.remove(&Purpose::Always)?;
     let permissions = steps.iter().flat_map(Card::permissions).collect();
     let mut needed = scoped(permissions, scope, kube_ovn, None);
-    needed.retain(|one| main.contains(one) && !matches!(one.verb, "get" | "list" | "watch"));
+    needed.retain(|one| main.contains(one) && !one.is_read());
     let mut found = CheckFindings::default();
     match lacking(cluster, &needed).await {
         Ok(lacking) => found.block(lacking.iter().map(|one| format!("may not {one}"))),

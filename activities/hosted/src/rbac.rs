@@ -34,11 +34,15 @@ pub(crate) const LIST_STORAGE_CLASSES: Permission = on("list", "storage.k8s.io",
 pub(crate) const GET_API_SERVICE: Permission =
     within(CONTROL_PLANE, "get", "", "services").named("kube-apiserver");
 
-/// Reads that the roles of earlier releases lack. A step does without them, so P02 does not ask.
+/// OpenShift lets a login change an object's owners only if it may delete that object.
+pub(crate) const OWN_MODIFIERS: Permission = within("openshift-adp", "delete", "", "configmaps");
+
+/// What the roles of earlier releases lack. A step does without them, so P02 does not ask.
 pub const OPTIONAL: &[Permission] = &[
     LIST_STORAGE_CLASSES,
     GET_API_SERVICE,
     LIST_EVENTS,
+    OWN_MODIFIERS,
     READ_RULES[0],
     READ_RULES[1],
     READ_RESTRICTIONS[0],

@@ -10,7 +10,7 @@ use anyhow::Result;
 use http::Method;
 use serde_json::{Value, json};
 use windlass_sim::Store;
-use windlass_sim::store::resources::{BINDINGS, NAMESPACES, PODS, POLICIES};
+use windlass_sim::store::resources::{BINDINGS, NAMESPACES, NODES, PODS, POLICIES};
 use windlass_sim::store::{Removal, ResourceType};
 
 use crate::audit::AuditTail;
@@ -281,12 +281,44 @@ impl Bridge {
             if key.resource.status {
                 sent["status"].take();
             }
+            if key.resource == PODS {
+                self.provide_for(&sent).await?;
+            }
             let real = self
                 .api
                 .send(Method::POST, &key.collection(), &sent)
                 .await?;
+            // The simulator decides on what admission has added for controllers that don't run.
+            if key.resource == NODES {
+                sent["spec"]["taints"] = real["spec"]["taints"].clone();
+            }
+            sent["metadata"]["finalizers"] = real["metadata"]["finalizers"].clone();
             self.link(key, object, real, sent);
             self.push(key, object).await?;
+        }
+        Ok(())
+    }
+
+    /// Admission needs a pod's account and priority class, which the simulator leaves out.
+    async fn provide_for(&self, pod: &Value) -> kube::Result<()> {
+        let namespace = pod["metadata"]["namespace"].as_str().unwrap_or_default();
+        let account = pod["spec"]["serviceAccountName"]
+            .as_str()
+            .unwrap_or("default");
+        let mut needed = vec![(
+            format!("/api/v1/namespaces/{namespace}/serviceaccounts"),
+            json!({"metadata": {"name": account}}),
+        )];
+        let class = pod["spec"]["priorityClassName"].as_str();
+        if let Some(class) = class.filter(|name| !name.starts_with("system-")) {
+            let path = "/apis/scheduling.k8s.io/v1/priorityclasses".to_owned();
+            needed.push((path, json!({"metadata": {"name": class}, "value": 0})));
+        }
+        for (path, object) in needed {
+            match self.api.send(Method::POST, &path, &object).await {
+                Err(error) if code(&error) == Some(409) => {}
+                created => drop(created?),
+            }
         }
         Ok(())
     }

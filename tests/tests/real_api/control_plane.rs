@@ -54,9 +54,9 @@ const SERVER_OPTIONS: [&str; 17] = [
     "--service-cluster-ip-range=172.30.0.0/16",
     "--allow-privileged",
     "--enable-priority-and-fairness=false",
-    // These wait for controllers or objects that the cluster lacks.
-    "--disable-admission-plugins=\
-     ServiceAccount,Priority,TaintNodesByCondition,StorageObjectInUseProtection",
+    // What OpenShift enables beyond the defaults of Kubernetes.
+    "--enable-admission-plugins=NodeRestriction,OwnerReferencesPermissionEnforcement,\
+     PodNodeSelector,PodTolerationRestriction",
     // The stand-in's kubelet speaks no SPDY.
     "--feature-gates=TranslateStreamCloseWebsocketRequests=false",
 ];

@@ -83,7 +83,9 @@ async fn hosted_update_behind_a_proxy_rolls_each_node_once() -> Result<()> {
     cluster.finish().await
 }
 
-/// Catches: the run needs a Role in the namespace that it has deleted.
+/// Catches: the run needs a Role in the namespace that it has deleted, or may not set an owner.
+///
+/// upstream: owners-need-delete
 #[tokio::test]
 async fn hosted_restore_outlives_the_namespace_of_the_control_plane() -> Result<()> {
     let rbac = "hosted-restore --cluster clusters/lab";

@@ -10,8 +10,8 @@ use windlass_activities::hosted::checks;
 use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{
-    ApiAddress, AwaitApiAddress, AwaitOperatorPause, CheckRestore, DeleteHosted, HostedRemoval,
-    LiftDeletionPauses, RestoreSurvey, TearDownHosted, controllers,
+    ApiAddress, AwaitApiAddress, AwaitOperatorPause, CheckRestore, DeleteHosted, FindRestoreRights,
+    HostedRemoval, LiftDeletionPauses, RestoreSurvey, TearDownHosted, controllers,
 };
 use windlass_cluster::shell::quote;
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
@@ -50,7 +50,8 @@ pub(crate) const HOSTED_RESTORE: Declaration = Declaration {
         suspension::ACTIVITIES,
         RESTORE_ACTIVITIES,
         &[Activities::Always(cards! {
-            hosted::restore::{AwaitApiAddress, CheckRestore, DeleteHosted, LiftDeletionPauses},
+            hosted::restore::{AwaitApiAddress, CheckRestore, DeleteHosted, FindRestoreRights,
+                LiftDeletionPauses},
         })],
     ],
     scope: RoleScope::HostedDeleted,
@@ -181,6 +182,13 @@ async fn check_again(
     input: &HostedRestore,
     approved: &RestoreSurvey,
 ) -> WorkflowResult<RestoreSurvey> {
+    if run.patched_onward(Patch::RestoresAskForRights) {
+        let rights = FindRestoreRights {
+            cluster: input.settings.target(),
+            removal: approved.removal.clone(),
+        };
+        run.step(rights).or_ask("rights").await?;
+    }
     let now = check(run, input).await?;
     let is_new = |claim| !approved.lost_claims.contains(claim);
     let change = if now.removal != approved.removal {

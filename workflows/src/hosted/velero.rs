@@ -13,6 +13,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::etcd_steps::await_healthy;
 use crate::activities::{Activities, cards};
+use crate::patch::Patch;
 use crate::run::{Clearance, Run};
 
 pub(super) const BACKUP_ACTIVITIES: &[Activities] = &[Activities::Always(
@@ -75,7 +76,12 @@ pub(super) async fn restore_paused(
             stem: object_name(&cluster.name, run.run_id()),
             part,
         };
-        run.step(of.clone()).await?;
+        // A move that fails here starts its source again.
+        if cluster.on.is_none() && run.patched_onward(Patch::RestoresAskForRights) {
+            run.step(of.clone()).or_ask("restore").await?;
+        } else {
+            run.step(of.clone()).await?;
+        }
         evidence.push(run.step(AwaitRestore { of }).await?);
     }
     run.status("checking the restored etcd");

@@ -28,7 +28,7 @@ use crate::backup::kinds::{
 use crate::backup::progress::{self, RestoredClaims};
 use crate::backup::tool::{BackupTool, OADP, READ_TOOL, RESTORE_LABEL, RUN_LABEL, in_oadp, velero};
 use crate::limits;
-use crate::rbac::{CONTROL_PLANE, HOSTED, LIST_STORAGE_CLASSES};
+use crate::rbac::{CONTROL_PLANE, HOSTED, LIST_STORAGE_CLASSES, OWN_MODIFIERS};
 use crate::target::HostedRef;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -119,6 +119,7 @@ impl ClusterActivity for CreateRestore {
         let mut permissions = grants(HOSTED, &["list"], &[HOSTED_CLUSTERS, NODE_POOLS]);
         let on_maps = |verb| within(OADP, verb, "", "configmaps");
         permissions.extend(["get", "create", "patch"].map(on_maps));
+        permissions.push(OWN_MODIFIERS);
         permissions.extend([velero("get", "restores"), velero("create", "restores")]);
         permissions
     }
@@ -150,9 +151,19 @@ impl ClusterActivity for CreateRestore {
                 "uid": restore.uid_text(),
             });
             let patch = Patch::Merge(json!({"metadata": {"ownerReferences": [owner]}}));
-            management
+            match management
                 .patch::<ConfigMap>(Some(OADP), &name, &patch)
-                .await?;
+                .await
+            {
+                // The hosted cluster is down, and this only tidies up.
+                Err(error) if error.is_forbidden() => {
+                    return Ok(format!(
+                        "restore {name} was requested; its ConfigMap has no owner, so delete that \
+                         after the run: {error}"
+                    ));
+                }
+                patched => drop(patched?),
+            }
         }
         Ok(format!("restore {name} was requested"))
     }

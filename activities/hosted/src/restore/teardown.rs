@@ -334,7 +334,12 @@ impl ClusterActivity for TearDownHosted {
                 &["list", "patch", "delete"],
                 &stripped_kinds(),
             ),
-            grants(CONTROL_PLANE, &["list", "patch"], &[CLUSTER_DEPLOYMENTS]),
+            // None is deleted, but OpenShift asks for that right before it removes an owner.
+            grants(
+                CONTROL_PLANE,
+                &["list", "patch", "delete"],
+                &[CLUSTER_DEPLOYMENTS],
+            ),
             grants(CONTROL_PLANE, &["list", "delete"], &[CLAIMS, JOBS, PODS]),
             grants(HOSTED, &["list", "delete"], &[NODE_POOLS]),
             grants(HOSTED, &["list", "patch", "delete"], &[HOSTED_CLUSTERS]),

@@ -86,9 +86,9 @@ impl Grants {
 
 /// The login that resumes a run may have fewer rights than the one that started it.
 fn naming_role(error: CallError) -> ActivityError {
-    let is_forbidden = error.is_forbidden();
+    let lacks_role = error.is_permission_missing();
     let mut error = ActivityError::from(error);
-    if is_forbidden {
+    if lacks_role {
         error.message += "; this run has tickets, so add `--with enforce-pause` to that role";
     }
     error

@@ -372,3 +372,22 @@ async fn the_pod_of_a_failed_etcd_repair_does_not_hold_up_the_removal() {
 fn the_plan_is_as_recorded() {
     crate::recorded::assert_plan("hosted_restore", &proof());
 }
+
+/// upstream: owners-need-delete
+#[tokio::test(start_paused = true)]
+async fn a_login_that_could_not_finish_removes_nothing() {
+    for (name, verb, resource) in [
+        ("shop", "delete", "clusterdeployments"),
+        ("web", "create", "restores"),
+    ] {
+        let cluster = stage(WORKFLOW, with_nightly(only(name)));
+        run(&cluster, &input(name, "nightly"), &[]).await;
+        let on = json!({"verbs": [verb], "resource": resource});
+        let script = json!({"api": [{"on": on, "effect": "forbidden"}]});
+        (cluster.sim.faults()).add(serde_json::from_value(script).unwrap());
+        cluster.approve(&format!("destroy-{name}")).await.unwrap();
+        let question = assert_at_gate(&cluster, "retry-rights");
+        assert_says(&question, &format!("may not {verb} {resource}"));
+        assert_eq!(writes(&cluster), [""; 0]);
+    }
+}

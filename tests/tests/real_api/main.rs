@@ -14,6 +14,7 @@ mod fixture;
 mod guard;
 mod hooks;
 mod kubelet;
+mod login;
 mod objects;
 mod olm;
 mod person;

@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use chrono::{Datelike as _, Timelike as _};
-use windlass_engine::{ActivityError, AttemptHook, Before};
+use windlass_engine::{ActivityError, AttemptHook, Before, Json};
 use windlass_judge::judge;
 use windlass_sim::check::{paused_checks, paused_pools};
 use windlass_sim::disruption::Kind;
 use windlass_sim::store::resources::MACHINECONFIGPOOLS;
 use windlass_tests::{assert_rule, failing_with, on_activity, on_paused_time};
+use windlass_workflows::login::{LOGIN_SIGNAL, LoginEnd};
 
 use super::*;
 
@@ -653,5 +654,39 @@ fn a_window_that_the_first_hop_would_miss_after_its_checks_blocks() {
             blockers.contains("are needed, the longest has 45m"),
             "{blockers}"
         );
+    });
+}
+
+#[test]
+fn no_round_opens_that_would_outlast_the_login() {
+    let login = |ends: Option<chrono::DateTime<chrono::Utc>>| Action::Signal {
+        signal: LOGIN_SIGNAL.to_owned(),
+        payload: Json::of(&LoginEnd {
+            ends: ends.map(Into::into),
+        })
+        .unwrap(),
+    };
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(12);
+        tokio::join!(start(&cluster, &input), async {
+            let is_early = || sim.clock().now().minute() < 5 && sim.clock().now().hour() == 0;
+            let has_begun = || {
+                begun(sim)
+                    .last()
+                    .is_some_and(|at| *at + MINUTE > sim.clock().now())
+            };
+            until(sim, || is_early() && has_begun()).await;
+            let before = begun(sim).len();
+            send(&cluster, login(Some(sim.clock().now() + MINUTE * 15))).await;
+            for wait in [MINUTE * 15, DAY * 2] {
+                sim.clock().sleep(wait).await;
+                assert_eq!(begun(sim).len(), before);
+                assert!(is_paused(sim) && paused_checks(sim.store()).is_empty());
+            }
+            send(&cluster, login(None)).await;
+        });
+        assert_each_once_in_a_window(&cluster).await;
     });
 }

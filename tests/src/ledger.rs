@@ -4,7 +4,7 @@
 mod transcript;
 
 use serde_json::Value;
-use windlass_engine::control::Action;
+use windlass_engine::control::{Action, WithdrawnApproval};
 use windlass_engine::{Event, Json, Record};
 use windlass_judge::{Ledger, Start, Word};
 use windlass_workflows::WINDOW_SIGNAL;
@@ -25,6 +25,9 @@ fn start_with_hours(workflow: &str, input: &Json) -> Start {
 
 /// What a person says with this request.
 pub fn words_of(action: &Action) -> Vec<Word> {
+    if let Some(withdrawn) = WithdrawnApproval::in_action(action) {
+        return vec![Word::Withdraw(withdrawn.gate)];
+    }
     match action {
         Action::Start {
             workflow,

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
 use serde_json::Value;
+use windlass_engine::control::WithdrawnApproval;
 use windlass_engine::{Event, Json, OpenRun, Record, UNDONE_SIGNAL};
 use windlass_judge::{Fact, Hours, Ledger, REPORT_MARGIN, Start, Word};
 use windlass_workflows::hosted::hosted_cluster;
@@ -84,7 +85,10 @@ pub(crate) fn word_in(event: &Event) -> Option<(&str, Word)> {
     } else if let Event::RunUnpaused { by, .. } = event {
         Some((by, Word::Unpause))
     } else if let Event::SignalReceived { signal, by, .. } = event {
-        (signal == WINDOW_SIGNAL).then_some((by, Word::Override))
+        match WithdrawnApproval::in_event(event) {
+            Some(withdrawn) => Some((by, Word::Withdraw(withdrawn.gate))),
+            None => (signal == WINDOW_SIGNAL).then_some((by, Word::Override)),
+        }
     } else {
         None
     }

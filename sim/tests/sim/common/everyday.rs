@@ -14,6 +14,7 @@ use crate::support::{
 
 const CURRENT: &str = "/metadata/annotations/machineconfiguration.openshift.io~1currentConfig";
 
+/// upstream: oauth-token-expiry
 #[tokio::test(start_paused = true)]
 async fn a_token_shows_its_lifetime_and_is_refused_after_it() {
     let sim = start(small(), vec![]);
@@ -33,6 +34,7 @@ async fn a_token_shows_its_lifetime_and_is_refused_after_it() {
     assert_eq!(get(VERSION, &renewed).await.0, 200);
 }
 
+/// upstream: credentials-without-drain
 #[tokio::test(start_paused = true)]
 async fn a_pull_secret_or_ssh_key_costs_no_drain_and_no_reboot() {
     let sim = start(small(), vec![]);
@@ -67,6 +69,7 @@ async fn a_replaced_node_has_its_old_name_and_a_new_uid() {
     assert!(rolled_out(&sim, "worker"));
 }
 
+/// upstream: aro-health-check
 #[tokio::test(start_paused = true)]
 async fn aro_pauses_its_health_check_only_while_the_control_plane_updates() {
     let sim = start(small().with(Extra::AroHealthCheck), vec![]);
@@ -84,6 +87,7 @@ async fn aro_pauses_its_health_check_only_while_the_control_plane_updates() {
     assert!(!is_paused());
 }
 
+/// upstream: owners-need-delete
 #[tokio::test(start_paused = true)]
 async fn a_change_of_owners_needs_more_than_the_right_to_patch() {
     let sim = start(small(), vec![]);

@@ -12,6 +12,7 @@ use windlass_cluster::{Cluster, Settings};
 use windlass_engine::Json;
 use windlass_sim::api::ResponseBody;
 use windlass_sim::hosted::HostedShape;
+use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_sim::store::resources::{MACHINECONFIGPOOLS, NODEPOOLS};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::TestCluster;
@@ -35,6 +36,18 @@ async fn settled(workflow: &'static str, shape: ClusterShape) -> TestCluster {
 /// Plans an EUS update on a server that refuses the dry runs whose path has `part`.
 async fn eus_plan(part: &'static str, code: u16, message: &str, settings: Value) -> PlanOutcome {
     let test_cluster = settled("eus-update", ClusterShape::default()).await;
+    let input = eus_input(&settings);
+    refused_plan(&test_cluster, "eus-update", &input, part, code, message).await
+}
+
+async fn refused_plan(
+    test_cluster: &TestCluster,
+    workflow: &'static str,
+    input: &Value,
+    part: &'static str,
+    code: u16,
+    message: &str,
+) -> PlanOutcome {
     let service = test_cluster.sim.service();
     let status = json!({"kind": "Status", "code": code, "message": message}).to_string();
     let server = tower::service_fn(move |request: Request<Body>| {
@@ -53,9 +66,9 @@ async fn eus_plan(part: &'static str, code: u16, message: &str, settings: Value)
     let client = kube::Client::new(server, "default");
     let cluster = Cluster::from_client(client, Settings::simulated(clock.clone())).await;
     let cluster = Arc::new(cluster.unwrap());
-    let input = Json::of(&eus_input(&settings)).unwrap();
+    let input = Json::of(input).unwrap();
     let estimates = Estimates::default();
-    let draft = draft(&cluster, clock, "eus-update", &input, &estimates).await;
+    let draft = draft(&cluster, clock, workflow, &input, &estimates).await;
     let mut draft = draft.unwrap();
     draft.ask_server(&cluster).await;
     let ours = |checks: &mut dyn Iterator<Item = &Check>| {
@@ -187,4 +200,18 @@ async fn an_unknown_field_is_refused_for_good_and_the_error_does_not_quote_the_o
         error.message.ends_with(&format!("answered 422: {named}")),
         "{error}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_for_a_disk_that_would_be_refused_after_the_kicks_blocks() {
+    let workflow = "ovn-central-replace";
+    let shape = ClusterShape {
+        kube_ovn: Some(KubeOvnShape::default()),
+        ..ClusterShape::default()
+    };
+    let cluster = settled(workflow, shape).await;
+    let input = json!({"node": "control-plane-2", "with": "worker-0", "terms": {}});
+    let said = r#"pods "a" is forbidden: violates PodSecurity "baseline:latest": hostPath"#;
+    let heard = refused_plan(&cluster, workflow, &input, "/pods?", 403, said).await;
+    assert!(heard.blockers.contains(said), "{}", heard.blockers);
 }

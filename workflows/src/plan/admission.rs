@@ -11,6 +11,7 @@ use serde::Deserialize as _;
 use serde_json::Value;
 use windlass_activities::hosted::PeerContext;
 use windlass_activities::openshift::enforce_pause::HELD_BY;
+use windlass_activities::ovn_central::directory::MoveDirectoryAside;
 use windlass_activities::preflight::{AcceptedCheck, Check, CheckVerdict, with_acceptance};
 use windlass_activities::update::control_plane::RequestUpdate;
 use windlass_cluster::{Cluster, DryRunVerdict, DryRunWrite};
@@ -19,7 +20,7 @@ use windlass_engine::{Effect, Registry};
 
 use super::hooks::is_hook;
 use super::oracle::Draft;
-use super::predicted::{is, is_unknown_until_hop, predicted};
+use super::predicted::{input, is, is_unknown_until_hop, predicted};
 use crate::catalogue;
 
 /// The id of the check, for `--accept-check`.
@@ -109,7 +110,18 @@ fn trials<'a>(steps: &[&'a ActivityRequest], registry: &Registry) -> Vec<Trial<'
         is_under_way |= is_final;
         follows_hop |= is::<RequestUpdate>(step);
     }
+    trials.extend(steps.iter().copied().find_map(host_pod_trial));
     trials
+}
+
+/// Pod security may refuse the pod that reaches a disk, which a removal first needs after its kicks.
+fn host_pod_trial(step: &ActivityRequest) -> Option<Trial<'_>> {
+    Some(Trial {
+        step: &step.summary,
+        write: Some(input::<MoveDirectoryAside>(step)?.pod_creation()?),
+        dependence: Dependence::Nothing,
+        follows_hop: false,
+    })
 }
 
 fn kind_of(write: &DryRunWrite) -> String {

@@ -4,7 +4,8 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::hosts::HostAccess;
-use windlass_cluster::{Cluster, NodeName};
+use windlass_cluster::views::{Pod, View as _};
+use windlass_cluster::{Cluster, DryRunWrite, NodeName};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
 };
@@ -14,6 +15,7 @@ use windlass_engine::{ActivityContext, ActivityError};
 use super::DatabaseDirectory;
 use super::host::HostDisk;
 use super::location::DiskLocation;
+use super::pod::host_pod;
 use crate::central::permitted;
 use crate::rbac::{REACH_DISK, READ_CENTRAL};
 use crate::{CentralPod, DisruptiveAction, OvnNamespace};
@@ -109,6 +111,23 @@ enum MoveDecision {
 }
 
 impl MoveDirectoryAside {
+    /// The creation of its pod, if it has one. Its requests only describe that.
+    pub fn pod_creation(&self) -> Option<DryRunWrite> {
+        let HostAccess::Pod { image } = &self.access else {
+            return None;
+        };
+        let directory = self.directory.clone().unwrap_or_default();
+        let pod = host_pod(
+            "windlass-host-plan",
+            &self.namespace,
+            &self.node,
+            image,
+            &directory,
+        );
+        let pods = Pod::RESOURCE.path(Some(self.namespace.as_str()));
+        DryRunWrite::parse(&format!("POST {pods} {pod}"))
+    }
+
     fn place<'a>(&'a self, directory: &'a DatabaseDirectory) -> DiskLocation<'a> {
         DiskLocation {
             node: &self.node,

@@ -127,6 +127,17 @@ impl<'a> Situation<'a> {
         Some(marked(&self.cause()?))
     }
 
+    /// How a headline that was cut goes on. Long node names can push a PDB out of it.
+    pub(crate) fn rest_of_headline(&self, width: Option<usize>) -> Option<String> {
+        let headline = self.headline(width)?;
+        let (shown, _) = headline.strip_suffix('…')?.rsplit_once(' ')?;
+        let whole = format::one_line(&self.whole_headline()?, usize::MAX);
+        Some(two_lines(
+            &format!("…{}", whole.strip_prefix(shown)?),
+            width,
+        ))
+    }
+
     fn whole_headline(&self) -> Option<String> {
         let cause = self.cause()?;
         let lasted = cause
@@ -143,6 +154,11 @@ impl<'a> Situation<'a> {
 
     /// The remaining findings, one per line, most severe first.
     pub fn others(&self) -> Vec<String> {
+        self.others_cut_at(None)
+    }
+
+    /// The same with texts of at most `length` characters, which keep their ages.
+    pub(super) fn others_cut_at(&self, length: Option<usize>) -> Vec<String> {
         let cause = self.cause();
         let reports = self.steps().into_iter().map(|step| self.report(step));
         let lines = |report: WaitReport| {
@@ -157,7 +173,12 @@ impl<'a> Situation<'a> {
                 .into_iter()
                 .filter(|finding| Some(finding) != cause.as_ref());
             others
-                .map(|finding| line(&finding, self.now))
+                .map(|mut finding| {
+                    if let Some(length) = length {
+                        finding.text = format::one_line(&finding.text, length);
+                    }
+                    line(&finding, self.now)
+                })
                 .chain(left_out)
                 .collect::<Vec<_>>()
         };

@@ -23,7 +23,7 @@ use crate::report::result::{follow_up, result};
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
 use crate::report::watch::{WatchStatus, latest_unseen};
-use crate::report::wrap::{two_lines, wrap};
+use crate::report::wrap::wrap;
 use crate::report::{backups, change, gate_facts, logbook, options, parked, replica, rollout};
 use crate::run::recorded::PauseCause;
 use crate::run::state::RunState;
@@ -290,20 +290,17 @@ impl RunDetails<'_> {
         };
         let width = Some(width.saturating_sub(2));
         let mut now = vec![watch.summary(width)];
+        if watch.sees_cluster() {
+            now.extend(watch.situation.rest_of_headline(width));
+        }
         if let Some(look) = watch.cause().and_then(|cause| cause.look) {
             now.push(format!("  {}", self.run.hints.complete(&look)));
         }
-        let brief = |lines: Vec<String>| -> Vec<String> {
-            abridged(lines)
-                .iter()
-                .map(|it| two_lines(it, width))
-                .collect()
-        };
-        now.extend(brief(watch.findings()));
+        now.extend(watch.brief_findings(width));
         vec![
             ("now", now),
             ("warnings", self.warnings(&watch)),
-            ("alerts", brief(watch.alerts())),
+            ("alerts", abridged(watch.alerts())),
             ("progress", watch.progress_table(width)),
             ("nodes", watch.node_tables(width)),
         ]
@@ -325,6 +322,7 @@ impl RunDetails<'_> {
         let situation = self.situation();
         let inner = Some(width.saturating_sub(2));
         let mut lines: Vec<String> = situation.headline(inner).into_iter().collect();
+        lines.extend(situation.rest_of_headline(inner));
         lines.extend(
             situation
                 .cause()

@@ -39,9 +39,7 @@ pub fn fit(text: &str, width: usize, hang: usize) -> Vec<String> {
 
 /// The text on one line, cut so that [`wrap`] makes at most two of it.
 pub fn two_lines(text: &str, width: Option<usize>) -> String {
-    /// Also for output that is not wrapped.
-    const WIDEST: usize = 120;
-    let width = width.unwrap_or(WIDEST).clamp(20, WIDEST);
+    let width = reading_width(width);
     let mut length = 2 * width;
     let mut cut = one_line(text, length);
     while wrap_line(&cut, width, 2).len() > 2 {
@@ -49,6 +47,11 @@ pub fn two_lines(text: &str, width: Option<usize>) -> String {
         cut = one_line(&cut, length);
     }
     cut
+}
+
+/// The width by which a text is shortened, also for output that is not wrapped.
+pub(crate) fn reading_width(width: Option<usize>) -> usize {
+    width.unwrap_or(usize::MAX).clamp(20, 100)
 }
 
 fn wrap_line(line: &str, width: usize, hang: usize) -> Vec<String> {

@@ -10,9 +10,9 @@ use windlass_engine::Timestamp;
 
 use super::progress::{PartProgress, describe_hop, parts};
 use crate::local_time;
-use crate::report::cause::{Situation, rough};
+use crate::report::cause::{Situation, abridged, rough};
 use crate::report::columns::columns;
-use crate::report::wrap::two_lines;
+use crate::report::wrap::{reading_width, two_lines};
 use crate::report::{format, rollout};
 
 /// A watch looks every minute. One that has not for this long hangs in a request.
@@ -88,7 +88,7 @@ impl WatchStatus<'_> {
     }
 
     /// The findings besides the headline; without a view, what it saw last.
-    pub fn findings(&self) -> Vec<String> {
+    fn findings(&self, length: Option<usize>) -> Vec<String> {
         let at = local_time::moment(self.last_seen_at());
         let seen = format!("last seen at {at} ({} ago)", self.age());
         if !self.sees_cluster() {
@@ -98,7 +98,7 @@ impl WatchStatus<'_> {
             // The others repeat the stage.
             self.situation.notes()
         } else {
-            self.situation.others()
+            self.situation.others_cut_at(length)
         };
         if self.situation.now.since(self.last_seen_at()) > FRESH {
             lines.insert(0, seen);
@@ -106,9 +106,14 @@ impl WatchStatus<'_> {
         lines
     }
 
-    /// The same, after the cause in full if the headline has no room for it.
+    /// The first findings, in about two lines each.
+    pub(crate) fn brief_findings(&self, width: Option<usize>) -> Vec<String> {
+        abridged(self.findings(Some(reading_width(width) * 3 / 2)))
+    }
+
+    /// All findings, after the cause in full if the headline has no room for it.
     pub fn whole_findings(&self, width: Option<usize>) -> Vec<String> {
-        let mut lines = self.findings();
+        let mut lines = self.findings(None);
         if self.sees_cluster() {
             lines.splice(..0, self.situation.whole_cause(width));
         }

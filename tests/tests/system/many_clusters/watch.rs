@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::json;
 use tokio::time::sleep;
 use windlass_activities::preflight::CheckVerdict;
-use windlass_activities::update::watch::{GapCause, Stage, WarningKind, WatchLog};
+use windlass_activities::update::watch::{GapCause, Stage, WarningKind, WatchLog, WatchReport};
 use windlass_cluster::views::{ClusterVersion, MachineConfigPool};
 use windlass_cluster::{Cluster, DryRunWrite, Patch};
 use windlass_engine::control::Action;
@@ -109,6 +109,13 @@ async fn a_manual_update_is_followed_through_a_kill_and_a_forgotten_pool() {
     let log = WatchLog::of(&estate.history(run));
     assert!(matches!(log.stage, Some(Stage::Paused { .. })), "{log:?}");
     assert_eq!(log.warnings[0].kind, WarningKind::Forgotten);
+    let details = worker.handle().progress().await.unwrap().remove(0).details;
+    let report: WatchReport = details.unwrap().to().unwrap();
+    assert!(matches!(report.alerts, Some(Ok(_))), "{report:?}");
+    let workers = &report.releases["worker"];
+    let hop = report.overview.hop.unwrap();
+    assert_eq!(workers.nodes.get("worker-0"), hop.from.as_ref());
+    assert_eq!(workers.target, Some(hop.version));
     let [gap] = log.gaps.as_slice() else {
         panic!("{log:?}")
     };

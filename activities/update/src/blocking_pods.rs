@@ -10,6 +10,7 @@ use windlass_cluster::{CallError, Cluster, NodeName, PoolName, Query, Snapshot};
 use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::drain::{BudgetIndex, PodDeletion};
 use windlass_common::rbac::{Permission, WAIT};
+use windlass_common::wait::announce_deletion;
 use windlass_engine::{ActivityContext, ActivityError, FailureKind, OutcomeCheck, Timestamp};
 
 const BETWEEN_LOOKS: Duration = Duration::from_secs(30);
@@ -51,6 +52,8 @@ pub struct WatchBlockingPods {
     /// When each pod, by its UID, was first seen to block.
     pub since: BTreeMap<String, Timestamp>,
     pub not_before: Timestamp,
+    /// After a failed deletion, a blocked drain needs a person again.
+    pub has_failed: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -82,6 +85,11 @@ impl ClusterActivity for WatchBlockingPods {
         loop {
             match self.look(cx.world()).await {
                 Ok(pods) => {
+                    if !self.has_failed {
+                        for pod in &pods {
+                            announce_deletion(&pod.node, cx.now());
+                        }
+                    }
                     if let Some(overdue) = self.overdue(&pods, cx.now()) {
                         return Ok(Some(overdue));
                     }
@@ -311,6 +319,7 @@ mod tests {
             chosen: None,
             since: BTreeMap::new(),
             not_before: at(0),
+            has_failed: false,
         }
     }
 

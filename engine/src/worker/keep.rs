@@ -379,7 +379,8 @@ impl Keeper {
     }
 
     async fn report(&self) -> Result<bool, ActivityError> {
-        let found = guarded(|| (self.entry.run)(&self.input, self.setting.clone())).await?;
+        let look = guarded(|| (self.entry.run)(&self.input, self.setting.clone()));
+        let found = self.observer.clone().scope(look).await?;
         if found.to_value().is_null() {
             return Ok(false);
         }

@@ -37,6 +37,7 @@ impl Rollout<'_> {
             chosen: chosen.cloned(),
             since: BTreeMap::new(),
             not_before: run.now(),
+            has_failed: false,
         };
         let mut word = run.word();
         loop {
@@ -105,6 +106,7 @@ impl Rollout<'_> {
             }
             // The drain stays blocked, which the wait reports. The pod's time starts again.
             Err(WorkflowError::Activity { error, .. }) => {
+                watch.has_failed = true;
                 format!("failed to delete {pod}: {}", error.message)
             }
             Err(ending) => {

@@ -6,6 +6,7 @@ mod drains;
 mod machines;
 mod neighbours;
 pub mod reporter;
+mod unblocking;
 
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use crate::condition::{Concern, READING, Reason, Verdict};
 use crate::recorder::record_changes;
 pub use drains::blocked_now;
 use reporter::Reporter;
+pub use unblocking::announce_deletion;
 
 /// Reevaluation interval when nothing changes: time thresholds pass without events.
 const SAFETY_CHECK: Duration = Duration::from_secs(60);

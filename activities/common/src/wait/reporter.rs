@@ -10,6 +10,7 @@ use super::causes::put_causes_first;
 use super::drains::DrainTracker;
 use super::machines::MachineTracker;
 use super::neighbours::NeighbourTracker;
+use super::unblocking::regrade;
 use crate::condition::recorded::delay;
 use crate::condition::{
     Diagnostics, Reason, Severity, Verdict, WaitReport, merged, rollouts, summarize_reasons,
@@ -154,6 +155,7 @@ impl<'a> Reporter<'a> {
         let mut each = merged(verdict.reasons(), noticed);
         put_causes_first(&mut each, snapshot);
         record_holds(&each, snapshot.now);
+        regrade(&mut each, self.cx.now());
         let reasons = self.drains.gathered(&each);
         let report = WaitReport {
             rollouts: rollouts(snapshot, &each),

@@ -55,6 +55,13 @@ fn deletions(sim: &Sim) -> Vec<DateTime<Utc>> {
     deletions.map(|it| it.at).collect()
 }
 
+fn has_called_for_help(cluster: &TestCluster) -> bool {
+    cluster
+        .progress_log()
+        .iter()
+        .any(|it| it.contains("!! node worker-0"))
+}
+
 /// Returns the time of the one deletion.
 async fn assert_unblocked(cluster: &TestCluster) -> DateTime<Utc> {
     cluster.assert_completed();
@@ -83,12 +90,18 @@ fn the_plan_names_the_pod_and_the_run_deletes_it_after_its_time() {
         let mut all = cluster.sim.disruptions().into_iter();
         let drain = all.find(|it| it.kind == Kind::Drain && it.pool == "worker");
         assert_eq!((deleted - drain.unwrap().at).num_minutes(), 20);
+        assert!(
+            !has_called_for_help(&cluster),
+            "{:#?}",
+            cluster.progress_log()
+        );
     });
 }
 
 #[test]
 fn a_pod_whose_time_ends_after_the_window_waits_for_the_next() {
-    for (minutes, change) in [(180, None), (60, Some(change_to(windows("09:00"))))] {
+    // The time starts again at the close at 11:00.
+    for (minutes, change, hour) in [(180, None, 14), (60, Some(change_to(windows("09:00"))), 13)] {
         on_paused_time(async {
             let cluster = cluster().await;
             tokio::join!(run(&cluster, input(minutes, true)), async {
@@ -98,7 +111,7 @@ fn a_pod_whose_time_ends_after_the_window_waits_for_the_next() {
                 }
             });
             let deleted = assert_unblocked(&cluster).await;
-            assert_eq!((deleted.hour(), deleted.minute()), (13, 0), "{minutes}");
+            assert_eq!((deleted.hour(), deleted.minute()), (hour, 0));
         });
     }
 }
@@ -145,5 +158,6 @@ fn a_refused_deletion_ends_no_run_and_is_reported() {
             "{end}"
         );
         assert!(deletions(sim).is_empty());
+        assert!(has_called_for_help(&cluster));
     });
 }

@@ -57,6 +57,8 @@ pub(crate) struct Accounts {
 #[derive(Default)]
 struct State {
     has_begun: bool,
+    /// No later look follows.
+    is_ending: bool,
     ledger: NodeLedger,
     /// How many signals of each kind are in the ledger.
     unasked_seen: usize,
@@ -79,6 +81,7 @@ impl Accounts {
         self.run
             .on_end(UNASKED_SIGNAL, Rank::Accounts, |run| async move {
                 let accounts = Self { run, state };
+                accounts.state().is_ending = true;
                 accounts.settle().await?;
                 accounts.run.stop_keeping(UNASKED_SIGNAL);
                 Ok(Reverted::Done)
@@ -97,8 +100,12 @@ impl Accounts {
         if !self.state().has_begun {
             return Ok(());
         }
-        let survey = run.step(ReadNodes {}).await?;
+        let mut survey = run.step(ReadNodes {}).await?;
+        let is_ending = self.state().is_ending;
         let unasked = self.change(|ledger| {
+            if !is_ending {
+                ledger.defer_undecided(&mut survey);
+            }
             let unasked = ledger.unasked(&survey);
             if let Some(unasked) = &unasked {
                 ledger.note_reported(unasked.clone());

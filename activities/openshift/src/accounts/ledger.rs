@@ -9,7 +9,7 @@ use windlass_cluster::{NodeName, PoolName, RenderedConfig, Snapshot};
 
 use super::deed::{Deed, Sign};
 use super::marks::NodeMarks;
-use super::survey::{NodeMark, NodeSurvey, PoolSurvey, content_of};
+use super::survey::{NodeMark, NodeSurvey, PoolSurvey, UpdatePhase, content_of};
 
 /// What the run lets the nodes do at the moment.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -66,6 +66,22 @@ impl NodeLedger {
     pub fn start_from(&mut self, survey: NodeSurvey) {
         *self.marks = survey.0.into_values().flat_map(|it| it.nodes).collect();
         self.sent.clear();
+    }
+
+    /// Gives a node its earlier mark if it has only just got a configuration, so that a later look
+    /// tells whether that has disrupted it.
+    pub fn defer_undecided(&self, survey: &mut NodeSurvey) {
+        for (name, pool) in &mut survey.0 {
+            let mut deeds = self.deeds(name, pool);
+            deeds.retain(|deed, _| deed.is_in_doubt());
+            let in_doubt: Vec<NodeName> = deeds.into_values().flatten().cloned().collect();
+            for node in in_doubt {
+                if pool.nodes[&node].phase() == UpdatePhase::Chosen {
+                    let before = self.marks[&node].clone();
+                    pool.nodes.insert(node, before);
+                }
+            }
+        }
     }
 
     pub fn note_sent(&mut self, node: &NodeName, target: &RenderedConfig) {
@@ -317,7 +333,7 @@ mod tests {
     use windlass_cluster::testing::fixtures::{healthy, node};
 
     use super::*;
-    use crate::accounts::survey::{Unsettled, UpdatePhase};
+    use crate::accounts::survey::Unsettled;
 
     /// A paused pool with one slot. Each node is given as its configuration and its boot.
     fn survey(nodes: [(&str, &str); 3]) -> NodeSurvey {
@@ -522,6 +538,9 @@ mod tests {
         assert_eq!(ledger.unasked_so_far(&chosen), None);
         let last_look = ledger.unasked(&chosen).unwrap().what;
         assert!(last_look.starts_with("node a got a new configuration unasked, which may"));
+        ledger.defer_undecided(&mut chosen);
+        assert_eq!(ledger.unasked(&chosen), None);
+        ledger.start_from(chosen);
         assert_reports(
             &mut ledger,
             [NEW, OLD, OLD],

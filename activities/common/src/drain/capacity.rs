@@ -117,17 +117,15 @@ impl<'a> ClusterCapacity<'a> {
                 .map(|place| place.node)
                 .filter(|node| Some(node.name()) != pod.spec.node_name.as_deref())
         };
-        match tie {
-            Some(tie)
-                if !elsewhere()
-                    .any(|node| tie.selects(node.name(), node.metadata.labels.as_ref())) =>
-            {
-                SchedulingFailure::Volume
-            }
-            Some(_) | None if !elsewhere().any(|node| may_run(pod, node)) => {
-                SchedulingFailure::Node
-            }
-            Some(_) | None => SchedulingFailure::Room,
+        let has_volume = |node: &Node| {
+            tie.is_none_or(|tie| tie.selects(node.name(), node.metadata.labels.as_ref()))
+        };
+        if elsewhere().any(|node| has_volume(node) && may_run(pod, node)) {
+            SchedulingFailure::Room
+        } else if tie.is_some() && !elsewhere().any(has_volume) {
+            SchedulingFailure::Volume
+        } else {
+            SchedulingFailure::Node
         }
     }
 

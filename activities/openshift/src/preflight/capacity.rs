@@ -36,7 +36,7 @@ pub(super) fn capacity(facts: &Facts, _: &Preflight) -> CheckOutcome {
             )]);
         }
         found.fine(format!(
-            "pool {}: with {away} of {members} nodes down, all pods have room on the others",
+            "pool {}: with {away} of {members} nodes down, all pods that can move have room",
             pool.name()
         ));
     }

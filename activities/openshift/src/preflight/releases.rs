@@ -64,10 +64,13 @@ pub(super) fn path(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             "see `oc adm upgrade`",
         );
     }
-    found.conclude(
-        "update to a newer patch release first, choose a channel that has the target with \
-         --channel, or fix the connection to the update service (`oc adm upgrade`)",
-    )
+    let remedy = if found.blocks() {
+        "update to a newer patch release first, or wait until a channel of the target has yours"
+    } else {
+        "choose a channel that has the target with --channel, or fix the connection to the update \
+         service (`oc adm upgrade`)"
+    };
+    found.conclude(remedy)
 }
 
 /// Each hop's release has no risks, or only risks accepted by name. One that could not be evaluated

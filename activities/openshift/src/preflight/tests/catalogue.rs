@@ -294,8 +294,8 @@ fn p10_p11_capacity_and_lost_pods() {
     look(
         "capacity",
         crowded("8"),
-        "pass: pool master: with 1 of 3 nodes down, all pods have room on the others; pool \
-         worker: with 1 of 2 nodes down, all pods have room on the others",
+        "pass: pool master: with 1 of 3 nodes down, all pods that can move have room; pool \
+         worker: with 1 of 2 nodes down, all pods that can move have room",
     );
     look(
         "capacity",

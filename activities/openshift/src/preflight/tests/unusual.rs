@@ -108,3 +108,28 @@ fn what_lies_outside_the_cluster_is_not_vouched_for() {
          or a service without a selector",
     );
 }
+
+#[test]
+fn the_only_worker_of_a_volumes_zone_is_no_lack_of_room() {
+    let mut facts = facts();
+    for index in [0, 4] {
+        let labels = facts.nodes[index].metadata.labels.get_or_insert_default();
+        labels.insert("zone".to_owned(), "b".to_owned());
+    }
+    facts.nodes[0].spec.taints = of(json!([{"key": "master", "effect": "NoSchedule"}]));
+    let zone = json!({"matchExpressions": [{"key": "zone", "operator": "In", "values": ["b"]}]});
+    facts.volumes = seen(json!([{"spec": {
+        "claimRef": {"namespace": "shop", "name": "data"},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [zone]}},
+    }}]));
+    facts.pods = of(json!([{
+        "metadata": {"namespace": "shop", "name": "db"},
+        "spec": {"nodeName": "worker-1", "volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]},
+    }]));
+    assert_eq!(
+        judged(&facts, "capacity", "4.18").verdict,
+        CheckVerdict::Pass
+    );
+    let evidence = judged(&facts, "evictable", "4.18").evidence.concat();
+    assert!(evidence.contains("can run only on this node"), "{evidence}");
+}

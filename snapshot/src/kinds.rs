@@ -401,11 +401,14 @@ impl CapturedKind {
         Some(trimmed)
     }
 
-    /// Whether an object is relevant to an update. Finished pods, idle replica sets and unused APIs
-    /// are not.
+    /// Whether an object is relevant to an update. Finished or deleted pods, idle replica sets and
+    /// unused APIs are not.
     fn matters(&self, object: &Value) -> bool {
         match self.kind {
-            "Pod" => !matches!(text(&object["status"]["phase"]), "Succeeded" | "Failed"),
+            "Pod" => {
+                !matches!(text(&object["status"]["phase"]), "Succeeded" | "Failed")
+                    && object["metadata"]["deletionTimestamp"].is_null()
+            }
             "ReplicaSet" => object["spec"]["replicas"].as_u64() != Some(0),
             "APIRequestCount" => {
                 !text(&object["status"]["removedInRelease"]).is_empty()

@@ -315,12 +315,10 @@ impl PlannedSim {
         if self.stuck.is_empty() {
             return Ok(());
         }
-        let causes = self.stuck.join("\n  ");
+        let causes = self.stuck.join("\n");
         Err(Failure::new(
             FailureClass::Failed,
-            format!(
-                "the update in this dump is stuck, so its rest can't be rehearsed:\n  {causes}"
-            ),
+            format!("the update in this dump is stuck, so its rest can't be rehearsed:\n{causes}"),
             "fix that, and take a new dump; `windlass watch` follows the update on the cluster",
         ))
     }
@@ -332,11 +330,12 @@ impl PlannedSim {
         }
     }
 
-    /// Like `start`, but waits until the initial faults are visible.
+    /// Like `start`, but waits until the initial faults are visible, and missing pods run.
     pub(crate) async fn start_settled(self, clock: SimClock) -> Result<Sim, Failure> {
-        let has_faults = self.has_faults;
+        let copied = self.shape.copied.as_ref();
+        let is_unsettled = self.has_faults || copied.is_some_and(|it| it.lacks_replicas());
         let sim = self.start(clock)?;
-        if has_faults {
+        if is_unsettled {
             sim.clock().sleep(SETTLING).await;
         }
         Ok(sim)

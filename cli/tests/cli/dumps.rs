@@ -95,7 +95,11 @@ async fn what_a_dump_lacks_neither_passes_nor_blocks() {
     let scoped = cli.path("dump/cluster-scoped-resources");
     fs::remove_file(scoped.join("machineconfiguration.openshift.io/machineconfigs.yaml")).unwrap();
     add(&cli, "webhook.yaml", WEBHOOK);
+    let rule =
+        "apiVersion: config.openshift.io/v1\nkind: ImageDigestMirrorSet\nmetadata: {name: a}";
+    add(&cli, "mirror.yaml", rule);
     let lacking = [
+        "mirror",
         "access",
         "budgets",
         "clock",
@@ -316,7 +320,7 @@ async fn an_update_of_only_the_control_plane_is_repeated_unless_it_is_stuck() {
     expect_rehearsal(
         &gather(&sim),
         false,
-        "rehearsed: ClusterOperator dns (Degraded=True",
+        "rehearsed: | ClusterOperator dns (Degraded=True",
     );
 }
 
@@ -336,6 +340,45 @@ async fn a_change_of_architecture_is_rehearsed_from_trimmed_nodes() {
     let mut reboots = report["reboots"].as_object().unwrap().clone();
     reboots.retain(|_, times| *times != 0);
     assert_eq!(json!(reboots), json!({ "worker-0": 1, "worker-1": 1 }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollout_that_the_dump_caught_finishes_before_the_rehearsal() {
+    let cli = gather(&cluster());
+    let labels = json!({ "app": "oven" });
+    let apart = json!([{ "labelSelector": { "matchLabels": labels }, "topologyKey": "kubernetes.io/hostname" }]);
+    let pod = |name: &str, set: &str, node: Option<&str>| {
+        json!({
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {
+                "name": name, "namespace": "bakery", "labels": labels,
+                "ownerReferences": [{ "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": set }],
+            },
+            "spec": {
+                "nodeName": node,
+                "containers": [{ "name": "main" }],
+                "affinity": { "podAntiAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": apart } },
+            },
+            "status": { "conditions": [{ "type": "Ready", "status": "True" }] },
+        })
+    };
+    let mut old = pod("a", "old", Some("worker-0"));
+    old["metadata"]["deletionTimestamp"] = json!("2024-03-04T06:01:00Z");
+    let budget = json!({
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": { "name": "oven", "namespace": "bakery" },
+        "spec": { "minAvailable": 1, "selector": { "matchLabels": labels } },
+    });
+    let all = json!([
+        old,
+        pod("b", "new", Some("worker-1")),
+        pod("c", "new", None),
+        budget
+    ]);
+    add(&cli, "bakery.json", &all.to_string());
+    expect_rehearsal(&cli, true, "Not verified: what the dump lacks of pods");
 }
 
 #[test]

@@ -303,7 +303,9 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> CheckOutcome {
     }
     found.unread("node health checks", &facts.node_health_checks);
     if found.fine.is_empty() {
-        found.fine.push("there are no health checks".to_owned());
+        found
+            .fine
+            .push("there is none that needs a pause".to_owned());
     }
     for check in facts.health_checks.iter().filter(|it| !can_be_paused(it)) {
         if found.worrying.is_empty() && !found.blocks() {

@@ -64,7 +64,8 @@ pub const CHECKS: &[CheckRow] = &[
         .only_warns(),
     CheckRow::new("P11", "evictable", "pods survive the drain of their node")
         .calls(capacity::evictable)
-        .reads(&[Fact::Nodes, Fact::Pods, Fact::Budgets, Fact::Volumes, Fact::VirtualMachines])
+        .needs(&[Fact::Nodes])
+        .reads(&[Fact::Pods, Fact::Budgets, Fact::Volumes, Fact::VirtualMachines])
         .also_before(Reboots),
     CheckRow::new("P12", "etcd", "etcd has its quorum")
         .calls(quorum::etcd)

@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use windlass_activities::alerts::check_saved;
+use windlass_activities::openshift::mirrored::FindMirrored;
 use windlass_activities::preflight::{
     CHECKS, Check, CheckRow, CheckVerdict, PLAN_CHECK, PreflightReport,
 };
 use windlass_runner::WorkflowInput;
 use windlass_sim::FrozenCluster;
-use windlass_sim::store::resources::{CLUSTERVERSIONS, NODES, PDBS, PODS};
+use windlass_sim::store::resources::{
+    CLUSTERVERSIONS, IMAGECONTENTSOURCEPOLICIES, IMAGEDIGESTMIRRORSETS, NODES, PDBS, PODS,
+};
 
 use super::needs::{DumpPart, LIVE_CHECKS, parts_of};
 
@@ -22,6 +25,7 @@ const OF_RELEASES: [&str; 2] = ["path", "risks"];
 pub(super) struct DumpGaps {
     by_check: BTreeMap<&'static str, CheckGaps>,
     has_workloads: bool,
+    updates_from_mirror: bool,
     /// The verdict on the alerts that the dump has saved.
     alerts: Option<Check>,
 }
@@ -85,17 +89,29 @@ impl DumpGaps {
         }
         let settings = input.extras_mut().alerts.take().unwrap_or_default();
         let alerts = dump.alerts().map(|it| check_saved(it, &settings));
+        let mut rules = dump
+            .of(&IMAGECONTENTSOURCEPOLICIES)
+            .chain(dump.of(&IMAGEDIGESTMIRRORSETS));
+        let updates_from_mirror =
+            matches!(input, WorkflowInput::Eus(_) | WorkflowInput::Cluster(_))
+                && rules.next().is_some();
         let has_workloads = [&NODES, &PODS, &PDBS]
             .iter()
             .all(|it| dump.covers(it, "", ""));
         Self {
             by_check,
             has_workloads,
+            updates_from_mirror,
             alerts,
         }
     }
 
     pub(super) fn review(&self, report: &mut PreflightReport) {
+        // A plan makes this check only for releases that it knows.
+        let mirror = FindMirrored::unpinned("this is a dump");
+        if self.updates_from_mirror && report.checks.iter().all(|it| it.id != mirror.id) {
+            report.checks.push(mirror);
+        }
         let is_unplanned = report.checks.iter().any(|it| it.id == PLAN_CHECK);
         for check in &mut report.checks {
             if let Some(saved) = self.alerts.as_ref().filter(|it| it.id == check.id) {

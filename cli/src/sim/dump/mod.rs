@@ -45,8 +45,11 @@ pub(crate) async fn planner(
     for skipped in dump.skipped() {
         app.ui.info(&format!("note: {skipped}"));
     }
-    if dump.of(&CLUSTERVERSIONS).next().is_none() {
-        let message = format!("{} has no ClusterVersion", path.display());
+    if !dump
+        .of(&CLUSTERVERSIONS)
+        .any(|it| it["status"]["history"].is_array())
+    {
+        let message = format!("{} has no ClusterVersion with a history", path.display());
         return Err(Failure::usage(message, ESSENTIALS));
     }
     let taken = dump.taken();

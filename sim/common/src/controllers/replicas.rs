@@ -27,6 +27,7 @@ pub struct ReplicaSetController {
     unplaced: BTreeSet<PodKey>,
     scheduler: Scheduler,
     deployments: Deployments,
+    has_started: bool,
 }
 
 impl ReplicaSetController {
@@ -37,6 +38,7 @@ impl ReplicaSetController {
             unplaced: BTreeSet::new(),
             scheduler: Scheduler::default(),
             deployments: Deployments::default(),
+            has_started: false,
         }
     }
 }
@@ -60,6 +62,14 @@ impl Controller for ReplicaSetController {
         let mut touched = cx.change_set.owners.clone();
         touched.extend(cx.change_set.keys(&REPLICASETS).cloned());
         touched.extend(cx.change_set.keys(&STATEFULSETS).cloned());
+        // A copied cluster may lack pods from the start.
+        if !std::mem::replace(&mut self.has_started, true) && cx.shared.shape.copied.is_some() {
+            let sets = cx.store.list(&REPLICASETS);
+            touched.extend(
+                sets.iter()
+                    .map(|it| (namespace(it).to_owned(), name(it).to_owned())),
+            );
+        }
         for set in &touched {
             self.fill(cx, set);
             fill_stateful(cx, set);

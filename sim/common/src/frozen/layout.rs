@@ -9,7 +9,9 @@ use windlass_snapshot::{CaptureScope, CapturedKind};
 
 use super::FrozenCluster;
 use super::read::{ObjectReader, ReadMode};
-use crate::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, NODES, PDBS, PODS};
+use crate::store::resources::{
+    CLUSTEROPERATORS, MACHINECONFIGPOOLS, NODES, PDBS, PODS, REPLICASETS,
+};
 use crate::world::json::{name, namespace, text};
 use crate::world::snapshot::SnapshotFile;
 
@@ -51,9 +53,12 @@ fn is_in_scope(kind: &CapturedKind, object: &Value) -> bool {
 /// pods of a whole namespace get owners that are made from them, and others are left out.
 fn add_missing_owners(dump: &FrozenCluster, snapshot: &mut SnapshotFile) {
     let sets = snapshot.of("ReplicaSet").chain(snapshot.of("StatefulSet"));
-    let known: BTreeSet<_> = sets
-        .map(|set| [namespace(set), name(set)].map(str::to_owned))
-        .collect();
+    let key_of = |set: &Value| [namespace(set), name(set)].map(str::to_owned);
+    let known: BTreeSet<_> = sets.map(key_of).collect();
+    let idle = dump
+        .of(&REPLICASETS)
+        .filter(|it| it["spec"]["replicas"] == 0);
+    let idle: BTreeSet<_> = idle.map(key_of).collect();
     let mut made = BTreeMap::<[String; 2], Value>::new();
     snapshot.objects.retain(|pod| {
         let kind = text(pod, "/metadata/ownerReferences/0/kind");
@@ -68,7 +73,9 @@ fn add_missing_owners(dump: &FrozenCluster, snapshot: &mut SnapshotFile) {
         {
             return true;
         }
-        if !dump.covers(&PODS, namespace(pod), "") {
+        // A dump takes minutes, in which a set can be scaled to zero.
+        let is_retired = kind == "ReplicaSet" && idle.contains(&key);
+        if is_retired || !dump.covers(&PODS, namespace(pod), "") {
             return false;
         }
         add_replica(made.entry(key).or_insert_with(|| empty_owner(pod)), pod);

@@ -68,6 +68,10 @@ impl SnapshotFile {
                 "an update was in progress, with only the control plane left; the rehearsal \
                  repeats that update from {previous}"
             ));
+        } else if self.is_updating() && version["status"]["history"][1].is_null() {
+            notes.push(
+                "the installation was not finished; the rehearsal starts after it".to_owned(),
+            );
         } else if self.is_updating() {
             notes.push(format!(
                 "an update was in progress; the rehearsal starts with {} installed on the control \

@@ -53,6 +53,17 @@ impl SnapshotFile {
         stuck
     }
 
+    /// Whether the simulated controllers have pods to start before the cluster is at rest.
+    pub fn lacks_replicas(&self) -> bool {
+        let sets = self.of("ReplicaSet").chain(self.of("StatefulSet"));
+        let wanted = sets.filter_map(|set| set["spec"]["replicas"].as_u64());
+        let placed = self.of("Pod").filter(|pod| {
+            let owner = text(pod, "/metadata/ownerReferences/0/kind");
+            matches!(owner, "ReplicaSet" | "StatefulSet") && !text(pod, "/spec/nodeName").is_empty()
+        });
+        wanted.fold(0, u64::saturating_add) > placed.count() as u64
+    }
+
     fn is_younger(&self, condition: &Value, limit: TimeDelta) -> bool {
         time(condition, "/lastTransitionTime").is_some_and(|since| self.taken - since < limit)
     }

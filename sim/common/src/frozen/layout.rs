@@ -81,6 +81,17 @@ fn add_missing_owners(dump: &FrozenCluster, snapshot: &mut SnapshotFile) {
         add_replica(made.entry(key).or_insert_with(|| empty_owner(pod)), pod);
         true
     });
+    // Admission adds to a pod, and a Deployment would replace a set that differs from it.
+    let deployments: BTreeMap<_, _> = snapshot
+        .of("Deployment")
+        .map(|it| (key_of(it), it))
+        .collect();
+    for ([namespace, name], set) in &mut made {
+        let owner = name.rsplit_once('-').map_or("", |(owner, _)| owner);
+        if let Some(deployment) = deployments.get(&[namespace.clone(), owner.to_owned()]) {
+            set["spec"]["template"]["spec"] = deployment["spec"]["template"]["spec"].clone();
+        }
+    }
     snapshot.objects.extend(made.into_values());
 }
 

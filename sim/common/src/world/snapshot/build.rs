@@ -179,7 +179,12 @@ impl SnapshotFile {
     fn workload_drafts(&self) -> Vec<ObjectDraft> {
         let deployments = self
             .of("Deployment")
-            .map(|object| ObjectDraft::new(DEPLOYMENTS, runnable(object)));
+            .map(|object| {
+                // A snapshot has no strategy. This one finishes a rollout without a spare node.
+                let mut made = runnable(object);
+                made["spec"]["strategy"] = json!({ "type": "RollingUpdate", "rollingUpdate": { "maxSurge": 0, "maxUnavailable": 1 } });
+                ObjectDraft::new(DEPLOYMENTS, made)
+            });
         let daemons = self
             .of("DaemonSet")
             .map(|object| ObjectDraft::new(DAEMONSETS, with_daemon_spec(object)));

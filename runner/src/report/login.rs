@@ -5,7 +5,7 @@ use std::time::Duration;
 use chrono::{TimeDelta, Timelike as _};
 use windlass_activities::windows::{Calendar, Window};
 use windlass_engine::Timestamp;
-use windlass_engine::view::RunStatus;
+use windlass_engine::view::StepKind;
 use windlass_workflows::recorded::is_login_timer;
 
 use crate::local_time::weekday_moment;
@@ -17,6 +17,9 @@ const NOTICE: Duration = Duration::from_secs(3600);
 
 /// People are at work then, and a login of 24 hours covers the night that follows.
 const WARNING_HOUR: i64 = 14;
+
+/// Time for a new runner to record its login, and for a run to take in such news.
+const SETTLING: Duration = Duration::from_secs(2 * 60);
 
 const REMEDY: &str = "log in again where the runner runs, with `oc login`";
 
@@ -37,11 +40,31 @@ pub(super) fn holds_back_round(run: &RunModel) -> bool {
     run.view.current().any(|step| is_login_timer(&step.summary))
 }
 
+/// Until then, a [`warning`] may be about a login that was just replaced.
+pub fn is_settled(run: &RunModel, now: Timestamp) -> bool {
+    run.login_since.is_some_and(|at| now.since(at) >= SETTLING)
+}
+
+/// Between two windows, a run also wakes for a moment to look for the next one.
+fn is_working(run: &RunModel, schedule: &RunSchedule, now: Timestamp) -> bool {
+    let is_open = |it: &Calendar| {
+        it.windows_from(now)
+            .next()
+            .is_some_and(|it| it.begins <= now)
+    };
+    let may_work = schedule.calendar().is_none_or(is_open);
+    schedule.awaited_step().is_none()
+        && run.view.current().any(|step| {
+            matches!(step.kind, StepKind::Activity { .. })
+                && (may_work || now.since(step.started_at) >= SETTLING)
+        })
+}
+
 /// The warning that is due, if any.
 pub fn warning(run: &RunModel, schedule: &RunSchedule, now: Timestamp) -> Option<LoginWarning> {
     let end = coming_end(run, now)?;
     let at = weekday_moment(end);
-    let is_working = run.view.status() == RunStatus::Running && schedule.awaited_step().is_none();
+    let is_working = is_working(run, schedule, now);
     if holds_back_round(run) || is_working && end.since(now) <= NOTICE {
         return Some(LoginWarning {
             occasion: end,
@@ -76,8 +99,8 @@ mod tests {
     use super::*;
     use crate::report::scene::{minute, model, step};
 
-    /// The hours of two days at which a run warns that has daily windows, and waits at a gate or works.
-    fn warned_hours(window: [&str; 2], ends_at_hour: u64, is_working: bool) -> Vec<u64> {
+    /// It has daily windows, is told the end at minute 10, and works or waits from minute 20.
+    fn run_with(window: [&str; 2], ends_at_hour: u64, is_working: bool) -> RunModel {
         let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
         let slot = json!({"days": days, "from": window[0], "until": window[1]});
         let input = json!({"windows": {"zone": "UTC", "slots": [slot]}});
@@ -88,7 +111,11 @@ mod tests {
         } else {
             json!({"GateOpened": {"command": 0, "gate": "go", "text": "Go?", "site": "a.rs:1"}})
         };
-        let run = model("cluster-update", &input, &[told, last]);
+        model("cluster-update", &input, &[told, last])
+    }
+
+    fn warned_hours(window: [&str; 2], ends_at_hour: u64, is_working: bool) -> Vec<u64> {
+        let run = run_with(window, ends_at_hour, is_working);
         let schedule = RunSchedule::of(&run.view);
         let warns = |hour: &u64| warning(&run, &schedule, minute(hour * 60)).is_some();
         (1..48).filter(warns).collect()
@@ -102,6 +129,17 @@ mod tests {
         assert!(warned_hours(evening, 23, false).is_empty());
         let night = warned_hours(["01:00", "05:00"], 27, false);
         assert_eq!(night, Vec::from_iter(14..25_u64));
+    }
+
+    #[test]
+    fn neither_a_brief_step_between_windows_nor_fresh_news_calls_a_person() {
+        let run = run_with(["17:00", "23:00"], 1, true);
+        let warns = |at| warning(&run, &RunSchedule::of(&run.view), minute(at)).is_some();
+        assert_eq!([20, 25].map(warns), [false, true]);
+        assert_eq!(
+            [10, 12].map(|at| is_settled(&run, minute(at))),
+            [false, true]
+        );
     }
 
     #[test]

@@ -43,6 +43,8 @@ pub struct RunModel {
     pub stops: Vec<Stop>,
     /// When its last runner's login ends, if that is near.
     pub login_end: Option<Timestamp>,
+    /// When it last got a new login or runner. `None` from an adoption until it has one.
+    pub login_since: Option<Timestamp>,
     /// The plan's warning about alerts.
     pub alerts_in_plan: Option<String>,
     /// What last delayed a node or an operator, and when that was recorded.
@@ -90,6 +92,7 @@ impl RunModel {
             alerts: Vec::new(),
             stops: Vec::new(),
             login_end: None,
+            login_since: None,
             alerts_in_plan: None,
             last_hold: None,
             first_approvals: Vec::new(),
@@ -126,9 +129,7 @@ impl RunModel {
         if let Some(told) = Told::of(&record.event) {
             self.stops = told.stops().cloned().collect();
         }
-        if let Some(login) = LoginEnd::of(&record.event) {
-            self.login_end = login.ends;
-        }
+        self.follow_login(record);
         self.consent.apply(record);
         self.watch.apply(record);
         Interference::collect(&mut self.interference, record);
@@ -149,6 +150,17 @@ impl RunModel {
         let runs = |step: &StepView| matches!(step.state, StepState::Running | StepState::InDoubt);
         progress.retain(|progress| view.step(progress.command).is_some_and(runs));
         true
+    }
+
+    fn follow_login(&mut self, record: &Record) {
+        if let Some(login) = LoginEnd::of(&record.event) {
+            self.login_end = login.ends;
+            self.login_since = Some(record.at);
+        } else if matches!(record.event, Event::RunResumed { .. }) {
+            self.login_since = Some(record.at);
+        } else if matches!(record.event, Event::RunAdopted { .. }) {
+            self.login_since = None;
+        }
     }
 
     fn awaits_window(&self) -> bool {

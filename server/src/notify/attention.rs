@@ -139,12 +139,14 @@ impl<'a> Attention<'a> {
         let key = |occasion: Timestamp| format!("{run}/login/{}", occasion.as_micros());
         // A run works and waits in turns.
         self.lasting.extend(self.watched.login_end.map(key));
-        if let Some(warning) = login::warning(self.watched, &self.schedule, self.now) {
-            self.add(
-                key(warning.occasion),
-                NotifyEvent::LoginEnding,
-                &warning.text,
-            );
+        let Some(warning) = login::warning(self.watched, &self.schedule, self.now) else {
+            return;
+        };
+        let key = key(warning.occasion);
+        if login::is_settled(self.watched, self.now) {
+            self.add(key, NotifyEvent::LoginEnding, &warning.text);
+        } else {
+            self.lasting.push(key);
         }
     }
 

@@ -325,11 +325,7 @@ fn a_login_that_may_not_write_tickets_is_told_the_role_and_can_still_cancel() {
                 ..Match::default()
             },
             when: FaultTrigger::default(),
-            effect: FaultEffect::Status {
-                code: 403,
-                retry_after_seconds: None,
-                applied: false,
-            },
+            effect: FaultEffect::Forbidden,
         };
         cluster.sim.faults().add(FaultScript {
             api: vec![forbidden],

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use windlass_engine::{CommandId, Event, Json, RunId};
 use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::{
-    DEPLOYMENTS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NODES, SUBSCRIPTIONS,
+    DEPLOYMENTS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NODES, POLICIES, SUBSCRIPTIONS,
 };
 use windlass_sim::{ClusterShape, Sim, SimServer};
 use windlass_tests::served::{Served, poll, synthetic, try_until};
@@ -76,6 +76,26 @@ fn edit(
 fn set_pause(sim: &Sim, paused: bool) {
     edit(sim, &MACHINECONFIGPOOLS, None, "worker", |it| {
         it["spec"]["paused"] = json!(paused);
+    });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_deleted_policy_is_not_said_to_hold_the_nodes() {
+    let (served, sim, _server) = cluster().await;
+    let rest = windlass_activities::openshift::guard::policy::version_policy();
+    sim.store().create(&POLICIES, rest).unwrap();
+    failed_with(
+        &served,
+        sim.cluster_id(),
+        &["admission-policy/windlass-tickets"],
+    );
+    try_until("the correction", || {
+        let text = served.succeed(&["leftovers"]);
+        if text.contains("windlass-tickets was lifted") {
+            Ok(())
+        } else {
+            Err(text)
+        }
     });
 }
 

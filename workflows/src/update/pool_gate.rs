@@ -48,6 +48,8 @@ pub(super) struct PoolGate<'a> {
     shown_pause: Mutex<Option<PoolPause>>,
     /// The configurations that the next round may lead to.
     targets: Mutex<Vec<RenderedConfig>>,
+    /// How long its nodes have taken so far, in seconds.
+    took: Mutex<Vec<u64>>,
     /// The configuration that its nodes leave.
     was: &'a RenderedConfig,
 }
@@ -71,6 +73,7 @@ impl<'a> PoolGate<'a> {
             approved: Mutex::default(),
             shown_pause: Mutex::new(shown_pause),
             targets: Mutex::default(),
+            took: Mutex::default(),
             was,
         }
     }
@@ -148,6 +151,22 @@ impl<'a> PoolGate<'a> {
             pool: self.pool.name.clone(),
             approved: self.targets().clone(),
         }
+    }
+
+    pub(super) fn took(&self) -> MutexGuard<'_, Vec<u64>> {
+        self.took.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// By the pool's own nodes, once some are done.
+    fn expected(&self, waiting: u32, slots: &str) -> Duration {
+        let mut estimates = self.workers.settings.estimates();
+        let mut took = self.took().clone();
+        took.sort_unstable();
+        if let Some(median) = took.get(took.len().saturating_sub(1) / 2) {
+            estimates.node.p50_seconds = *median;
+            estimates.node.p90_seconds = estimates.node.p90_seconds.max(*median);
+        }
+        Duration::from_secs(estimates.pool(waiting, slots).p50_seconds)
     }
 
     fn targets(&self) -> MutexGuard<'_, Vec<RenderedConfig>> {
@@ -297,12 +316,18 @@ impl<'a> PoolGate<'a> {
             None => String::new(),
         };
         let slots = at_once(nodes, max_unavailable).to_string();
-        let about = settings.estimates().pool(waiting, &slots).p50_seconds;
         let rhel = self.workers.playbooks.gate_lines(name);
+        // A notification shows only the start of a question.
+        let unsaid = news
+            .iter()
+            .filter(|it| !hang.contains(*it) && !rhel.contains(*it));
+        let first: String = unsaid
+            .flat_map(|line| ["New: ", line.as_str(), ".\n"])
+            .collect();
         let question = format!(
-            "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{rhel}{}{deletes}{hang}\
-             Approve to start{when}. Rejecting ends the run; the pool stays paused.",
-            format_duration(Duration::from_secs(about)),
+            "Unpause pool {name}?\n{first}{its_nodes}; this takes about {}.\n{rhel}{}{deletes}\
+             {hang}Approve to start{when}. Rejecting ends the run; the pool stays paused.",
+            format_duration(self.expected(waiting, &slots)),
             hardware.unwrap_or_default()
         );
         let gate = format!("release-pool-{name}");

@@ -25,8 +25,6 @@ struct Rounds<'a> {
     run: &'a Run,
     rollout: Rollout<'a>,
     seen: PoolProgress,
-    /// How long its nodes took, in seconds.
-    took: Vec<u64>,
     /// The nodes that its own rounds have chosen.
     chosen: BTreeSet<NodeName>,
 }
@@ -40,7 +38,6 @@ pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowRe
         run,
         rollout,
         seen,
-        took: Vec::new(),
         chosen: BTreeSet::new(),
     };
     loop {
@@ -135,7 +132,9 @@ impl Rounds<'_> {
             }
             let Rollout { workers, .. } = self.rollout;
             let clearance = &self.rollout.clearance;
-            let needs = workers.settings.round_needs(self.seen.nodes, &self.took);
+            let needs = workers
+                .settings
+                .round_needs(self.seen.nodes, &self.rollout.gate.took());
             clearance.next_round(needs + workers.playbooks.reserve(&self.seen.pool));
             if let Some(probe) = workers.safeguards.probe(clearance.name()) {
                 match probe.fail_when_exhausted().await {
@@ -269,7 +268,7 @@ impl Rounds<'_> {
     }
 
     fn see(&mut self, mut seen: PoolProgress) {
-        self.took.append(&mut seen.took_seconds);
+        self.rollout.gate.took().append(&mut seen.took_seconds);
         self.seen = seen;
     }
 

@@ -123,6 +123,7 @@ fn a_pull_secret_is_no_reboot_and_a_new_node_is_a_replacement() {
         approved.unwrap();
         let text = cluster.gate_text(GATE);
         for part in [
+            "worker?\nNew: the pool has another",
             "3 of its 4 nodes will",
             "changed: the pull secret)",
             "without a drain",

@@ -110,7 +110,7 @@ pub(super) fn describe_hop(
         ));
     }
     let usual = Duration::from_secs(report.overview.usual_hop_seconds);
-    let left = match hop_left(report, hop, usual.saturating_sub(elapsed)) {
+    let left = match hop_left(report, hop, usual) {
         Some(left) if !is_stuck => format!(", about {} left", rough(left)),
         Some(_) | None => String::new(),
     };
@@ -120,15 +120,19 @@ pub(super) fn describe_hop(
     ))
 }
 
-/// A hop ends with the reboots of the control plane's nodes.
-fn hop_left(report: &WatchReport, hop: &HopState, by_clock: Duration) -> Option<Duration> {
+/// A hop updates the operators, and then reboots the control plane's nodes.
+fn hop_left(report: &WatchReport, hop: &HopState, usual: Duration) -> Option<Duration> {
     let mut pools = report.overview.pools.iter();
     let masters = pools.find(|pool| pool.pool.as_str() == "master")?;
     let part = of_pool(masters, hop, report, false);
     if part.state != PartState::Pending {
         return part.left;
     }
-    Some(by_clock.max(time_for(masters.total, masters, report)?))
+    let reboots = time_for(masters.total, masters, report)?;
+    let all = u32::try_from(report.overview.operators).ok()?;
+    let updated = u32::try_from(report.overview.operators_updated).ok()?;
+    let each = usual.saturating_sub(reboots).checked_div(all)?;
+    Some(reboots + each * all.saturating_sub(updated))
 }
 
 fn time_for(nodes: usize, pool: &PoolOverview, report: &WatchReport) -> Option<Duration> {

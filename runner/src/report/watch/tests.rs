@@ -206,8 +206,8 @@ fn the_time_left_follows_the_masters_once_they_update() {
         version: "4.17.11".to_owned(),
     };
     for (target, minute, is_stuck, expect) in [
-        ("4.16.21", 20, false, "10 min so far, about 50 min left;"),
-        ("4.16.21", 65, false, "55 min so far, about 15 min left;"),
+        ("4.16.21", 20, false, "10 min so far, about 57 min left;"),
+        ("4.16.21", 65, false, "55 min so far, about 57 min left;"),
         ("4.17.11", 20, false, "10 min so far, about 10 min left;"),
         ("4.17.11", 20, true, "10 min so far;"),
     ] {

@@ -10,7 +10,7 @@ use anyhow::Result;
 use http::Method;
 use serde_json::{Value, json};
 use windlass_sim::Store;
-use windlass_sim::store::resources::{BINDINGS, NAMESPACES, NODES, PODS, POLICIES};
+use windlass_sim::store::resources::{BINDINGS, NAMESPACES, NODES, PODS, POLICIES, REPLICASETS};
 use windlass_sim::store::{Removal, ResourceType};
 
 use crate::audit::AuditTail;
@@ -282,7 +282,9 @@ impl Bridge {
                 sent["status"].take();
             }
             if key.resource == PODS {
-                self.provide_for(&sent).await?;
+                self.provide_for(key, &sent).await?;
+            } else if key.resource == REPLICASETS {
+                self.provide_for(key, &sent["spec"]["template"]).await?;
             }
             let real = self
                 .api
@@ -300,8 +302,8 @@ impl Bridge {
     }
 
     /// Admission needs a pod's account and priority class, which the simulator leaves out.
-    async fn provide_for(&self, pod: &Value) -> kube::Result<()> {
-        let namespace = pod["metadata"]["namespace"].as_str().unwrap_or_default();
+    async fn provide_for(&self, key: &ObjectKey, pod: &Value) -> kube::Result<()> {
+        let namespace = key.ns().unwrap_or_default();
         let account = pod["spec"]["serviceAccountName"]
             .as_str()
             .unwrap_or("default");

@@ -52,7 +52,7 @@ async fn the_manuals_login_lasts_for_an_update_until_it_is_revoked() -> Result<(
         assert_eq!(planned.contains("it ends at"), warns, "{planned}");
     }
     let own = std::fs::read_to_string(cluster.path("runner.kubeconfig"))?;
-    assert_eq!(own.matches("token:").count(), 1, "it has another login");
+    assert_eq!(own.matches("\"token\"").count(), 1, "it has another login");
 
     printed_by(block_with("delete serviceaccount")?).await?;
     let is_refused = async || {

@@ -208,6 +208,10 @@ impl Container {
             let mut volumes = list(&spec["volumes"]).into_iter();
             let volume = volumes.find(|volume| volume["name"] == mount["name"]);
             let volume = volume.context("a volume")?;
+            // Admission adds the account's volume, which is laid out below.
+            if volume["projected"].is_object() {
+                continue;
+            }
             let source = volume.get("secret").or(volume.get("configMap"));
             let name = source.and_then(|it| it.get("secretName").or(it.get("name")));
             let content = match name.and_then(Value::as_str) {

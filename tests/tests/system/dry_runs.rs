@@ -51,7 +51,7 @@ async fn refused_plan(
     let service = test_cluster.sim.service();
     let status = json!({"kind": "Status", "code": code, "message": message}).to_string();
     let server = tower::service_fn(move |request: Request<Body>| {
-        let service = service.clone();
+        let mut service = service.clone();
         let status = status.clone();
         async move {
             let uri = request.uri().to_string();
@@ -59,7 +59,7 @@ async fn refused_plan(
                 let refusal = Response::builder().status(code);
                 return Ok(refusal.body(ResponseBody::whole(status)).unwrap());
             }
-            service.handle(request).await
+            tower::Service::call(&mut service, request).await
         }
     });
     let clock = test_cluster.clock();

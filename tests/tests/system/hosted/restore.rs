@@ -382,7 +382,7 @@ async fn a_login_that_could_not_finish_removes_nothing() {
     ] {
         let cluster = stage(WORKFLOW, with_nightly(only(name)));
         run(&cluster, &input(name, "nightly"), &[]).await;
-        let on = json!({"verbs": [verb], "resource": resource});
+        let on = json!({"verbs": [verb], "resource": format!("{resource}.*")});
         let script = json!({"api": [{"on": on, "effect": "forbidden"}]});
         (cluster.sim.faults()).add(serde_json::from_value(script).unwrap());
         cluster.approve(&format!("destroy-{name}")).await.unwrap();

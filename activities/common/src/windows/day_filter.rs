@@ -118,6 +118,11 @@ impl DayFilter {
         }
     }
 
+    pub(super) fn is_two_days(&self) -> bool {
+        self.dates
+            .is_some_and(|(first, last)| first.succ_opt() == Some(last))
+    }
+
     pub(super) fn allows_all(&self) -> bool {
         *self == Self::default()
     }

@@ -7,6 +7,9 @@ use super::text::{Day, LocalTime, TimeOfDay, days_ahead};
 use super::{DayFilter, Once, RecurringWindow};
 use crate::parse::{after_word, date_ahead, duration, range_ahead, time_ahead};
 
+const ONE_NIGHT_OR_TWO: &str = "it can mean one night or two; write only the first date for one, \
+     or begin with \"daily\" for two";
+
 const FORMS: &str = "write \"Sat,Sun 22:00-06:00 Europe/Berlin\", \"2026-12-05 22:00-06:00 \
      Europe/Berlin\" or \"cron 0 22 * * 6 8h Europe/Berlin\"";
 
@@ -55,12 +58,19 @@ pub(super) fn written(text: &str) -> Result<(ParsedWindow, String), String> {
         let (window, zone) = unfiltered(text)?;
         return Ok((window, zone.to_owned()));
     }
-    if time_ahead(filled(&others)).is_some() {
+    let names_no_days = time_ahead(filled(&others)).is_some();
+    if names_no_days {
         others.insert_str(0, "daily ");
     }
     match unfiltered(&others)? {
         (ParsedWindow::Slots(mut slots), zone) if slots.len() == 1 => {
-            let slot = slots.remove(0).limited_to(filter)?;
+            let slot = slots.remove(0);
+            let is_overnight =
+                matches!(&slot, RecurringWindow::Weekly { from, until, .. } if until <= from);
+            if names_no_days && is_overnight && filter.is_two_days() {
+                return Err(ONE_NIGHT_OR_TWO.to_owned());
+            }
+            let slot = slot.limited_to(filter)?;
             Ok((ParsedWindow::Slots(vec![slot]), zone.to_owned()))
         }
         (ParsedWindow::Slots(_) | ParsedWindow::Once(_), _) => Err(

@@ -18,7 +18,8 @@ fn options_files_and_journals_give_the_same_days() {
         ("every 2nd Saturday of the month", "01-09 02-13 03-13"),
         ("the first and third Fri", "01-01 01-15 02-05"),
         ("last Sunday of each month", "01-31 02-28 03-28"),
-        ("2027-01-08 - 2027-01-09", "01-08 01-09"),
+        ("2027-01-08 - 2027-01-10", "01-08 01-09 01-10"),
+        ("daily 2027-01-08 - 2027-01-09", "01-08 01-09"),
         ("weekdays from 8 Jan 2027 to 11 Jan 2027", "01-08 01-11"),
     ] {
         let calendar = flag(&format!("{days} 22:00-06:00 UTC")).expect(days);
@@ -52,6 +53,7 @@ fn what_has_two_meanings_is_refused() {
         ("second last Sat 22:00-06:00", "neither a day nor a time"),
         ("odd weeks Fri 22:00 - Mon 06:00", "up to a day"),
         ("2027-01-09 - 2027-01-08 22:00-06:00", "swap them"),
+        ("2027-01-08 - 2027-01-09 22:00-06:00", "one night or two"),
         ("Sat 22:00:30-06:00", "leave the seconds out"),
     ] {
         let error = flag(&format!("{window} UTC")).unwrap_err();

@@ -95,6 +95,15 @@ fn a_run_goes_to_a_colleague_and_back_with_what_each_has_said() {
 
 #[test]
 fn a_gate_opens_again_if_its_approval_is_withdrawn_before_the_window() {
+    withdraw_while_waiting(false);
+}
+
+#[test]
+fn a_gate_opens_again_if_its_approval_is_withdrawn_during_a_freeze() {
+    withdraw_while_waiting(true);
+}
+
+fn withdraw_while_waiting(is_frozen: bool) {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &["--version", "4.17.11", "--pools", "worker=2"]);
     let kubeconfig = sim.kubeconfig();
@@ -104,13 +113,21 @@ fn a_gate_opens_again_if_its_approval_is_withdrawn_before_the_window() {
     start.extend("start cluster-update --to 4.18.3 --channel eus-4.18 --yes --window".split(' '));
     start.push(&window);
     let mut terminal = Terminal::open(&cli, &start);
-    try_seldom("the wait for the window", || {
-        let status = cli.windlass(&["status", "-o", "json"]).out;
-        status
-            .contains("window-override")
-            .then_some(())
-            .ok_or(status)
-    });
+    let await_status = |text: &'static str| {
+        try_seldom(text, || {
+            let status = cli.windlass(&["status", "-o", "json"]).out;
+            status.contains(text).then_some(()).ok_or(status)
+        });
+    };
+    await_status("window-override");
+    if is_frozen {
+        expect(
+            &as_person(&cli, &sim, "ben", "freeze --reason sale"),
+            0,
+            "frozen",
+        );
+        await_status("wait for the freeze by");
+    }
     expect(
         &cli.windlass(&["approve", "ack-hop-1", "--withdraw"]),
         0,

@@ -7,6 +7,7 @@ use windlass_engine::control::{Action, WITHDRAWAL_SIGNAL, WithdrawnApproval};
 use windlass_engine::view::{RunView, StepKind};
 use windlass_engine::{Clock, Effect, Event, Json, Record, RunId, replay};
 use windlass_workflows::WINDOW_SIGNAL;
+use windlass_workflows::recorded::is_freeze_timer;
 
 use super::{FirstApproval, is_ahead};
 use crate::failure::{Failure, FailureClass};
@@ -105,10 +106,13 @@ fn is_unused(view: &RunView, planned: &[String], gate: &str) -> bool {
     last.is_some_and(|step| matches!(&step.kind, StepKind::Gate { name } if name == gate))
 }
 
-/// Only there does a workflow ask again.
+/// Only there does a workflow ask again. A freeze is part of that wait.
 fn awaits_window(view: &RunView) -> bool {
-    view.current()
-        .any(|step| matches!(&step.kind, StepKind::Signal { name } if name == WINDOW_SIGNAL))
+    view.current().any(|step| match &step.kind {
+        StepKind::Signal { name } => name == WINDOW_SIGNAL,
+        StepKind::Timer { .. } => is_freeze_timer(&step.summary),
+        StepKind::Activity { .. } | StepKind::Gate { .. } => false,
+    })
 }
 
 fn not_withdrawn(run: RunId, gate: &str, why: &str) -> Failure {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use windlass_cluster::lease::Stop;
 use windlass_engine::context::TimerCall;
+use windlass_engine::control::WITHDRAWAL_SIGNAL;
 use windlass_engine::{Either, Timestamp, WorkflowError, WorkflowResult};
 
 use super::{Boxed, Rank, Run};
@@ -169,13 +170,17 @@ impl Run {
     /// Waits until a step of this length would run into no freeze. For a run that has changed
     /// nothing yet, and so need not come to rest.
     pub(crate) async fn outwait_freezes(&self, needs: Duration) -> WorkflowResult<()> {
-        while let Some(freeze) = self.freeze_within(needs) {
+        loop {
+            let withdrawals = Box::pin(self.ask_again_if_withdrawn()).await?;
+            let Some(freeze) = self.freeze_within(needs) else {
+                return Ok(());
+            };
             let changed = self.more_unread(STOPS_SIGNAL, self.revision().freezes);
+            let changed = self.race(changed, self.more_unread(WITHDRAWAL_SIGNAL, withdrawals));
             if let Either::First(slept) = self.race(self.await_thaw(&freeze), changed).await {
                 slept?;
             }
         }
-        Ok(())
     }
 
     /// The freeze that a step of this length would run into, if it started now.

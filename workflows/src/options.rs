@@ -10,6 +10,7 @@ use windlass_cluster::shell::quote;
 use crate::activities::Purpose;
 use crate::local::LocalUse;
 use crate::network::input::NetworkMigration;
+use crate::recorded::POOL_GATE;
 use crate::run::Extras;
 use crate::update::settings::UpdateSettings;
 
@@ -31,6 +32,13 @@ pub struct Options {
 }
 
 impl Options {
+    /// What a gate allows besides the steps of the plan, which can't know that a drain will block.
+    pub fn unplanned_change(&self, gate: &str) -> Option<String> {
+        let deletion = self.settings.delete_blocking_pods.as_ref()?;
+        gate.starts_with(POOL_GATE)
+            .then(|| format!("delete {deletion} (irreversible)"))
+    }
+
     pub(crate) fn back_up(&mut self, settings: Option<&BackupSettings>) {
         let Some(settings) = settings else { return };
         self.backup = Some(settings.clone());

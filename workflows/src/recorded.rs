@@ -4,6 +4,9 @@
 
 use windlass_cluster::lease::Stop;
 
+/// The name of a pool's gate, up to that of the pool.
+pub(crate) const POOL_GATE: &str = "release-pool-";
+
 /// What the timer between two readings of the deadlines waits for.
 pub(crate) const DEADLINE_CHECK: &str = "the next deadline check";
 const FORMER_DEADLINE_CHECK: &str = "the next look at the deadlines";

@@ -174,13 +174,7 @@ fn header(board: &RunModel, situation: &Situation<'_>, canvas: &Canvas) -> Vec<S
 
 /// `east  eus-update to 4.18  run 3f2a91cc`. A cluster without a name follows as space allows.
 fn title(run: &OpenRun, room: usize) -> String {
-    let input = run.input.to_value();
-    let release = input["target"]
-        .as_str()
-        .or_else(|| input["planned"]["release"]["version"].as_str());
-    let to = release
-        .map(|release| format!(" to {release}"))
-        .unwrap_or_default();
+    let to = windlass_runner::report::list::to_release(run);
     let title = format!(
         "{}{to}  run {:#}",
         windlass_runner::report::list::subject(run),

@@ -19,7 +19,7 @@ fn a_run_goes_to_a_colleague_and_back_with_what_each_has_said() {
     let ana = |line: &str| as_person(&cli, &sim, "ana", line);
     let ben = |line: &str| as_person(&cli, &sim, "ben", line);
     expect(&ana("start eus-update --to 4.18.99 --yes"), 2, "4.18.3");
-    let update = "eus-update --to 4.18.3 --via 4.17.11 --alerts off";
+    let update = "eus-update --to 4.18.3 --via 4.17.11 --alerts off --delete-blocking-pods shop-0";
     let plan = object(&ana(&format!("plan {update} -o json")));
     let digest = plan["digest"].as_str().unwrap();
     expect(
@@ -36,8 +36,10 @@ fn a_run_goes_to_a_colleague_and_back_with_what_each_has_said() {
     expect(
         &ana("approve release-pool-infra release-pool-worker --ahead"),
         0,
-        "worker approved",
+        "delete pods in shop-0 whose PDB",
     );
+    let second = ana("start eus-update --to 4.18.5 --yes").transcript();
+    assert!(second.contains("(eus-update to 4.18.3)"), "{second}");
     let journal = cli.path("ben").display().to_string();
     let adopted = cli.on_terminal(
         &[

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use windlass_cluster::shell::quote;
 use windlass_engine::view::{GateView, RunView};
 use windlass_engine::{Effect, Timestamp};
-use windlass_workflows::PlannedStep;
 use windlass_workflows::fleet::{FleetInput, FleetMember, FleetWave, wave_gate};
+use windlass_workflows::{PlannedStep, options_of};
 
 use crate::failure::Failure;
 use crate::fleet::fleet_input;
@@ -93,10 +93,14 @@ pub struct GatesAhead<'a> {
 impl<'a> GatesAhead<'a> {
     /// `steps` are those of the run's recorded plan.
     pub fn of(view: &'a RunView, steps: &[PlannedStep]) -> Self {
-        let planned = match fleet_input(&view.state) {
+        let mut planned = match fleet_input(&view.state) {
             Some(input) => PlannedGate::in_fleet(&input),
             None => PlannedGate::in_steps(steps),
         };
+        let options = options_of(&view.state.workflow, &view.state.input).unwrap_or_default();
+        for gate in &mut planned {
+            gate.allows.extend(options.unplanned_change(&gate.name));
+        }
         let has_opened =
             |gate: &PlannedGate| recorded(view, &gate.name).is_some_and(|it| !is_ahead(it));
         let last = planned.iter().rposition(has_opened);

@@ -22,6 +22,7 @@ use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::left_paused;
 use crate::local_time;
+use crate::report::list::to_release;
 use crate::runner::Runner;
 
 /// A run of this journal that is open on the cluster at hand.
@@ -156,16 +157,7 @@ fn open_in_etcd(runner: &Runner, cluster: &str) -> Result<Vec<OpenRun>, Failure>
 
 /// `run 8a91c0de (eus-update to 4.18)`
 fn title(run: &OpenRun) -> String {
-    let input = run.input.to_value();
-    let targets = [
-        &input["target"],
-        &input["planned"]["release"]["version"],
-        &input["wanted"]["version"],
-    ];
-    let target = targets.into_iter().find_map(|target| target.as_str());
-    let target = target
-        .map(|target| format!(" to {target}"))
-        .unwrap_or_default();
+    let target = to_release(run);
     let hosted = hosted_cluster(&run.input).map_or_else(String::new, |name| format!(" of {name}"));
     format!("run {:#} ({}{hosted}{target})", run.run, run.workflow)
 }

@@ -9,6 +9,7 @@ use windlass_engine::{OpenCommand, OpenRun, ParkReason, RunId, Timestamp};
 use windlass_workflows::WINDOW_SIGNAL;
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
 use windlass_workflows::hosted::hosted_cluster;
+use windlass_workflows::update::EusUpdate;
 
 use crate::report::columns::columns;
 use crate::report::format;
@@ -144,6 +145,22 @@ pub fn subject(run: &OpenRun) -> String {
         Some(hosted) => format!("{} of {hosted}", run.workflow),
         None => run.workflow.clone(),
     }
+}
+
+/// ` to 4.18`, or ` to 4.18.3`. Empty for a run that is no update.
+pub fn to_release(run: &OpenRun) -> String {
+    let update = run.input.to::<EusUpdate>().ok();
+    if let Some(exact) = update.as_ref().and_then(EusUpdate::exact_target) {
+        return format!(" to {exact}");
+    }
+    let input = run.input.to_value();
+    let targets = [
+        &input["target"],
+        &input["planned"]["release"]["version"],
+        &input["wanted"]["version"],
+    ];
+    let target = targets.into_iter().find_map(|target| target.as_str());
+    target.map_or_else(String::new, |target| format!(" to {target}"))
 }
 
 /// Describes the run's current step.

@@ -63,7 +63,7 @@ impl EusUpdate {
         }
     }
 
-    fn exact_target(&self) -> Option<&Version> {
+    pub fn exact_target(&self) -> Option<&Version> {
         self.exact.iter().find(|it| Minor::of(it) == self.target)
     }
 

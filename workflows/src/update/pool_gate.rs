@@ -16,6 +16,7 @@ use windlass_engine::{Approval, WorkflowResult};
 use super::worker_pools::WorkerPools;
 use crate::duration::format_duration;
 use crate::patch::Patch;
+use crate::recorded::POOL_GATE;
 
 /// Says that a pool which rolls in rounds has got this configuration.
 pub const TARGET_SIGNAL: &str = "new-target";
@@ -330,7 +331,7 @@ impl<'a> PoolGate<'a> {
             format_duration(self.expected(waiting, &slots)),
             hardware.unwrap_or_default()
         );
-        let gate = format!("release-pool-{name}");
+        let gate = format!("{POOL_GATE}{name}");
         let approval = Box::pin(run.ask_with_news(&gate, question, news)).await?;
         *self.approved.lock().unwrap_or_else(PoisonError::into_inner) = Some(hang);
         self.shown_pause().clone_from(&drains.foreign_pause);

@@ -128,7 +128,7 @@ fn introduce(app: &App, found: &[RunElsewhere]) -> Option<String> {
 
 fn adoption(run: &RunElsewhere) -> String {
     let place = quote(&run.place);
-    format!("windlass adopt --from {place} --reason '…'    # if that machine is lost")
+    format!("windlass adopt --from {place} --reason '…'    # to continue it here")
 }
 
 /// For a machine without a journal, and a cluster without a replica.

@@ -108,7 +108,7 @@ impl<'a> Located<'a> {
         ui.prose(&format!(
             "note: run {run:#} is in the journal of {}. This is its replica, which may lack the \
              last steps. From here you can `pause` or `cancel` it, and `freeze` the cluster. Any \
-             other command needs that machine, or `adopt` if it is lost.",
+             other command needs that machine, or `adopt` first.",
             other.machine()
         ));
     }

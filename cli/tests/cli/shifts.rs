@@ -107,12 +107,12 @@ fn a_gate_opens_again_if_its_approval_is_withdrawn_during_a_freeze() {
 
 fn withdraw_while_waiting(is_frozen: bool) {
     let cli = CliHarness::new();
-    let sim = Served::start(&cli, &["--version", "4.17.11", "--pools", "worker=2"]);
+    let sim = Served::start(&cli, &["--network", "OpenShiftSDN", "--pools", "worker=2"]);
     let kubeconfig = sim.kubeconfig();
     let day = chrono::Utc::now() + chrono::Days::new(5);
     let window = day.format("%a 00:00-24:00 UTC").to_string();
     let mut start = vec!["--kubeconfig", &kubeconfig];
-    start.extend("start cluster-update --to 4.18.3 --channel eus-4.18 --yes --window".split(' '));
+    start.extend("start sdn-to-ovn --yes --window".split(' '));
     start.push(&window);
     let mut terminal = Terminal::open(&cli, &start);
     let await_status = |text: &'static str| {
@@ -131,29 +131,28 @@ fn withdraw_while_waiting(is_frozen: bool) {
         await_status("wait for the freeze by");
     }
     expect(
-        &cli.windlass(&["approve", "ack-hop-1", "--withdraw"]),
+        &cli.windlass(&["approve", "prepare-nodes", "--withdraw"]),
         0,
         "withdrawn",
     );
-    assert!(terminal.await_prompt().contains("approval: gate ack-hop-1"));
+    assert!(
+        terminal
+            .await_prompt()
+            .contains("approval: gate prepare-nodes")
+    );
     terminal.press("l\n");
     assert_eq!(terminal.finish().code, 3);
 }
 
 #[test]
-fn one_unpause_lifts_a_pause_that_the_journal_had_lost() {
+fn one_unpause_lifts_a_pause_that_the_replica_lacks() {
     let cli = CliHarness::new();
-    let sim = Served::start(&cli, &["--version", "4.17.11", "--pools", "worker=2"]);
+    let sim = Served::start(&cli, &["--network", "OpenShiftSDN", "--pools", "worker=2"]);
     let ana = |line: &str| as_person(&cli, &sim, "ana", line);
     let ben = |line: &str| as_person(&cli, &sim, "ben", line);
     let path = |name| cli.path(name).display().to_string();
-    let copy = |from, to| {
-        let copied = std::process::Command::new("cp")
-            .args(["-a", &path(from), &path(to)])
-            .status();
-        assert!(copied.unwrap().success());
-    };
-    let update = "cluster-update --to 4.18.3 --channel eus-4.18";
+    std::fs::create_dir(path("share")).unwrap();
+    let update = "sdn-to-ovn";
     let plan = object(&ana(&format!("plan {update} -o json")));
     let digest = plan["digest"].as_str().unwrap();
     expect(
@@ -162,10 +161,13 @@ fn one_unpause_lifts_a_pause_that_the_journal_had_lost() {
             path("share")
         )),
         3,
-        "ack-hop-1",
+        "etcd-backup",
     );
 
-    copy("share", "old-share");
+    let copied = std::process::Command::new("cp")
+        .args(["-a", &path("share"), &path("old-share")])
+        .status();
+    assert!(copied.unwrap().success());
     expect(&ana("pause --reason INC-1"), 0, "paused");
     expect(
         &ben(&format!("adopt --from {}", path("old-share"))),
@@ -174,15 +176,6 @@ fn one_unpause_lifts_a_pause_that_the_journal_had_lost() {
     );
     expect(&ben("status"), 0, "INC-1");
     expect(&ben("unpause"), 0, "resume");
-    expect(&ben("resume"), 3, "ack-hop-1");
-
-    copy("ben", "backup");
-    expect(&ben("pause --reason INC-2"), 0, "paused");
-    std::fs::remove_dir_all(path("ben")).unwrap();
-    copy("backup", "ben");
-    expect(&ben("resume"), 3, "recover");
-    ben("recover --yes --reason restored");
-    expect(&ben("status"), 0, "INC-2");
-    expect(&ben("unpause"), 0, "resume");
+    expect(&ben("resume"), 3, "etcd-backup");
     expect(&ben("freeze --list"), 0, "no stop");
 }

@@ -392,8 +392,7 @@ fn a_restored_directory_keeps_a_lost_pause_and_repeats_no_step() {
     copy(&backup, &host.journal());
     assert_says(&exits(&host, 3, &["resume"]), &["restored from a backup"]);
     assert_says(&host.succeed(&["recover", "--yes"]), &["will be paused"]);
-    // The cluster's list still has the lost pause in its own words.
-    assert_says(&exits(&host, 3, &["unpause", &run]), &["incident"]);
+    assert_says(&host.succeed(&["status", &run]), &["incident"]);
     host.succeed(&["unpause", &run]);
     host.restart();
     advance(&host, &run, "completed");

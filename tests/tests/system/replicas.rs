@@ -302,7 +302,11 @@ async fn none_disables_the_replica() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_reports_replica_lag_and_its_cause() {
     let served = waiting_run(&["--replica", "one"]).await;
+    // The command would replicate its note if it could read the lease.
+    let kubeconfig = served.server.kubeconfig().to_owned();
+    moved(&kubeconfig, &served.path("no-login"));
     expect_exit(&served, 0, &["note", "latest", "not replicated yet"]).await;
+    moved(&served.path("no-login"), &kubeconfig);
     let (row, object) = replica_status(&served).await;
     assert!(row.contains(": 1 record behind for "), "{row}");
     assert_eq!(

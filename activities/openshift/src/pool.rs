@@ -258,7 +258,7 @@ impl ClusterActivity for PausePool {
             let how = if undone::is_ours(&pool.metadata, field) {
                 INTERRUPTED.to_owned()
             } else if has_rolled_by_hand(&pool) {
-                "has finished its urgent rollout, and lacks its pause".to_owned()
+                "was still unpaused after its urgent rollout".to_owned()
             } else {
                 format!("was unpaused by {}", undone::by(&pool.metadata, field))
             };

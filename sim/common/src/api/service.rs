@@ -743,6 +743,9 @@ impl ApiService {
         if let Ok(date) = HeaderValue::from_str(&date) {
             reply.headers_mut().insert(header::DATE, date);
         }
+        // Otherwise kubectl keeps its discovery until real time has reached that date.
+        let no_cache = HeaderValue::from_static("no-cache, private");
+        reply.headers_mut().insert(header::CACHE_CONTROL, no_cache);
         reply
     }
 }

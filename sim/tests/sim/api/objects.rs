@@ -292,7 +292,8 @@ async fn server_owned_fields_are_filled_in() -> Result<()> {
         made.body
     );
     ensure!(
-        made.headers["date"] == "Sun, 15 Jun 2025 15:06:40 GMT",
+        made.headers["date"] == "Sun, 15 Jun 2025 15:06:40 GMT"
+            && made.headers["cache-control"] == "no-cache, private",
         "{:?}",
         made.headers
     );

@@ -55,7 +55,9 @@ fn an_update_over_several_nights_answers_each_question() {
 
     let pause = json!({"spec": {"paused": true}});
     let requests = objects(&cli, "history --requests").into_iter();
-    let pauses = requests.filter(|one| one["body"] == pause).count();
+    let pauses = requests
+        .filter(|one| one["body"]["spec"] == pause["spec"])
+        .count();
     assert_eq!(pauses, 1 + 12, "at the start, and after each round");
     assert!(succeed(&cli, "history --requests").contains(&pause.to_string()));
 

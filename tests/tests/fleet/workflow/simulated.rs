@@ -226,6 +226,12 @@ impl SimulatedFleet {
             } else if let Some(Value::Object(metadata)) = record.body.get_mut("metadata") {
                 metadata.remove("resourceVersion");
             }
+            if let Some(since) = record
+                .body
+                .pointer_mut("/metadata/annotations/windlass.dev~1paused-since")
+            {
+                *since = Value::Null;
+            }
             let write = format!("{} {path} {}", record.verb, record.body);
             writes.push(write.replace(&run.to_string(), "RUN"));
         }

@@ -328,6 +328,10 @@ fn a_rollout_after_the_switch_is_reported_and_the_reboots_of_the_switch_are_not(
         cluster.sim.clock().sleep(DAY).await;
         cluster.resume(None).await.unwrap();
         let end = format!("{:?}", cluster.state().unwrap().ended.unwrap());
-        assert!(end.contains("began to drain unasked"), "{end}");
+        // The run has rebooted them too, so their boot IDs prove nothing.
+        assert!(
+            end.contains("worker-1 got a new configuration unasked"),
+            "{end}"
+        );
     });
 }

@@ -317,3 +317,20 @@ fn only_a_cluster_without_the_machine_api_has_no_health_checks_to_read() {
         assert_eq!(succeeds, goes_on, "{output}");
     }
 }
+
+#[test]
+fn a_long_hop_goes_on_while_its_operators_arrive() {
+    let cluster = r#"get() { jq -n --argjson n $n '{items: [
+        {kind: "ClusterVersion", status: {desired: {version: "new"},
+          history: [{image: "i", state: (if $n < 4 then "Partial" else "Completed" end)}]}},
+        (range(4) | {kind: "ClusterOperator", metadata: {name: "o\(.)"},
+          status: {versions: [select(. < $n) | {name: "operator", version: "new"}]}})]}'; }"#;
+    for (arrivals, ends) in [(1, true), (0, false)] {
+        let setup = format!(
+            "n=0; {cluster}; pause() {{ SECONDS=$((SECONDS + 9000)); n=$((n + {arrivals})); }}"
+        );
+        let (succeeds, output) = run(setup, vec![line("await control_plane_at i")]);
+        assert_eq!(succeeds, ends, "{output}");
+        assert!(output.contains("operator o3 is not at new"), "{output}");
+    }
+}

@@ -85,10 +85,14 @@ await_accepted() {
   stop "the cluster has not accepted the release, so the request was withdrawn; see: oc adm upgrade"
 }
 
+# Each operator that is left has a line, so that a long hop shows its progress.
 control_plane_at() {
-  get clusterversions,machineconfigpools,nodes | query '
-    (kind("ClusterVersion") | select(.status.history[0] | .image == $image and .state == "Completed" | not)
-      | "the update is not complete", conditions("Progressing", "Failing"; "True").message)
+  get clusterversions,clusteroperators,machineconfigpools,nodes | query '[kind("ClusterOperator")] as $operators
+    | (kind("ClusterVersion") | select(.status.history[0] | .image == $image and .state == "Completed" | not)
+      | "the update is not complete", conditions("Progressing", "Failing"; "True").message,
+        (.status.desired.version as $to | $operators[]
+          | need(any(.status.versions[]?; .name == "operator" and .version == $to);
+            "operator \(.metadata.name) is not at \($to)")))
     // unfinished(pools | select(of_control_plane).metadata.name)' --arg image "$1"
 }
 

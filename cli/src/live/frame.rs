@@ -1,5 +1,6 @@
 //! Renders a board as a frame. Pure, for testability.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use console::Style;
@@ -52,7 +53,9 @@ pub(crate) fn frame(board: &RunModel, now: Timestamp, canvas: &Canvas) -> Vec<St
     let mut room = canvas
         .height
         .saturating_sub(lines.len() + under_way.len() + 1);
-    let table = rollouts(&situation, canvas, usize::MAX).len().min(TABLE);
+    let table = rollouts(&situation, &BTreeMap::new(), canvas, usize::MAX)
+        .len()
+        .min(TABLE);
     if done.len() + table + ahead.len() > room {
         ahead.truncate(1);
     }
@@ -62,7 +65,7 @@ pub(crate) fn frame(board: &RunModel, now: Timestamp, canvas: &Canvas) -> Vec<St
     room = room.saturating_sub(done.len() + ahead.len());
     lines.extend(done);
     lines.extend(under_way);
-    lines.extend(rollouts(&situation, canvas, room));
+    lines.extend(rollouts(&situation, &BTreeMap::new(), canvas, room));
     lines.extend(ahead);
     lines.truncate(canvas.height.saturating_sub(1).max(1));
     lines
@@ -95,6 +98,7 @@ fn watch_frame(board: &RunModel, watch: &WatchStatus<'_>, canvas: &Canvas) -> Ve
     if watch.sees_cluster() {
         lines.extend(rollouts(
             situation,
+            &watch.node_releases(),
             canvas,
             height.saturating_sub(lines.len()),
         ));
@@ -327,14 +331,20 @@ fn current(
 }
 
 /// The nodes of updating pools, in at most `room` lines.
-fn rollouts(situation: &Situation<'_>, canvas: &Canvas, room: usize) -> Vec<String> {
+fn rollouts(
+    situation: &Situation<'_>,
+    releases: &BTreeMap<String, String>,
+    canvas: &Canvas,
+    room: usize,
+) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for pool in situation.rollouts() {
         let room = room.saturating_sub(lines.len());
         // The title, header and omitted count take a line each.
         let table = |rows: usize| {
-            rollout::table(
+            rollout::table_with_releases(
                 &pool,
+                releases,
                 situation.now,
                 Some(canvas.width.saturating_sub(3)),
                 rows,

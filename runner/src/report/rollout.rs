@@ -23,7 +23,7 @@ pub fn table(
 }
 
 /// The same with each node's release, if any is known.
-pub(crate) fn table_with_releases(
+pub fn table_with_releases(
     rollout: &PoolRollout,
     releases: &BTreeMap<String, String>,
     now: Timestamp,

@@ -509,3 +509,13 @@ fn the_heading_does_not_wait_for_a_window_that_has_opened() {
     let lines = frame(&board, seconds(30), &plain(80, 24));
     assert!(!lines.concat().contains("for the window"), "{lines:?}");
 }
+
+#[test]
+fn the_nodes_of_a_frame_have_their_releases() {
+    let mut board = board(vec![begin(0, WAIT)]);
+    report(&mut board, 0, "draining", 60, Some(&blocked_drain(2, 20)));
+    let releases = BTreeMap::from([("worker-1".to_owned(), "4.17.11".to_owned())]);
+    let table = rollouts(&board.at(seconds(80)), &releases, &plain(80, 24), 9);
+    let last: Vec<&str> = table[3].split_whitespace().collect();
+    assert_eq!(last, ["worker-1", "waiting", "-", "4.17.11"]);
+}

@@ -251,7 +251,7 @@ impl WatchStatus<'_> {
             || warnings.any(|it| it.kind == WarningKind::HeldByPolicy)
     }
 
-    fn node_releases(&self) -> BTreeMap<String, String> {
+    pub fn node_releases(&self) -> BTreeMap<String, String> {
         let pools = self.report().unwrap_or_default().releases;
         pools.into_values().flat_map(|pool| pool.nodes).collect()
     }

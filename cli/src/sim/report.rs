@@ -340,10 +340,13 @@ impl Rehearsal {
         }
         text.push('\n');
         if self.kind == RehearsalKind::Update || !self.updates_asked_for.is_empty() {
-            text.line(format!(
-                "updates requested: {}",
-                self.updates_asked_for.join(", then ")
-            ));
+            let updates = self.updates_asked_for.join(", then ");
+            let updates = if updates.is_empty() {
+                "none"
+            } else {
+                updates.as_str()
+            };
+            text.line(format!("updates requested: {updates}"));
         }
         text.push_str(&self.verdict());
         let dir = quote(self.journal.display());

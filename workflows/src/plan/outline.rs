@@ -374,16 +374,10 @@ fn release_facts(
             format!("{}, then {}", target.from.title(), target.release.title()),
         ));
         facts.push(("update graph", target.source.clone()));
-        let accepted = |accepted: bool| if accepted { "accepted" } else { "not accepted" };
         facts.extend(target.risks.iter().map(|risk| {
             (
                 "risk",
-                format!(
-                    "{}, {}: {}",
-                    risk.name,
-                    accepted(risk.accepted),
-                    risk.message
-                ),
+                format!("{}, {}: {}", risk.name, risk.standing(), risk.message),
             )
         }));
     }
@@ -502,5 +496,21 @@ fn ended_by(asked: &ActivityRequest) -> Option<String> {
         matches!(wait.goal, NodePoolGoal::Updated(_)).then(|| format!("node pool {}", wait.pool))
     } else {
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    #[test]
+    fn a_risk_of_other_clusters_is_not_called_unaccepted() {
+        let release = json!({"version": "4.17.9", "image": "r"});
+        let target = json!({
+            "from": release, "release": release, "source": "", "notes": [], "disconnected": false,
+            "risks": [{"name": "Nics", "message": "Slow.", "url": "", "state": "True", "accepted": false}],
+        });
+        let facts = super::release_facts(None, Some(&serde_json::from_value(target).unwrap()));
+        assert_eq!(facts[2].1, "Nics, does not apply: Slow.");
     }
 }

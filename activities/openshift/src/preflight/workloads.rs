@@ -25,16 +25,23 @@ const WALK_ALL_APIS: [&str; 4] = [
 /// server error.
 pub(super) fn budgets(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
-    if facts.are_drained() {
-        found.budgets(facts, &Deletions::new(facts, plan));
+    let is_any_lasting = if facts.are_drained() {
+        found.budgets(facts, &Deletions::new(facts, plan))
     } else {
         found.fine("with one control-plane node, nodes reboot without a drain");
-    }
-    found.conclude("ask the owner to add a replica, or to relax a PDB that protects no data")
+        false
+    };
+    found.conclude(if is_any_lasting {
+        "ask the owner to add a replica, or to relax a PDB that protects no data"
+    } else {
+        "wait until the pods are ready, or ask their owner why they are not"
+    })
 }
 
 impl CheckFindings {
-    fn budgets(&mut self, facts: &Facts, deletions: &Deletions<'_>) {
+    /// Returns whether a finding would remain with every pod ready.
+    fn budgets(&mut self, facts: &Facts, deletions: &Deletions<'_>) -> bool {
+        let mut is_any_lasting = false;
         let budgets = BudgetIndex::new(&facts.budgets, &facts.pods);
         for budget in &facts.budgets {
             let name = full_name(budget);
@@ -55,6 +62,7 @@ impl CheckFindings {
                     "never allows an eviction: it covers pods, but expects 0".to_owned()
                 }
             };
+            is_any_lasting |= allowance != Allowance::NotNow;
             let advice = budgets.advice(budget).map(|advice| format!("; {advice}"));
             let line = format!("PDB {name} {line}{}", advice.unwrap_or_default());
             let mut held = Vec::from_iter(budgets.under(budget));
@@ -85,6 +93,7 @@ impl CheckFindings {
             "{}, none blocks a drain",
             count(facts.budgets.len(), "PDB")
         ));
+        is_any_lasting || self.blocks()
     }
 }
 

@@ -133,3 +133,13 @@ fn the_only_worker_of_a_volumes_zone_is_no_lack_of_room() {
     let evidence = judged(&facts, "evictable", "4.18").evidence.concat();
     assert!(evidence.contains("can run only on this node"), "{evidence}");
 }
+
+#[test]
+fn a_budget_whose_pods_are_starting_needs_no_further_replica() {
+    for (pods, expect) in [(3, "wait until the pods"), (2, "add a replica")] {
+        let mut facts = facts();
+        facts.budgets = vec![budget("cart", 0, 2, 2, pods)];
+        let remedy = judged(&facts, "budgets", "4.18").remedy.unwrap();
+        assert!(remedy.contains(expect), "{remedy}");
+    }
+}

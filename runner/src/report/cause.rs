@@ -8,6 +8,7 @@ use windlass_activities::condition::{Finding, PoolRollout, Severity, WaitReport}
 use windlass_activities::hooks::is_hook_activity;
 use windlass_activities::openshift::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::openshift::deadline::ReadDeadlines;
+use windlass_activities::openshift::{machine_health, node_health, pending};
 use windlass_activities::update::watch::FollowUpdate;
 use windlass_cluster::lease::Stop;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
@@ -288,7 +289,7 @@ impl<'a> Situation<'a> {
                 .iter()
                 .any(is_it);
             // A window's hooks run wherever the run is when that opens or closes.
-            let reach = if is_hook(step) {
+            let reach = if is_hook(step) || is_about_health_checks(step) {
                 1
             } else if is_repeat {
                 NEAR
@@ -382,6 +383,21 @@ pub fn is_watch(step: &StepView) -> bool {
 
 pub fn is_hook(step: &StepView) -> bool {
     matches!(&step.kind, StepKind::Activity { name, .. } if is_hook_activity(name))
+}
+
+/// A run resumes them wherever it comes to rest, so such a step does not tell how far it is.
+fn is_about_health_checks(step: &StepView) -> bool {
+    let names = [
+        machine_health::ListHealthChecks::NAME,
+        machine_health::PauseHealthCheck::NAME,
+        machine_health::ResumeHealthCheck::NAME,
+        node_health::ListNodeHealthChecks::NAME,
+        node_health::PauseNodeHealthCheck::NAME,
+        node_health::ResumeNodeHealthCheck::NAME,
+        pending::FindNodesAtRest::NAME,
+        pending::FindPendingReboots::NAME,
+    ];
+    matches!(&step.kind, StepKind::Activity { name, .. } if names.iter().any(|it| name == it.as_str()))
 }
 
 /// The words that identify a step, also in a plan that an earlier release made.
@@ -487,6 +503,34 @@ mod tests {
 
     use super::*;
     use crate::report::logbook::Logbook;
+    use crate::report::scene;
+
+    #[test]
+    fn health_checks_that_resume_early_skip_no_planned_step() {
+        let name = machine_health::ResumeHealthCheck::NAME;
+        let resume = name.as_str();
+        let planned = ["hop", "pool", resume, "check"].map(|it| scene::planned(it, 10));
+        let input = serde_json::json!({});
+        let left_after = |steps: &[&str]| {
+            let events: Vec<_> = (0..)
+                .zip(steps)
+                .map(|(id, it)| scene::step(id, it, &input))
+                .collect();
+            let view = RunView::fold(&scene::records("eus-update", &input, &events)).unwrap();
+            let situation = Situation {
+                view: &view,
+                progress: &[],
+                planned: &planned,
+                placements: &[],
+                stops: &[],
+                now: scene::minute(9),
+            };
+            situation.ahead().len()
+        };
+        assert_eq!(left_after(&[resume]), 4);
+        assert_eq!(left_after(&["hop", resume]), 3);
+        assert_eq!(left_after(&["hop", resume, "pool", resume]), 1);
+    }
 
     fn progress(text: &str, details: Option<&WaitReport>) -> Progress {
         let details = details.map(|details| Json::of(details).unwrap());

@@ -184,6 +184,8 @@ pub fn step(run: &OpenRun) -> Option<String> {
     };
     run.open.values().min_by_key(rank).map(|open| match open {
         OpenCommand::Activity(activity) => activity.summary.clone(),
+        // No timer fires during a pause.
+        OpenCommand::Timer { .. } if run.paused.is_some() => "wait to be unpaused".to_owned(),
         OpenCommand::Timer { due_at } => format!("wait until {}", local_time::moment(*due_at)),
         OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL => {
             "wait for the maintenance window".to_owned()
@@ -309,4 +311,24 @@ pub fn table(entries: &[ListEntry<'_>], width: Option<usize>) -> String {
 /// Formats the time since `at`.
 pub fn ago(at: Timestamp, now: Timestamp) -> String {
     format!("{} ago", format::duration(now.since(at)))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::report::scene;
+
+    #[test]
+    fn a_paused_run_does_not_wait_for_its_timer() {
+        let events = [
+            json!({"TimerStarted": {"command": 0, "due_at": scene::minute(60), "site": "a.rs:1"}}),
+            json!({"RunPaused": {"by": "ana", "reason": "incident"}}),
+        ];
+        let records = scene::records("eus-update", &json!({}), &events);
+        let after = |count: usize| step(&OpenRun::fold(&records[..count]).unwrap()).unwrap();
+        assert!(after(2).starts_with("wait until "));
+        assert_eq!(after(3), "wait to be unpaused");
+    }
 }

@@ -70,6 +70,12 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
     Some(text)
 }
 
+/// What follows [`next_needed`] for a paused run whose journal is on `machine`.
+pub(super) fn where_to_unpause(state: RunState, machine: &str) -> Option<String> {
+    matches!(state, RunState::Paused(_))
+        .then(|| format!(" (on {machine}, or here after `windlass adopt`)"))
+}
+
 /// If the login ends before the next gate, or else before the run.
 fn login_needed(run: &RunModel, gate: Option<Timestamp>, now: Timestamp) -> Option<String> {
     let end = login::coming_end(run, now)?;
@@ -108,4 +114,19 @@ fn reason(run: &RunModel, now: Timestamp) -> Option<String> {
         Need::ClusterFailed => format!("{} has failed", run.failed_clusters().next()?.0.name),
         Need::Warning => run.watch.warnings.first()?.text.clone(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::recorded::PauseCause;
+
+    #[test]
+    fn a_paused_run_of_another_machine_leads_to_adopt() {
+        assert_eq!(
+            where_to_unpause(RunState::Paused(PauseCause::Person), "bastion").unwrap(),
+            " (on bastion, or here after `windlass adopt`)"
+        );
+        assert_eq!(where_to_unpause(RunState::Working, "bastion"), None);
+    }
 }

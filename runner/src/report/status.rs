@@ -131,7 +131,14 @@ impl RunDetails<'_> {
             ("state", self.describe_state()),
         ];
         if let Some(when) = person::next_needed(self.run, self.now) {
-            rows.push(("needs you", self.run.hints.complete(&when)));
+            let mut when = self.run.hints.complete(&when);
+            if let Some(other) = self.elsewhere {
+                when.extend(person::where_to_unpause(
+                    self.run.state_at(self.now),
+                    other.machine(),
+                ));
+            }
+            rows.push(("needs you", when));
         }
         let started = local_time::moment(state.started_at);
         rows.push(("started", format!("{started} by {}", self.run.view.by)));

@@ -44,6 +44,9 @@ pub struct PoolProgress {
     /// The RHEL node at which a wait has ended early.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stalled: Option<RhelNode>,
+    /// Whether a round has found the pool like this, and so has not opened it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_round_skipped: bool,
 }
 
 /// From a node's `Ready` to the end of its update.
@@ -59,6 +62,7 @@ impl PoolProgress {
             under_way: BTreeMap::new(),
             took_seconds: Vec::new(),
             stalled: None,
+            is_round_skipped: false,
         }
     }
 
@@ -83,6 +87,7 @@ impl PoolProgress {
             waiting: u32::try_from(round.waiting).unwrap_or(u32::MAX),
             took_seconds: took.collect(),
             stalled: None,
+            is_round_skipped: false,
             under_way,
         })
     }
@@ -277,7 +282,10 @@ impl ClusterActivity for OpenRound {
             .pool(pool)
             .is_some_and(rolls_by_hand);
         if is_by_hand || self.seen.is_overtaken_by(&before) {
-            return Ok(before);
+            return Ok(PoolProgress {
+                is_round_skipped: true,
+                ..before
+            });
         }
         let limit = open_limit(before.nodes).max(at_least);
         match self.open(cluster, limit).await {

@@ -105,8 +105,10 @@ impl Rounds {
         self.ended_at = ended_at;
         let after = step.output.as_ref().map(Json::to::<PoolProgress>);
         if let (Some(before), Some(Ok(after))) = (before, after) {
-            self.rounds += 1;
-            self.nodes += before.waiting.saturating_sub(after.waiting);
+            if !after.is_round_skipped {
+                self.rounds += 1;
+                self.nodes += before.waiting.saturating_sub(after.waiting);
+            }
             self.waiting = after.waiting;
         }
     }

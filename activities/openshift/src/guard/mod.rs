@@ -40,7 +40,9 @@ fn held_text(run: &str, pool: &str) -> String {
         "windlass run {run} keeps this pool paused. As long as admission policy {TICKETS} exists, \
          an unpause alone updates no node.\nTo roll an urgent fix now, let any update of the control \
          plane finish, apply the fix, and wait until the pool has rendered it. The nodes also get \
-         the control plane's release. Then run:\n{}\nThe run lets the pool finish, pauses it \
+         the control plane's release. The run pauses no machine health check for this, so one \
+         may replace a node that reboots slowly. Then \
+         run:\n{}\nThe run lets the pool finish, pauses it \
          again, and goes on.\nTo lift the policy for all pools, pause those that must not reboot, \
          then run: {}",
         urgent::urgent_commands(pool),

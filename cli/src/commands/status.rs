@@ -117,6 +117,7 @@ impl<'a> StatusSources<'a> {
             );
             let now = app.runner.clock_of_run(&read.model.view.state).now();
             read.model.on_obstacle(Some(why), now);
+            read.model.taken_by = Some(who.clone());
         }
         if read.are_stops_unknown {
             app.ui

@@ -33,6 +33,9 @@ pub fn gates_to_come(run: &RunModel, now: Timestamp) -> Vec<GateToCome<'_>> {
 
 /// The answer to "can I go to bed?"; `None` for a run that is over, and for a watch without news.
 pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
+    if let Some(who) = &run.taken_by {
+        return Some(format!("not here: {who} has it now"));
+    }
     let id = run.view.state.run;
     let gates = gates_to_come(run, now);
     let then = gates.first().map(|next| {

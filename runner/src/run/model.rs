@@ -60,6 +60,8 @@ pub struct RunModel {
     /// Whether a runner has it, or tries to. Its history does not show that.
     pub is_driven: bool,
     pub obstacle: Option<Obstacle>,
+    /// Who has taken it over, if this copy is known to be out of date.
+    pub taken_by: Option<String>,
     /// Whether the cluster has shown that, after the run had ended in an outage.
     pub is_outage_over: bool,
 }
@@ -99,6 +101,7 @@ impl RunModel {
             hints,
             is_driven: true,
             obstacle: None,
+            taken_by: None,
             is_outage_over: false,
         }
     }

@@ -242,6 +242,9 @@ impl RunModel {
 
     /// What a person is needed for now, if anything.
     pub fn need_at(&self, now: Timestamp) -> Option<Need> {
+        if self.taken_by.is_some() {
+            return None;
+        }
         let state = self.state_at(now);
         if state.stands_still() && !Unfinished::of(self).is_empty() {
             return Some(Need::Unfinished);

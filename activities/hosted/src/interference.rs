@@ -253,16 +253,15 @@ fn judge_field<K: View>(object: &K, kind: &str, field: &str, found: &mut CheckFi
 }
 
 fn judge_removal<K: View>(object: &K, kind: &str, found: &mut CheckFindings) {
-    match restorer(object, "/f:spec") {
-        Some(manager) => found.block([format!(
+    if let Some(manager) = restorer(object, "/f:spec") {
+        found.block([format!(
             "{kind} {} is applied by {manager}, which would create it again once it is deleted",
             object.name()
-        )]),
-        None => {
-            let again = |line| format!("{line}, which may create it again");
-            found.block(controlled(object, kind).map(again));
-            found.warn(managed(object, kind).map(again));
-        }
+        )]);
+    } else {
+        let again = |line| format!("{line}, which may create it again");
+        found.block(controlled(object, kind).map(again));
+        found.warn(managed(object, kind).map(again));
     }
 }
 

@@ -358,7 +358,10 @@ mod tests {
         pods[3].spec.node_name = Some("worker-1".to_owned());
         pods[3].metadata.deletion_timestamp =
             serde_json::from_value(json!("2026-03-01T12:00:00Z")).unwrap();
-        let names = Vec::from_iter(found(&pods).into_iter().map(|it| it.name));
+        let names = found(&pods)
+            .into_iter()
+            .map(|it| it.name)
+            .collect::<Vec<_>>();
         assert_eq!(names, ["cart-1"]);
     }
 

@@ -96,9 +96,8 @@ impl ChangeSurvey {
                     let read = Box::pin(find_lifted(&cluster));
                     match within_limit(async { Ok(read.await) }).await? {
                         Ok(Some(what)) => {
-                            _ = self
-                                .corrections
-                                .insert((run.run, key.clone()), lifted_text(&what))
+                            self.corrections
+                                .insert((run.run, key.clone()), lifted_text(&what));
                         }
                         Ok(None) => {}
                         Err(error) => self.failures.push((runner.run_label(run), error.message)),

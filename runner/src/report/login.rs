@@ -128,7 +128,7 @@ mod tests {
         assert_eq!(warned_hours(evening, 16, false), [14, 15]);
         assert!(warned_hours(evening, 23, false).is_empty());
         let night = warned_hours(["01:00", "05:00"], 27, false);
-        assert_eq!(night, Vec::from_iter(14..25_u64));
+        assert_eq!(night, (14..25_u64).collect::<Vec<_>>());
     }
 
     #[test]

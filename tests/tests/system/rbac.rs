@@ -708,7 +708,7 @@ fn the_read_only_role_admits_to_the_pull_secret_and_can_do_without() {
     let narrow = "watch --no-pull-secret";
     let left_out = &granted("watch") - &granted(narrow);
     assert_eq!(
-        Vec::from_iter(left_out.iter().map(describe)),
+        left_out.iter().map(describe).collect::<Vec<_>>(),
         ["get machineconfigs.machineconfiguration.openshift.io */*"]
     );
     let [full, narrow] = ["watch", narrow].map(|args| roles(args)[0]["metadata"].clone());
@@ -720,7 +720,7 @@ fn the_read_only_role_admits_to_the_pull_secret_and_can_do_without() {
 fn the_role_for_blocking_pods_reaches_only_their_namespaces() {
     let added = &granted("eus-update --delete-blocking-pods shop,mail") - &granted("eus-update");
     assert_eq!(
-        Vec::from_iter(added.iter().map(describe)),
+        added.iter().map(describe).collect::<Vec<_>>(),
         ["delete pods mail/*", "delete pods shop/*"]
     );
 }

@@ -53,7 +53,11 @@ impl PodDeletion {
 
     /// The namespaces as the option takes them.
     pub fn listed(&self) -> String {
-        Vec::from_iter(self.namespaces.iter().map(String::as_str)).join(",")
+        self.namespaces
+            .iter()
+            .map(String::as_str)
+            .collect::<Vec<_>>()
+            .join(",")
     }
 }
 

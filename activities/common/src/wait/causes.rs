@@ -96,7 +96,7 @@ mod tests {
     fn causes_lead_and_have_the_clusters_times() {
         let mut snapshot = healthy();
         node(&mut snapshot, "worker-0", |it| {
-            it.metadata.annotations = None
+            it.metadata.annotations = None;
         });
         node(&mut snapshot, "worker-1", |it| {
             it.metadata.annotations.get_or_insert_default().insert(

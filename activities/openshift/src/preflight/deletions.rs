@@ -26,7 +26,9 @@ impl<'a> Deletions<'a> {
             .pools
             .iter()
             .filter(|it| !it.is_required_for_upgrade());
-        let nodes = Vec::from_iter(pools.flat_map(|pool| facts.members(pool)));
+        let nodes = pools
+            .flat_map(|pool| facts.members(pool))
+            .collect::<Vec<_>>();
         for pod in &facts.pods {
             if deletion.namespaces.contains(pod.namespace_name()) {
                 let place = pod.spec.node_name.as_deref();

@@ -65,7 +65,7 @@ impl CheckFindings {
             is_any_lasting |= allowance != Allowance::NotNow;
             let advice = budgets.advice(budget).map(|advice| format!("; {advice}"));
             let line = format!("PDB {name} {line}{}", advice.unwrap_or_default());
-            let mut held = Vec::from_iter(budgets.under(budget));
+            let mut held = budgets.under(budget).collect::<Vec<_>>();
             held.retain(|pod| pod.must_be_evicted() && !pod.skips_budgets());
             if allowance == Allowance::NotNow {
                 self.warn([line]);

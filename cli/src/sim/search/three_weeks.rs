@@ -131,7 +131,7 @@ impl Team {
             "^C" => self.surprises.push(format!("no runner: {line}")),
             _ => {
                 self.windlass(laptop, command.strip_prefix("windlass ").unwrap())
-                    .await
+                    .await;
             }
         }
         if self.scene.now() - at > TimeDelta::seconds(30) {

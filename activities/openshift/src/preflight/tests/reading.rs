@@ -171,6 +171,6 @@ async fn a_copy_of_a_generated_config_is_named() {
     });
     let report = run(&server).await.unwrap();
     let text = report.refuse_blocked().unwrap_err().message;
-    let named = names.map(|name| text.contains(&format!("{name} is probably a copy")));
-    assert_eq!(named, [false, false, true], "{text}");
+    let reported = names.map(|name| text.contains(&format!("{name} is probably a copy")));
+    assert_eq!(reported, [false, false, true], "{text}");
 }

@@ -13,7 +13,7 @@ const SHORTEST_SECONDS: u64 = 60;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct DeletionArgs {
-    /// Delete the pods of this namespace whose PDB blocks a worker's drain; may be repeated
+    /// Delete the pods of this namespace whose PDB blocks a node's drain; may be repeated
     #[arg(long, value_name = "NAMESPACE")]
     delete_blocking_pods: Vec<String>,
     /// How long such a pod must have blocked the drain [default: 30m]

@@ -188,7 +188,7 @@ async fn a_dump_from_the_middle_of_an_update_rehearses_the_rest() {
         }
         sim.clock().sleep(Duration::from_secs(30)).await;
     }
-    let said = run(&early, "rehearse cluster-update").transcript();
+    let said = run(&gather(&sim), "rehearse cluster-update").transcript();
     assert!(said.contains("updates requested: none"), "{said}");
     for (cli, left) in [(early, 2), (gather(&sim), 1)] {
         let report = report(&cli, "rehearse cluster-update");

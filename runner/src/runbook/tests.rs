@@ -41,6 +41,14 @@ fn run(setup: String, steps: Vec<RunbookStep>) -> (bool, String) {
     )
 }
 
+/// The last line, apart from the advice that follows each stop.
+fn last_word(output: &str) -> &str {
+    output
+        .lines()
+        .rfind(|it| !it.starts_with("To continue"))
+        .unwrap()
+}
+
 fn line(text: &str) -> RunbookStep {
     RunbookStep::run([text.to_owned()])
 }
@@ -88,10 +96,7 @@ fn a_step_starts_neither_before_its_night_nor_too_late_in_one() {
             setup,
             vec![line(&format!("await_window {night} 50; echo REBOOT"))],
         );
-        assert!(
-            output.lines().last().unwrap().contains(expect),
-            "{now}: {output}"
-        );
+        assert!(last_word(&output).contains(expect), "{now}: {output}");
     }
 }
 
@@ -112,7 +117,7 @@ fn lease_with(uid: &str, id: &str, stop: &Value) -> String {
 fn before_step(setup: &str) -> String {
     let setup = format!("{NOON}; pause() {{ exit; }}; {setup}");
     let (_, output) = run(setup, vec![line("await_window 1 3600; echo REBOOT")]);
-    output.lines().last().unwrap().trim().to_owned()
+    last_word(&output).trim().to_owned()
 }
 
 #[test]

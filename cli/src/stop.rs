@@ -82,8 +82,11 @@ pub(crate) async fn unpause(app: &App, run: RunId, reason: Option<String>) -> Ou
     if let Some(Pause { by, reason, .. }) = of_other {
         app.ui.info(&format!("lifted the pause of {by}: {reason}"));
     }
-    if let Some((delivery, None)) = delivery.map(|it| (it, &remaining)) {
-        print_recorded(app, run, "no longer paused", delivery, true)?;
+    if remaining.is_none() {
+        match delivery {
+            Some(delivery) => print_recorded(app, run, "no longer paused", delivery, true)?,
+            None => print_done(app, run, "not paused"),
+        }
         return Ok(Exit::Done);
     }
     print_remaining(app, run, remaining.as_ref());

@@ -58,6 +58,7 @@ fn a_run_goes_to_a_colleague_and_back_with_what_each_has_said() {
     ] {
         expect(&adopted, 0, part);
     }
+    expect(&ben("unpause"), 0, "not paused");
     expect(&ana("status"), 0, "needs you    not here: ");
     assert!(object(&ana("status -o json"))["needs_person"].is_null());
     expect(&ana("approve ack-hop-2"), 5, "was adopted by");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::{self, Adopter, Stop, StopKind, StopList};
 use windlass_engine::control::{Action, Request};
-use windlass_engine::{Clock, OpenRun, Pause, Record, RunId};
+use windlass_engine::{Clock, Event, OpenRun, Pause, Record, RunId};
 
 use super::RunWord;
 use super::freeze::{add_stop, unreached};
@@ -46,6 +46,14 @@ pub struct Unpaused {
 /// Whether this person has made the pause.
 pub fn is_pause_of(pause: &Pause, person: &str) -> bool {
     is_same_person(&pause.by, person)
+}
+
+/// A script can't know whether `adopt` pauses the run, so the `unpause` after it is no error.
+fn came_unpaused(history: &[Record]) -> bool {
+    let events = history.iter().rev().map(|record| &record.event);
+    events
+        .take_while(|it| !matches!(it, Event::RunUnpaused { .. }) && !it.ends_run())
+        .any(|it| matches!(it, Event::RunAdopted { .. }))
 }
 
 impl Runner {
@@ -132,12 +140,13 @@ impl Runner {
                 queued = own.map(|stop| (cluster, stop));
             }
             let of_other = state()?.paused.filter(|pause| !is_own(&pause.by));
+            let is_needless = state()?.paused.is_none() && came_unpaused(&self.history(run)?);
             let mut delivery = None;
             if let Some((cluster, stop)) = queued.filter(|_| of_other.is_some()) {
                 let reason = request.reason.as_deref();
                 let lifted = lease::lift_stop(cluster, &stop.id, &request.by, reason).await;
                 lifted.map_err(|error| unreached("your pause may still hold", &error))?;
-            } else if of_other.is_none() || only_own.is_none() {
+            } else if !is_needless && (of_other.is_none() || only_own.is_none()) {
                 delivery = Some(self.send(request, clock).await?);
             }
             if let Some((cluster, _)) = &looked {

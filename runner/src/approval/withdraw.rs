@@ -120,7 +120,7 @@ fn not_withdrawn(run: RunId, gate: &str, why: &str) -> Failure {
         format!("nothing was withdrawn at gate {gate} of run {run:#}: {why}"),
         format!(
             "`windlass status {run:#}` shows its gates; `windlass pause {run:#} --reason TEXT` \
-             holds what has not begun"
+             holds what has not started"
         ),
     )
 }

@@ -285,7 +285,10 @@ impl Worker {
         failures: u32,
         error: &ActivityError,
     ) {
-        let is_excused = error.kind != FailureKind::Permanent && self.has_login_ended();
+        // A check may rely on the change that its step has lifted, whose restore can come later.
+        let awaits_restore = self.runs.get(&run).is_some_and(|it| it.owes_restore());
+        let is_excused =
+            error.kind != FailureKind::Permanent && (awaits_restore || self.has_login_ended());
         let failures = failures + u32::from(!is_excused);
         let delay = is_excused.then_some(OUTAGE_POLL);
         match delay.or_else(|| self.next_delay(run, command, number, failures, error)) {

@@ -120,7 +120,9 @@ impl Activity for CloseValve {
 
 /// Opens the valve, and is refused when it wants to close it.
 #[derive(Clone, Serialize, Deserialize)]
-struct Flush;
+struct Flush {
+    leaves_trace: bool,
+}
 
 impl Activity for Flush {
     const NAME: ActivityName = ActivityName::new("flush");
@@ -141,6 +143,9 @@ impl Activity for Flush {
         &self,
         cx: ActivityContext<Valve>,
     ) -> Result<OutcomeCheck<()>, ActivityError> {
+        if !self.leaves_trace {
+            return Ok(OutcomeCheck::CannotTell("all is dry".to_owned()));
+        }
         cx.world().admit()?;
         Ok(OutcomeCheck::Happened {
             output: (),
@@ -155,8 +160,17 @@ async fn closes(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
 
 async fn flushes(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
     ctx.keep("valve", &CloseValve);
-    ctx.run(Flush).lifts("valve").await?;
+    ctx.run(Flush { leaves_trace: true }).lifts("valve").await?;
     ctx.run(CloseValve).await
+}
+
+async fn parks(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
+    ctx.keep("valve", &CloseValve);
+    ctx.run(Flush {
+        leaves_trace: false,
+    })
+    .lifts("valve")
+    .await
 }
 
 /// The events of a run whose valve refuses for a day. The worker must leave it closed.
@@ -168,6 +182,7 @@ async fn after_refusals(workflow: &str, is_of_login: bool) -> Vec<Event> {
             .activity::<Flush>(&valve)
             .workflow("closes", 1, closes)
             .workflow("flushes", 1, flushes)
+            .workflow("parks", 1, parks)
     });
     let options = WorkerOptions {
         until: Until::Settled,
@@ -208,10 +223,19 @@ async fn a_write_and_an_outcome_check_wait_for_a_new_login() {
 
 #[tokio::test(start_paused = true)]
 async fn a_worker_stays_for_what_a_parked_step_has_lifted() {
-    let events = after_refusals("flushes", false).await;
+    let events = after_refusals("parks", false).await;
     assert!(
         events
             .iter()
             .any(|it| matches!(it, Event::RunParked { .. }))
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outcome_check_waits_for_what_its_step_has_lifted() {
+    let events = after_refusals("flushes", false).await;
+    assert!(
+        matches!(events.last(), Some(Event::RunCompleted { .. })),
+        "{events:#?}"
     );
 }

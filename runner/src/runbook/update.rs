@@ -244,7 +244,7 @@ fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
         ];
         let mut commands = vec![sh!("await rendered {}", pool)];
         commands.extend(known.before_disruption("await_clearance", needs, checks));
-        commands.push(unpause(&pool)?);
+        commands.extend([unpause(&pool)?, sh!("forget_pause {}", pool)]);
         return Some(
             RunbookStep::run(commands)
                 .note("The next step waits for the nodes.")
@@ -270,6 +270,7 @@ fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
     let step = RunbookStep::run([
         sh!("if holds pool_idle {}; then", pool),
         format!("  {}", unpause(&pool)?),
+        sh!("  forget_pause {}", pool),
         sh!("  await pool_updated {}", pool),
         sh!("else"),
         sh!("  stays_paused {}", pool),

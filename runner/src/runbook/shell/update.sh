@@ -143,6 +143,10 @@ pools_open() {
     "pool \(.metadata.name) is still paused; print a new runbook to roll it, or unpause it when its nodes may reboot")'
 }
 
+# A run notes on a pool since when it is paused.
+pause_date() { get "machineconfigpools/$1" | query '.metadata.annotations["windlass.dev/paused-since"] // empty'; }
+forget_pause() { holds pause_date "$1" || oc annotate "machineconfigpools/$1" windlass.dev/paused-since-; }
+
 close_pool() { oc patch "machineconfigpools/$1" --type merge -p '{"spec":{"paused":true}}' >&2; }
 
 no_policy() {

@@ -358,8 +358,11 @@ impl RealCluster {
         // Only the roles `-secrets` and `-alerts` are optional in these runs.
         let denied = self.audited(|event| {
             let object = &event.object_ref;
-            let is_optional =
-                event.verb == "get" && ["secrets", "routes"].contains(&&*object.resource);
+            let is_optional = event.verb == "get"
+                && (["secrets", "routes"].contains(&&*object.resource)
+                    || event
+                        .request()
+                        .contains("/serviceaccounts/windlass-alerts "));
             event.code() == 403 && !is_optional && event.is_by(WINDLASS)
         });
         let denied: BTreeSet<_> = denied.iter().map(AuditEvent::request).collect();

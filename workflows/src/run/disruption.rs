@@ -175,7 +175,7 @@ impl<'a> Disruption<'a> {
 
     /// Whether the run has changes to revert if it is paused before the step.
     pub(super) fn rests_at_pause(&self) -> bool {
-        self.is_in_rounds || self.relies_on.is_some()
+        self.is_in_rounds || self.relies_on.is_some() || self.stage.kind == StageKind::Pool
     }
 
     pub(super) fn accepted_calendar(&self) -> Option<Calendar> {

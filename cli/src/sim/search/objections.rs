@@ -150,3 +150,18 @@ fn a_hook_that_is_undone_as_a_pause_arrives_is_off_the_record() {
     let telling = Telling::of(&Story::of(93_010_073));
     assert!(telling.findings.is_empty(), "{:#?}", telling.script);
 }
+
+/// Catches: the outcome of the unpause is not checked under a pause, so the pool stays open.
+#[test]
+fn a_run_that_was_killed_in_the_unpause_of_a_pool_comes_to_rest() {
+    let setting = Setting {
+        windows: None,
+        ..served_update()
+    };
+    let events = [
+        (Cue::OpenPool, Deed::Machine(Mishap::Kill)),
+        (Cue::Unattended { seconds: 20 }, Deed::Say(Verb::Pause, 0)),
+        (Cue::Later { minutes: 180 }, Deed::Say(Verb::Unpause, 0)),
+    ];
+    tell(setting, &events).assert_says("is completed");
+}

@@ -1,7 +1,7 @@
 //! The temporary changes that can be found without a journal, because the cluster shows that
 //! windlass has made them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tokio::task::JoinSet;
@@ -78,21 +78,28 @@ impl Runner {
         runs: &[OpenRun],
         others: &[RunElsewhere],
     ) -> BTreeMap<String, RestoredRun> {
+        let known: BTreeSet<&String> = runs.iter().filter_map(|it| it.cluster.as_ref()).collect();
         let mut restored = BTreeMap::new();
         for (index, run) in runs.iter().enumerate() {
             let is_last = || runs[index + 1..].iter().all(|it| it.cluster != run.cluster);
-            if !(has_ended_for_restore(run)
-                || has_ended_early(run) && is_last() && self.was_adopted(run))
-            {
+            let may_lack_steps = has_ended_for_restore(run)
+                || has_ended_early(run) && is_last() && self.was_adopted(run);
+            if !may_lack_steps && !has_ended_early(run) {
                 continue;
             }
             if let Some(fleet) = fleet_input(run) {
                 for (_, member) in fleet.members() {
                     let id = member.id.clone();
+                    // A restored fleet that ends before it starts a cluster never learns of its run.
+                    if !may_lack_steps && known.contains(&id) {
+                        continue;
+                    }
                     let member = Some(member.name.clone());
                     restored.entry(id).or_insert(RestoredRun { index, member });
                 }
-            } else if let Some(id) = run.cluster.clone().filter(|id| id != Cluster::NONE) {
+            } else if may_lack_steps
+                && let Some(id) = run.cluster.clone().filter(|id| id != Cluster::NONE)
+            {
                 let member = None;
                 restored.insert(id, RestoredRun { index, member });
             }

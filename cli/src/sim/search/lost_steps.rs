@@ -49,3 +49,21 @@ fn what_an_ended_run_has_left_is_named_although_its_journal_is_lost() {
     ];
     tell(served_update(), &events).assert_says("left by a run that this journal lacks");
 }
+
+#[test]
+fn a_restored_fleet_that_is_cancelled_lists_what_its_lost_runs_have_left() {
+    let setting = Setting {
+        options: vec![GUARD],
+        launch: Launch::Fleet(2),
+        is_served: false,
+        ..served_update()
+    };
+    let events = [
+        (Cue::OpenPool, Deed::Machine(Mishap::Restore)),
+        (
+            Cue::Unattended { seconds: 1800 },
+            Deed::Say(Verb::CancelFleet, 1),
+        ),
+    ];
+    tell(setting, &events).assert_says("windlass cancel");
+}

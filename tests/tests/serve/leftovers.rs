@@ -17,8 +17,12 @@ const ADVICE: &str =
     "To continue with the pools that are still paused: windlass start eus-update --to 4.18";
 
 async fn cluster() -> (Served, Sim, SimServer) {
+    cluster_of(ClusterShape::default()).await
+}
+
+async fn cluster_of(shape: ClusterShape) -> (Served, Sim, SimServer) {
     let mut served = Served::new();
-    let shape = ClusterShape::default().with_nodes("3+2").unwrap();
+    let shape = shape.with_nodes("3+2").unwrap();
     let sim = Fixture::of(shape).beginning_now().speed(100.0).sim();
     let api = serve(&sim, &served.path("sim")).await;
     served.env("KUBECONFIG", served.path("sim/kubeconfig"));
@@ -81,7 +85,7 @@ fn set_pause(sim: &Sim, paused: bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_deleted_policy_is_not_said_to_hold_the_nodes() {
-    let (served, sim, _server) = cluster().await;
+    let (served, sim, _server) = cluster_of(ClusterShape::default().with_version("4.18.4")).await;
     let rest = windlass_activities::openshift::guard::policy::version_policy();
     sim.store().create(&POLICIES, rest).unwrap();
     failed_with(

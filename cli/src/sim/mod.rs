@@ -5,6 +5,7 @@
 #[cfg(test)]
 #[expect(dead_code, unused_imports, reason = "it is here for its tests")]
 mod absent;
+mod baseline;
 mod cluster;
 mod comparison;
 pub(crate) mod dump;

@@ -23,10 +23,11 @@ use crate::live::drive::{DriveOutcome, gate_policy, show};
 use crate::output::ui::Format;
 use crate::procedure::Procedure;
 use crate::render::plan::{self, Layout};
+use crate::sim::baseline::RehearsalBaseline;
 use crate::sim::cluster::{self, ShapeArgs, SimulatedTime, cloud_access};
 use crate::sim::fleet::{self, FleetRehearsalArgs};
 use crate::sim::person::Person;
-use crate::sim::report::{Rehearsal, RehearsalBaseline};
+use crate::sim::report::Rehearsal;
 
 /// Run a workflow on a simulated cluster: the real workflow, engine and journal, in seconds.
 #[derive(clap::Args)]

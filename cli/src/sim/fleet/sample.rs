@@ -17,9 +17,10 @@ use windlass_runner::{Failure, FailureClass, GatePolicy, JournalView, Runner, St
 use windlass_sim::SimClock;
 
 use crate::procedure::Procedure;
+use crate::sim::baseline::RehearsalBaseline;
 use crate::sim::cluster::{ShapeArgs, SimulatedTime, cloud_access};
 use crate::sim::person::Person;
-use crate::sim::report::{Rehearsal, RehearsalBaseline};
+use crate::sim::report::Rehearsal;
 use crate::sim::rule::RuleReport;
 
 /// A simulated run that takes longer is stuck.

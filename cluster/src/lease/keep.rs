@@ -145,16 +145,14 @@ impl LeaseGuard {
         } else {
             return Ok(ReleaseOutcome::LeftToExpire);
         };
-        for _ in 0..MAX_TRIES {
-            match write(&self.cluster, &self.fence, parts.clone()).await {
-                Ok(()) => return Ok(outcome),
-                Err(LeaseWriteError::Lost(lost)) => return Ok(ReleaseOutcome::Lost(lost)),
-                // Raced with the last renewal.
-                Err(LeaseWriteError::Call(error)) if error.is_precondition() => {}
-                Err(LeaseWriteError::Call(error)) => return Err(error),
+        match write(&self.cluster, &self.fence, parts).await {
+            Ok(()) => Ok(outcome),
+            Err(LeaseWriteError::Lost(lost)) => Ok(ReleaseOutcome::Lost(lost)),
+            Err(LeaseWriteError::Call(error)) if error.is_precondition() => {
+                Ok(ReleaseOutcome::LeftToExpire)
             }
+            Err(LeaseWriteError::Call(error)) => Err(error),
         }
-        Ok(ReleaseOutcome::LeftToExpire)
     }
 }
 
@@ -215,8 +213,24 @@ impl From<CallError> for LeaseWriteError {
     }
 }
 
+/// A conflict is tried again at once. It is usual, since a pause changes both the list of stops and
+/// its run's position.
+async fn write(cluster: &Cluster, fence: &Fence, parts: Value) -> Result<(), LeaseWriteError> {
+    for _ in 1..MAX_TRIES {
+        match write_once(cluster, fence, parts.clone()).await {
+            Err(LeaseWriteError::Call(error)) if error.is_precondition() => {}
+            outcome => return outcome,
+        }
+    }
+    write_once(cluster, fence, parts).await
+}
+
 /// Updates the lease if it is ours and unchanged since the read.
-async fn write(cluster: &Cluster, fence: &Fence, mut parts: Value) -> Result<(), LeaseWriteError> {
+async fn write_once(
+    cluster: &Cluster,
+    fence: &Fence,
+    mut parts: Value,
+) -> Result<(), LeaseWriteError> {
     let current = super::take::read(cluster).await?;
     fence
         .check(current.as_ref(), cluster.time())

@@ -196,6 +196,6 @@ impl ClusterActivity for DiscardCopy {
             uid: Some(copy.uid().to_owned()),
             keeps_namespace: false,
         };
-        teardown.tear_down(&cx).await
+        teardown.tear_down(&cx, false).await
     }
 }

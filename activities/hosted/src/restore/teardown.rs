@@ -7,7 +7,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use windlass_cluster::{Cluster, Patch, UntypedObject, retry_on_conflict};
+use windlass_cluster::{Cluster, Patch, UntypedObject, lease, retry_on_conflict};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
 };
@@ -89,6 +89,7 @@ impl TearDownHosted {
     pub(crate) async fn tear_down(
         &self,
         cx: &ActivityContext<Cluster>,
+        yields_to_stops: bool,
     ) -> Result<String, ActivityError> {
         let world = cx.world();
         let cluster = &self.cluster;
@@ -102,6 +103,9 @@ impl TearDownHosted {
         self.protect_hosts(&management).await?;
         if let Some(hosted) = &hosted {
             self.disarm(&management, hosted).await?;
+        }
+        if yields_to_stops {
+            postpone_if_stopped(cx).await?;
         }
         for kind in stripped_kinds() {
             for object in kinds::owned(&management, cluster, kind).await? {
@@ -258,6 +262,22 @@ impl TearDownHosted {
     }
 }
 
+/// The protections take a request for each machine, and a stop may have come meanwhile. The runner
+/// then decides whether the next attempt may begin.
+async fn postpone_if_stopped(cx: &ActivityContext<Cluster>) -> Result<(), ActivityError> {
+    let run = cx.attempt().run;
+    let now = cx.world().time();
+    let stops = lease::read_stops(cx.world()).await?.stops;
+    if stops
+        .iter()
+        .any(|stop| stop.freezes_at(now) || stop.pauses(run) || stop.ends(run))
+    {
+        let why = "a stop has come before the first deletion";
+        return Err(ActivityError::transient(ActivityError::POSTPONED, why));
+    }
+    Ok(())
+}
+
 fn is_preserved(deployment: &UntypedObject) -> bool {
     let owners = deployment.metadata.owner_references.as_deref();
     deployment.spec["preserveOnDelete"] == true && owners.unwrap_or_default().is_empty()
@@ -359,7 +379,9 @@ impl ClusterActivity for TearDownHosted {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        self.tear_down(&cx).await
+        // A restore keeps the namespace. Its protections change a live cluster, so it must go on.
+        let yields_to_stops = !self.keeps_namespace && cx.attempt().number == 1;
+        self.tear_down(&cx, yields_to_stops).await
     }
 
     /// The HostedCluster goes last, and every earlier write is safe to repeat.

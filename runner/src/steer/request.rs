@@ -18,7 +18,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::host::identity::current_user;
 use crate::inspect::workers::{connect_if_awake, offline_registry};
 use crate::journal::open_for_writing;
-use crate::run::recorded::is_restore_check;
+use crate::run::recorded::{is_restore_check, is_start_hold};
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared;
 use crate::steer::lost_reply::UnansweredRequest;
@@ -234,7 +234,8 @@ impl SentRequest {
 fn is_decision(request: &Request) -> bool {
     match &request.what {
         Action::Signal { signal, .. } => DECISIONS.contains(&signal.as_str()),
-        Action::Pause => !is_restore_check(&request.by),
+        // A new run has no worker to confirm its hold, and its id is enough to bring that back.
+        Action::Pause => !is_restore_check(&request.by) && !is_start_hold(&request.by),
         Action::Cancel | Action::Reject { .. } | Action::Skip { .. } | Action::MarkDone { .. } => {
             true
         }

@@ -145,6 +145,8 @@ fn a_start_from_a_shell_keeps_the_rule_under_any_name() {
     let started = line("start", &["--detach", "--digest", digest]);
     expect(&started, 0, "its plan needs approval");
     expect(&started, 0, "each approval takes one more person");
+    let said = String::from_utf8_lossy(&started.stderr);
+    assert!(!said.contains("only this journal"), "{said}");
 
     let run = served.runs()[0];
     let approve = |name| team::approve_plan(&served, name, run).status;

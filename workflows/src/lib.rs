@@ -50,6 +50,7 @@ pub use run::requests::{UNFINISHED, is_request};
 pub use run::window::{Override, WINDOW_SIGNAL};
 pub use run::{Extras, NEWS, Run, WINDOW_CLOSE};
 pub use steps::accounts::news_in;
+pub use steps::health_checks::is_health_check_pause;
 pub use steps::pools::paused_pool;
 pub use update::settings::{InheritedOption, UpdateSettings};
 pub use update::{BLOCKED_SIGNAL, NEW_POOL_SIGNAL, TARGET_SIGNAL, is_guard, lifted_text};

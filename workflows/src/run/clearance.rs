@@ -425,7 +425,8 @@ impl Clears for Clearance<'_> {
                     run.disturb(&stage).await?;
                 }
                 let is_void = self.state().decision.is_some_and(|it| it.is_void);
-                if run.now() == before && !is_void && !self.is_rescheduled() {
+                let has_restored = Box::pin(run.restore_if_due()).await?;
+                if run.now() == before && !is_void && !has_restored && !self.is_rescheduled() {
                     return Ok(decision);
                 }
             }

@@ -11,6 +11,7 @@ mod irreversible;
 mod login;
 pub(crate) mod requests;
 pub(crate) mod reschedule;
+mod rest;
 mod revert;
 mod revision;
 mod stage;
@@ -36,11 +37,11 @@ pub(crate) use chance::Chance;
 pub(crate) use clearance::{Basis, Clearance};
 pub(crate) use disruption::{Disruption, ROUND_CHECKS};
 pub use extras::Extras;
+pub(crate) use rest::Hindrance;
 pub(crate) use revert::{Change, Rank, Reverted};
 pub(crate) use stage::WHOLE_RUN;
 pub use stage::WINDOW_CLOSE;
 pub(crate) use step::Step;
-pub(crate) use stops::Hindrance;
 pub(crate) use window::Opening;
 
 pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = WorkflowResult<T>> + Send + 'a>>;
@@ -90,6 +91,10 @@ struct State {
     gates: withdrawn::AskedGates,
     irreversible_opening: Option<Opening>,
     hindrance: Option<Hindrance>,
+    /// The code that is being polled is inside `resting_at_any_step`.
+    steps_rest: bool,
+    /// A pause has lifted the hindrance there.
+    is_restore_due: bool,
     stages: stage::Stages,
     hooks: hooks::HookState,
     alerts: alerts::AlertState,

@@ -291,7 +291,10 @@ impl<'a> UntypedStep<'a> {
 
     /// Returns the result, and whether this call may have begun.
     async fn send(&mut self, mut call: ErasedCall) -> (WorkflowResult<AnyOutput>, bool) {
-        let outcome = (&mut call).await;
+        let outcome = match self.clearance {
+            Some(_) => (&mut call).await,
+            None => self.run.step_at_rest(&mut call).await,
+        };
         let may_have_begun = !call.has_not_begun();
         self.may_have_begun |= may_have_begun;
         self.run.state().has_worked |= may_have_begun;

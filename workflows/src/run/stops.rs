@@ -1,15 +1,14 @@
-//! How a run obeys the freezes of its cluster, and comes to rest under a person's pause.
+//! How a run obeys the freezes of its cluster, and learns of a person's pause.
 
-use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use windlass_cluster::lease::Stop;
 use windlass_engine::context::TimerCall;
 use windlass_engine::control::WITHDRAWAL_SIGNAL;
-use windlass_engine::{Either, Timestamp, WorkflowError, WorkflowResult};
+use windlass_engine::{Either, Timestamp, WorkflowResult};
 
-use super::{Boxed, Rank, Run};
+use super::Run;
 use crate::patch::Patch;
 use crate::recorded::{NEXT_FREEZE, reason_to_await_thaw};
 use crate::stops::{Freezes, STOPS_SIGNAL};
@@ -17,102 +16,7 @@ use crate::stops::{Freezes, STOPS_SIGNAL};
 /// A wait needs a timer, so that for a freeze without an end is renewed this often.
 pub(super) const ENDLESS_WAIT: Duration = Duration::from_secs(24 * 3600);
 
-/// Temporary changes that keep a cluster from repairing itself, and so must not outlast a stop.
-#[derive(Clone)]
-pub(crate) struct Hindrance {
-    /// False if it has lifted nothing.
-    pub(crate) lift: for<'a> fn(&'a Run) -> Boxed<'a, bool>,
-    pub(crate) restore: Arc<dyn Fn(Run) -> Boxed<'static, ()> + Send + Sync>,
-    /// Whether `lift` can tell from the cluster that the nodes of a disruption are not back.
-    pub(crate) sees_reboots: bool,
-}
-
 impl Run {
-    /// Has them lifted while a stop holds up the next disruption, and restored before that begins.
-    pub(crate) fn lift_while_stopped(&self, hindrance: Hindrance) {
-        self.state().hindrance = Some(hindrance);
-    }
-
-    pub(super) async fn lift_hindrance(&self) -> WorkflowResult<bool> {
-        let Some(Hindrance { lift, .. }) = self.state().hindrance.clone() else {
-            return Ok(false);
-        };
-        lift(self).await
-    }
-
-    pub(super) async fn restore_hindrance(&self) -> WorkflowResult<()> {
-        let Some(Hindrance { restore, .. }) = self.state().hindrance.clone() else {
-            return Ok(());
-        };
-        restore(self.clone()).await
-    }
-
-    /// Call this where no node is under way. If it has lifted something, it returns after the pause.
-    pub(crate) async fn rest_if_paused(&self) -> WorkflowResult<()> {
-        if self.has_new_pause(0) && self.despite_pause(self.lift_hindrance()).await? {
-            self.restore_hindrance().await?;
-        }
-        Ok(())
-    }
-
-    /// For every gate and hook. A stop lifts the hindrance until the `wait` has ended.
-    pub(super) async fn wait_at_rest<T>(&self, wait: Boxed<'_, T>) -> WorkflowResult<T> {
-        if !self.may_lift_hindrance() {
-            return wait.await;
-        }
-        self.rest_beside(wait, self.stopped()).await
-    }
-
-    /// Not while the run reverts its changes, or while nodes may be down in a way that only it knows.
-    fn may_lift_hindrance(&self) -> bool {
-        let own_outages = [Rank::Power, Rank::Migration];
-        if own_outages.iter().any(|it| !self.pending(*it).is_empty()) {
-            return false;
-        }
-        let state = self.state();
-        let Some(hindrance) = &state.hindrance else {
-            return false;
-        };
-        let is_reverting = state.reverts_running > 0 || state.hooks.ends_with.is_some();
-        !is_reverting && (hindrance.sees_reboots || !state.stages.is_disturbing)
-    }
-
-    /// For work that reboots no node, and may wait long for a cluster that needs repair.
-    pub(crate) async fn work_at_rest(&self, work: Boxed<'_, ()>) -> WorkflowResult<()> {
-        let paused = std::future::poll_fn(|_| {
-            if self.has_new_pause(0) {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
-        });
-        self.rest_beside(work, paused).await
-    }
-
-    /// Lifts the hindrance at the `stop`, and restores it after the `wait`.
-    async fn rest_beside<T>(
-        &self,
-        mut wait: Boxed<'_, T>,
-        stop: impl Future<Output = ()>,
-    ) -> WorkflowResult<T> {
-        if let Either::First(done) = self.race(&mut wait, stop).await {
-            return done;
-        }
-        // A gate inside a check must not lift it a second time.
-        let Some(hindrance) = self.state().hindrance.take() else {
-            return wait.await;
-        };
-        let lifted = self.despite_pause((hindrance.lift)(self)).await;
-        self.state().hindrance = Some(hindrance);
-        let has_lifted = lifted?;
-        let done = wait.await;
-        // A run can go on after a step has failed.
-        if has_lifted && matches!(done, Ok(_) | Err(WorkflowError::Activity { .. })) {
-            self.restore_hindrance().await?;
-        }
-        done
-    }
-
     /// Whether a person's pause is in force that is not one of the first `seen`.
     pub(super) fn has_new_pause(&self, seen: usize) -> bool {
         self.is_paused_after(seen) && self.patched_onward(Patch::StoppedRunsRest)

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use windlass_activities::card::ClusterActivity;
 use windlass_activities::openshift::machine_health::{
     ListHealthChecks, PauseHealthCheck, ResumeHealthCheck, is_ours,
 };
@@ -98,7 +99,7 @@ fn resume_if_nodes_rest(run: &Run) -> Boxed<'_, bool> {
         if !is_any_paused || run.step(FindPendingReboots {}).await?.is_some() {
             return Ok(false);
         }
-        resume_health_checks(run).await.map(|()| true)
+        revert_pauses(run).await.map(|()| true)
     })
 }
 
@@ -114,6 +115,11 @@ fn is_pending(run: &Run, key: &str) -> bool {
 
 /// Resumes them once every node is back.
 pub(crate) async fn resume_health_checks(run: &Run) -> WorkflowResult<()> {
+    run.forget_due_restore();
+    run.despite_pause(revert_pauses(run)).await
+}
+
+async fn revert_pauses(run: &Run) -> WorkflowResult<()> {
     run.settle(PENDING_REBOOTS);
     run.revert(Rank::MachineHealthCheck).await?;
     run.revert(Rank::NodeHealthCheck).await
@@ -164,6 +170,20 @@ async fn spare_rebooting_nodes(run: Run) -> WorkflowResult<Reverted> {
     Ok(Reverted::Done)
 }
 
+/// Whether this change is the pause of a machine or node health check, also of a hosted cluster.
+pub fn is_health_check_pause(key: &str) -> bool {
+    let parts: Vec<&str> = key.split('/').collect();
+    matches!(
+        parts[..],
+        [
+            ..,
+            "machine-health-check" | "node-health-check",
+            _,
+            "paused"
+        ]
+    )
+}
+
 fn machine_check_key(name: &HealthCheckName) -> String {
     format!("machine-health-check/{name}/paused")
 }
@@ -178,11 +198,12 @@ async fn pause_machine_check(
         "machine health check {name} is paused. To resume it by hand: oc -n \
              openshift-machine-api annotate mhc/{name} cluster.x-k8s.io/paused-"
     );
-    let change = Change::new(&key, text, Rank::MachineHealthCheck);
     let resume = ResumeHealthCheck { name: name.clone() };
-    run.change_undone_by(change, resume)?;
-    run.make_and_keep(key, PauseHealthCheck { name, left_by })
-        .await
+    let record = || {
+        let change = Change::new(&key, text.clone(), Rank::MachineHealthCheck);
+        run.change_undone_by(change, resume.clone())
+    };
+    pause_check(run, &key, record, PauseHealthCheck { name, left_by }).await
 }
 
 fn node_check_key(name: &HealthCheckName) -> String {
@@ -199,7 +220,27 @@ async fn pause_node_check(
         "node health check {name} is paused. To resume it by hand: oc edit nodehealthcheck \
              {name}, and remove windlass/… from pauseRequests"
     );
-    let change = Change::new(&key, text, Rank::NodeHealthCheck).with_prior(prior);
-    run.change_undone_by(change, ResumeNodeHealthCheck { name: name.clone() })?;
-    run.make_and_keep(key, PauseNodeHealthCheck { name }).await
+    let resume = ResumeNodeHealthCheck { name: name.clone() };
+    let record = || {
+        let change = Change::new(&key, text.clone(), Rank::NodeHealthCheck).with_prior(prior);
+        run.change_undone_by(change, resume.clone())
+    };
+    pause_check(run, &key, record, PauseNodeHealthCheck { name }).await
+}
+
+async fn pause_check(
+    run: &Run,
+    key: &str,
+    record: impl Fn() -> WorkflowResult<()>,
+    pause: impl ClusterActivity,
+) -> WorkflowResult<()> {
+    record()?;
+    let paused = run.step(pause.clone()).await;
+    if is_pending(run, key) {
+        return paused.map(|_| run.keep(key.to_owned(), &pause));
+    }
+    // The run has come to rest during that step, whose write may have come last.
+    record()?;
+    paused?;
+    run.despite_pause(run.revert_one(key)).await
 }

@@ -144,7 +144,6 @@ impl ControlPlane<'_> {
         accounts.open(Opened::ControlPlane);
         let release = self.request_and_wait_or_ask(&hop, &clearance).await?;
         run.despite_pause(Box::pin(self.rest_after_hop())).await?;
-        run.rest_if_paused().await?;
 
         enforce_pause(run, self.settings, &release).await?;
         reset_hardware(run).await?;

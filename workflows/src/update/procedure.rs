@@ -126,9 +126,8 @@ impl Procedure<'_> {
         let waves = form_canary_waves(run, settings).await?;
         operators.await_rest(&settings.left_paused).await?;
         operators.hold().await?;
-        let pools = safeguards
-            .pause_health_checks_and_pools(route.from, &waves)
-            .await?;
+        let pause = Box::pin(safeguards.pause_health_checks_and_pools(route.from, &waves));
+        let pools = run.resting_at_any_step(pause).await?;
 
         let while_paused = async {
             if let Some(slot) = first_slot {

@@ -144,8 +144,7 @@ impl Rollout<'_> {
         run.settle_request(UNPAUSE);
         let accounts = &self.workers.safeguards.accounts;
         run.despite_pause(Box::pin(accounts.settle_and_open(Opened::Nothing)))
-            .await?;
-        run.rest_if_paused().await
+            .await
     }
 
     async fn unpause(&self) -> WorkflowResult<()> {

@@ -120,6 +120,7 @@ impl<'a> Safeguards<'a> {
             std::future::pending().await
         };
         let records = run.race(guard, new_pools);
+        let work = run.resting_at_any_step(Box::pin(work));
         let work = self.warning_of_deadlines(pools, Box::pin(work));
         match run
             .race(work, run.race(records, self.accounts.follow()))

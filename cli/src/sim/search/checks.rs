@@ -22,6 +22,8 @@ use super::setting::BALANCER;
 /// A hook that was under way at a stop may still write for so long.
 const UNDER_WAY: TimeDelta = TimeDelta::seconds(2);
 
+const PAUSED: &str = "cluster.x-k8s.io/paused";
+
 impl Play {
     pub(super) fn find(&mut self, kind: FindingKind, text: String) {
         self.write(&format!("# WRONG: {kind:?}: {text}"));
@@ -198,6 +200,14 @@ impl Play {
         if self.open_runs().next().is_some() {
             return;
         }
+        // Only the cluster knows the changes that a journal has lost.
+        while self
+            .clusters
+            .iter()
+            .any(|it| it.exposure.is_api_away(self.now()))
+        {
+            self.pass(TimeDelta::minutes(10)).await;
+        }
         let reply = self.command(&["leftovers", "-o", "json"]).await;
         let listed = reply.json();
         for index in 0..self.clusters.len() {
@@ -329,6 +339,19 @@ pub(super) fn balancer_moves(sim: &Sim) -> Vec<DateTime<Utc>> {
     let mut writes = sim.audit().records();
     writes.retain(|write| write.code < 300 && write.body["data"]["member"].is_string());
     writes.iter().map(|write| write.at).collect()
+}
+
+pub(super) fn disruptions_under_health_check(sim: &Sim) -> usize {
+    let mut writes = sim.audit().records();
+    writes.retain(|write| write.code < 300 && write.path.contains("/machinehealthchecks/"));
+    let is_paused = |at| {
+        let last = writes.iter().rfind(|write| write.at <= at);
+        last.is_some_and(|it| it.body["metadata"]["annotations"][PAUSED].is_string())
+    };
+    sim.disruptions()
+        .iter()
+        .filter(|it| !is_paused(it.at))
+        .count()
 }
 
 fn hook_after_stop(cluster: &PlayedCluster) -> Option<String> {

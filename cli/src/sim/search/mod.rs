@@ -64,7 +64,11 @@ struct Telling {
     /// The disruptions that came while the promise was weaker.
     unasked: usize,
     disruptions: usize,
+    /// Those of the first cluster that began while its machine health check was active.
+    under_health_check: usize,
     deleted_pods: usize,
+    /// A command has warned that the cluster may lack a decision.
+    has_unwitnessed_word: bool,
     tally: Tally,
     /// When the first cluster left its balancer, and when it came back, in turn.
     balancer_moves: Vec<DateTime<Utc>>,
@@ -108,9 +112,11 @@ impl Telling {
             Self {
                 unasked: clusters.clone().map(|it| it.exposure.unasked).sum(),
                 disruptions: clusters.map(|it| it.sim.disruptions().len()).sum(),
+                under_health_check: checks::disruptions_under_health_check(&play.clusters[0].sim),
                 deleted_pods: play.clusters[0].sim.audit().deleted_pods().len(),
                 balancer_moves: checks::balancer_moves(&play.clusters[0].sim),
                 notes: play.machines.iter().flat_map(|it| it.own_notes()).collect(),
+                has_unwitnessed_word: play.has_unwitnessed_word,
                 script: play.script,
                 findings: play.findings,
                 tally: play.tally,

@@ -1,5 +1,7 @@
 //! Written stories in which the second person says no.
 
+use windlass_tests::sample_of_cases;
+
 use super::Telling;
 use super::finding::FindingKind;
 use super::regressions::{AT_ONCE, served_update, tell, workflow};
@@ -164,4 +166,46 @@ fn a_run_that_was_killed_in_the_unpause_of_a_pool_comes_to_rest() {
         (Cue::Later { minutes: 180 }, Deed::Say(Verb::Unpause, 0)),
     ];
     tell(setting, &events).assert_says("is completed");
+}
+
+/// Catches: a pause holds a plain step, such as the policy's deletion, with the health checks paused.
+#[test]
+fn a_run_that_was_killed_at_any_write_comes_to_rest() {
+    for write in sample_of_cases(1..=20) {
+        let setting = Setting {
+            windows: None,
+            ..served_update()
+        };
+        let events = [
+            (Cue::Write(write), Deed::Machine(Mishap::Kill)),
+            (Cue::Unattended { seconds: 20 }, Deed::Say(Verb::Pause, 0)),
+            (Cue::Later { minutes: 180 }, Deed::Say(Verb::Unpause, 0)),
+        ];
+        let telling = tell(setting, &events);
+        telling.assert_says("is completed");
+        assert_eq!(telling.under_health_check, 0, "{:#?}", telling.script);
+    }
+}
+
+/// Catches: the runner's two writes to the lease conflict, and the command gives up waiting.
+#[test]
+fn the_pause_of_a_working_run_reaches_the_lease_at_once() {
+    let pause = (minutes(5), Deed::Say(Verb::Pause, 0));
+    let telling = tell(
+        served_update(),
+        &[(Cue::OpenPool, Deed::Say(Verb::Resume, 0)), pause],
+    );
+    assert!(!telling.has_unwitnessed_word);
+}
+
+/// The freeze arrives while the step protects the machines.
+#[test]
+fn a_freeze_just_after_its_gate_holds_the_deletion_of_a_moved_cluster() {
+    let setting = Setting {
+        workflow: workflow("hosted-move"),
+        approves_all: false,
+        windows: None,
+        ..served_update()
+    };
+    tell(setting, &[(Cue::Approval(3), freeze(Tool::Oc))]).assert_says("is completed");
 }

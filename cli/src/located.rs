@@ -22,6 +22,16 @@ pub(crate) enum Wanted {
     Open,
 }
 
+impl Wanted {
+    /// A run whose replica is not in the cluster can't be found from here, but obeys a freeze.
+    fn advise(self, mut failure: Failure) -> Failure {
+        if self == Self::Open {
+            failure.next += "; `windlass freeze --reason '…'` holds the runs of every machine";
+        }
+        failure
+    }
+}
+
 impl<'a> Located<'a> {
     pub(crate) fn here(app: &'a App, run: RunId) -> Self {
         Self {
@@ -63,7 +73,9 @@ impl<'a> Located<'a> {
             others => elsewhere::or_none(app, others),
         };
         if others.is_empty() {
-            return local.map(|(run, _)| here(run));
+            return local
+                .map(|(run, _)| here(run))
+                .map_err(|failure| wanted.advise(failure));
         }
         let lines: Vec<String> = others.iter().map(elsewhere::describe).collect();
         let visit = app.runner.visit(&app.cluster_access(), others).await?;

@@ -174,9 +174,7 @@ async fn print_view(app: &App, args: &Args) -> Outcome {
             ui.info(&format!("this watch has recorded no {what}"));
             ui.data(&history.unseen_text())?;
         }
-        Format::Table if objects.is_empty() => ui.info(&format!(
-            "this run has recorded no {what}; runs of earlier builds record none"
-        )),
+        Format::Table if objects.is_empty() => ui.info(&format!("this run has recorded no {what}")),
         Format::Table => ui.data(&table)?,
         Format::Json | Format::Yaml => {
             objects

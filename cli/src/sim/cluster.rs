@@ -48,8 +48,9 @@ pub(crate) struct ShapeArgs {
     #[arg(long, value_name = "PLUGIN", value_parser = network, conflicts_with = "kube_ovn", global = true, help_heading = CLUSTER)]
     network: Option<NetworkPlugin>,
     /// What else the cluster has: windows, rhel, rhel-not-ready, image-mode, virtual-machines,
-    /// databases, node-health-checks, aro, multi-arch, disconnected, stale-mirror, update-service,
-    /// hosted, second-management, operators, virtualization, odf, sr-iov, multicluster-engine
+    /// databases, node-health-checks, aro, aro-health-check, multi-arch, disconnected,
+    /// stale-mirror, update-service, hosted, second-management, operators, virtualization, odf,
+    /// sr-iov, multicluster-engine
     #[arg(long, value_name = "NAME,…", conflicts_with_all = ["kube_ovn", "from"], global = true, help_heading = CLUSTER)]
     pub(crate) with: Option<String>,
     /// Simulate the cluster of this must-gather, dump or snapshot

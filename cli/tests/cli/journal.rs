@@ -471,4 +471,6 @@ fn list_succeeds_without_a_journal() {
         "no_journal_status",
         cli.windlass(&["status", "deadbeef"]).transcript()
     );
+    let stop = cli.windlass(&["pause", "--reason", "why"]).transcript();
+    assert!(stop.contains("`windlass freeze --reason"), "{stop}");
 }

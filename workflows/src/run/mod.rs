@@ -90,11 +90,7 @@ struct State {
     calendar: reschedule::Changes,
     gates: withdrawn::AskedGates,
     irreversible_opening: Option<Opening>,
-    hindrance: Option<Hindrance>,
-    /// The code that is being polled is inside `resting_at_any_step`.
-    steps_rest: bool,
-    /// A pause has lifted the hindrance there.
-    is_restore_due: bool,
+    rest: rest::RestState,
     stages: stage::Stages,
     hooks: hooks::HookState,
     alerts: alerts::AlertState,

@@ -19,22 +19,31 @@ pub(crate) struct Hindrance {
     pub(crate) sees_reboots: bool,
 }
 
+#[derive(Default)]
+pub(super) struct RestState {
+    hindrance: Option<Hindrance>,
+    /// The code that is being polled is inside `resting_at_any_step`.
+    steps_rest: bool,
+    /// A pause has lifted the hindrance there.
+    is_restore_due: bool,
+}
+
 impl Run {
     /// Has them lifted while a stop holds up the next disruption, and restored before that begins.
     pub(crate) fn lift_while_stopped(&self, hindrance: Hindrance) {
-        self.state().hindrance = Some(hindrance);
+        self.state().rest.hindrance = Some(hindrance);
         self.forget_due_restore();
     }
 
     pub(super) async fn lift_hindrance(&self) -> WorkflowResult<bool> {
-        let Some(Hindrance { lift, .. }) = self.state().hindrance.clone() else {
+        let Some(Hindrance { lift, .. }) = self.state().rest.hindrance.clone() else {
             return Ok(false);
         };
         lift(self).await
     }
 
     pub(super) async fn restore_hindrance(&self) -> WorkflowResult<()> {
-        let Some(Hindrance { restore, .. }) = self.state().hindrance.clone() else {
+        let Some(Hindrance { restore, .. }) = self.state().rest.hindrance.clone() else {
             return Ok(());
         };
         restore(self.clone()).await
@@ -63,7 +72,7 @@ impl Run {
             return false;
         }
         let state = self.state();
-        let Some(hindrance) = &state.hindrance else {
+        let Some(hindrance) = &state.rest.hindrance else {
             return false;
         };
         let is_reverting = state.reverts_running > 0 || state.hooks.ends_with.is_some();
@@ -86,11 +95,11 @@ impl Run {
             return done;
         }
         // A gate inside a check must not lift it a second time.
-        let Some(hindrance) = self.state().hindrance.take() else {
+        let Some(hindrance) = self.state().rest.hindrance.take() else {
             return wait.await;
         };
         let lifted = self.despite_pause((hindrance.lift)(self)).await;
-        self.state().hindrance = Some(hindrance);
+        self.state().rest.hindrance = Some(hindrance);
         let has_lifted = lifted?;
         let done = wait.await;
         // A run can go on after a step has failed.
@@ -116,9 +125,9 @@ impl Run {
     async fn with_resting_steps<F: Future>(&self, rest: bool, work: F) -> F::Output {
         let mut work = pin!(work);
         poll_fn(|cx| {
-            let was = std::mem::replace(&mut self.state().steps_rest, rest);
+            let was = std::mem::replace(&mut self.state().rest.steps_rest, rest);
             let polled = work.as_mut().poll(cx);
-            self.state().steps_rest = was;
+            self.state().rest.steps_rest = was;
             polled
         })
         .await
@@ -132,43 +141,55 @@ impl Run {
     ) -> WorkflowResult<T> {
         let sees_reboots = self
             .state()
+            .rest
             .hindrance
             .as_ref()
             .is_some_and(|it| it.sees_reboots);
-        if !sees_reboots || !self.state().steps_rest {
+        if !sees_reboots || !self.state().rest.steps_rest {
             return step.await;
         }
         if let Either::First(done) = self.race(&mut step, self.paused()).await {
             return done;
         }
         // Set first, since a lift that fails may have done a part of its work.
-        let was_due = std::mem::replace(&mut self.state().is_restore_due, true);
+        let was_due = std::mem::replace(&mut self.state().rest.is_restore_due, true);
         match self.despite_pause(self.lift_hindrance()).await {
-            Ok(has_lifted) => self.state().is_restore_due = was_due || has_lifted,
+            Ok(has_lifted) => self.state().rest.is_restore_due = was_due || has_lifted,
             // As an error of the step, it could have that step repeated.
             Err(error @ WorkflowError::Activity { .. }) => {
                 self.notice(format!(
                     "the health checks stayed paused during a pause: {error}"
                 ));
             }
-            Err(error) => return step.await.and(Err(error)),
+            Err(ending) => {
+                // A write in flight must end before the reverts. The history has its outcome.
+                drop(step.await);
+                return Err(ending);
+            }
         }
         step.await
     }
 
     /// Before a disruption: restores what a pause has lifted at an earlier step, if anything.
-    pub(super) async fn restore_if_due(&self) -> WorkflowResult<bool> {
-        if !std::mem::take(&mut self.state().is_restore_due) {
+    pub(crate) async fn restore_if_due(&self) -> WorkflowResult<bool> {
+        if !std::mem::take(&mut self.state().rest.is_restore_due) {
             return Ok(false);
         }
         let restored = self.restore_hindrance().await;
-        self.state().is_restore_due |= restored.is_err();
+        self.state().rest.is_restore_due |= restored.is_err();
         restored.map(|()| true)
+    }
+
+    /// The nodes that the run has rebooted itself are back, so the cluster shows all that is under way.
+    pub(crate) fn note_own_reboots_over(&self) {
+        if let Some(hindrance) = &mut self.state().rest.hindrance {
+            hindrance.sees_reboots = true;
+        }
     }
 
     /// The procedure has itself made or lifted the hindrance since.
     pub(crate) fn forget_due_restore(&self) {
-        self.state().is_restore_due = false;
+        self.state().rest.is_restore_due = false;
     }
 
     /// This is no command, so use it only in a race with one.

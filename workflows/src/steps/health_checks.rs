@@ -1,6 +1,8 @@
 //! Health checks are paused while nodes reboot, or they would replace the slow ones.
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 
 use windlass_activities::card::ClusterActivity;
 use windlass_activities::openshift::machine_health::{
@@ -11,7 +13,7 @@ use windlass_activities::openshift::node_health::{
 };
 use windlass_activities::openshift::pending::{FindNodesAtRest, FindPendingReboots};
 use windlass_cluster::HealthCheckName;
-use windlass_engine::{WorkflowError, WorkflowResult};
+use windlass_engine::{Either, WorkflowError, WorkflowResult};
 
 use crate::activities::{Activities, cards};
 use crate::patch::Patch;
@@ -235,12 +237,26 @@ async fn pause_check(
     pause: impl ClusterActivity,
 ) -> WorkflowResult<()> {
     record()?;
-    let paused = run.step(pause.clone()).await;
-    if is_pending(run, key) {
-        return paused.map(|_| run.keep(key.to_owned(), &pause));
-    }
-    // The run has come to rest during that step, whose write may have come last.
-    record()?;
-    paused?;
+    let mut step = run.step(pause.clone()).into_future();
+    let resumed = poll_fn(|_| {
+        if is_pending(run, key) {
+            Poll::Pending
+        } else {
+            Poll::Ready(())
+        }
+    });
+    let ended = match run.race(&mut step, resumed).await {
+        Either::First(paused) if is_pending(run, key) => {
+            return paused.map(|_| run.keep(key.to_owned(), &pause));
+        }
+        Either::First(paused) => Some(paused),
+        Either::Second(()) => None,
+    };
+    // The run has come to rest during that step, whose write may still come after the revert.
+    run.despite_pause(async { record() }).await?;
+    match ended {
+        Some(paused) => paused?,
+        None => step.await?,
+    };
     run.despite_pause(run.revert_one(key)).await
 }

@@ -339,6 +339,10 @@ impl ControlPlane<'_> {
     ) -> WorkflowResult<Option<Release>> {
         let run = self.run;
         let is_new = !seen.asks_for(release);
+        if !is_new {
+            // Someone else's request needs no clearance, but reboots nodes all the same.
+            Box::pin(run.restore_if_due()).await?;
+        }
         let mut request = run.step(RequestUpdate {
             release: release.clone(),
             seen,

@@ -286,6 +286,7 @@ impl<'a> Playbooks<'a> {
                 continue;
             }
             let Some(next) = due.first() else {
+                run.note_own_reboots_over();
                 return Ok(());
             };
             let start = self.playbook_start(next).ready(Basis::Nothing).await?;

@@ -272,7 +272,7 @@ async fn postpone_if_stopped(cx: &ActivityContext<Cluster>) -> Result<(), Activi
         .iter()
         .any(|stop| stop.freezes_at(now) || stop.pauses(run) || stop.ends(run))
     {
-        let why = "a stop has come before the first deletion";
+        let why = "a stop has come before the deletions";
         return Err(ActivityError::transient(ActivityError::POSTPONED, why));
     }
     Ok(())
@@ -380,7 +380,7 @@ impl ClusterActivity for TearDownHosted {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         // A restore keeps the namespace. Its protections change a live cluster, so it must go on.
-        let yields_to_stops = !self.keeps_namespace && cx.attempt().number == 1;
+        let yields_to_stops = !self.keeps_namespace;
         self.tear_down(&cx, yields_to_stops).await
     }
 

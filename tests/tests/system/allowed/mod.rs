@@ -14,6 +14,7 @@ mod operators;
 mod others;
 mod pools;
 mod rendering;
+mod rest;
 mod rounds;
 mod served;
 mod stops;
@@ -31,6 +32,7 @@ use windlass_tests::{RunOutcome, TestCluster};
 use crate::shapes::lean;
 
 pub(super) use calendar::change_to;
+pub(super) use rest::pause_at;
 pub(super) use stops::{await_frozen, freeze, lift};
 
 const MINUTE: Duration = Duration::from_secs(60);

@@ -449,3 +449,11 @@ async fn an_inventory_that_needs_sudo_on_this_machine_blocks_the_plan() {
     cluster.sim.rhel().refuse_local_become(false);
     assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_after_the_last_playbook_resumes_the_health_checks() {
+    let cluster = cluster(2, false);
+    let input = eus(json!({"guards_cluster": true}));
+    crate::allowed::pause_at(&cluster, &input, &gates(), "lift-guard").await;
+    assert_eq!(playbooks(&cluster.sim), ["worker-0"]);
+}

@@ -1,0 +1,70 @@
+//! A pause that arrives at a plain step of an update.
+
+use windlass_engine::ActivityError;
+use windlass_sim::check::paused_checks;
+use windlass_tests::{failing_with, on_paused_time};
+
+use super::*;
+
+const GATE: &str = "release-pool-worker";
+
+/// Pauses the run while this step waits for another attempt, and lets it come to rest.
+pub(crate) async fn pause_at(
+    cluster: &TestCluster,
+    input: &Value,
+    gates: &[String],
+    activity: &str,
+) {
+    let hook = failing_with(activity, ActivityError::transient("injected", "not yet"));
+    tokio::join!(cluster.run_with(input, gates, hook), async {
+        until(&cluster.sim, || is_open(cluster, activity)).await;
+        send(cluster, Action::Pause).await;
+    });
+    assert!(is_open(cluster, "resume-health-check"));
+    assert!(paused_checks(cluster.sim.store()).is_empty());
+}
+
+async fn assert_next_hop_is_protected(cluster: &TestCluster) {
+    let sim = &cluster.sim;
+    send(cluster, Action::Unpause).await;
+    let (resumed, ()) = tokio::join!(cluster.resume(None), async {
+        until(sim, || !sim.disruptions().is_empty()).await;
+        assert!(!paused_checks(sim.store()).is_empty());
+    });
+    resumed.expect("the worker runs");
+    cluster.assert_at_gate(GATE);
+}
+
+#[test]
+fn a_health_check_stays_on_record_while_the_step_that_pauses_it_is_open() {
+    on_paused_time(async {
+        let cluster = guard::cluster();
+        pause_at(&cluster, &guard::input(false), &[], "pause-health-check").await;
+        assert_eq!(
+            held(&cluster),
+            ["machine-health-check/worker-health/paused"]
+        );
+        assert_next_hop_is_protected(&cluster).await;
+    });
+}
+
+#[test]
+fn a_hop_that_someone_requests_during_a_pause_gets_its_health_checks_paused_again() {
+    on_paused_time(async {
+        let cluster = guard::cluster();
+        let sim = &cluster.sim;
+        pause_at(&cluster, &guard::input(false), &[], "pause-pool").await;
+        let newest = &version(sim)["status"]["availableUpdates"][0];
+        let update = json!({"version": newest["version"], "image": newest["image"]});
+        let object = "/apis/config.openshift.io/v1/clusterversions/version";
+        patch_as(
+            sim,
+            "",
+            "oc",
+            object,
+            json!({"spec": {"desiredUpdate": update}}),
+        )
+        .await;
+        assert_next_hop_is_protected(&cluster).await;
+    });
+}

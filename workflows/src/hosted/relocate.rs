@@ -410,7 +410,7 @@ impl Move {
         };
         let step = |tries| {
             let step = run.step(teardown.clone()).approved(&approval);
-            // One that has failed half-way goes on at once.
+            // One that has failed half-way waits for no window. It looks for stops itself.
             if tries == 0 { step } else { step.finishes() }
         };
         run.while_stopped(&writers(), "teardown", step).await?;

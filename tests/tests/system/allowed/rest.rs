@@ -1,6 +1,6 @@
 //! A pause that arrives at a plain step of an update.
 
-use windlass_engine::ActivityError;
+use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Json, WorkflowError};
 use windlass_sim::check::paused_checks;
 use windlass_tests::{failing_with, on_paused_time};
 
@@ -66,5 +66,44 @@ fn a_hop_that_someone_requests_during_a_pause_gets_its_health_checks_paused_agai
         )
         .await;
         assert_next_hop_is_protected(&cluster).await;
+    });
+}
+
+struct RefusedPause;
+
+impl AttemptHook for RefusedPause {
+    fn after(
+        &self,
+        info: &AttemptInfo,
+        result: Result<Json, ActivityError>,
+    ) -> Result<Json, ActivityError> {
+        if info.activity == "pause-pool" {
+            return Err(ActivityError::permanent("injected", "it is refused"));
+        }
+        result
+    }
+}
+
+#[test]
+fn a_cancel_on_the_way_to_rest_outlasts_the_failure_of_the_write_in_flight() {
+    on_paused_time(async {
+        let cluster = guard::cluster();
+        let sim = &cluster.sim;
+        let input = guard::input(false);
+        // Longer than `until` sleeps, so both requests meet the write in flight.
+        sim.service().set_latency(Duration::from_secs(8));
+        let run = cluster.run_with(&input, &[], std::sync::Arc::new(RefusedPause));
+        tokio::join!(run, async {
+            until(sim, || is_open(&cluster, "pause-pool")).await;
+            send(&cluster, Action::Pause).await;
+            send(&cluster, Action::Cancel).await;
+        });
+        assert!(cluster.last_failure().contains("it is refused"));
+        // A workflow that saw the refusal instead could handle it, and go on.
+        assert_eq!(
+            cluster.assert_failed(),
+            WorkflowError::Cancelled.to_string()
+        );
+        assert!(sim.disruptions().is_empty());
     });
 }

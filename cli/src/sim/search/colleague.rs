@@ -83,8 +83,16 @@ impl Play {
             if !self.type_on(BASTION, cluster, &words).await.is_accepted {
                 return;
             }
+            let after = stop_ids(&sim);
+            let new = after.difference(&before).next().cloned();
+            // The same command again adds no second freeze.
+            let mut given = self.clusters[cluster].freezes.iter();
+            let is_repeated =
+                until.is_none() && given.any(|it| it.tool == tool && after.contains(&it.id));
+            if is_repeated && new.is_none() {
+                return;
+            }
             // A freeze that the lease lacks was promised all the same.
-            let new = stop_ids(&sim).difference(&before).next().cloned();
             new.unwrap_or_default()
         } else {
             let id = format!("incident-{}", self.script.len());

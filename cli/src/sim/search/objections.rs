@@ -209,3 +209,9 @@ fn a_freeze_just_after_its_gate_holds_the_deletion_of_a_moved_cluster() {
     };
     tell(setting, &[(Cue::Approval(3), freeze(Tool::Oc))]).assert_says("is completed");
 }
+
+#[test]
+fn one_lift_ends_a_freeze_that_was_typed_twice() {
+    let typed = (minutes(1), freeze(Tool::Command));
+    tell(served_update(), &[typed, typed]).assert_says("is completed");
+}

@@ -111,6 +111,9 @@ impl Leftover {
     fn remark(&self) -> &'static str {
         match self.in_force {
             Some(true) => "",
+            Some(false) if is_request(&self.key) => {
+                " (not pending now; listed while the run is open)"
+            }
             Some(false) => " (not on the cluster now; listed while the run is open)",
             None => " (not checked)",
         }
@@ -216,17 +219,19 @@ mod tests {
             };
             run.held.insert(key.to_owned(), held);
         }
-        let text = text(&Leftover::of_run(
-            &run,
-            None,
-            &Hints::default(),
-            &ChangeSurvey::default(),
-        ));
+        let mut all = Leftover::of_run(&run, None, &Hints::default(), &ChangeSurvey::default());
+        for one in &mut all {
+            one.in_force = Some(false);
+        }
+        let text = text(&all);
         let (reverted, requests) = text.split_once("requests that").unwrap();
         assert!(
             reverted.contains("a wave") && !reverted.contains("oc "),
             "{text}"
         );
         assert!(requests.contains("oc clear"), "{text}");
+        // An accepted request is still on the cluster.
+        assert!(requests.contains("not pending now"), "{text}");
+        assert!(reverted.contains("not on the cluster now"), "{text}");
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use windlass_engine::journal::Journal as _;
-use windlass_engine::{Effect, Event, Json};
+use windlass_engine::{CommandId, Effect, Event, Json};
 
 use crate::borders::expect;
 use crate::rehearse::NIGHTS;
@@ -89,4 +89,24 @@ fn resume_closes_the_pool_of_an_interrupted_round_also_for_a_paused_run() {
     let history = run("history latest").out;
     let notes = history.matches("windlass noted: paused pool worker");
     assert_eq!(notes.count(), 1, "{history}");
+}
+
+#[test]
+fn a_paused_run_without_a_runner_says_how_its_health_checks_get_resumed() {
+    let cli = CliHarness::new();
+    let held = Event::ChangeHeld {
+        command: CommandId(0),
+        key: "machine-health-check/workers/paused".to_owned(),
+        text: "machine health check workers is paused".to_owned(),
+        prior: Json::null(),
+    };
+    let mut journal = open(&cli.journal());
+    append(&mut journal, id(1), 1, vec![(0, started()), (1, held)]);
+    Box::new(journal).close().unwrap();
+
+    let pause = cli.windlass(&["pause", "latest", "--reason", "storage"]);
+    expect(&pause, 0, "paused");
+    for (command, code) in [("status", 0), ("explain", 0), ("resume", 3)] {
+        expect(&cli.windlass(&[command, "latest"]), code, "windlass serve");
+    }
 }

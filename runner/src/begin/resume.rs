@@ -16,6 +16,7 @@ use crate::drive::session::Session;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::{JournalView, refuse_unfinished_import};
 use crate::replica::ReplicaOptions;
+use crate::report::parked::{WAY_TO_REST, needs_rest};
 use crate::restore::recovery_needed;
 use crate::run::kind::RunKind;
 use crate::runner::{Runner, RunnerFuture};
@@ -197,10 +198,13 @@ fn paused(run: &OpenRun) -> Option<Failure> {
     if let Some(held) = recovery_needed(run) {
         return Some(held);
     }
-    let message = format!(
+    let mut message = format!(
         "run {:#} was paused by {}: {}",
         run.run, pause.by, pause.reason
     );
+    if needs_rest(run) {
+        message = format!("{message} ({WAY_TO_REST})");
+    }
     Some(Failure::new(
         FailureClass::NeedsPerson,
         message,

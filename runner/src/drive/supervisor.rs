@@ -24,7 +24,7 @@ use windlass_engine::journal::{JournalError, JournalId, LockOwner};
 use windlass_engine::{
     GroupEvent, Metric, OpenRun, RunId, Timestamp, Until, WorkerError, WorkerGroup, WorkerHandle,
 };
-use windlass_workflows::{is_health_check_pause, paused_pool, stopped_vm};
+use windlass_workflows::{paused_pool, stopped_vm};
 
 use self::unit::{HeldUnit, WorkUnit};
 use crate::approval::awaits_hold;
@@ -33,6 +33,7 @@ use crate::drive::claim::ClusterClaim;
 use crate::failure::Failure;
 use crate::fleet::{OpenFleets, awaits_plan};
 use crate::replica::Replicas;
+use crate::report::parked::needs_rest;
 use crate::runner::Runner;
 use crate::shared::JournalMember;
 
@@ -368,9 +369,8 @@ impl Supervisor {
         let needs_guard = |key: &String| paused_pool(key).or(stopped_vm(key)).is_some();
         let needs_claim = |wanted: &WantedRun| {
             let run = &wanted.run.state;
-            let needs_rest =
-                run.parked.is_none() && run.held.keys().any(|key| is_health_check_pause(key));
-            let is_guarded = self.is_server() && (needs_rest || run.held.keys().any(needs_guard));
+            let is_guarded =
+                self.is_server() && (needs_rest(run) || run.held.keys().any(needs_guard));
             wanted.is_due && (!run.is_suspended() || is_guarded)
         };
         match self.units.get(unit) {

@@ -1,6 +1,7 @@
 //! The full explanation of why a run is halted. Remedies are in `options`.
 
 use windlass_engine::{OpenRun, ParkReason};
+use windlass_workflows::is_health_check_pause;
 
 use crate::local_time;
 use crate::report::hints::Hints;
@@ -10,6 +11,15 @@ use crate::run::recorded::{PauseCause, START_HOLD};
 pub fn hold(run: &OpenRun) -> Option<&str> {
     let hold = run.paused.as_ref().filter(|_| run.awaits_recovery())?;
     hold.reason.lines().next()
+}
+
+/// `resume` leaves a paused run alone.
+pub(crate) const WAY_TO_REST: &str = "its health checks are still paused; if no runner is active, \
+    `windlass serve` brings it to rest, and continues the other runs";
+
+/// Whether a runner still has to resume the health checks of this suspended run.
+pub(crate) fn needs_rest(run: &OpenRun) -> bool {
+    run.parked.is_none() && run.held.keys().any(|key| is_health_check_pause(key))
 }
 
 /// Explains a run that is paused, parked, or both.
@@ -28,8 +38,9 @@ pub fn explain(run: &OpenRun, hints: &Hints) -> Vec<String> {
             pause.reason
         ));
         lines.push(
-            "Nothing new begins; running steps finish, and the run comes to rest.".to_owned(),
+            "Nothing new begins. With an active runner, running steps finish and the run comes to rest.".to_owned(),
         );
+        lines.extend(needs_rest(run).then(|| hints.complete(WAY_TO_REST)));
     }
     let reasons = run.parked.iter().flat_map(reason);
     lines.extend(reasons.map(|line| hints.complete(&line)));

@@ -38,7 +38,9 @@ pub fn explain(run: &OpenRun, hints: &Hints) -> Vec<String> {
             pause.reason
         ));
         lines.push(
-            "Nothing new begins. With an active runner, running steps finish and the run comes to rest.".to_owned(),
+            "Nothing new begins. With an active runner, running steps finish and the run comes \
+             to rest."
+                .to_owned(),
         );
         lines.extend(needs_rest(run).then(|| hints.complete(WAY_TO_REST)));
     }

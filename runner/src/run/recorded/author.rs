@@ -9,7 +9,7 @@ pub(crate) fn requester(fleet: RunId) -> String {
     format!("{FLEET}{fleet}")
 }
 
-/// The inverse of [`requester`].
+/// The inverse of `requester`.
 pub fn fleet_of(by: &str) -> Option<RunId> {
     by.strip_prefix(FLEET)?.parse().ok()
 }

@@ -494,7 +494,7 @@ fn the_plan_is_as_recorded() {
     crate::recorded::assert_plan("hosted_move", &proof());
 }
 
-/// Only the cluster has the freeze, as just after it was declared. Nobody tells the run.
+/// Only the cluster has the freeze, as just after it was declared. The run is not told.
 #[tokio::test(start_paused = true)]
 async fn each_attempt_to_delete_the_source_looks_for_a_freeze() {
     let cluster = stage(WORKFLOW, proof().shape);

@@ -226,7 +226,8 @@ pub(crate) struct UndoneRecord {
 /// Except with the default, a worker that has nothing else to do returns only after its first look.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Upkeep {
-    /// Once it has driven the run. One that it found paused or parked may have an outdated history.
+    /// Once it has driven the run. One that it found paused, parked or cancelled may have an outdated
+    /// history.
     OnceDriven,
     /// Also in such a run. For a change that can do no harm.
     Always,
@@ -257,6 +258,9 @@ pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static
     const RENEWED_EVERY: Option<Duration> = None;
     /// For a kept change or a watch: when the worker looks after it.
     const UPKEEP: Upkeep = Upkeep::OnceDriven;
+    /// Top-level fields of the input that replay does not compare. They are for text that only
+    /// people read and that another build may write differently, such as a local time.
+    const DISPLAY_FIELDS: &'static [&'static str] = &[];
     /// The system it acts on, such as a cluster or a host.
     type World: Send + Sync + 'static;
     /// The recorded result.

@@ -86,6 +86,7 @@ pub use inspect::elsewhere::RunElsewhere;
 pub use inspect::labels;
 pub use inspect::leftovers::ChangeSurvey;
 pub use inspect::models::{ReadModel, RunModels};
+pub use inspect::overtaken::find_overtaking;
 pub use inspect::select::{hosted_name, is_named, or_by_name, run_named};
 pub use inspect::unfinished::is_harm_over;
 pub use inspect::visit::Visit;
@@ -106,7 +107,7 @@ pub use replica::{
 };
 pub use restore::{LeaseStop, RunFate, RunReview, recovery_needed};
 pub use run::calendar::{calendar_in, calendar_of};
-pub use run::recorded::{FILE_CHANGED, is_imposed_end};
+pub use run::recorded::{FILE_CHANGED, Overtaking, is_imposed_end};
 pub use runbook::Runbook;
 pub use runner::{Runner, RunnerFuture};
 pub use shared::{

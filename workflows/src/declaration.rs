@@ -29,6 +29,9 @@ pub struct Declaration {
     /// Reads the goal from a run's input. With one, a plan's digest covers releases, pools and steps;
     /// without, it covers every fact and request. So a released workflow can't gain or lose its goal.
     pub goal: Option<fn(&Json) -> serde_json::Result<Goal>>,
+    /// A value in it that a run has neither read nor sent shows that people have overtaken the run. With
+    /// `None`, only a [`Harm`](crate::fate::Harm) that is over shows that.
+    pub drives: Option<DrivenField>,
     pub inherits_from: Option<InheritsFrom>,
     /// Calls [`Self::bind`] with the workflow's function.
     pub(crate) register: fn(&'static Self, Registry) -> Registry,
@@ -105,6 +108,31 @@ impl Declaration {
     }
 }
 
+/// The field of a cluster that a workflow takes from one value to another.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DrivenField {
+    /// The `spec.desiredUpdate` that the cluster has last accepted. One that it refuses changes nothing.
+    Release,
+    /// A HostedCluster's `spec.release.image`.
+    HostedRelease,
+    /// `spec.networkType`.
+    NetworkType,
+    /// ovn-central's `NODE_IPS`.
+    CentralMembers,
+}
+
+impl DrivenField {
+    /// Histories have these words, in the reasons of holds.
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Release => "its release",
+            Self::HostedRelease => "the hosted cluster's release",
+            Self::NetworkType => "its network type",
+            Self::CentralMembers => "NODE_IPS",
+        }
+    }
+}
+
 /// The type as which the runner reads a workflow's input.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum InputForm {
@@ -157,6 +185,7 @@ mod tests {
         input: InputForm::Own,
         options: |_| Ok(Options::default()),
         goal: None,
+        drives: None,
         inherits_from: None,
         register: |declaration, registry| declaration.bind(registry, list_pools),
     };

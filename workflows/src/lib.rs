@@ -39,7 +39,7 @@ pub mod watch;
 pub use catalogue::{
     CATALOGUE, cards, declaration_of, has_goal, local_use_of, options_of, register,
 };
-pub use declaration::{Declaration, InputForm};
+pub use declaration::{Declaration, DrivenField, InputForm};
 pub use fleet::FLEET;
 pub use goal::Goal;
 pub use inheritance::{HostedRollout, InheritsFrom, RolloutTarget};

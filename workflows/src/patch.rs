@@ -210,6 +210,16 @@ patches! {
         /// A paused run closes its pool, withdraws its request and resumes the health checks.
         StoppedRunsRest = "stopped-runs-rest",
     }
+    since "0.5" {
+        /// Adopting a finished migration resumes the health checks that an earlier run left paused.
+        FinishedMigrationsResumeChecks = "finished-migrations-resume-checks",
+        /// A failure that no retry can cure opens no gate.
+        NoFutileRetries = "no-futile-retries",
+        /// A migration reboots only nodes that still need it, and only for the requested plugin.
+        RebootsLookFirst = "reboots-look-first",
+        /// The hosts of a large cluster reboot as soon as all can have got their request.
+        LargeClustersRebootSooner = "large-clusters-reboot-sooner",
+    }
 }
 
 #[cfg(test)]

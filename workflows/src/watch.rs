@@ -31,6 +31,7 @@ pub(crate) const WATCH: Declaration = Declaration {
     input: InputForm::Own,
     options: |_| Ok(Options::default()),
     goal: None,
+    drives: None,
     inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, watch),
 };

@@ -8,7 +8,7 @@ use crate::output::progress::ReadProgress;
 use crate::output::ui::Format;
 use crate::procedure::Procedure;
 
-#[derive(clap::Args, Clone, Debug)]
+#[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct InheritArgs {
     /// Take no windows, probes, hooks, alert options or waves from an earlier run that this one
     /// continues

@@ -75,7 +75,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if !matches!(goes_on, Ok(true)) {
         session.close().await?;
         goes_on?;
-        return Ok(print_next(app, &runs, paused));
+        return print_next(app, &runs, paused).await;
     }
     drive(app, session).await?.conclude(app)
 }
@@ -101,8 +101,12 @@ fn backup_dir(dir: &Path) -> Result<PathBuf, Failure> {
 }
 
 /// Reports runs that were adopted but not driven, and the next command.
-fn print_next(app: &App, runs: &[RunId], paused: usize) -> Exit {
+async fn print_next(app: &App, runs: &[RunId], paused: usize) -> Outcome {
     for run in runs {
+        if app.runner.view()?.run(*run)?.view.state.is_overtaken() {
+            super::resume::overtaken::explain(app, *run).await?;
+            continue;
+        }
         let unpause = if paused > 0 {
             format!("`windlass unpause {run:#} --reason '…'`, then ")
         } else {
@@ -112,8 +116,8 @@ fn print_next(app: &App, runs: &[RunId], paused: usize) -> Exit {
             .info(&format!("{NEXT}{unpause}`windlass resume {run:#}`"));
     }
     if paused > 0 {
-        Exit::NeedsPerson
+        Ok(Exit::NeedsPerson)
     } else {
-        Exit::Done
+        Ok(Exit::Done)
     }
 }

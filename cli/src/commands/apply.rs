@@ -12,8 +12,7 @@ use crate::args::replica::ReplicaArgs;
 use crate::elsewhere;
 use crate::exit::{Exit, Outcome};
 use crate::fleet::{self, FleetFile};
-use crate::live::WatchEnd;
-use crate::live::drive::{conclude, follow_handed_over, follow_started, require_worker};
+use crate::live::drive::{follow_handed_over, follow_started, require_worker};
 use crate::output::ui::Format;
 use crate::procedure::typed;
 use crate::render::{essentials, plan, unasked};
@@ -152,7 +151,7 @@ async fn go_on(app: &App, args: &Args, run: &OpenRun) -> Outcome {
         app.runner
             .secure_suspended(&app.cluster_access(), run)
             .await?;
-        return Ok(conclude(app, std::slice::from_ref(run), WatchEnd::Settled));
+        return super::resume::conclude_suspended(app, std::slice::from_ref(run)).await;
     }
     let has_worker = args.detach || app.runner.driver_of(run).await.is_some();
     if has_worker && !app.runner.undriven().await.contains_key(&run.run) {
@@ -163,7 +162,7 @@ async fn go_on(app: &App, args: &Args, run: &OpenRun) -> Outcome {
         replica: args.replica.options(),
         ..ResumeOptions::default()
     };
-    super::resume::resume(app, &options, args.detach).await
+    super::resume::resume(app, &options, args.detach, None).await
 }
 
 async fn start(app: &App, args: &Args, proposal: Proposal, digest: Option<&str>) -> Outcome {

@@ -59,7 +59,17 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         }
         return Ok(Exit::Done);
     }
-    stop::send(&found, args.reason, Action::Cancel, "cancellation recorded").await
+    let exit = stop::send(&found, args.reason, Action::Cancel, "cancellation recorded").await?;
+    // Only now, so that the cluster's answer does not delay the cancel.
+    if found.elsewhere().is_none()
+        && let Err(failure) = super::resume::overtaken::explain(app, run).await
+    {
+        app.ui.notice(&format!(
+            "warning: can't tell what is left: {}",
+            failure.message
+        ));
+    }
+    Ok(exit)
 }
 
 /// Other commands prefer a run to a watch. Here that guess could end an update by mistake.

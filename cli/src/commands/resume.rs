@@ -1,5 +1,8 @@
 //! `windlass resume`
 
+pub(super) mod overtaken;
+
+use windlass_engine::OpenRun;
 use windlass_runner::{ResumeOptions, Resumed};
 
 use crate::app::App;
@@ -15,7 +18,8 @@ use crate::{elsewhere, steer};
 /// With --context, only the runs of that cluster continue. If a runner is active, a named run is
 /// handed to it.
 ///
-/// A parked run continues only if it is named, a paused one only after `windlass unpause`.
+/// A parked run continues only if it is named, a paused one only after `windlass unpause`. If
+/// people have finished or undone its work by hand, it is held, and you can plan the rest.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The run: its id, a part of it, or its cluster's or fleet's name [default: all open runs]
@@ -44,10 +48,17 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         reason: args.reason.clone(),
         replica: args.replica.options(),
     };
-    resume(app, &options, args.detach).await
+    let asks = app.ui.asks && !args.detach;
+    resume(app, &options, args.detach, asks.then_some(&args.replica)).await
 }
 
-pub(super) async fn resume(app: &App, options: &ResumeOptions, detach: bool) -> Outcome {
+/// With `way_out`, it offers to replace an overtaken run with one that has this replica.
+pub(super) async fn resume(
+    app: &App,
+    options: &ResumeOptions,
+    detach: bool,
+    way_out: Option<&ReplicaArgs>,
+) -> Outcome {
     let resumed = match app.runner.resume(&app.cluster_access(), options).await {
         Ok(resumed) => resumed,
         Err(failure) => return Err(elsewhere::explain(app, failure).await),
@@ -55,7 +66,14 @@ pub(super) async fn resume(app: &App, options: &ResumeOptions, detach: bool) -> 
     match resumed {
         Resumed::Ready(session) => drive(app, *session).await?.conclude(app),
         Resumed::HandedOver(run) => follow_handed_over(app, run, detach).await,
-        Resumed::Suspended(runs) => Ok(conclude(app, &runs, WatchEnd::Settled)),
+        Resumed::Suspended(runs) => {
+            if let ([run], Some(replica)) = (runs.as_slice(), way_out)
+                && run.is_overtaken()
+            {
+                return Box::pin(overtaken::offer(app, run.run, replica)).await;
+            }
+            conclude_suspended(app, &runs).await
+        }
         Resumed::AdoptedElsewhere => Ok(Exit::Done),
         Resumed::Forwarded { run, delivery } => {
             steer::print_done(app, run, "no longer waiting for the window");
@@ -75,4 +93,14 @@ pub(super) async fn resume(app: &App, options: &ResumeOptions, detach: bool) -> 
             Ok(Exit::Done)
         }
     }
+}
+
+pub(super) async fn conclude_suspended(app: &App, runs: &[OpenRun]) -> Outcome {
+    let (held, others): (Vec<_>, Vec<_>) = runs.iter().cloned().partition(OpenRun::is_overtaken);
+    let mut exit = conclude(app, &others, WatchEnd::Settled);
+    for run in held {
+        overtaken::explain(app, run.run).await?;
+        exit = Exit::NeedsPerson;
+    }
+    Ok(exit)
 }

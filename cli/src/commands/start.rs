@@ -4,15 +4,15 @@ mod fleet;
 
 use std::path::{Path, PathBuf};
 
-use windlass_engine::Timestamp;
+use windlass_engine::{OpenRun, Timestamp};
 use windlass_runner::report::format;
 use windlass_runner::{
-    Failure, FailureClass, PreparedRun, StartOptions, Starter, WorkflowInput, ignored_blackout,
+    CalendarSource, Failure, FailureClass, PreparedRun, StartOptions, Starter, WorkflowInput,
+    combine_calendars, ignored_blackout,
 };
 use windlass_workflows::Plan;
 
 use crate::app::App;
-use crate::args::config::Config;
 use crate::args::inherit::InheritArgs;
 use crate::args::replica::ReplicaArgs;
 use crate::elsewhere;
@@ -48,7 +48,7 @@ pub(crate) struct Args {
 }
 
 /// What a person agrees to before the start, and where the records go.
-#[derive(clap::Args, Clone, Debug)]
+#[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct Consent {
     /// Approve the plan with this digest and no other
     #[arg(long, value_name = "DIGEST", global = true)]
@@ -90,11 +90,52 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if let (None, Some(CommandTarget::Fleet(fleet))) = (&args.plan, &args.workflow) {
         return fleet::run(app, fleet, &args.consent).await;
     }
+    confirm_and_start(app, args, propose(app, args).await?).await
+}
+
+/// Plans what the `ended` run has left, from its own input, and goes on as `start` does.
+pub(super) async fn rest_of(
+    app: &App,
+    ended: &OpenRun,
+    mut input: WorkflowInput,
+    replica: &ReplicaArgs,
+) -> Outcome {
+    let own = input.calendar_mut().take().map(CalendarSource::Whole);
+    let sources = [Vec::from_iter(own), app.config()?.blackouts()?].concat();
+    *input.calendar_mut() = combine_calendars(&sources)?;
+    let access = app
+        .runner
+        .access_to_run(app.cluster_access(), ended)
+        .await?;
+    let starter = app.runner.starter(&access).await?;
+    starter.refuse_open_run(&input)?;
+    let reading = ReadProgress::of(starter.planner().cluster(), &app.ui);
+    let prepared = starter.planner().plan_rest(input).await?;
+    drop(reading);
+    let args = Args {
+        workflow: None,
+        plan: None,
+        signer: Vec::new(),
+        consent: Consent {
+            reason: Some(format!("the rest of run {:#}", ended.run)),
+            replica: replica.clone(),
+            ..Consent::default()
+        },
+    };
+    let proposed = ProposedRun {
+        starter,
+        prepared,
+        drift: Vec::new(),
+    };
+    confirm_and_start(app, &args, proposed).await
+}
+
+async fn confirm_and_start(app: &App, args: &Args, proposed: ProposedRun) -> Outcome {
     let ProposedRun {
         starter,
         prepared,
         drift,
-    } = propose(app, args).await?;
+    } = proposed;
     starter.refuse_plain_http(&prepared)?;
     let shown = plan::text(
         &plan::with_hints(&prepared.plan, &app.ui.hints),
@@ -166,7 +207,7 @@ async fn propose(app: &App, args: &Args) -> Result<ProposedRun, Failure> {
             )?;
             let input = WorkflowInput::read(&file.plan.workflow, &plan_file::input(&file)?)?;
             let starter = starter_for(app, &input).await?;
-            refuse_ignored_blackout(path, &file.plan, starter.planner().now())?;
+            refuse_ignored_blackout(app, path, &file.plan, starter.planner().now())?;
             // Planning already contacts what the input names. Plans of earlier versions did not
             // show it to their author.
             let uses = input.local_use()?.lines();
@@ -209,8 +250,13 @@ async fn starter_for(app: &App, input: &WorkflowInput) -> Result<Starter, Failur
 }
 
 /// A plan file is signed and approved as it is, so it can't take on a blackout.
-fn refuse_ignored_blackout(path: &Path, plan: &Plan, now: Timestamp) -> Result<(), Failure> {
-    let config = Config::load()?;
+fn refuse_ignored_blackout(
+    app: &App,
+    path: &Path,
+    plan: &Plan,
+    now: Timestamp,
+) -> Result<(), Failure> {
+    let config = app.config()?;
     let Some(blackout) = ignored_blackout(plan.calendar.as_ref(), &config.blackouts()?, now)?
     else {
         return Ok(());

@@ -110,6 +110,10 @@ impl<'a> StatusSources<'a> {
         let journal = app.runner.view()?;
         let mut read = app.runner.model(run).await?;
         read.model.is_driven |= elsewhere.is_some_and(|it| it.driver.is_some());
+        if elsewhere.is_some() && !read.model.view.state.is_overtaken() {
+            // The replica may only lack the run's last steps.
+            (read.model.found_overtaking, read.model.rest) = (None, None);
+        }
         if let Some(who) = read.taken_by.as_ref().filter(|_| elsewhere.is_none()) {
             let why = format!(
                 "it was taken over by {who}, so this copy is out of date; `pause` and `cancel` \

@@ -1,5 +1,6 @@
 //! Showing runs while a worker drives them, and their final status.
 
+use futures::future::LocalBoxFuture;
 use windlass_cluster::shell::quote;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunEnd, RunId};
@@ -29,8 +30,8 @@ use crate::output::ui::Ui;
 
 /// The runs after their worker has stopped.
 pub(crate) struct DriveOutcome {
-    ending: WatchEnd,
-    runs: Vec<DrivenRun>,
+    pub(crate) ending: WatchEnd,
+    pub(crate) runs: Vec<DrivenRun>,
 }
 
 impl DriveOutcome {
@@ -89,9 +90,15 @@ fn warn_of_hooks_in_force(app: &App, run: &OpenRun) {
 
 /// Drives until every run has ended, is parked, or waits for input that is not available here.
 pub(crate) async fn drive(app: &App, session: Session) -> Result<DriveOutcome, Failure> {
-    let mut outcome = drive_session(app, session).await?;
+    let mut outcome = app.viewer.drive(app, session).await?;
     if outcome.ending == WatchEnd::Settled && gate_policy(&app.ui) == GatePolicy::Stop {
         leave_windows(app, &mut outcome).await?;
+    }
+    for DrivenRun { state, .. } in &mut outcome.runs {
+        // People may have ended an outage that the history still has.
+        if state.ended.is_some() && Unfinished::is_possible(state) {
+            state.held = app.runner.model(state.run).await?.model.view.state.held;
+        }
     }
     let runs = outcome.runs.iter().map(|driven| &driven.state);
     for fleet in runs.filter(|run| RunKind::of(run) == RunKind::Fleet && run.ended.is_none()) {
@@ -100,13 +107,40 @@ pub(crate) async fn drive(app: &App, session: Session) -> Result<DriveOutcome, F
     Ok(outcome)
 }
 
-async fn drive_session(app: &App, session: Session) -> Result<DriveOutcome, Failure> {
-    #[cfg(all(test, feature = "sim"))]
-    if let Some(process) = crate::sim::search::Process::current() {
-        let runs = process.work(session.drive(gate_policy(&app.ui))?).await?;
-        let ending = WatchEnd::Settled;
-        return Ok(DriveOutcome { ending, runs });
+/// Stays with runs while a worker drives them.
+pub(crate) trait RunViewer: Send + Sync {
+    /// Drives the session's runs in this process.
+    fn drive<'a>(
+        &'a self,
+        app: &'a App,
+        session: Session,
+    ) -> LocalBoxFuture<'a, Result<DriveOutcome, Failure>>;
+
+    /// Follows a run that the worker of another process drives.
+    fn follow<'a>(&'a self, app: &'a App, run: RunId) -> LocalBoxFuture<'a, Outcome>;
+}
+
+/// Shows runs live, takes answers from the terminal, and handles the signals of the process.
+pub(crate) struct LiveViewer;
+
+impl RunViewer for LiveViewer {
+    fn drive<'a>(
+        &'a self,
+        app: &'a App,
+        session: Session,
+    ) -> LocalBoxFuture<'a, Result<DriveOutcome, Failure>> {
+        Box::pin(drive_session(app, session))
     }
+
+    fn follow<'a>(&'a self, app: &'a App, run: RunId) -> LocalBoxFuture<'a, Outcome> {
+        Box::pin(async move {
+            let (ending, run) = watch_remote(app, run).await?;
+            Ok(conclude_watched(app, run, ending).await)
+        })
+    }
+}
+
+async fn drive_session(app: &App, session: Session) -> Result<DriveOutcome, Failure> {
     let dir = app.journal()?;
     let journal = app.runner.view().ok();
     let live = LiveView::new(
@@ -280,12 +314,7 @@ pub(crate) async fn follow_handed_over(app: &App, run: RunId, detach: bool) -> O
 
 /// Follows a run that the worker of another process drives.
 pub(crate) async fn follow(app: &App, run: RunId) -> Outcome {
-    #[cfg(all(test, feature = "sim"))]
-    if crate::sim::search::Process::current().is_some() {
-        return Ok(Exit::Done);
-    }
-    let (ending, run) = watch_remote(app, run).await?;
-    Ok(conclude_watched(app, run, ending).await)
+    app.viewer.follow(app, run).await
 }
 
 /// Reports the status of a run driven by another process. Detaching does not stop it.
@@ -367,8 +396,9 @@ fn unfinished(app: &App, run: &OpenRun) -> Option<RunModel> {
         return None;
     }
     // The status says all that is known of a journal that can't be read.
-    let view = app.runner.view().ok()?.run(run.run).ok()?.view;
-    let mut model = RunModel::with_hints(view, app.runner.hints(run));
+    let journal = app.runner.view().ok()?;
+    let mut model = RunModel::with_hints(journal.run(run.run).ok()?.view, app.runner.hints(run));
+    journal.reverted().apply_to_model(&mut model);
     model.is_driven = false;
     (!Unfinished::of(&model).is_empty()).then_some(model)
 }
@@ -440,6 +470,14 @@ fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
                 format!("run {id:#} {status} after {took}{error}"),
                 next,
                 Exit::RunFailed,
+            )
+        }
+        RunStatus::Parked if run.is_overtaken() => {
+            let seen = run.paused.as_ref().map_or("", |hold| &hold.reason);
+            (
+                format!("run {id:#} is held, since the cluster has moved on: {seen}"),
+                vec![format!("windlass resume {id:#}    # says what is left")],
+                Exit::NeedsPerson,
             )
         }
         RunStatus::Parked => {

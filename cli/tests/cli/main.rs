@@ -22,6 +22,7 @@ mod nights;
 mod one_screen;
 mod operators;
 mod overrides;
+mod overtaken;
 mod rehearse;
 mod rehearse_continued;
 mod served;

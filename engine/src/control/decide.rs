@@ -1,7 +1,7 @@
 //! From a request to the events that record it: one pure function.
 
 use crate::control::overrides::{self, Attribution, OverriddenStep};
-use crate::control::{Action, Refusal, Request, recovery, withdrawal};
+use crate::control::{Action, OVERTAKEN_CHECK, Refusal, Request, recovery, withdrawal};
 use crate::event::Event;
 use crate::ids::CommandId;
 use crate::state::{OpenCommand, OpenRun};
@@ -99,6 +99,9 @@ fn event_for(
         Action::Unpark => Event::RunUnparked { by, reason },
         Action::Unpause if state.paused.is_none() => return Err(Refusal::NotPaused { run }),
         Action::Unpause => Event::RunUnpaused { by, reason },
+        Action::Pause if state.cancelling && by == OVERTAKEN_CHECK => {
+            return Err(Refusal::AlreadyCancelling { run });
+        }
         Action::Pause => overrides::pause(state, author()?)?,
         Action::Retry { step } => overrides::retry(&named(step)?, author()?, context)?,
         Action::Skip { step } => overrides::skip(&named(step)?, author()?, context)?,

@@ -4,6 +4,7 @@
 mod decide;
 mod offline;
 mod overrides;
+mod overtaken;
 mod recovery;
 mod refusal;
 mod request;
@@ -11,6 +12,7 @@ mod withdrawal;
 
 pub use decide::{DecisionContext, decide, text_digest};
 pub use offline::{record_offline, record_offline_with};
+pub use overtaken::OVERTAKEN_CHECK;
 pub use recovery::{RECOVERY_SIGNAL, RESTORE_CHECK, Recovery};
 pub use refusal::Refusal;
 pub use request::{Action, Request};

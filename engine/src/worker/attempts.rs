@@ -57,11 +57,12 @@ impl Worker {
                 Check::Made(Ok(())) => run_once().await,
                 Check::Made(Err(refusal)) => Err(refusal),
                 // Boxed, because spawning copies a task several times.
-                Check::Due(inquiry) => {
+                Check::Due(mut inquiry) => {
                     Box::pin(async {
                         if let Some(until_ready) = until_ready {
                             let _ = until_ready.await;
                         }
+                        let _slot = inquiry.take_slot().await;
                         let before = hook
                             .as_ref()
                             .map_or(Before::Proceed, |hook| hook.before(&info));

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::oneshot;
+use futures::future::BoxFuture;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::activity::{ActivityError, Attempt, Effect};
 use crate::context::Policy;
@@ -64,15 +65,21 @@ impl Worker {
     pub(super) fn inquiry(&self, info: &AttemptInfo, policy: &Policy) -> Inquiry {
         let mut inquiry = Inquiry {
             attempt: info.attempt,
+            lookout: self.lookout(info.attempt.run).and_then(|it| it.check()),
             keepers: Vec::new(),
             permits: None,
+            slots: None,
             worker: self.sender.clone(),
         };
         if policy.can_expire() {
             inquiry.keepers = self.keepers(info.attempt.run);
         }
         let permits = &self.registry.permits;
-        if info.class != Effect::Observe && !policy.is_revert && !permits.is_empty() {
+        let is_checked = info.class != Effect::Observe && !policy.is_revert;
+        if is_checked {
+            inquiry.slots.clone_from(&self.registry.write_slots);
+        }
+        if is_checked && !permits.is_empty() {
             let is_drastic = policy.checked.is_some() || info.class == Effect::Irreversible;
             let write = PendingWrite {
                 run: info.attempt.run,
@@ -202,9 +209,12 @@ pub(super) fn refusal_after_cancel(
 /// The parts of the check that take time, and so run in the attempt's task.
 pub(super) struct Inquiry {
     attempt: Attempt,
+    /// Pauses the run if it is overtaken.
+    lookout: Option<BoxFuture<'static, bool>>,
     /// The changes that must be in force.
     keepers: Vec<Arc<Keeper>>,
     permits: Option<(Vec<Arc<dyn Permit>>, PendingWrite)>,
+    slots: Option<Arc<Semaphore>>,
     worker: MailboxSender,
 }
 
@@ -217,16 +227,28 @@ pub(super) struct Answered {
 
 impl Inquiry {
     pub(super) fn is_empty(&self) -> bool {
-        self.keepers.is_empty() && self.permits.is_none()
+        self.lookout.is_none()
+            && self.keepers.is_empty()
+            && self.permits.is_none()
+            && self.slots.is_none()
+    }
+
+    /// Waits until fewer writes run than the registry allows. The attempt holds the slot to its end.
+    pub(super) async fn take_slot(&mut self) -> Option<OwnedSemaphorePermit> {
+        // The semaphore is never closed.
+        self.slots.take()?.acquire_owned().await.ok()
     }
 
     /// The worker has the last word, so that a request that arrives in the meantime counts.
     pub(super) async fn make(self) -> Result<(), ActivityError> {
+        if let Some(lookout) = self.lookout {
+            lookout.await;
+        }
         require_kept(&self.keepers).await?;
         let (reply, decision) = oneshot::channel();
         let answered = Answered {
             attempt: self.attempt,
-            outside: self.ask_permits().await,
+            outside: Self::ask_permits(self.permits).await,
             reply,
         };
         // If the worker is gone, there is no decision.
@@ -235,8 +257,8 @@ impl Inquiry {
         decision.unwrap_or_else(|_| Err(postponed("the runner has stopped")))
     }
 
-    async fn ask_permits(&self) -> Permission {
-        let Some((permits, write)) = &self.permits else {
+    async fn ask_permits(permits: Option<(Vec<Arc<dyn Permit>>, PendingWrite)>) -> Permission {
+        let Some((permits, write)) = &permits else {
             return Permission::Granted;
         };
         let mut answer = Permission::Granted;

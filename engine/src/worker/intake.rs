@@ -103,6 +103,7 @@ impl Worker {
         }
         match &request.what {
             Action::Cancel => self.abort_ended_attempts(run, was_suspended),
+            Action::Pause => self.abort_waits_if_overtaken(run),
             Action::Unpark | Action::Unpause | Action::Retry { .. } => self.resume_run(run),
             Action::Skip { .. } | Action::MarkDone { .. } if was_suspended => self.resume_run(run),
             // A run that was held after a restore may get its earlier pause back.
@@ -113,7 +114,6 @@ impl Worker {
             | Action::Signal { .. }
             | Action::Approve { .. }
             | Action::Reject { .. }
-            | Action::Pause
             | Action::Skip { .. }
             | Action::MarkDone { .. }
             | Action::SetTimeout { .. }

@@ -17,6 +17,7 @@ use crate::json::Json;
 use crate::observation::Observer;
 use crate::replay::Kept;
 use crate::time::Timestamp;
+use crate::worker::lookout::Lookout;
 use crate::worker::{ActiveRun, Message, Progress, Worker, WorkerHandle};
 use crate::workflow::{ActivityEntry, AttemptSetting, guarded};
 
@@ -38,6 +39,9 @@ const RECORDED_AT_ONCE: u32 = 2;
 const RECORD_INTERVAL: Duration = Duration::from_secs(3600);
 
 const NOT_RECORDED: &str = "not-recorded";
+
+/// The code of a restore that was not made, because the run is overtaken.
+const OVERTAKEN: &str = "run-overtaken";
 
 /// One kept change, or one watch.
 pub(super) struct Keeping {
@@ -68,6 +72,7 @@ pub(super) struct Keeper {
     setting: AttemptSetting,
     observer: Observer,
     worker: WorkerHandle,
+    lookout: Option<Lookout>,
     by: String,
     /// Locked for a whole round, so that one undo is recorded once.
     tally: tokio::sync::Mutex<Tally>,
@@ -100,7 +105,11 @@ impl Worker {
         let Some(machine) = &driven.machine else {
             return;
         };
-        driven.was_driven |= !is_suspended;
+        if machine.state.is_overtaken() {
+            driven.was_driven = false;
+            return driven.keepers.clear();
+        }
+        driven.was_driven |= !is_suspended && !machine.state.cancelling;
         let was_driven = driven.was_driven;
         let is_at_rest = is_suspended && driven.attempts.is_empty();
         let held = &machine.state.held;
@@ -171,6 +180,7 @@ impl Worker {
             },
             observer: self.observer(run, None),
             worker: self.handle(),
+            lookout: self.lookout(run),
             by: self.registry.program.name().to_owned(),
             tally: tokio::sync::Mutex::default(),
         });
@@ -389,10 +399,12 @@ impl Keeper {
 
     /// A [`round`](Self::round) that overlooks what something else has covered.
     async fn gap(&self) -> Result<Option<String>, ActivityError> {
-        let Some(what) = self.round().await? else {
-            return Ok(None);
-        };
-        Ok((!self.is_covered().await).then_some(what))
+        match self.round().await {
+            Ok(Some(what)) => Ok((!self.is_covered().await).then_some(what)),
+            // The run is paused or cancelled now, and the worker goes by that.
+            Err(error) if error.code == OVERTAKEN => Ok(None),
+            other => other,
+        }
     }
 
     /// In doubt it is not.
@@ -413,6 +425,11 @@ impl Keeper {
             tally.is_restoring = false;
             return Ok(None);
         };
+        if let Some(is_overtaken) = self.lookout.as_ref().and_then(Lookout::check)
+            && is_overtaken.await
+        {
+            return Err(ActivityError::permanent(OVERTAKEN, "the run is overtaken"));
+        }
         let now = self.setting.clock.now();
         let is_due =
             tally.recorded < RECORDED_AT_ONCE || now.since(tally.recorded_at) >= RECORD_INTERVAL;

@@ -19,6 +19,7 @@ mod intake;
 mod keep;
 mod linger;
 mod load;
+mod lookout;
 mod mailbox;
 mod metrics;
 mod options;
@@ -176,6 +177,7 @@ pub struct Worker {
     awaits_first_run: bool,
     keeps_watch: bool,
     linger: Option<linger::Linger>,
+    find_overtaking: Option<lookout::FindOvertaking>,
     sleeper: Option<hibernation::Sleeper>,
     outages: Option<outage::Outages>,
     ended_logins: Option<outage::Outages>,
@@ -221,6 +223,7 @@ impl Worker {
             stopping: false,
             keeps_watch: false,
             linger: None,
+            find_overtaking: None,
             sleeper: None,
             outages: None,
             ended_logins: None,
@@ -268,7 +271,7 @@ struct ActiveRun {
     progress: BTreeMap<CommandId, LastProgress>,
     keepers: BTreeMap<String, keep::Keeping>,
     observer_memory: crate::observation::Memory,
-    /// Whether this worker has seen it neither paused nor parked.
+    /// Whether this worker has seen it neither paused, parked nor cancelled.
     was_driven: bool,
     /// Whether it is an earlier worker's, and the history does not name this one yet.
     is_inherited: bool,

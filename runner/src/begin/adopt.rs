@@ -9,6 +9,7 @@ use windlass_cluster::Cluster;
 use windlass_cluster::lease::AcquireMode;
 use windlass_cluster::shell::quote;
 use windlass_engine::archive::ImportError;
+use windlass_engine::control::OVERTAKEN_CHECK;
 use windlass_engine::journal::Journal;
 use windlass_engine::replica::Adoptable;
 use windlass_engine::secrets::scrub;
@@ -24,13 +25,13 @@ use crate::drive::session::Session;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::host::identity::{current_user, hostname};
+use crate::inspect::overtaken::find_overtaking;
 use crate::inspect::select::is_named;
 use crate::journal::{ImportMarker, matches_id, short_ids};
 use crate::labels;
 use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource};
 use crate::restore::{is_position, lacked_position, lacks_pause};
-use crate::run::recorded::ADOPTED;
-use crate::run::recorded::adopted_from;
+use crate::run::recorded::{ADOPTED, Overtaking, adopted_from};
 use crate::runner::{Runner, RunnerFuture};
 use crate::stops::RunWord;
 
@@ -147,8 +148,7 @@ impl RunAdoption<'_> {
         approver
             .approve(&format!("A run from replica {replica}"), &allowed)
             .await?;
-        let pools = open_pools(&found, &runs);
-        self.take_over(cluster, runs, &allowed, &pools).await
+        self.take_over(cluster, runs, &allowed, &found).await
     }
 
     /// For a replica in a cluster, the lease knows how its runs have ended.
@@ -207,7 +207,7 @@ impl RunAdoption<'_> {
         cluster: Arc<Cluster>,
         runs: Vec<RunId>,
         allowed: &[String],
-        pools: &[OpenPool],
+        first_read: &[Adoptable],
     ) -> Result<Adopted, Failure> {
         let from = &self.options.from;
         let only = if let [run] = runs.as_slice() {
@@ -228,8 +228,10 @@ impl RunAdoption<'_> {
             force: self.options.force,
         };
         let id = session.id;
-        let mut ownership =
-            ownership::acquire(self.runner, &cluster, id, &mode, &runs, pools).await?;
+        let ownership = ownership::acquire(self.runner, &cluster, id, &mode, &runs).await?;
+        let make_safe = MakeSafe::on(self.runner, &cluster);
+        let pools = open_pools(&make_safe, first_read, &runs).await;
+        let mut writes = make_safe.pause_pools(&pools).await;
         // The replica may have grown since it was first read.
         let found = self.source.open_runs().await?;
         if local_uses(&found, &runs)
@@ -246,15 +248,14 @@ impl RunAdoption<'_> {
                 "find out who can write to the replica",
             ));
         }
-        let make_safe = MakeSafe::on(self.runner, &cluster);
-        let mut later_pools = open_pools(&found, &runs);
+        let mut later_pools = open_pools(&make_safe, &found, &runs).await;
         later_pools.retain(|pool| !pools.contains(pool));
-        let mut writes = ownership.take_safe_writes();
         writes.extend(make_safe.pause_pools(&later_pools).await);
         let adopted: Vec<OpenRun> = states(&found, &runs).collect();
         let mut paused = 0;
         for found in found.into_iter().filter(|found| runs.contains(&found.run)) {
-            paused += usize::from(self.import(&mut session, found, &ownership)?);
+            let seen = find_overtaking(&cluster, clock, &found.records).await;
+            paused += usize::from(self.import(&mut session, found, &ownership, seen)?);
         }
         let is_handover = ownership.was_released();
         for run in &adopted {
@@ -324,6 +325,7 @@ impl RunAdoption<'_> {
         session: &mut Session,
         found: Adoptable,
         ownership: &Ownership,
+        overtaking: Option<Overtaking>,
     ) -> Result<bool, Failure> {
         let is_superseded = self.is_superseded(ownership, &found);
         let on_lease = ownership.positions().on_lease(found.run);
@@ -379,6 +381,19 @@ impl RunAdoption<'_> {
                 reason: pause_reason(lacked.as_deref(), earlier_pause.as_ref()),
             });
         }
+        // It takes the place of the adoption's pause, so that one decision is enough. The worker checks
+        // a run that has another pause, or more history than its replica.
+        let mut is_held = false;
+        if let Some(seen) = overtaking
+            && !was_paused
+            && history.len() as u64 == replicated
+        {
+            is_held = true;
+            events.push(Event::RunPaused {
+                by: OVERTAKEN_CHECK.to_owned(),
+                reason: seen.to_string(),
+            });
+        }
         if !events.is_empty() {
             // One commit, so that a crash can't leave the run adopted but not paused.
             append(session.journal.as_mut(), &history, events, &session.clock)?;
@@ -397,7 +412,7 @@ impl RunAdoption<'_> {
         if let Some(position) = &lacked {
             (self.runner).report(RunnerEvent::ReplicaLacks { run, position });
         }
-        Ok(was_paused || !is_complete)
+        Ok(was_paused || is_held || !is_complete)
     }
 }
 
@@ -451,11 +466,17 @@ fn states(found: &[Adoptable], runs: &[RunId]) -> impl Iterator<Item = OpenRun> 
         .filter_map(|found| OpenRun::fold(&found.records))
 }
 
-fn open_pools(found: &[Adoptable], runs: &[RunId]) -> Vec<OpenPool> {
-    let adopted = found.iter().filter(|found| runs.contains(&found.run));
-    adopted
-        .flat_map(|found| OpenPool::of_replica(&found.records))
-        .collect()
+/// Those of an overtaken run are left to the people who have overtaken it.
+async fn open_pools(make_safe: &MakeSafe, found: &[Adoptable], runs: &[RunId]) -> Vec<OpenPool> {
+    let MakeSafe { cluster, clock, .. } = make_safe;
+    let mut pools = Vec::new();
+    for Adoptable { records, .. } in found.iter().filter(|found| runs.contains(&found.run)) {
+        let open = OpenPool::of_replica(records);
+        if !open.is_empty() && find_overtaking(cluster, clock, records).await.is_none() {
+            pools.extend(open);
+        }
+    }
+    pools
 }
 
 /// The runs' actions on this machine. Inputs suffice: a step that does not follow from the input

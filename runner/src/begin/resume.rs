@@ -116,6 +116,14 @@ impl Resumption<'_> {
         if self.only.is_some() && RunKind::of(first) == RunKind::Fleet {
             self.runner.secure_suspended(self.access, first).await?;
         }
+        // With a context, only the cluster tells which of them are meant.
+        let are_meant = self.only.is_some() || self.access.named_context().is_none();
+        if are_meant
+            && open.iter().all(OpenRun::is_overtaken)
+            && !self.options.replica.changes_anything()
+        {
+            return Ok(Resumed::Suspended(open));
+        }
         Box::pin(self.secure(&open)).await?;
         // A parked run that is not named stays parked.
         let continuing = open
@@ -197,6 +205,11 @@ fn paused(run: &OpenRun) -> Option<Failure> {
     let pause = run.paused.as_ref()?;
     if let Some(held) = recovery_needed(run) {
         return Some(held);
+    }
+    if run.is_overtaken() {
+        let message = format!("run {:#} is held: {}", run.run, pause.reason);
+        let next = format!("windlass explain {:#}", run.run);
+        return Some(Failure::new(FailureClass::NeedsPerson, message, next));
     }
     let mut message = format!(
         "run {:#} was paused by {}: {}",

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use windlass_cluster::Cluster;
+use windlass_engine::control::Request;
 use windlass_engine::journal::{JournalId, LockOwner};
 use windlass_engine::{Clock, Hibernation, OpenRun, Registry, RunId};
 
 use crate::connect::locate::{ReachedCluster, no_context};
 use crate::connect::reconnect::Reconnect;
 use crate::drive::make_safe::SafeWrite;
-use crate::drive::open_pool::OpenPool;
 use crate::drive::ownership::{self, Ownership};
 use crate::drive::permit::StopPermit;
 use crate::failure::{Failure, FailureClass};
@@ -87,7 +87,7 @@ impl Claimant<'_> {
             .await
     }
 
-    /// Takes the cluster if its lease is free, and pauses the pools that `open` have left open.
+    /// Takes the cluster if its lease is free, and [takes up](Ownership::take_up) the `open` runs.
     pub(crate) async fn take(
         &self,
         cluster: &Arc<Cluster>,
@@ -95,19 +95,19 @@ impl Claimant<'_> {
         open: &[OpenRun],
         attempts: ClaimAttempts<'_>,
     ) -> Result<UnlessTaken<ClusterClaim>, Failure> {
-        let pools = OpenPool::of_runs(cluster, open);
         let leased = match attempts {
-            ClaimAttempts::One(reserved) => self.lease(cluster, reserved, &pools).await?,
+            ClaimAttempts::One(reserved) => self.lease(cluster, reserved).await?,
             ClaimAttempts::ThroughOutage(reconnect) => {
-                reconnect
-                    .retry(|| self.lease(cluster, None, &pools))
-                    .await?
+                reconnect.retry(|| self.lease(cluster, None)).await?
             }
         };
-        let (unit, ownership) = match leased {
+        let (unit, mut ownership) = match leased {
             Ok(leased) => leased,
             Err(holder) => return Ok(Err(holder)),
         };
+        if let Some(ownership) = &mut ownership {
+            Box::pin(ownership.take_up(self.runner, cluster, open)).await;
+        }
         let claim = self.replicate(cluster, clock, unit, ownership).await?;
         Ok(Ok(claim))
     }
@@ -116,7 +116,6 @@ impl Claimant<'_> {
         &'a self,
         cluster: &'a Arc<Cluster>,
         reserved: Option<UnitClaim>,
-        pools: &'a [OpenPool],
     ) -> RunnerFuture<'a, UnlessTaken<(Option<UnitClaim>, Option<Ownership>)>> {
         Box::pin(async move {
             let mut unit = reserved;
@@ -129,7 +128,7 @@ impl Claimant<'_> {
             let Self {
                 runner, journal, ..
             } = *self;
-            let lease = ownership::acquire_under(runner, cluster, journal, unit.as_ref(), pools);
+            let lease = ownership::acquire_under(runner, cluster, journal, unit.as_ref());
             let ownership = lease.await?;
             Ok(Ok((unit, ownership)))
         })
@@ -189,6 +188,13 @@ impl ClusterClaim {
         let ownership = self.ownership.as_mut();
         ownership
             .map(Ownership::take_safe_writes)
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn take_holds(&mut self) -> Vec<Request> {
+        let ownership = self.ownership.as_mut();
+        ownership
+            .map(|own| std::mem::take(&mut own.holds))
             .unwrap_or_default()
     }
 

@@ -5,6 +5,7 @@ pub(crate) mod direct;
 pub(crate) mod front;
 pub(crate) mod leave_window;
 pub(crate) mod login;
+pub(crate) mod lookout;
 pub(crate) mod make_safe;
 pub(crate) mod open_pool;
 pub(crate) mod ownership;

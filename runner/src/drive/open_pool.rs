@@ -2,7 +2,7 @@
 
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::openshift::round::{FindRollout, OpenRound};
-use windlass_cluster::{Cluster, PoolName};
+use windlass_cluster::PoolName;
 use windlass_engine::{Event, OpenCommand, OpenRun, Record, RunId};
 use windlass_workflows::{is_guard, paused_pool};
 
@@ -14,20 +14,6 @@ pub(crate) struct OpenPool {
 }
 
 impl OpenPool {
-    /// Those of this journal's runs on a cluster.
-    pub(crate) fn of_runs(cluster: &Cluster, runs: &[OpenRun]) -> Vec<Self> {
-        let mut found = Vec::new();
-        for run in runs {
-            if run.ended.is_none()
-                && run.cluster.as_deref() == Some(cluster.id().as_str())
-                && let Some(pool) = pool_in_doubt(run)
-            {
-                found.push(Self { run: run.run, pool });
-            }
-        }
-        found
-    }
-
     /// A replica may lack the last round. So each pool counts that the run rolls in rounds, and
     /// still keeps paused.
     pub(crate) fn of_replica(records: &[Record]) -> Vec<Self> {
@@ -66,7 +52,7 @@ pub(crate) fn pool_in_doubt(run: &OpenRun) -> Option<PoolName> {
 
 /// For a run that no worker drives.
 pub fn open_pool_warning(run: &OpenRun) -> Option<String> {
-    let pool = pool_in_doubt(run).filter(|_| run.ended.is_none())?;
+    let pool = pool_in_doubt(run).filter(|_| run.ended.is_none() && !run.is_overtaken())?;
     let state = if run.held.keys().any(|key| is_guard(key)) {
         "open, and held only by its admission policy"
     } else {

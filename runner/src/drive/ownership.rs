@@ -10,15 +10,19 @@ use windlass_cluster::Cluster;
 use windlass_cluster::lease::{
     self, AcquireMode, Claim, Holder, LeaseError, LeaseGuard, Lost, ReleaseOutcome, RunPositions,
 };
+use windlass_engine::control::Request;
 use windlass_engine::journal::JournalId;
-use windlass_engine::{Clock as _, RunId, SystemClock, WorkerHandle};
+use windlass_engine::{Clock as _, OpenRun, RunId, SystemClock, WorkerHandle};
 
 use crate::drive::login::LoginKeeper;
+use crate::drive::lookout::Lookout;
 use crate::drive::make_safe::{MakeSafe, SafeWrite};
-use crate::drive::open_pool::OpenPool;
+use crate::drive::open_pool::{OpenPool, pool_in_doubt};
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::host::identity::{current_user, hostname, machine_id};
+use crate::restore::lacked_position;
+use crate::run::overtaken::Expectation;
 use crate::runner::Runner;
 use crate::shared::UnitClaim;
 use crate::stops::StopKeeper;
@@ -28,6 +32,9 @@ pub(crate) struct Ownership {
     held: LeaseGuard,
     pub(crate) stops: StopKeeper,
     pub(crate) login: LoginKeeper,
+    pub(crate) lookout: Lookout,
+    /// The pauses of overtaken runs, until they are recorded.
+    pub(crate) holds: Vec<Request>,
     /// The pools that it paused first, until they are recorded.
     safe_writes: Vec<SafeWrite>,
 }
@@ -36,17 +43,16 @@ pub(crate) struct Ownership {
 const RELEASE_LIMIT: Duration = Duration::from_secs(5);
 
 /// Acquires the lease for this journal and claims adopted runs in the same write. Waits until no
-/// other worker can be acting on the cluster, and then closes the `open` pools.
+/// other worker can be acting on the cluster.
 pub(crate) async fn acquire(
     runner: &Runner,
     cluster: &Arc<Cluster>,
     journal: JournalId,
     taking: &AcquireMode,
     adopting: &[RunId],
-    open: &[OpenPool],
 ) -> Result<Ownership, Failure> {
     let holder = holder(runner.journal_dir()?, journal)?;
-    take(runner, cluster, holder, taking, adopting, open).await
+    take(runner, cluster, holder, taking, adopting).await
 }
 
 /// Acquires the lease if it is free. Under a claim in a shared journal, it is also taken at once
@@ -57,13 +63,12 @@ pub(crate) async fn acquire_under(
     cluster: &Arc<Cluster>,
     journal: JournalId,
     claim: Option<&UnitClaim>,
-    open: &[OpenPool],
 ) -> Result<Option<Ownership>, Failure> {
     if cluster.is_none() {
         return Ok(None);
     }
     let Some(claim) = claim else {
-        let acquired = acquire(runner, cluster, journal, &AcquireMode::IfFree, &[], open).await;
+        let acquired = acquire(runner, cluster, journal, &AcquireMode::IfFree, &[]).await;
         return acquired.map(Some);
     };
     // Each claim is a holder of its own: an earlier one may have ended before its wait was over.
@@ -73,7 +78,7 @@ pub(crate) async fn acquire_under(
     tokio::select! {
         biased;
         () = claim.lost() => Err(claim_lost()),
-        taken = take(runner, cluster, holder, &AcquireMode::IfFree, &[], open) => taken.map(Some),
+        taken = take(runner, cluster, holder, &AcquireMode::IfFree, &[]) => taken.map(Some),
     }
 }
 
@@ -83,7 +88,6 @@ async fn take(
     holder: Holder,
     taking: &AcquireMode,
     adopting: &[RunId],
-    open: &[OpenPool],
 ) -> Result<Ownership, Failure> {
     runner.refuse_own_cluster(cluster).await?;
     let claim = Claim {
@@ -96,13 +100,6 @@ async fn take(
         runner.report(RunnerEvent::LeaseProgress(text));
     })
     .await?;
-    let mut pools = open.to_vec();
-    // This journal's history of such a run is out of date.
-    pools.retain(|pool| held.adopted_elsewhere(pool.run).is_none());
-    let mut safe_writes = Vec::new();
-    if !pools.is_empty() {
-        safe_writes = MakeSafe::on(runner, cluster).pause_pools(&pools).await;
-    }
     let stops = StopKeeper::new(cluster, held.stops());
     // The first holder of a new lease puts back the stops of one that was deleted.
     if held.epoch() == 1 {
@@ -116,7 +113,9 @@ async fn take(
         held,
         stops,
         login: LoginKeeper::new(cluster),
-        safe_writes,
+        lookout: Lookout::new(runner, cluster),
+        holds: Vec::new(),
+        safe_writes: Vec::new(),
     })
 }
 
@@ -169,6 +168,40 @@ fn holder(dir: &Path, id: JournalId) -> Result<Holder, Failure> {
 }
 
 impl Ownership {
+    /// Finds which of these runs are overtaken, and closes the pools that the others have left open.
+    pub(crate) async fn take_up(
+        &mut self,
+        runner: &Runner,
+        cluster: &Arc<Cluster>,
+        runs: &[OpenRun],
+    ) {
+        let make_safe = MakeSafe::on(runner, cluster);
+        let mut pools = Vec::new();
+        for state in runs {
+            let run = state.run;
+            if state.ended.is_some()
+                || state.cluster.as_deref() != Some(cluster.id().as_str())
+                || self.held.adopted_elsewhere(run).is_some()
+            {
+                continue;
+            }
+            let history = self.lookout.history(run).await.unwrap_or_default();
+            self.lookout.add(run, Expectation::of(&history));
+            // A history that the lease shows to be outdated gets the hold of a restored journal.
+            let on_lease = self.positions().on_lease(run);
+            if on_lease.is_none_or(|it| lacked_position(&history, &it, false).is_none())
+                && let Some(seen) = self.lookout.check(run, &make_safe.clock, &history).await
+            {
+                if state.paused.is_none() && !state.cancelling {
+                    self.holds.push(seen.hold(run));
+                }
+            } else if let Some(pool) = pool_in_doubt(state) {
+                pools.push(OpenPool { run, pool });
+            }
+        }
+        self.safe_writes = make_safe.pause_pools(&pools).await;
+    }
+
     /// The number of times the lease was acquired.
     pub(crate) fn epoch(&self) -> u64 {
         self.held.epoch()

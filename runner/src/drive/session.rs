@@ -145,8 +145,7 @@ impl Session {
     ) -> Result<(), Failure> {
         let claimant = self.claimant();
         let taken = claimant.take(cluster, &self.clock, open, attempts).await?;
-        self.keep(taken.map_err(|holder| claimed_by(cluster.id().as_str(), &holder))?);
-        Ok(())
+        self.keep(taken.map_err(|holder| claimed_by(cluster.id().as_str(), &holder))?)
     }
 
     /// The session keeps the lease, or releases it if the replica can't be attached.
@@ -159,8 +158,7 @@ impl Session {
         let claimant = self.claimant();
         let claim = claimant.replicate(cluster, &self.clock, unit, ownership);
         let claim = claim.await?;
-        self.keep(claim);
-        Ok(())
+        self.keep(claim)
     }
 
     fn claimant(&self) -> Claimant<'_> {
@@ -172,9 +170,11 @@ impl Session {
         }
     }
 
-    fn keep(&mut self, mut claim: ClusterClaim) {
+    fn keep(&mut self, mut claim: ClusterClaim) -> Result<(), Failure> {
         self.record_safe_writes(claim.take_safe_writes());
+        let holds = claim.take_holds();
         self.claim = Some(claim);
+        holds.iter().try_for_each(|hold| self.record(hold))
     }
 
     pub(crate) fn record_safe_writes(&mut self, writes: Vec<SafeWrite>) {

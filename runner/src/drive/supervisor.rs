@@ -371,7 +371,7 @@ impl Supervisor {
             let run = &wanted.run.state;
             let is_guarded =
                 self.is_server() && (needs_rest(run) || run.held.keys().any(needs_guard));
-            wanted.is_due && (!run.is_suspended() || is_guarded)
+            wanted.is_due && !run.is_overtaken() && (!run.is_suspended() || is_guarded)
         };
         match self.units.get(unit) {
             _ if self.is_stopping => {}

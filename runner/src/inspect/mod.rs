@@ -5,6 +5,8 @@ pub(crate) mod hints;
 pub mod labels;
 pub(crate) mod leftovers;
 pub(crate) mod models;
+pub(crate) mod overtaken;
+mod rest;
 pub(crate) mod select;
 pub(crate) mod unfinished;
 pub(crate) mod unrecorded;

@@ -59,6 +59,19 @@ impl Runner {
                 None => are_stops_unknown = true,
             }
         }
+        let state = &model.view.state;
+        // An outdated copy of a history differs from the cluster for another reason.
+        let is_current = state.ended.is_none() && taken_by.is_none() && !state.awaits_recovery();
+        if is_current
+            && !are_stops_unknown
+            && model.state_at(state.last_at).stands_still()
+            && let Err(failure) = Box::pin(self.look_at_overtaking(&mut model)).await
+        {
+            tracing::debug!(
+                cause = failure.message,
+                "can't tell if the run is overtaken"
+            );
+        }
         let others = all.models.values();
         let other_alarms = others
             .flat_map(|it| Alarm::of(it, it.view.state.last_at))
@@ -123,6 +136,8 @@ impl RunModels {
         }
         let ended = self.models.values_mut();
         runner.look_at_unfinished(journal, ended.collect()).await;
+        let open = self.models.values_mut();
+        runner.look_at_open_harms(open.collect()).await;
         Ok(())
     }
 

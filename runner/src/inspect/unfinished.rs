@@ -1,4 +1,4 @@
-//! Asks a cluster whether what an ended run has left unfinished is over. It only reads, with the
+//! Asks a cluster whether what a run has left unfinished is over. It only reads, with the
 //! rights of the run's workflow.
 
 use std::sync::Arc;
@@ -9,17 +9,19 @@ use windlass_activities::in_force::{
 };
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::infer::{InferStep, MigrationStep};
+use windlass_activities::network::reboot::{FindRebooted, ReadBoots};
 use windlass_activities::ovn_central::Central;
 use windlass_activities::ovn_central::clients::ListClients;
 use windlass_activities::vsphere::UpgradeVm;
 use windlass_cluster::Cluster;
+use windlass_cluster::views::ClusterNetwork;
 use windlass_engine::view::RunView;
 use windlass_engine::{ActivityError, Clock};
 use windlass_workflows::fate::{Harm, MIGRATION};
 use windlass_workflows::hosted::hosted_cluster;
 
 use crate::failure::{Failure, FailureClass};
-use crate::plan::Survey;
+use crate::plan::{Survey, WorkflowInput};
 use crate::run::unfinished::central::CentralChange;
 use crate::run::unfinished::steps;
 
@@ -43,11 +45,11 @@ pub async fn is_harm_over(
     found.map_err(unread)
 }
 
-fn unread(error: ActivityError) -> Failure {
+pub(super) fn unread(error: ActivityError) -> Failure {
     Failure::new(FailureClass::Failed, error.message, "retry")
 }
 
-/// Every node has booted since the switch, or the switch was withdrawn in time.
+/// Every node has booted since the switch, or the switch was withdrawn in time, or rolled back.
 async fn has_network(survey: &Survey<'_>, run: &RunView) -> Result<bool, Failure> {
     let migration = run.state.held.get(MIGRATION);
     let Some(from) = migration.and_then(|it| it.prior.to::<NetworkPlugin>().ok()) else {
@@ -58,7 +60,33 @@ async fn has_network(survey: &Survey<'_>, run: &RunView) -> Result<bool, Failure
         NetworkPlugin::OpenShiftSdn | NetworkPlugin::Kuryr => NetworkPlugin::OvnKubernetes,
     };
     let found = survey.read(InferStep { from, to }).await?;
-    Ok(found.step.is_some_and(|it| it != MigrationStep::Switched))
+    if let Some(step) = found.step {
+        return Ok(step != MigrationStep::Switched);
+    }
+    let back = survey.read(InferStep { from: to, to: from }).await?;
+    Ok(back.step > Some(MigrationStep::Switched))
+}
+
+/// The same for a runner, which may ask the hosts the way that its run reboots them. That needs no
+/// further role, and few requests while the outage is on.
+pub(super) async fn have_all_rebooted(survey: &Survey<'_>, run: &RunView) -> Result<bool, Failure> {
+    let mut input = WorkflowInput::parse(&run.state.workflow, &run.state.input)?;
+    let network = survey.cluster.must_get(None, "cluster").await;
+    let network: ClusterNetwork = network.map_err(unread)?;
+    let both = [NetworkPlugin::OvnKubernetes, NetworkPlugin::OpenShiftSdn];
+    let plugin = both
+        .into_iter()
+        .find(|it| it.name() == network.spec.network_type);
+    let Some((plugin, migration)) = plugin.zip(input.migration_mut()) else {
+        return Ok(false);
+    };
+    let by = migration.reboot_by.clone();
+    let rebooted = survey.read(FindRebooted { plugin, by }).await?.nodes;
+    if rebooted.is_empty() {
+        return Ok(false);
+    }
+    let boots = survey.read(ReadBoots {}).await?;
+    Ok(boots.all().all(|boot| rebooted.contains(&boot.node)))
 }
 
 async fn is_central_whole(survey: &Survey<'_>, run: &RunView) -> Result<bool, Failure> {

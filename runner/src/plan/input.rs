@@ -236,7 +236,7 @@ impl WorkflowInput {
     }
 
     /// The settings of a network migration.
-    pub(super) fn migration_mut(&mut self) -> Option<&mut NetworkMigration> {
+    pub(crate) fn migration_mut(&mut self) -> Option<&mut NetworkMigration> {
         match self {
             Self::ToOvn(input) | Self::ToSdn(input) => Some(input),
             Self::FromKuryr(input) => Some(&mut input.migration),

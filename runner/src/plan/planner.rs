@@ -25,6 +25,7 @@ use super::prepared::PreparedRun;
 use super::survey::{Survey, draft_failure};
 use crate::connect::access::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
+use crate::host::zone_rules;
 use crate::journal::node_times;
 use crate::run::recorded::before_all_advice;
 use crate::runbook::{self, Runbook};
@@ -177,7 +178,7 @@ impl Planner {
     }
 
     /// As [`replan`](Self::replan), and takes over what runs have left since the input was made.
-    pub(crate) fn plan_rest(&self, mut input: WorkflowInput) -> RunnerFuture<'_, PreparedRun> {
+    pub fn plan_rest(&self, mut input: WorkflowInput) -> RunnerFuture<'_, PreparedRun> {
         Box::pin(async move {
             let Self { cluster, clock, .. } = self;
             let mut inventory = Inventory::default();
@@ -289,6 +290,8 @@ pub(super) async fn plan_with_checks(
         overrules: Vec::new(),
     };
     planner.add_stops(&mut prepared).await;
+    let other_rules = zone_rules::warning(&prepared.plan, planner.clock.now());
+    prepared.plan.warnings.extend(other_rules);
     planner.add_login_end(&mut prepared).await;
     if let Some(dump) = &planner.dump {
         dump.mark(&mut prepared, &draft.preflight);

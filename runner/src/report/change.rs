@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use windlass_engine::{OpenRun, PendingRevert};
-use windlass_workflows::fate::Fate;
+use windlass_workflows::fate::{Fate, Harm};
 use windlass_workflows::{is_guard, paused_pool};
 
 use crate::local_time;
@@ -26,6 +26,9 @@ impl ChangeFate {
     pub fn of(run: &RunModel, key: &str) -> Self {
         if Unfinished::of(run).iter().any(|one| one.key == key) {
             return Self::MustBeFinished;
+        }
+        if Harm::of(key).is_some_and(|harm| run.is_harm_over(harm)) {
+            return Self::of_key(key).max(Self::Stays);
         }
         Self::of_key(key)
     }
@@ -52,9 +55,19 @@ pub struct ChangeGroup<'a> {
     pub caveat: Option<&'static str>,
 }
 
-/// What must be finished comes first.
+/// What must be finished comes first. A harm that is over is left out.
 pub fn groups(run: &RunModel) -> Vec<ChangeGroup<'_>> {
-    group_by(&run.view.state, |key| ChangeFate::of(run, key))
+    let state = &run.view.state;
+    let mut groups = group_by(state, |key| ChangeFate::of(run, key));
+    for (key, change) in &state.held {
+        if Harm::of(key).is_some_and(|harm| run.is_harm_over(harm)) {
+            for group in &mut groups {
+                group.changes.retain(|it| it.text != change.text);
+            }
+        }
+    }
+    groups.retain(|group| !group.changes.is_empty());
+    groups
 }
 
 /// The same for an ended run that has nothing [unfinished](Unfinished).

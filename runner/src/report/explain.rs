@@ -18,7 +18,7 @@ use crate::report::schedule::RunSchedule;
 use crate::report::status::decided;
 use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
-use crate::report::{change, gate_facts, options, parked};
+use crate::report::{change, gate_facts, options, overtaken, parked};
 use crate::run::recorded::{
     ObstacleKind, PauseCause, is_plain_cancel, split_advice, split_next_command,
 };
@@ -138,6 +138,13 @@ fn lead_with_alarms(details: &RunDetails<'_>, reasons: Reasons) -> Explanation {
 }
 
 fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
+    if let Some(headline) = overtaken::headline(details.run) {
+        let mut reasons = suspended(details, headline);
+        reasons
+            .evidence
+            .splice(..0, overtaken::what_is_left(details.run));
+        return reasons;
+    }
     match details.state() {
         RunState::Ended(_) => ended(details),
         RunState::Damaged => damaged(details),
@@ -354,7 +361,7 @@ fn paused(details: &RunDetails<'_>, cause: PauseCause) -> String {
             format!("Held{since}: {}", parked::hold(state).unwrap_or_default())
         }
         PauseCause::PlanUnapproved => format!("Waiting for approval{since}: its plan"),
-        PauseCause::HistoryInDoubt | PauseCause::Person => {
+        PauseCause::HistoryInDoubt | PauseCause::Overtaken | PauseCause::Person => {
             format!("Paused{since}: {}", pause.map_or("", |it| &it.reason))
         }
     }

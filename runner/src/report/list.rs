@@ -165,6 +165,9 @@ pub fn to_release(run: &OpenRun) -> String {
 
 /// Describes the run's current step.
 pub fn step(run: &OpenRun) -> Option<String> {
+    if run.is_overtaken() && run.ended.is_none() {
+        return Some("the cluster has moved on; see `windlass explain`".to_owned());
+    }
     if let Some(PauseCause::Restored { only_ends }) = PauseCause::of_run(run) {
         let how = if only_ends { "ends" } else { "continues" };
         return Some(format!("journal restored; `windlass recover` {how} it"));

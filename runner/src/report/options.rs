@@ -43,6 +43,9 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
         };
         return vec![option(&format!("windlass recover {run:#}"), effect)];
     }
+    if details.run.overtaking().is_some() {
+        return super::overtaken::options(details.run);
+    }
     if let Some(watch) = details.watch_status() {
         return of_watch(details, &watch);
     }

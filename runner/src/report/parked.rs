@@ -19,7 +19,9 @@ pub(crate) const WAY_TO_REST: &str = "its health checks are still paused; if no 
 
 /// Whether a runner still has to resume the health checks of this suspended run.
 pub(crate) fn needs_rest(run: &OpenRun) -> bool {
-    run.parked.is_none() && run.held.keys().any(|key| is_health_check_pause(key))
+    run.parked.is_none()
+        && !run.is_overtaken()
+        && run.held.keys().any(|key| is_health_check_pause(key))
 }
 
 /// Explains a run that is paused, parked, or both.
@@ -27,6 +29,9 @@ pub fn explain(run: &OpenRun, hints: &Hints) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(hold) = run.paused.as_ref().filter(|_| run.awaits_recovery()) {
         return hold.reason.lines().skip(1).map(str::to_owned).collect();
+    }
+    if run.is_overtaken() {
+        return vec!["The run begins no step, and restores none of its changes.".to_owned()];
     }
     if PauseCause::of_run(run) == Some(PauseCause::PlanUnapproved) {
         lines.push(format!("The run has done nothing yet; {START_HOLD}."));

@@ -106,6 +106,7 @@ fn reason(run: &RunModel, now: Timestamp) -> Option<String> {
         Need::Recovery => format!("held: {}", parked::hold(state)?),
         Need::PlanApproval => "waiting for approval of its plan".to_owned(),
         Need::HistoryCheck => format!("paused: {}", state.paused.as_ref()?.reason),
+        Need::Overtaken => format!("overtaken: {}", run.overtaking()?),
         Need::Parked => format!("parked: {}", park_reason(state.parked.as_ref()?)),
         Need::Gate => format!(
             "waiting for approval at gate {}",

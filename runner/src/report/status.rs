@@ -52,6 +52,12 @@ impl RunDetails<'_> {
                 text = text.styled(&line, &red).plain("\n");
             }
         }
+        let found = super::overtaken::headline(self.run).into_iter();
+        for line in found.chain(super::overtaken::what_is_left(self.run)) {
+            for line in wrap(&line, width, 2) {
+                text = text.styled(&line, &bold).plain("\n");
+            }
+        }
         text = text.plain(&self.head(width));
         let mut section = |title: &str, lines: Vec<String>| {
             let lines: String = lines
@@ -96,9 +102,9 @@ impl RunDetails<'_> {
         for group in change::groups(self.run) {
             section(group.title, self.changes(&group));
         }
-        if self.run.view.state.is_suspended() {
+        if self.run.view.state.is_suspended() || self.run.overtaking().is_some() {
             let halt = match PauseCause::of_run(&self.run.view.state) {
-                Some(PauseCause::Restored { .. }) => "held",
+                Some(PauseCause::Restored { .. } | PauseCause::Overtaken) => "held",
                 Some(_) if self.run.view.state.parked.is_none() => "paused",
                 Some(_) | None => "parked",
             };
@@ -237,7 +243,7 @@ impl RunDetails<'_> {
         }
         let state = self.state();
         let mut text = state.label().to_owned();
-        if let RunState::Ended(_) = state {
+        if let RunState::Ended(_) | RunState::Paused(PauseCause::Overtaken) = state {
             return text;
         }
         if let Some(Pause { by, reason, .. }) = &view.state.paused {
@@ -266,6 +272,9 @@ impl RunDetails<'_> {
     }
 
     fn driver(&self) -> String {
+        if self.worker.is_none() && self.elsewhere.is_none() && self.run.overtaking().is_some() {
+            return "not running".to_owned();
+        }
         if let Some(elsewhere) = self.elsewhere {
             let idle = || format!("not running; its journal is on {}", elsewhere.machine());
             return elsewhere.driver.clone().unwrap_or_else(idle);

@@ -93,6 +93,7 @@ fn next(run: &RunModel, one: Unfinished<'_>, state: RunState) -> Option<String> 
     let resume = format!("windlass resume {id:#}");
     Some(match state {
         RunState::Ended(_) => after_the_end(run, one),
+        _ if run.overtaking().is_some() => resume,
         // A runner starts a VM also for a run that is paused.
         _ if one.course == Course::EndedByRunner && !run.is_driven => resume,
         RunState::Paused(PauseCause::Restored { .. }) => format!("windlass recover {id:#}"),
@@ -139,6 +140,8 @@ pub(super) fn after_the_end(run: &RunModel, one: Unfinished<'_>) -> String {
             let again = format!("windlass adopt-procedure {}", state.workflow);
             Some(with_host_options(recorded.unwrap_or(&again), &state.input))
         }
+        // The command would name the members that the history knows.
+        Harm::OvnQuorum if run.ends_overtaken || run.overtaking().is_some() => None,
         Harm::OvnQuorum => CentralChange::of(&run.view).and_then(|it| it.command()),
         Harm::EtcdQuorum => state.input.to().ok().as_ref().map(replace_again),
         // Which side may start, and on which data, takes a look that no command makes.
@@ -151,7 +154,7 @@ pub(super) fn after_the_end(run: &RunModel, one: Unfinished<'_>) -> String {
 }
 
 /// An adoption does not inherit how the hosts are reached.
-fn with_host_options(adopt: &str, input: &Json) -> String {
+pub(crate) fn with_host_options(adopt: &str, input: &Json) -> String {
     let mut words = vec![adopt.to_owned()];
     let migration = match input.to::<KuryrMigration>() {
         Ok(kuryr) => {

@@ -4,11 +4,9 @@
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::{self, RunPositions};
 use windlass_engine::journal::{
@@ -19,13 +17,16 @@ use windlass_workflows::login::LoginEnd;
 
 use super::course::{RunCourse, RunPosition};
 use crate::begin::watch::is_watch;
+use crate::connect::in_turns::in_turns;
 use crate::connect::locate::{ReachedCluster, no_context};
 use crate::drive::login::LoginKeeper;
+use crate::drive::lookout::Lookout;
 use crate::drive::ownership::Ownership;
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::host::identity::hostname;
 use crate::journal::is_of_one_run;
+use crate::run::overtaken::Expectation;
 use crate::run::recorded::is_restore_check;
 use crate::runner::{Runner, RunnerFuture};
 use crate::stops::{RunWord, StopKeeper};
@@ -47,6 +48,7 @@ pub(crate) struct WitnessedJournal {
     positions: Option<RunPositions>,
     stops: Option<StopKeeper>,
     login: Option<LoginKeeper>,
+    lookout: Option<Lookout>,
     /// Boxed, because the map has room for eleven, and mostly one entry.
     runs: BTreeMap<RunId, Box<RunCourse>>,
 }
@@ -63,6 +65,7 @@ impl WitnessedJournal {
             positions: lease.map(Ownership::positions),
             stops: lease.map(|own| own.stops.clone()),
             login: lease.map(|own| own.login.clone()),
+            lookout: lease.map(|own| own.lookout.clone()),
             runs: BTreeMap::new(),
         })
     }
@@ -99,6 +102,9 @@ impl Journal for WitnessedJournal {
             if let Some(login) = &self.login {
                 login.note(new.run, &new.event);
             }
+            if let Some(lookout) = &self.lookout {
+                lookout.note(new.run, new.at, &new.event);
+            }
             let before = course.position;
             course.apply(new.seq, new.at, &new.event);
             let position = course.position;
@@ -124,12 +130,14 @@ impl Journal for WitnessedJournal {
         let witness = witness.as_deref().and_then(RunPosition::parse);
         let mut course = RunCourse::against(witness);
         let mut word = RunWord::new(run);
+        let mut expected = Expectation::default();
         let mut login_end = None;
         let mut is_open = false;
         let mut wanted = ControlFlow::Continue(());
         self.journal.replay(run, &mut |record| {
             course.apply(record.seq, record.at, &record.event);
             word.apply(record.at, &record.event);
+            expected.apply(&record.event);
             login_end = LoginEnd::of(&record.event).or(login_end);
             is_open = !record.event.ends_run();
             if wanted.is_continue() {
@@ -156,6 +164,9 @@ impl Journal for WitnessedJournal {
         }
         if let Some(login) = &self.login {
             login.add(run, login_end);
+        }
+        if let Some(lookout) = &self.lookout {
+            lookout.add(run, expected);
         }
         Ok(())
     }
@@ -268,7 +279,7 @@ impl Runner {
         })
     }
 
-    /// Calls all these clusters at once.
+    /// Calls all these clusters.
     pub(super) async fn on_each<
         T: Send + 'static,
         F: Future<Output = Result<T, Failure>> + Send + 'static,
@@ -277,23 +288,16 @@ impl Runner {
         clusters: Vec<String>,
         call: impl FnOnce(Arc<Cluster>) -> F + Clone + Send + 'static,
     ) -> Vec<Result<T, Failure>> {
-        let mut calls = JoinSet::new();
+        let mut calls = Vec::new();
         for id in clusters {
             let runner = self.clone();
             let call = call.clone();
-            calls.spawn(within(WRITE_LIMIT, async move {
+            calls.push(within(WRITE_LIMIT, async move {
                 let cluster = runner.connect_to(&id).await?;
                 call(cluster).await
             }));
         }
-        let mut answers = Vec::new();
-        while let Some(answer) = calls.join_next().await {
-            answers.push(answer.unwrap_or_else(|error| match error.try_into_panic() {
-                Ok(panic) => resume_unwind(panic),
-                Err(cancelled) => Err(unanswered(&cancelled)),
-            }));
-        }
-        answers
+        in_turns(calls).await
     }
 
     /// Connects for reading to the cluster with this id, and to no other.
@@ -348,7 +352,7 @@ pub(super) async fn answered<T>(
     within(ANSWER_LIMIT, call).await
 }
 
-pub(super) async fn within<T>(
+pub(crate) async fn within<T>(
     limit: Duration,
     call: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {

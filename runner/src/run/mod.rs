@@ -4,6 +4,7 @@ pub(crate) mod calendar;
 pub mod change;
 pub mod kind;
 pub mod model;
+pub mod overtaken;
 pub mod recorded;
 pub mod state;
 pub mod unfinished;

@@ -9,6 +9,7 @@ use windlass_activities::update::watch::WatchLog;
 use windlass_cluster::lease::Stop;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, Observation, OpenCommand, Progress, Record, Timestamp};
+use windlass_workflows::fate::Harm;
 use windlass_workflows::fleet::{FleetHistory, MemberProgress};
 use windlass_workflows::login::LoginEnd;
 use windlass_workflows::{PlacedStep, PlannedStep, WINDOW_SIGNAL};
@@ -21,7 +22,8 @@ use crate::report::consent::PlanConsent;
 use crate::report::hints::Hints;
 use crate::report::interference::Interference;
 use crate::report::watch::WatchStatus;
-use crate::run::recorded::ObstacleKind;
+use crate::run::overtaken::Rest;
+use crate::run::recorded::{ObstacleKind, Overtaking, over_clause};
 use crate::stops::Told;
 
 /// One run, with its latest progress and its planned steps.
@@ -64,6 +66,13 @@ pub struct RunModel {
     pub taken_by: Option<String>,
     /// Whether the cluster has shown that, after the run had ended in an outage.
     pub is_outage_over: bool,
+    /// What the cluster has shown to be over, while the open run stands still.
+    pub harms_over: Vec<Harm>,
+    /// Set only where the cluster was asked. See [`Self::overtaking`].
+    pub found_overtaking: Option<Overtaking>,
+    pub rest: Option<Rest>,
+    /// Whether it was cancelled while it was held as overtaken.
+    pub ends_overtaken: bool,
 }
 
 /// Why a runner can't drive a run.
@@ -103,6 +112,10 @@ impl RunModel {
             obstacle: None,
             taken_by: None,
             is_outage_over: false,
+            harms_over: Vec::new(),
+            found_overtaking: None,
+            rest: None,
+            ends_overtaken: false,
         }
     }
 
@@ -112,7 +125,13 @@ impl RunModel {
             return false;
         }
         let awaited_window = self.awaits_window();
+        if matches!(record.event, Event::CancelRequested { .. }) {
+            self.ends_overtaken = self.view.state.is_overtaken();
+        }
         self.view.apply(record);
+        if matches!(record.event, Event::ActivityScheduled { .. }) {
+            self.harms_over.clear();
+        }
         // A workflow says that it waits, but not that the wait is over.
         if awaited_window && !self.awaits_window() {
             self.status = None;
@@ -201,6 +220,17 @@ impl RunModel {
     pub fn stops_at(&self, now: Timestamp) -> impl Iterator<Item = &Stop> {
         let is_open = self.view.state.ended.is_none();
         (self.stops.iter()).filter(move |stop| is_open && !stop.has_expired(now))
+    }
+
+    /// Why it is held, or will be before its next step.
+    pub fn overtaking(&self) -> Option<Overtaking> {
+        Overtaking::of_run(&self.view.state).or_else(|| self.found_overtaking.clone())
+    }
+
+    /// Whether the cluster has shown that, although the open run's history still has the harm.
+    pub(crate) fn is_harm_over(&self, harm: Harm) -> bool {
+        let is_named = |seen: Overtaking| seen.has(over_clause(harm));
+        self.harms_over.contains(&harm) || self.overtaking().is_some_and(is_named)
     }
 
     pub fn obstacle(&self) -> Option<&str> {

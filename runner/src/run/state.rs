@@ -59,6 +59,7 @@ pub enum Need {
     Recovery,
     PlanApproval,
     HistoryCheck,
+    Overtaken,
     Parked,
     Gate,
     Blocked,
@@ -78,6 +79,7 @@ impl Need {
             Self::Recovery => "recovery",
             Self::PlanApproval => "plan-approval",
             Self::HistoryCheck => "history-check",
+            Self::Overtaken => "overtaken",
             Self::Parked => "parked",
             Self::Gate => "gate",
             Self::Blocked => "blocked",
@@ -97,6 +99,7 @@ impl Need {
             Self::Recovery => "continue or end it after the restore",
             Self::PlanApproval => "approve its plan",
             Self::HistoryCheck => "compare its history with the cluster",
+            Self::Overtaken => "end it, and plan what is left",
             Self::Parked => "fix what parked it",
             Self::Gate => "answer its gate",
             Self::Blocked => "fix what holds it up",
@@ -122,7 +125,7 @@ impl RunState {
             Self::Ended(EndCause::Failed) => "failed",
             Self::Ended(EndCause::Cancelled | EndCause::Abandoned | EndCause::Moved) => "cancelled",
             Self::Damaged => "damaged",
-            Self::Paused(PauseCause::Restored { .. }) => "held",
+            Self::Paused(PauseCause::Restored { .. } | PauseCause::Overtaken) => "held",
             Self::Paused(PauseCause::HistoryInDoubt | PauseCause::Person) => "paused",
             Self::Paused(PauseCause::PlanUnapproved) | Self::AtGate { .. } => {
                 "waiting for approval"
@@ -150,6 +153,7 @@ impl RunState {
             Self::Paused(PauseCause::Restored { .. }) => Need::Recovery,
             Self::Paused(PauseCause::PlanUnapproved) => Need::PlanApproval,
             Self::Paused(PauseCause::HistoryInDoubt) => Need::HistoryCheck,
+            Self::Paused(PauseCause::Overtaken) => Need::Overtaken,
             Self::Parked => Need::Parked,
             Self::AtGate { .. } => Need::Gate,
             Self::Blocked(_) | Self::Watching(WatchState::NoView { is_lasting: true }) => {
@@ -248,6 +252,9 @@ impl RunModel {
         let state = self.state_at(now);
         if state.stands_still() && !Unfinished::of(self).is_empty() {
             return Some(Need::Unfinished);
+        }
+        if self.found_overtaking.is_some() {
+            return Some(Need::Overtaken);
         }
         state.need()
     }

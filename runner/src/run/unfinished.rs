@@ -64,6 +64,7 @@ impl<'a> Unfinished<'a> {
         if all.iter().any(is_cause) {
             all.retain(|one| one.harm != Harm::HostedApi);
         }
+        all.retain(|one| !run.is_harm_over(one.harm));
         all.sort();
         all.dedup_by_key(|one| one.harm);
         all
@@ -74,6 +75,14 @@ impl<'a> Unfinished<'a> {
         let mut keys = run.held.keys();
         keys.any(|key| key == MIGRATION || key == MOVED_SOURCE || Harm::of(key).is_some())
     }
+}
+
+/// Whether the history says that a cluster's network or a hosted cluster's API is down.
+pub(crate) fn has_outage(view: &RunView) -> bool {
+    let mut harms = view.state.held.keys().filter_map(|key| Harm::of(key));
+    harms.any(|harm| matches!(harm, Harm::HostedApi | Harm::HostedRestore))
+        || network_outage(view).is_some()
+        || move_outage(view).is_some()
 }
 
 /// For a harm that is on record. `None` if it has not begun.

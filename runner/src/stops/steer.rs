@@ -89,7 +89,7 @@ impl Runner {
     ) -> Result<Option<Pause>, Failure> {
         let is_liftable = matches!(
             PauseCause::of_run(state),
-            Some(PauseCause::Person | PauseCause::HistoryInDoubt)
+            Some(PauseCause::Person | PauseCause::HistoryInDoubt | PauseCause::Overtaken)
         );
         let pause = state
             .paused

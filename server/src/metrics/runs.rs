@@ -83,7 +83,10 @@ fn state_label(tracked: &TrackedRun) -> &'static str {
             WAITING_FOR_PERSON
         }
         RunState::Paused(
-            PauseCause::Restored { .. } | PauseCause::HistoryInDoubt | PauseCause::Person,
+            PauseCause::Restored { .. }
+            | PauseCause::HistoryInDoubt
+            | PauseCause::Overtaken
+            | PauseCause::Person,
         )
         | RunState::Ended(_) => PAUSED,
         RunState::Damaged | RunState::Blocked(_) | RunState::Interrupted => BLOCKED,

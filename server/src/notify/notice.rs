@@ -199,6 +199,7 @@ pub(super) fn needs(watched: &RunModel, now: Timestamp) -> Vec<Need> {
     match watched.state_at(now) {
         RunState::Ended(_) => return Vec::from_iter(ended(watched)),
         RunState::Paused(PauseCause::Restored { .. }) => return Vec::from_iter(held(watched)),
+        RunState::Paused(PauseCause::Overtaken) => return Vec::from_iter(paused(watched, now)),
         RunState::Paused(PauseCause::PlanUnapproved) => {
             let next = explain_command(state);
             needs.push(Need {

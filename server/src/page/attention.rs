@@ -35,7 +35,7 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Markup {
         refused: None,
     };
     let view = &run.watched.view;
-    let is_held = run.state().awaits_recovery();
+    let is_held = run.state().awaits_recovery() || run.state().is_overtaken();
     let at_gate = view.open_gates().next().is_some() && !is_held;
     html! {
         article id={ "need-" (id) } class={ "card need " (state.colour) } {

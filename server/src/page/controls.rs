@@ -124,6 +124,14 @@ const END_HELD: ControlSpec = ControlSpec {
     needs_text: false,
 };
 
+const OVERRULE: ControlSpec = ControlSpec {
+    action: "unpause",
+    label: "Go on anyway",
+    effect: "The run goes on from its own last step, and may undo what people have done since.",
+    submit: "Unpause run",
+    needs_text: false,
+};
+
 const SKIP_CLUSTER: ControlSpec = ControlSpec {
     action: "skip",
     label: "Skip a cluster",
@@ -219,6 +227,7 @@ impl RunForms<'_> {
         let spec = match PauseCause::of_run(state) {
             Some(PauseCause::PlanUnapproved) => &APPROVE_PLAN,
             Some(PauseCause::Restored { .. }) => &CONTINUE_HELD,
+            Some(PauseCause::Overtaken) => &OVERRULE,
             Some(PauseCause::HistoryInDoubt | PauseCause::Person) | None => &UNPAUSE,
         };
         html! {
@@ -250,6 +259,12 @@ impl RunForms<'_> {
                 @if operating.is_ok() { (self.control(&END_HELD, None)) } @else { (operator_denial(&operating)) }
             };
         }
+        if state.is_overtaken() {
+            return html! {
+                @if operating.is_ok() { (self.control(&CANCEL, None)) }
+                (self.unpause())
+            };
+        }
         html! {
             @if state.paused.is_some() { (self.unpause()) }
             @if operating.is_ok() {
@@ -265,13 +280,14 @@ impl RunForms<'_> {
     pub(super) fn all(&self, options: &[RunOption]) -> Markup {
         let state = self.run.state();
         let operates = self.rights.require(Role::Operator).is_ok();
+        let is_held = state.awaits_recovery() || state.is_overtaken();
         let cancel = if is_watch(state) { &END_WATCH } else { &CANCEL };
         html! {
             (self.remedies(options))
             // On a watch, this button would seem to pause the update.
             @if operates && state.paused.is_none() && !is_watch(state) { (self.control(&PAUSE, None)) }
             @if self.rights.note().is_ok() { (self.control(&NOTE, None)) }
-            @if operates && !state.cancelling && !state.awaits_recovery() { (self.control(cancel, None)) }
+            @if operates && !state.cancelling && !is_held { (self.control(cancel, None)) }
         }
     }
 

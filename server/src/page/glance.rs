@@ -50,7 +50,7 @@ fn colour(state: RunState) -> &'static str {
         RunState::Ended(EndCause::Completed) => "green",
         RunState::Ended(EndCause::Failed)
         | RunState::Damaged
-        | RunState::Paused(PauseCause::Restored { .. })
+        | RunState::Paused(PauseCause::Restored { .. } | PauseCause::Overtaken)
         | RunState::Parked
         | RunState::Blocked(_)
         | RunState::Interrupted

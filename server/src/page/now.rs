@@ -82,7 +82,9 @@ fn situation(forms: &RunForms<'_>, details: &RunDetails<'_>, explanation: &Expla
         }
         @if run.state().ended.is_none() {
             (evidence(run, details, explanation))
-            @for gate in details.run.view.open_gates() { (forms.gate(gate)) }
+            @if !run.state().is_overtaken() {
+                @for gate in details.run.view.open_gates() { (forms.gate(gate)) }
+            }
             (widgets::next_needed(run))
             @for line in backups::lines(&run.watched.view) { p.muted { (text::shown(&line)) } }
             (widgets::outlook(run, time))

@@ -197,6 +197,7 @@ pub(super) fn all() -> Vec<(&'static str, RunModel)> {
     let calm = || watch(&json!([]));
     let half_changed = held(0, "ovn-central-members", "it is not finished");
     let moved = "moved to journal 01900000-0000-7000-8000-000000000001 at /a by ana";
+    let over = "the network outage is over";
     let mut outage_over = cancelled_outage();
     outage_over.is_outage_over = true;
     vec![
@@ -233,6 +234,11 @@ pub(super) fn all() -> Vec<(&'static str, RunModel)> {
         ("outage, parked", outage(&[parked()])),
         ("outage, no runner", undriven(outage(&[]))),
         ("outage, cancelled", cancelled_outage()),
+        (
+            "outage, overtaken",
+            outage(&[pause("windlass cluster check", over)]),
+        ),
+        ("outage, said over", outage(&[pause("ana", over)])),
         ("outage, over", outage_over),
         ("outage, moved", outage(&[cancelled(moved)])),
         ("quorum, cancelled", run(&[half_changed, cancelled("no")])),

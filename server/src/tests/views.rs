@@ -60,6 +60,8 @@ outage, paused    | paused      | paused, unfinished    | paused             | u
 outage, parked    | parked      | parked, unfinished    | parked             | unfinished     | parked  | MustBeFinished Parked
 outage, no runner | interrupted | interrupted, unfinished | blocked          | unfinished     | stopped | MustBeFinished
 outage, cancelled | cancelled   | cancelled, unfinished | -                  | unfinished     | ended   | MustBeFinished
+outage, overtaken | held        | held                  | paused             | overtaken      | parked  | RunWaits
+outage, said over | paused      | paused, unfinished    | paused             | unfinished     | parked  | MustBeFinished
 outage, over      | cancelled   | cancelled             | -                  | -              | ended   | -
 outage, moved     | cancelled   | cancelled             | -                  | -              | ended   | -
 quorum, cancelled | cancelled   | cancelled, unfinished | -                  | unfinished     | ended   | MustBeFinished

@@ -7,6 +7,7 @@ use windlass_engine::{OpenRun, RunId};
 use windlass_runner::Failure;
 use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::run::model::RunModel;
+use windlass_runner::run::state::Need;
 use windlass_runner::run::unfinished::Unfinished;
 use windlass_workflows::paused_pool;
 
@@ -76,7 +77,36 @@ impl Tracker {
             if let Err(failure) = self.look_at_unfinished().await {
                 tracing::debug!(cause = failure.message, "could not look at what is left");
             }
+            if let Err(failure) = self.look_at_open_harms().await {
+                tracing::debug!(cause = failure.message, "could not look at the open runs");
+            }
         }
+    }
+
+    /// People may end an outage while its run is paused, parked or at a gate.
+    async fn look_at_open_harms(&self) -> Result<(), Failure> {
+        let mut open = self.open();
+        open.retain(|run| {
+            run.need() == Some(Need::Unfinished) || !run.watched.harms_over.is_empty()
+        });
+        if open.is_empty() {
+            return Ok(());
+        }
+        self.drivers.refuse_if_away()?;
+        let mut runs: Vec<RunModel> = open.iter().map(|run| run.watched.clone()).collect();
+        let runner = self.runner.clone();
+        let look = async move {
+            runner.look_at_open_harms(runs.iter_mut().collect()).await;
+            runs
+        };
+        for seen in self.drivers.aside("harms", look)?.await {
+            self.change(seen.view.state.run, |run, _| {
+                if run.state().next_seq == seen.view.state.next_seq {
+                    run.watched.harms_over = seen.harms_over;
+                }
+            });
+        }
+        Ok(())
     }
 
     async fn look_at_unfinished(&self) -> Result<(), Failure> {

@@ -58,6 +58,7 @@ pub(crate) const HOSTED_BACKUP: Declaration = Declaration {
     input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedBackup>()?.settings.into()),
     goal: None,
+    drives: None,
     inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, hosted_backup),
 };

@@ -81,6 +81,7 @@ pub(crate) const HOSTED_CONFIG: Declaration = Declaration {
     input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedConfig>()?.into()),
     goal: Some(goal_of),
+    drives: None,
     inherits_from: Some(InheritsFrom::Rollout(rollout_of)),
     register: |declaration, registry| declaration.bind(registry, hosted_config),
 };

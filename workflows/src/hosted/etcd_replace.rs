@@ -59,6 +59,7 @@ pub(crate) const HOSTED_ETCD_REPLACE: Declaration = Declaration {
     input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedEtcdReplace>()?.settings.into()),
     goal: None,
+    drives: None,
     inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, hosted_etcd_replace),
 };

@@ -77,6 +77,7 @@ pub(crate) const HOSTED_ETCD_RESTORE: Declaration = Declaration {
     input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedEtcdRestore>()?.into()),
     goal: None,
+    drives: None,
     inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, hosted_etcd_restore),
 };
@@ -86,6 +87,7 @@ const RESTORE_P90: Duration = Duration::from_secs(90 * 60);
 
 async fn hosted_etcd_restore(run: Run, input: HostedEtcdRestore) -> WorkflowResult<EtcdRestored> {
     let mut run = HostedRun::new(run, &input.settings);
+    run.yields_to_rescue = true;
     let from = input.from.as_deref();
     let first = check(&run, from).await?;
     let question = question(&run.cluster, &first);
@@ -326,6 +328,7 @@ impl Restore {
                 cluster: self.run.target(),
                 workload: workload.clone(),
                 replicas: *replicas,
+                yields_since: None,
             },
         };
         let step = self.run.step(resume).approved(&approval).finishes();

@@ -62,6 +62,7 @@ pub(crate) const HOSTED_POOL_REPLACE: Declaration = Declaration {
     input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedPoolReplace>()?.settings.into()),
     goal: None,
+    drives: None,
     inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, hosted_pool_replace),
 };

@@ -78,6 +78,7 @@ pub(crate) const HOSTED_MOVE: Declaration = Declaration {
     input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedMove>()?.into()),
     goal: None,
+    drives: None,
     inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, hosted_move),
 };

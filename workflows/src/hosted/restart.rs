@@ -47,6 +47,7 @@ pub(crate) const HOSTED_RESTART: Declaration = Declaration {
     input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedRestart>()?.settings.into()),
     goal: None,
+    drives: None,
     inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, hosted_restart),
 };

@@ -15,7 +15,7 @@ use windlass_cluster::shell::quote;
 use windlass_engine::WorkflowResult;
 
 use crate::activities::{Activities, cards};
-use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::declaration::{Declaration, DrivenField, InputForm, RoleScope};
 use crate::goal::Goal;
 use crate::inheritance::InheritsFrom;
 use crate::network::{Migration, NetworkMigrated, NetworkMigration, catch_up};
@@ -134,6 +134,7 @@ pub(crate) const KURYR_TO_OVN: Declaration = Declaration {
             to: OvnKubernetes,
         })
     }),
+    drives: Some(DrivenField::NetworkType),
     inherits_from: Some(InheritsFrom::Migration),
     register: |declaration, registry| declaration.bind(registry, kuryr_to_ovn),
 };

@@ -66,6 +66,7 @@ pub(crate) const RELEASE_MIRROR: Declaration = Declaration {
     input: InputForm::Plain,
     options: |input| Ok(input.to::<ReleaseMirror>()?.into()),
     goal: None,
+    drives: None,
     inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, release_mirror),
 };

@@ -6,6 +6,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::steps::Unfinished;
 use super::{Migration, NetworkMigrated};
+use crate::patch::Patch;
 use crate::run::Basis;
 use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
 
@@ -22,6 +23,10 @@ pub(super) async fn migrate(migration: &Migration<'_>) -> WorkflowResult<Network
 pub(crate) async fn catch_up(migration: &Migration<'_>) -> WorkflowResult<Option<Inferred>> {
     let found = approve_findings(migration).await?;
     let Some(step) = found.step.filter(|step| *step != MigrationStep::Done) else {
+        if migration.run.patched(Patch::FinishedMigrationsResumeChecks) {
+            pause_health_checks(migration.run, Reboots::Over).await?;
+            resume_health_checks(migration.run).await?;
+        }
         return Ok(None);
     };
     let mut before_switch = None;

@@ -6,7 +6,7 @@ use windlass_engine::WorkflowResult;
 
 use super::{Migration, NetworkMigrated, NetworkMigration, adopt, live};
 use crate::activities::{Activities, cards};
-use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::declaration::{Declaration, DrivenField, InputForm, RoleScope};
 use crate::goal::Goal;
 use crate::inheritance::InheritsFrom;
 use crate::run::Run;
@@ -76,6 +76,7 @@ pub(crate) const OVN_TO_SDN: Declaration = Declaration {
             to: OpenShiftSdn,
         })
     }),
+    drives: Some(DrivenField::NetworkType),
     inherits_from: Some(InheritsFrom::Migration),
     register: |declaration, registry| declaration.bind(registry, ovn_to_sdn),
 };

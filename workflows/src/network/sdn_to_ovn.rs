@@ -4,7 +4,7 @@ use windlass_activities::network::NetworkPlugin::{OpenShiftSdn, OvnKubernetes};
 use windlass_engine::WorkflowResult;
 
 use super::{Migration, NetworkMigrated, NetworkMigration, adopt, live};
-use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::declaration::{Declaration, DrivenField, InputForm, RoleScope};
 use crate::goal::Goal;
 use crate::inheritance::InheritsFrom;
 use crate::run::Run;
@@ -68,6 +68,7 @@ pub(crate) const SDN_TO_OVN: Declaration = Declaration {
             to: OvnKubernetes,
         })
     }),
+    drives: Some(DrivenField::NetworkType),
     inherits_from: Some(InheritsFrom::Migration),
     register: |declaration, registry| declaration.bind(registry, sdn_to_ovn),
 };

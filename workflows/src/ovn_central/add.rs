@@ -8,7 +8,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 use super::central::Central;
 use super::disks::Host;
 use super::{CentralChanged, CentralSettings};
-use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::declaration::{Declaration, DrivenField, InputForm, RoleScope};
 use crate::run::Run;
 
 /// Adds a member.
@@ -90,6 +90,7 @@ pub(crate) const OVN_CENTRAL_ADD: Declaration = Declaration {
     input: InputForm::Own,
     options: |input| Ok(input.to::<OvnCentralAdd>()?.settings.into()),
     goal: None,
+    drives: Some(DrivenField::CentralMembers),
     inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, ovn_central_add),
 };

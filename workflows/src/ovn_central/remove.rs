@@ -13,7 +13,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::central::Central;
 use super::{CentralChanged, CentralSettings};
-use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::declaration::{Declaration, DrivenField, InputForm, RoleScope};
 use crate::patch::Patch;
 use crate::run::{Clearance, Run};
 
@@ -169,6 +169,7 @@ pub(crate) const OVN_CENTRAL_REMOVE: Declaration = Declaration {
     input: InputForm::Own,
     options: |input| Ok(input.to::<OvnCentralRemove>()?.settings.into()),
     goal: None,
+    drives: Some(DrivenField::CentralMembers),
     inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, ovn_central_remove),
 };

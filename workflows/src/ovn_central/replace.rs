@@ -8,7 +8,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::central::Central;
 use super::{CentralChanged, CentralSettings};
-use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::declaration::{Declaration, DrivenField, InputForm, RoleScope};
 use crate::run::Run;
 
 /// Moves one member of the Raft clusters of both OVN databases to another node. No node reboots.
@@ -69,6 +69,7 @@ pub(crate) const OVN_CENTRAL_REPLACE: Declaration = Declaration {
     input: InputForm::Own,
     options: |input| Ok(input.to::<OvnCentralReplace>()?.settings.into()),
     goal: None,
+    drives: Some(DrivenField::CentralMembers),
     inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, ovn_central_replace),
 };

@@ -62,6 +62,7 @@ pub(crate) const CANARY_DRILL: Declaration = Declaration {
     input: InputForm::Own,
     options: |input| Ok(input.to::<CanaryDrill>()?.into()),
     goal: None,
+    drives: None,
     inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, canary_drill),
 };

@@ -18,7 +18,7 @@ use super::settings::UpdateSettings;
 use super::steps::{Route, UpdateReport, preflight};
 use super::{canary, credentials, prepull, rhel, steps};
 use crate::activities::{Activities, cards};
-use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::declaration::{Declaration, DrivenField, InputForm, RoleScope};
 use crate::goal::Goal;
 use crate::inheritance::InheritsFrom;
 use crate::operators;
@@ -73,6 +73,7 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
         let target = input.to::<ClusterUpdate>()?.resolve_target();
         Ok(Goal::Release(Box::new(FindReached::Release(target))))
     }),
+    drives: Some(DrivenField::Release),
     inherits_from: Some(InheritsFrom::Update),
     register: |declaration, registry| declaration.bind(registry, cluster_update),
 };

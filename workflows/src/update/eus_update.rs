@@ -18,7 +18,7 @@ use super::settings::UpdateSettings;
 use super::steps::{Route, UpdateReport, preflight};
 use super::{canary, credentials, prepull, rhel, steps};
 use crate::activities::{Activities, cards};
-use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::declaration::{Declaration, DrivenField, InputForm, RoleScope};
 use crate::goal::Goal;
 use crate::inheritance::InheritsFrom;
 use crate::operators;
@@ -131,6 +131,7 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
         let find = exact.map_or(FindReached::Minor(input.target), FindReached::Version);
         Ok(Goal::Release(Box::new(find)))
     }),
+    drives: Some(DrivenField::Release),
     inherits_from: Some(InheritsFrom::Update),
     register: |declaration, registry| declaration.bind(registry, eus_update),
 };

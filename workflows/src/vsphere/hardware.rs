@@ -64,6 +64,7 @@ pub(crate) const VSPHERE_HARDWARE: Declaration = Declaration {
             accepted_checks: settings.accepted_checks,
         })
     }),
+    drives: None,
     inherits_from: None,
     register: |declaration, registry| declaration.bind(registry, vsphere_hardware),
 };

@@ -118,6 +118,13 @@ impl Resumption<'_> {
             session.close().await?;
             return checked.map(|()| Resumed::AdoptedElsewhere);
         }
+        let mut now = runner.view()?.open_runs().runs;
+        now.retain(|run| session.runs.contains(&run.run));
+        runnable.retain(|run| !now.iter().any(|it| it.run == run.run && it.is_overtaken()));
+        if runnable.is_empty() {
+            session.close().await?;
+            return Ok(Resumed::Suspended(now));
+        }
         for run in runnable {
             for request in window_override
                 .take()

@@ -35,6 +35,12 @@ impl Supervisor {
                     for write in claim.take_safe_writes() {
                         write.record_through(&handle).await;
                     }
+                    for hold in claim.take_holds() {
+                        // The worker checks again before the run's next step.
+                        if let Ok(Err(refusal)) = handle.send(hold).await {
+                            tracing::debug!("an overtaken run is not held yet: {refusal}");
+                        }
+                    }
                     UnitNews::Claimed(Ok(HeldUnit::Cluster(Box::new(claim))))
                 }
                 Ok(Err(holder)) => UnitNews::Taken(holder),
@@ -72,6 +78,9 @@ impl Supervisor {
                 let cluster = claim.cluster.clone();
                 worker =
                     worker.outlasting_logins("unauthorized", move || cluster.has_login_ended());
+                let lookout = ownership.lookout.clone();
+                let clock = claim.clock.clone();
+                worker = worker.holding_overtaken(move |run| lookout.check_if_due(run, &clock));
             }
             if claim.unit.is_some() {
                 worker = worker.running_steps_on(runtime);

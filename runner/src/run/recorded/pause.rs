@@ -1,6 +1,6 @@
 //! Why a run is paused. A journal has only the pause's author and reason.
 
-use windlass_engine::control::RESTORE_CHECK;
+use windlass_engine::control::{OVERTAKEN_CHECK, RESTORE_CHECK};
 use windlass_engine::{OpenRun, Pause};
 use windlass_workflows::recorded::{is_adoption_pause, is_own_pause};
 
@@ -42,6 +42,8 @@ pub enum PauseCause {
     PlanUnapproved,
     /// It was adopted or repaired, so its history may lack steps.
     HistoryInDoubt,
+    /// Someone else has finished or undone its work.
+    Overtaken,
     Person,
 }
 
@@ -58,6 +60,8 @@ impl PauseCause {
             Self::Restored {
                 only_ends: RestoreHold::of(reason).only_ends,
             }
+        } else if by == OVERTAKEN_CHECK {
+            Self::Overtaken
         } else if (is_start_hold(by) || is_adopted) && reason.contains(START_HOLD) {
             // An adoption quotes the pause that the run had before.
             Self::PlanUnapproved
@@ -71,7 +75,10 @@ impl PauseCause {
     /// Whether windlass made the pause to ask a person. Lifting it amounts to an approval.
     pub const fn needs_approver(self) -> bool {
         match self {
-            Self::Restored { .. } | Self::PlanUnapproved | Self::HistoryInDoubt => true,
+            Self::Restored { .. }
+            | Self::PlanUnapproved
+            | Self::HistoryInDoubt
+            | Self::Overtaken => true,
             Self::Person => false,
         }
     }
@@ -112,6 +119,7 @@ mod tests {
             ("windlass repair", "cut", PauseCause::HistoryInDoubt),
             ("windlass restore check", behind, restored(true)),
             ("windlass restore check", "restored", restored(false)),
+            ("windlass cluster check", "moved", PauseCause::Overtaken),
             ("ana", "lunch", PauseCause::Person),
             // A person's words decide nothing.
             ("ana", plan, PauseCause::Person),

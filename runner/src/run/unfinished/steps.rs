@@ -9,7 +9,7 @@ pub(crate) fn of<A: ClusterActivity>(view: &RunView) -> impl Iterator<Item = &St
     view.steps.iter().filter(|step| is::<A>(step))
 }
 
-pub(super) fn is<A: ClusterActivity>(step: &StepView) -> bool {
+pub(crate) fn is<A: ClusterActivity>(step: &StepView) -> bool {
     matches!(&step.kind, StepKind::Activity { name, .. } if name == A::NAME.as_str())
 }
 

@@ -1,6 +1,7 @@
 //! One worker, many clusters: each has its own connection and lease, and none waits for another.
 
 mod estate;
+mod rescue;
 mod watch;
 
 use std::time::Duration;

@@ -15,7 +15,7 @@ use windlass_engine::{Json, WorkflowResult};
 
 use super::steps::HostedRun;
 use crate::activities::{Activities, Purpose, cards};
-use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::declaration::{Declaration, DrivenField, InputForm, RoleScope};
 use crate::goal::Goal;
 use crate::inheritance::{HostedRollout, InheritsFrom, RolloutTarget};
 use crate::operators::{self, Operators};
@@ -65,6 +65,7 @@ pub(crate) const HOSTED_UPDATE: Declaration = Declaration {
     input: InputForm::Hosted,
     options: |input| Ok(input.to::<HostedUpdate>()?.into()),
     goal: Some(goal_of),
+    drives: Some(DrivenField::HostedRelease),
     inherits_from: Some(InheritsFrom::Rollout(rollout_of)),
     register: |declaration, registry| declaration.bind(registry, hosted_update),
 };

@@ -1,0 +1,120 @@
+//! The way out of a run that people have overtaken: end it, then plan what is left.
+
+use windlass_engine::RunId;
+use windlass_engine::control::Action;
+use windlass_runner::report::overtaken::{commands, headline, what_is_left};
+use windlass_runner::report::unfinished::Alarm;
+use windlass_runner::run::model::RunModel;
+use windlass_runner::run::overtaken::Rest;
+use windlass_runner::stops::StopDelivery;
+use windlass_runner::{Delivery, Failure, ResumeOptions, Resumed, WorkflowInput, user_request};
+
+use crate::app::App;
+use crate::args::replica::ReplicaArgs;
+use crate::commands::{leftovers, start};
+use crate::exit::{Exit, Outcome};
+use crate::live::drive::{drive, follow_handed_over};
+use crate::output::ui::NEXT;
+
+/// Says what people did, what is left, and what to type. It prints nothing for any other run.
+pub(crate) async fn explain(app: &App, run: RunId) -> Result<(), Failure> {
+    let model = app.runner.model(run).await?.model;
+    if model.overtaking().is_some() {
+        print_findings(app, &model);
+        print_commands(app, &model);
+    }
+    Ok(())
+}
+
+/// The same as questions. No approval of the old run carries over, and `--yes` answers none of them.
+pub(super) async fn offer(app: &App, run: RunId, replica: &ReplicaArgs) -> Outcome {
+    let model = app.runner.model(run).await?.model;
+    print_findings(app, &model);
+    let rest = match &model.rest {
+        Some(Rest::Work { input, .. }) => input.as_ref(),
+        Some(Rest::Nothing(_)) | None => None,
+    };
+    let rest = rest.map(|(workflow, input)| WorkflowInput::read(workflow, input));
+    let rest = rest.transpose()?;
+    let then = match rest {
+        Some(_) => "plan the rest with the same options",
+        None => "clean up",
+    };
+    let question = format!("End run {run:#}, and {then}? [y/N]");
+    if model.rest.is_none() || !app.ui.confirm(&question).await {
+        print_commands(app, &model);
+        return Ok(Exit::NeedsPerson);
+    }
+    if !end(app, run, replica).await? {
+        return Ok(Exit::NeedsPerson);
+    }
+    let state = &model.view.state;
+    let mut exit = Ok(Exit::NeedsPerson);
+    if let Some(input) = rest {
+        exit = Box::pin(start::rest_of(app, state, input, replica)).await;
+        let cluster = state.cluster.as_deref().unwrap_or_default();
+        let newest = app.runner.view()?.runs_on(cluster).runs.pop();
+        if newest.is_some_and(|it| it.started_at > state.last_at) {
+            return exit;
+        }
+    }
+    // No new run has taken over what the old one leaves.
+    let listed = Box::pin(leftovers::run(app, &leftovers::Args {})).await?;
+    let Some(Rest::Work { command, .. }) = &model.rest else {
+        return Ok(listed);
+    };
+    let next = model.hints.complete(command);
+    app.ui.notice(&format!("{NEXT}{next}"));
+    exit
+}
+
+/// Cancels the run and has it revert its changes. Returns whether it has ended.
+async fn end(app: &App, run: RunId, replica: &ReplicaArgs) -> Result<bool, Failure> {
+    let reason = "the cluster has moved on without it".to_owned();
+    let cancel = user_request(run, Some(reason), Action::Cancel);
+    let delivery = app.runner.stop(cancel, &app.clock()).await?;
+    let options = ResumeOptions {
+        run: Some(run.to_string()),
+        replica: replica.options(),
+        ..ResumeOptions::default()
+    };
+    let has_ended = || Ok::<_, Failure>(app.runner.view()?.run(run)?.view.state.ended.is_some());
+    if matches!(delivery, StopDelivery::Recorded(Delivery::Offline))
+        && let Resumed::Ready(session) = app.runner.resume(&app.cluster_access(), &options).await?
+    {
+        let outcome = drive(app, *session).await?;
+        // The advice with which it ends rests on its outdated history.
+        if !has_ended()? {
+            outcome.conclude(app)?;
+        }
+    } else {
+        follow_handed_over(app, run, false).await?;
+    }
+    has_ended()
+}
+
+fn print_findings(app: &App, model: &RunModel) {
+    let state = &model.view.state;
+    if state.is_overtaken() {
+        let title = app.runner.run_title(state.run);
+        app.ui.prose(&format!("{title} is held"));
+    }
+    let alarms = Alarm::of(model, state.last_at).into_iter();
+    let lines = alarms.map(|alarm| alarm.text).chain(headline(model));
+    for line in lines.chain(what_is_left(model)) {
+        app.ui.prose(&line);
+    }
+}
+
+fn print_commands(app: &App, model: &RunModel) {
+    let mut options = commands(model);
+    if model.view.state.cancelling {
+        // `cancel` has said how the run ends.
+        options.remove(0);
+    }
+    for option in options {
+        let command = model.hints.complete(&option.text);
+        let effect = option.effect.unwrap_or_default();
+        app.ui.notice(&format!("{NEXT}{command}    # {effect}"));
+    }
+}

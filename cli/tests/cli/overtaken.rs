@@ -1,0 +1,85 @@
+//! The way out of a run that people have overtaken.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use windlass_sim::check::ClusterBaseline;
+use windlass_sim::store::resources::CLUSTERVERSIONS;
+use windlass_sim::{ClusterShape, Sim};
+use windlass_tests::Fixture;
+
+use crate::borders::expect;
+use crate::support::{CliHarness, Terminal};
+
+async fn update_by_hand(sim: &Sim, to: &str) {
+    let store = sim.store();
+    for _ in 0..600 {
+        let version = store.get(&CLUSTERVERSIONS, None, "version").unwrap();
+        let head = &version["status"]["history"][0];
+        if head["version"] == to && head["state"] == "Completed" {
+            return;
+        }
+        let offers = version["status"]["availableUpdates"].as_array();
+        if version["spec"]["desiredUpdate"]["version"] != to
+            && let Some(offer) = offers.into_iter().flatten().find(|it| it["version"] == to)
+        {
+            let wish = json!({"version": to, "image": offer["image"]});
+            let patch = json!({"spec": {"desiredUpdate": wish}});
+            let request =
+                http::Request::patch("/apis/config.openshift.io/v1/clusterversions/version")
+                    .header("content-type", "application/merge-patch+json")
+                    .body(patch.to_string().into_bytes());
+            let client = kube::Client::new(sim.service(), "default");
+            client.request::<Value>(request.unwrap()).await.unwrap();
+        }
+        sim.clock().sleep(Duration::from_secs(60)).await;
+    }
+    panic!("the cluster has not reached {to}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn resume_ends_the_run_and_plans_the_rest_at_a_terminal_but_not_for_a_script() {
+    let shape = ClusterShape::default().with_pools("worker=2").unwrap();
+    let served = Fixture::of(shape)
+        .beginning_now()
+        .speed(600.0)
+        .served()
+        .await;
+    let baseline = ClusterBaseline::of(&served.sim);
+    let kubeconfig = served.home().join("sim/kubeconfig").display().to_string();
+    let cli = CliHarness::new();
+    let start = "start cluster-update --to 4.16.23 --max-unavailable worker=50% --kubeconfig";
+    let start: Vec<&str> = start.split(' ').chain([kubeconfig.as_str()]).collect();
+    let left = cli.on_terminal(&start, "y\nl\n");
+    assert_eq!(left.code, 3, "{}", left.out);
+    update_by_hand(&served.sim, "4.16.25").await;
+
+    for (command, code) in [
+        (&["status"][..], 0),
+        (&["explain"], 0),
+        (&["resume", "--yes"], 3),
+    ] {
+        let output = cli.windlass(command);
+        let said = output.transcript();
+        assert_eq!(output.code, code, "{said}");
+        for part in [
+            "is now 4.16.25",
+            " cancel ",
+            "start cluster-update --to 4.16.25",
+        ] {
+            assert!(said.contains(part), "{command:?}: {said}");
+        }
+    }
+
+    let mut terminal = Terminal::open(&cli, &["resume"]);
+    for part in ["plan the rest", "50%", "gate release-pool-worker"] {
+        let shown = terminal.await_prompt();
+        assert!(shown.contains(part), "{shown}");
+        terminal.press("y\n");
+    }
+    let output = terminal.finish();
+    assert_eq!(output.code, 0, "{}", output.out);
+    let violations = baseline.check_update(&served.sim, &["4.16.23", "4.16.25"]);
+    assert!(violations.is_empty(), "{violations:?}");
+    expect(&cli.windlass(&["leftovers"]), 0, "no temporary changes");
+}

@@ -1,0 +1,276 @@
+//! What an overtaken run leaves to do, as the input of a new run.
+
+use windlass_activities::in_force::is_in_force;
+use windlass_activities::openshift::pool::ListPools;
+use windlass_activities::ovn_central::check::CheckCentral;
+use windlass_activities::release::{Minor, present};
+use windlass_activities::update::target::Wanted;
+use windlass_cluster::shell::{join, quote};
+use windlass_cluster::views::ClusterVersion;
+use windlass_engine::OpenRun;
+use windlass_engine::view::RunView;
+use windlass_workflows::is_health_check_pause;
+use windlass_workflows::ovn_central::{OvnCentralAdd, OvnCentralRemove};
+use windlass_workflows::update::{ClusterUpdate, EusUpdate};
+
+use super::elsewhere::within_limit;
+use super::overtaken::{Asker, compare, read_field};
+use super::unfinished::unread;
+use crate::connect::access::ClusterAccess;
+use crate::connect::locate::no_context;
+use crate::failure::Failure;
+use crate::plan::{Planner, Survey, WorkflowInput};
+use crate::report::unfinished::with_host_options;
+use crate::run::model::RunModel;
+use crate::run::overtaken::{Expectation, FieldValue, Rest};
+use crate::run::recorded::fleet_of;
+use crate::run::unfinished::{Unfinished, steps};
+use crate::runner::Runner;
+use crate::steer::reschedule::calendar_standing;
+
+impl Runner {
+    /// Adds to the model whether the run is overtaken, and what is left then.
+    pub(super) async fn look_at_overtaking(&self, run: &mut RunModel) -> Result<(), Failure> {
+        let state = &run.view.state;
+        let history = self.history(state.run)?;
+        let expected = Expectation::of(&history);
+        let Some(id) = state.cluster.as_deref().filter(|_| !expected.is_blank()) else {
+            return Ok(());
+        };
+        let planner = Planner {
+            cluster: within_limit(self.connect_to(id)).await?,
+            clock: self.clock_of_run(state),
+            open: Vec::new(),
+            learns_from: Some(self.clone()),
+            name: None,
+            dump: None,
+            is_advisory: true,
+        };
+        let compared = compare(
+            &planner.cluster,
+            &planner.clock,
+            &expected,
+            &history,
+            Asker::View,
+        );
+        run.found_overtaking = compared.await.overtaking;
+        if run.found_overtaking.is_none() {
+            return Ok(());
+        }
+        let mut input = WorkflowInput::parse(&state.workflow, &state.input)?;
+        let calendar = calendar_standing(&history, input.calendar_mut().take());
+        *input.calendar_mut() = calendar.inherited()?;
+        run.rest = Some(if let Some(fleet) = fleet_of(&run.view.by) {
+            Rest::Work {
+                what: "a retry of this cluster in its fleet".to_owned(),
+                command: format!("windlass explain {fleet:#}"),
+                input: None,
+            }
+        } else if let Some(found) = read_field(&planner.cluster, &expected).await? {
+            rest(&planner, run, input, &found).await?
+        } else {
+            // A restore or a move that people have given up is no work to offer again.
+            Rest::Nothing("the outage is over".to_owned())
+        });
+        Ok(())
+    }
+
+    /// The access that leads to a run's cluster: `own` if it does.
+    pub async fn access_to_run(
+        &self,
+        own: ClusterAccess,
+        run: &OpenRun,
+    ) -> Result<ClusterAccess, Failure> {
+        let Some(id) = &run.cluster else {
+            return Ok(own);
+        };
+        let candidates = [vec![own], self.candidates(id)].concat();
+        let reached = self.reach(Some(id), candidates).await?;
+        let identity = reached.cluster.check_identity(id);
+        identity.map_err(|_| no_context(id))?;
+        Ok(reached.access)
+    }
+}
+
+async fn rest(
+    planner: &Planner,
+    run: &RunModel,
+    mut input: WorkflowInput,
+    found: &FieldValue,
+) -> Result<Rest, Failure> {
+    if let WorkflowInput::Eus(update) = &mut input {
+        follow_in_eus_update(update, found);
+    } else if let WorkflowInput::Cluster(update) = &mut input {
+        follow_in_cluster_update(update, found);
+    } else if let Some(before) = steps::first_output::<CheckCentral>(&run.view) {
+        let leaving = before.leaving.map(|it| it.address);
+        let removes = leaving != before.joining && leaving.is_some_and(|it| found.has_member(it));
+        let adds = before.joining.is_some_and(|it| !found.has_member(it));
+        if !removes && !adds {
+            if Unfinished::of(run).is_empty() {
+                return Ok(Rest::Nothing("NODE_IPS has the wanted members".to_owned()));
+            }
+            // No workflow does that, but its checks print the commands.
+            return Ok(Rest::Work {
+                what: "making the databases and their clients agree with NODE_IPS".to_owned(),
+                command: describe(&input, found)?.1,
+                input: None,
+            });
+        }
+        if let WorkflowInput::Replace(both) = input.clone() {
+            let settings = both.settings;
+            if !adds {
+                let node = both.node;
+                input = WorkflowInput::Remove(OvnCentralRemove { node, settings });
+            } else if !removes {
+                let node = both.with;
+                input = WorkflowInput::Add(OvnCentralAdd { node, settings });
+            }
+        }
+    }
+    match within_limit(planner.reached(&mut input)).await {
+        Ok(Some(why)) => match input.migration_mut() {
+            // A migration that ends early leaves its health checks paused, for an adoption.
+            Some(migration) if !migration.live && has_paused_checks(planner, &run.view).await? => {
+                migration.adopt = true;
+            }
+            Some(_) | None => return Ok(Rest::Nothing(why)),
+        },
+        Ok(None) if is_updated(planner, &input).await? => {
+            return Ok(Rest::Nothing(format!("it is at {}", found.name)));
+        }
+        Ok(None) => {}
+        // The plan asks again, and reports it.
+        Err(failure) => tracing::debug!(cause = failure.message, "the goal may be reached"),
+    }
+    let (what, command) = describe(&input, found)?;
+    Ok(Rest::Work {
+        what,
+        command,
+        input: Some((input.workflow(), input.json()?)),
+    })
+}
+
+/// An update's goal also wants the pauses and policies gone, which the end of this run sees to.
+async fn is_updated(planner: &Planner, input: &WorkflowInput) -> Result<bool, Failure> {
+    if input.settings().is_none_or(|it| it.rhel.is_some()) {
+        return Ok(false);
+    }
+    let Planner { cluster, clock, .. } = planner;
+    let version = cluster.must_get(None, "version").await;
+    let version: ClusterVersion = version.map_err(unread)?;
+    let at = present(&version).map_err(unread)?;
+    let is_at_target = if let WorkflowInput::Eus(update) = input {
+        Minor::of(&at.version) >= update.target
+    } else {
+        matches!(input, WorkflowInput::Cluster(it) if it.wanted == Wanted::Version(at.version.clone()))
+    };
+    let pools = Survey { cluster, clock }.read(ListPools {}).await?;
+    Ok(is_at_target
+        && version.status.desired.image == at.image
+        && pools
+            .iter()
+            .all(|it| it.nodes == 0 || it.target == it.rolled_out))
+}
+
+async fn has_paused_checks(planner: &Planner, run: &RunView) -> Result<bool, Failure> {
+    for (key, change) in &run.state.held {
+        if is_health_check_pause(key) {
+            let found = Box::pin(is_in_force(&planner.cluster, key, &change.prior));
+            if found.await.map_err(unread)? == Some(true) {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
+
+/// The release that people chose for a hop replaces the planned one.
+fn follow_in_eus_update(update: &mut EusUpdate, found: &FieldValue) {
+    let Ok(version) = found.name.parse() else {
+        return;
+    };
+    let minor = Minor::of(&version);
+    let mut hops = update.planned.iter().flat_map(|path| &path.hops);
+    if update.images.is_empty() && hops.any(|hop| hop.minor == minor) {
+        update.exact.retain(|it| Minor::of(it) > minor);
+        update.exact.insert(0, version);
+    }
+}
+
+/// The target stays the planned one, unless people have gone beyond it.
+fn follow_in_cluster_update(update: &mut ClusterUpdate, found: &FieldValue) {
+    let Some(planned) = update.planned.as_ref().filter(|it| it.release.is_named()) else {
+        return;
+    };
+    let target = &planned.release.version;
+    if let Ok(version) = found.name.parse()
+        && target.cmp(&version).is_lt()
+    {
+        update.wanted = Wanted::Version(version);
+        update.settings.accepted_risks.clear();
+    } else if !matches!(update.wanted, Wanted::Digest(_)) {
+        update.wanted = Wanted::Version(target.clone());
+    }
+}
+
+/// A few words on the work, and its command.
+fn describe(input: &WorkflowInput, found: &FieldValue) -> Result<(String, String), Failure> {
+    let workflow = input.workflow();
+    let update_to = |target: String| {
+        if found.name == target {
+            format!("the nodes that are not at {target} yet")
+        } else {
+            format!("the update to {target}")
+        }
+    };
+    let migration = |adopts: bool, is_live: bool| {
+        let (what, verb) = if adopts {
+            (
+                "the rest of the migration, and its clean-up",
+                "adopt-procedure",
+            )
+        } else {
+            ("the whole migration, if it is still wanted", "start")
+        };
+        let live = if is_live { " --live" } else { "" };
+        let command = format!("windlass {verb} {workflow}{live}");
+        Ok((what.to_owned(), with_host_options(&command, &input.json()?)))
+    };
+    let (what, options) = match input {
+        WorkflowInput::ToOvn(it) | WorkflowInput::ToSdn(it) => return migration(it.adopt, it.live),
+        WorkflowInput::FromKuryr(it) => return migration(it.migration.adopt, false),
+        WorkflowInput::Eus(it) => {
+            let target = it.exact_target().map(ToString::to_string);
+            let target = target.unwrap_or_else(|| it.target.to_string());
+            (update_to(target), join(it.release_options()))
+        }
+        WorkflowInput::Cluster(it) => match &it.wanted {
+            Wanted::Version(to) => (update_to(to.to_string()), format!("--to {to}")),
+            Wanted::Digest(to) => (update_to(to.clone()), format!("--to-image {}", quote(to))),
+            Wanted::Newest | Wanted::NewestPatch => ("the update".to_owned(), "--to …".to_owned()),
+        },
+        WorkflowInput::Remove(OvnCentralRemove { node, .. }) => (
+            format!("removing {node}"),
+            format!("--node {}", quote(node)),
+        ),
+        WorkflowInput::Add(OvnCentralAdd { node, .. }) => {
+            (format!("adding {node}"), format!("--node {}", quote(node)))
+        }
+        WorkflowInput::Replace(it) => {
+            let order = if it.add_first { " --add-first" } else { "" };
+            let old = quote(&it.node);
+            let new = quote(&it.with);
+            let what = "the whole replacement, if it is still wanted";
+            (what.to_owned(), format!("--node {old} --with {new}{order}"))
+        }
+        WorkflowInput::Hosted(_, it) => {
+            let to = it.options.get("to").and_then(serde_json::Value::as_str);
+            let to = to.unwrap_or("…");
+            let options = format!("--cluster {} --to {}", it.settings.cluster, quote(to));
+            (update_to(to.to_owned()), options)
+        }
+        WorkflowInput::Plain(..) => ("what a new plan shows".to_owned(), "…".to_owned()),
+    };
+    Ok((what, format!("windlass start {workflow} {options}")))
+}

@@ -1,0 +1,73 @@
+//! The words for an overtaken run: what people did, what is left, and the way out.
+
+use serde_json::{Value, json};
+
+use crate::report::run_option::{OptionPurpose, RunOption, option};
+use crate::run::model::RunModel;
+use crate::run::overtaken::Rest;
+
+/// `None` unless the run is overtaken.
+pub fn headline(run: &RunModel) -> Option<String> {
+    let seen = run.overtaking()?;
+    Some(format!(
+        "The cluster has moved on without this run: {seen}."
+    ))
+}
+
+/// `None` unless the cluster was asked.
+pub fn what_is_left(run: &RunModel) -> Option<String> {
+    Some(match run.rest.as_ref()? {
+        Rest::Nothing(why) => format!("Only the clean-up is left: {why}."),
+        Rest::Work { what, .. } => format!("Left to do: {what}."),
+    })
+}
+
+/// The JSON form; a public contract.
+pub(super) fn object(run: &RunModel) -> Option<Value> {
+    let rest = match &run.rest {
+        Some(Rest::Work { command, .. }) => Some(run.hints.complete(command)),
+        Some(Rest::Nothing(_)) | None => None,
+    };
+    Some(json!({"seen": run.overtaking()?.to_string(), "left": what_is_left(run), "rest": rest}))
+}
+
+/// The commands for a script, in their order, and then the one that overrules the finding.
+pub fn commands(run: &RunModel) -> Vec<RunOption> {
+    let state = &run.view.state;
+    let id = state.run;
+    let mut end = Vec::new();
+    if !state.cancelling {
+        end.push(format!("windlass cancel {id:#}"));
+    }
+    if !run.is_driven || state.cancelling {
+        end.push(format!("windlass resume {id:#}"));
+    }
+    let effect = "ends the run, and reverts what it safely can";
+    let mut options = vec![option(&end.join(" && "), effect)];
+    match &run.rest {
+        Some(Rest::Work { command, .. }) => options.push(option(command, "then, for the rest")),
+        Some(Rest::Nothing(_)) => {
+            options.push(option("windlass leftovers", "then lists what stays"));
+        }
+        None => {}
+    }
+    if state.is_overtaken() {
+        let effect = "instead: lets it go on, which may undo what people did";
+        options.push(option(&format!("windlass unpause {id:#}"), effect));
+    }
+    options
+}
+
+/// The same, after the one command that does it all.
+pub(super) fn options(run: &RunModel) -> Vec<RunOption> {
+    let mut options = commands(run);
+    if !run.view.state.cancelling {
+        let resume = format!("windlass resume {:#}", run.view.state.run);
+        let effect = "at a terminal: offers to end the run, and to plan what is left";
+        options.insert(
+            0,
+            option(&resume, effect).with_purpose(OptionPurpose::Resume),
+        );
+    }
+    options
+}

@@ -53,10 +53,26 @@ impl Json {
     /// The first place where two values differ: a path such as `pools[1].name`, and both values
     /// there.
     pub fn first_difference(&self, other: &Self) -> Option<Difference> {
+        self.first_difference_except(other, &[])
+    }
+
+    /// Like [`Self::first_difference`], without these top-level fields.
+    pub(crate) fn first_difference_except(
+        &self,
+        other: &Self,
+        fields: &[&str],
+    ) -> Option<Difference> {
         if self.as_str() == other.as_str() {
             return None;
         }
-        difference_at(String::new(), &self.to_value(), &other.to_value())
+        let mut values = [self.to_value(), other.to_value()];
+        for object in values
+            .iter_mut()
+            .filter_map(serde_json::Value::as_object_mut)
+        {
+            object.retain(|name, _| !fields.contains(&name.as_str()));
+        }
+        difference_at(String::new(), &values[0], &values[1])
     }
 }
 
@@ -144,6 +160,15 @@ fn difference_between(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_excepted_field_hides_no_other_difference() {
+        let left = Json::of(&serde_json::json!({"a": 1, "b": {"a": 1}})).unwrap();
+        let right = Json::of(&serde_json::json!({"b": {"a": 2}})).unwrap();
+        let difference = left.first_difference_except(&right, &["a"]);
+        assert_eq!(difference.unwrap().path, "b.a");
+        assert_eq!(left.first_difference_except(&right, &["a", "b"]), None);
+    }
 
     #[test]
     fn the_first_difference_is_named_by_its_path() {

@@ -4,6 +4,7 @@ mod erased;
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::num::NonZeroU16;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::Semaphore;
 
 use crate::activity::{Activity, ActivityContext, ActivityError, Effect, OutcomeCheck, Progress};
 use crate::context::WorkflowContext;
@@ -87,6 +89,8 @@ pub struct Registry {
     activities: BTreeMap<&'static str, ActivityEntry>,
     mistakes: Vec<String>,
     pub(crate) permits: Vec<Arc<dyn Permit>>,
+    /// See [`Self::writes_at_once`].
+    pub(crate) write_slots: Option<Arc<Semaphore>>,
     /// Set by the worker, for the messages of replays.
     pub(crate) program: Program,
 }
@@ -261,6 +265,15 @@ impl Registry {
     #[must_use]
     pub fn permit(mut self, permit: impl Permit) -> Self {
         self.permits.push(Arc::new(permit));
+        self
+    }
+
+    /// Limits how many attempts of writes run at once, in all runs together; reverts don't count.
+    /// The others wait in order, within their timeouts, and are checked when their turn comes. A
+    /// step that waits for a retry holds up no other. Default: no limit.
+    #[must_use]
+    pub fn writes_at_once(mut self, most: NonZeroU16) -> Self {
+        self.write_slots = Some(Arc::new(Semaphore::new(most.get().into())));
         self
     }
 
@@ -454,6 +467,7 @@ pub(crate) struct RequestedActivity {
     pub(crate) name: &'static str,
     pub(crate) class: Effect,
     pub(crate) input: Json,
+    pub(crate) display_fields: &'static [&'static str],
     pub(crate) summary: String,
     pub(crate) approval: Option<String>,
     pub(crate) options: crate::context::Policy,

@@ -36,6 +36,8 @@ pub trait ClusterActivity: Serialize + DeserializeOwned + Clone + Send + Sync + 
     const RENEWED_EVERY: Option<Duration> = None;
     /// For a kept change or a watch: when the runner looks after it.
     const UPKEEP: Upkeep = Upkeep::OnceDriven;
+    /// Fields that only people read, and that replay does not compare.
+    const DISPLAY_FIELDS: &'static [&'static str] = &[];
 
     /// The summary as it was first released, if [`Self::summary`] has been reworded since.
     ///
@@ -152,6 +154,12 @@ pub fn slow(timeout: Duration) -> ActivityOptions {
 /// The limits of a step that lists the pods of all namespaces. 30,000 take five minutes at 2 Mbit/s.
 pub fn lists_all_pods() -> ActivityOptions {
     slow(minutes(15))
+}
+
+/// The limits of a step that makes a few requests for each node, machine or operator. Ten for each
+/// of 500 nodes take 17 minutes under the rate limit, and 25 as writes over a link of 150 ms.
+pub fn requests_per_node() -> ActivityOptions {
+    slow(minutes(30))
 }
 
 /// The limits of a wait. After a few timeouts it needs a person.

@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 use serde_json::Value;
+use windlass_activities::windows::Zone;
 use windlass_engine::RunId;
 
 use super::order::prefixes;
@@ -74,7 +75,7 @@ impl Pseudonyms {
     /// A replay computes the windows from the zone.
     fn keep_time_zones(&mut self, strings: &[FieldText<'_>]) {
         for &FieldText { field, text, .. } in strings {
-            if field == "zone" && text.parse::<chrono_tz::Tz>().is_ok() {
+            if field == "zone" && Zone::named(text).is_some() {
                 self.splitter.add_phrase(text);
                 self.by_word.insert(text.to_owned(), text.to_owned());
             }

@@ -87,8 +87,10 @@ impl WorkflowContext {
     #[track_caller]
     pub fn run<A: Activity>(&self, activity: A) -> ActivityCall<A> {
         self.check_activity(A::NAME.as_str());
+        let mut invocation = self.invoke(A::NAME.as_str(), A::EFFECT);
+        invocation.display_fields = A::DISPLAY_FIELDS;
         ActivityCall {
-            invocation: self.invoke(A::NAME.as_str(), A::EFFECT),
+            invocation,
             activity,
         }
     }

@@ -144,6 +144,7 @@ pub(super) struct Invocation {
     call: PendingCommand,
     name: &'static str,
     class: Effect,
+    pub(super) display_fields: &'static [&'static str],
     policy: Policy,
     approval: Option<String>,
     /// A cancellation has ended it before it could have an effect.
@@ -161,6 +162,7 @@ impl Invocation {
             call,
             name,
             class,
+            display_fields: &[],
             policy: Policy {
                 stops_at_cancel,
                 ..Policy::default()
@@ -218,6 +220,7 @@ impl Invocation {
                 name: self.name,
                 class: self.class,
                 input: input.unwrap_or_else(Json::null),
+                display_fields: self.display_fields,
                 summary: summary(),
                 approval: self.approval.take(),
                 options: self.policy,

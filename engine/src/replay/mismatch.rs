@@ -131,7 +131,7 @@ pub(crate) fn compare(event: &Event, command: &WorkflowCommand) -> Option<FieldD
         ) => {
             let input = || {
                 let difference = input
-                    .first_difference(&asked.input)
+                    .first_difference_except(&asked.input, asked.display_fields)
                     .filter(|_| *input != oversize::placeholder(&asked.input))?;
                 let name = if difference.path.is_empty() {
                     "input".to_owned()

@@ -4,3 +4,4 @@ pub(crate) mod identity;
 pub mod local_time;
 pub(crate) mod processes;
 pub(crate) mod simulated;
+pub(crate) mod zone_rules;

@@ -1,8 +1,7 @@
 //! Makes a run's calendar from its sources.
 
 use chrono::{Datelike as _, NaiveDate, NaiveTime, TimeZone as _};
-use chrono_tz::Tz;
-use windlass_activities::windows::{Blackout, Calendar};
+use windlass_activities::windows::{Blackout, Calendar, Zone};
 use windlass_engine::Timestamp;
 
 use crate::failure::Failure;
@@ -121,7 +120,7 @@ pub(super) fn continued_calendar(
 }
 
 /// The days next to a blackout of the zone `from` that it touches in the zone `to`.
-fn overhang(blackout: &Blackout, from: Tz, to: Tz) -> Vec<Blackout> {
+fn overhang(blackout: &Blackout, from: Zone, to: Zone) -> Vec<Blackout> {
     let begins = blackout.first.and_time(NaiveTime::MIN);
     let begins = from.from_local_datetime(&begins).earliest();
     let ends = blackout.last.and_hms_opt(23, 59, 59);
@@ -174,8 +173,8 @@ fn covers(calendar: &Calendar, days: &Blackout) -> bool {
     }
 }
 
-fn zone_of(calendar: &Calendar) -> Result<Tz, Failure> {
-    calendar.zone.parse().map_err(|_| {
+fn zone_of(calendar: &Calendar) -> Result<Zone, Failure> {
+    Zone::named(&calendar.zone).ok_or_else(|| {
         let message = format!("there is no time zone {}", calendar.zone);
         Failure::usage(message, "use the build that made this calendar")
     })

@@ -20,6 +20,7 @@ impl<A: ClusterActivity> Activity for OnCluster<A> {
     const EFFECT: Effect = A::EFFECT;
     const RENEWED_EVERY: Option<Duration> = A::RENEWED_EVERY;
     const UPKEEP: Upkeep = A::UPKEEP;
+    const DISPLAY_FIELDS: &'static [&'static str] = A::DISPLAY_FIELDS;
     type World = Cluster;
     type Output = A::Output;
 

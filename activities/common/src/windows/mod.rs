@@ -22,6 +22,7 @@ mod tests;
 mod text;
 mod written;
 mod zone;
+mod zone_rules;
 
 pub use calendar::Calendar;
 pub use clock::ClocksAgree;
@@ -35,3 +36,4 @@ pub use place::Placement;
 pub use slot::{Blackout, Cron, Once, RecurringWindow};
 pub use spans::{AgendaEntry, Window};
 pub use text::{Day, LocalTime, TimeOfDay};
+pub use zone_rules::Zone;

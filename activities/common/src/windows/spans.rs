@@ -5,12 +5,11 @@ use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
 
 use chrono::{Days, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta};
-use chrono_tz::Tz;
 use serde::{Deserialize, Serialize};
 use windlass_engine::Timestamp;
 
 use super::zone::{instants, zone};
-use super::{Blackout, Calendar, RecurringWindow};
+use super::{Blackout, Calendar, RecurringWindow, Zone};
 
 /// An interval in which work is allowed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -74,7 +73,7 @@ impl Calendar {
     }
 
     /// The windows before blackouts.
-    fn open(&self, zone: Tz, at: Timestamp) -> impl Iterator<Item = Window> {
+    fn open(&self, zone: Zone, at: Timestamp) -> impl Iterator<Item = Window> {
         let today = at.to_datetime().with_timezone(&zone).date_naive();
         let first = today.checked_sub_days(LOOK_BACK).unwrap_or(today);
         let last = today.checked_add_days(HORIZON).unwrap_or(today);
@@ -99,7 +98,7 @@ impl Calendar {
 
     /// The blackouts in order. With ambiguous midnights, they run from the first occurrence to the
     /// last.
-    fn closed(&self, zone: Tz) -> Vec<(Window, &Blackout)> {
+    fn closed(&self, zone: Zone) -> Vec<(Window, &Blackout)> {
         let midnight = |day: NaiveDate| instants(zone, day.and_time(NaiveTime::MIN));
         let span = |blackout: &Blackout| {
             let after = blackout
@@ -190,7 +189,7 @@ fn merged<T: Ord + Copy>(spans: impl Iterator<Item = Span<T>>) -> impl Iterator<
 
 /// Opens at the last occurrence of the start time, and closes at the next occurrence of the end
 /// time.
-fn to_instants(zone: Tz, (from, until): Span<NaiveDateTime>) -> Option<Span<Timestamp>> {
+fn to_instants(zone: Zone, (from, until): Span<NaiveDateTime>) -> Option<Span<Timestamp>> {
     let (_, begins) = instants(zone, from);
     let (first, second) = instants(zone, until);
     let ends = if first > begins { first } else { second };

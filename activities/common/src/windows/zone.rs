@@ -1,38 +1,32 @@
 //! Time zone lookup, and conversion from local time to instants.
 
 use chrono::{DateTime, LocalResult, NaiveDateTime, Offset as _, TimeDelta, TimeZone as _, Utc};
-use chrono_tz::{TZ_VARIANTS, Tz};
 use windlass_input::spelling::distance;
 
-use super::CalendarError;
+use super::{CalendarError, Zone};
 
-pub(super) fn zone(name: &str) -> Result<Tz, CalendarError> {
-    name.parse().map_err(|_| CalendarError::UnknownZone {
+pub(super) fn zone(name: &str) -> Result<Zone, CalendarError> {
+    Zone::named(name).ok_or_else(|| CalendarError::UnknownZone {
         zone: name.to_owned(),
         close: close_to(name),
     })
 }
 
 /// Finds a zone case-insensitively, or by city if that is unique.
-pub(super) fn zone_meant(name: &str) -> Result<Tz, CalendarError> {
-    if let Ok(exact) = name.parse() {
+pub(super) fn zone_meant(name: &str) -> Result<Zone, CalendarError> {
+    if let Some(exact) = Zone::named(name) {
         return Ok(exact);
     }
     let wanted = name.to_lowercase().replace(' ', "_");
-    let named = |tz: &&Tz| tz.name().to_lowercase() == wanted;
+    let named = Zone::names().find(|name| name.eq_ignore_ascii_case(&wanted));
     // `Etc/GMT+1` is an hour behind, the opposite of what people mean by GMT+1.
-    let is_place = |tz: &&Tz| !tz.name().starts_with("Etc/");
-    let in_city = |tz: &&Tz| {
-        is_place(tz)
-            && tz
-                .name()
-                .to_lowercase()
-                .rsplit_once('/')
-                .is_some_and(|(_, city)| city == wanted)
-    };
-    let mut cities = TZ_VARIANTS.iter().filter(in_city);
-    match (TZ_VARIANTS.iter().find(named), cities.next(), cities.next()) {
-        (Some(meant), ..) | (None, Some(meant), None) => Ok(*meant),
+    let places = Zone::names().filter(|name| !name.starts_with("Etc/"));
+    let mut cities = places.filter(|name| {
+        name.rsplit_once('/')
+            .is_some_and(|(_, city)| city.eq_ignore_ascii_case(&wanted))
+    });
+    match (named, cities.next(), cities.next()) {
+        (Some(meant), ..) | (None, Some(meant), None) => zone(meant),
         (None, ..) => zone(name),
     }
 }
@@ -96,14 +90,13 @@ fn close_to(name: &str) -> Vec<String> {
         return Vec::new();
     }
     let wanted = name.to_lowercase().replace(' ', "_");
-    let distance_of = |tz: &Tz| {
-        let name = tz.name().to_lowercase();
+    let distance_of = |name: &str| {
+        let name = name.to_lowercase();
         let city = name.rsplit('/').next().unwrap_or_default();
         distance(&wanted, &name).min(distance(&wanted, city))
     };
-    let mut close: Vec<(usize, &str)> = TZ_VARIANTS
-        .iter()
-        .map(|tz| (distance_of(tz), tz.name()))
+    let mut close: Vec<(usize, &str)> = Zone::names()
+        .map(|name| (distance_of(name), name))
         .collect();
     close.retain(|(distance, _)| *distance <= TYPING_ERRORS.min(wanted.chars().count() / 3));
     close.sort_unstable();
@@ -115,7 +108,7 @@ fn close_to(name: &str) -> Vec<String> {
 }
 
 /// The first and last instants of a local time. For a skipped time, both are the transition.
-pub(super) fn instants(zone: Tz, local: NaiveDateTime) -> (DateTime<Utc>, DateTime<Utc>) {
+pub(super) fn instants(zone: Zone, local: NaiveDateTime) -> (DateTime<Utc>, DateTime<Utc>) {
     match zone.from_local_datetime(&local) {
         LocalResult::Single(at) => (at.to_utc(), at.to_utc()),
         LocalResult::Ambiguous(first, second) => (first.to_utc(), second.to_utc()),
@@ -128,7 +121,7 @@ pub(super) fn instants(zone: Tz, local: NaiveDateTime) -> (DateTime<Utc>, DateTi
 
 /// Finds the transition that skips a local time. With the earlier offset, that time falls after the
 /// transition.
-fn jump_over(zone: Tz, local: NaiveDateTime) -> DateTime<Utc> {
+fn jump_over(zone: Zone, local: NaiveDateTime) -> DateTime<Utc> {
     // Offsets are under a day, so this is safely before the transition.
     let before = zone
         .offset_from_utc_datetime(&(local - TimeDelta::days(2)))
@@ -157,7 +150,7 @@ mod tests {
     #[test]
     fn zone_matches_case_insensitively_and_by_city() {
         let check = |name: &str, expect: &str| {
-            assert_eq!(zone_meant(name).map(Tz::name), Ok(expect), "{name}");
+            assert_eq!(zone_meant(name).map(Zone::name), Ok(expect), "{name}");
         };
         check("Australia/Lord_Howe", "Australia/Lord_Howe");
         check("europe/berlin", "Europe/Berlin");

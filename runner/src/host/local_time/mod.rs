@@ -6,8 +6,8 @@ use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use chrono::{DateTime, Local, NaiveDateTime};
-use chrono_tz::Tz;
 use regex::{Captures, Regex};
+use windlass_activities::windows::Zone;
 use windlass_engine::Timestamp;
 
 pub use zone::name as zone_name;
@@ -95,8 +95,8 @@ fn time_in(found: &Captures) -> Option<Timestamp> {
     let zone = match found.name("place") {
         // Without a weekday, it is a window as a person has typed it.
         Some(_) if found.name("weekday").is_none() => return None,
-        Some(place) => place.as_str().parse().ok()?,
-        None => Tz::UTC,
+        Some(place) => Zone::named(place.as_str())?,
+        None => Zone::named("UTC")?,
     };
     let text = format!("{} {}", &found["day"], &found["time"]);
     let at = NaiveDateTime::parse_from_str(&text, "%Y-%m-%d %H:%M").ok()?;

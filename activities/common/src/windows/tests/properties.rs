@@ -5,12 +5,11 @@ use std::time::Duration;
 use chrono::{
     DateTime, Datelike as _, Days, LocalResult, NaiveDate, NaiveDateTime, TimeDelta, TimeZone as _,
 };
-use chrono_tz::Tz;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use windlass_engine::Timestamp;
 
-use super::super::{Calendar, CalendarError, RecurringWindow, Window};
+use super::super::{Calendar, CalendarError, RecurringWindow, Window, Zone};
 
 const ZONES: [&str; 6] = [
     "UTC",
@@ -128,7 +127,7 @@ fn allowed(calendar: &Calendar, local: NaiveDateTime) -> bool {
 }
 
 fn local(calendar: &Calendar, at: Timestamp) -> (NaiveDateTime, bool) {
-    let zone: Tz = calendar.zone.parse().unwrap();
+    let zone = Zone::named(&calendar.zone).unwrap();
     let local = at.to_datetime().with_timezone(&zone).naive_local();
     (
         local,

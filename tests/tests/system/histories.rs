@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use serde_json::json;
+use windlass_activities::windows::{FindWindow, MissedWindow, Placement};
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::journal::{JournalReader, verify};
-use windlass_engine::{Clock, Effect, Event, Record, Registry, Timestamp, TokioClock, replay};
-use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
+use windlass_engine::{Effect, Event, Json, Record, Registry, replay};
 
 fn corpus() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("histories");
@@ -25,20 +26,9 @@ fn is_half_way(dir: &Path) -> bool {
         .is_some_and(|name| name.to_string_lossy().ends_with("half-way"))
 }
 
-/// The CLI's registry. Replay contacts no cluster, so any will do.
-async fn registry() -> Registry {
-    let epoch = chrono::DateTime::UNIX_EPOCH;
-    let sim = Sim::start(
-        ClusterShape::default(),
-        Scenario::default(),
-        SimClock::new(epoch, 1.0),
-    )
-    .expect("the shape can be built");
-    let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from(epoch)));
-    let client = kube::Client::new(sim.service(), "default");
-    let cluster = Cluster::from_client(client, Settings::simulated(clock))
-        .await
-        .expect("the cluster answers");
+/// The CLI's registry. Replay contacts no cluster.
+fn registry() -> Registry {
+    let cluster = Cluster::none(Settings::default());
     windlass_workflows::register(Registry::new(), &Arc::new(cluster))
 }
 
@@ -73,7 +63,7 @@ fn recorded_histories_are_immutable() {
 
 #[tokio::test(start_paused = true)]
 async fn every_recorded_history_replays() {
-    let registry = registry().await;
+    let registry = registry();
     let corpus = corpus();
     assert!(corpus.len() >= 2, "the corpus only grows: {corpus:?}");
     for dir in corpus {
@@ -102,10 +92,51 @@ async fn every_recorded_history_replays() {
     }
 }
 
+/// Release 0.4 put Vancouver an hour off. Two inputs show that: a missed window's local time, and
+/// the blackout that a preflight warns about.
+#[tokio::test(start_paused = true)]
+async fn a_run_replays_under_other_time_zone_rules() {
+    let dir = windlass_tests::readers::corpus("cluster-update-r1-0.4-stops");
+    let reader = JournalReader::open(&dir).unwrap();
+    let records = reader.records_of(reader.runs().runs[0].run);
+    let mut history: Vec<Record> = records.map(Result::unwrap).collect();
+
+    let find: FindWindow = input_of(&mut history, "find-window").to().unwrap();
+    let missed: MissedWindow = input_of(&mut history, "find-window-missed").to().unwrap();
+    let found = history.iter().find_map(|record| {
+        let Event::ActivityCompleted { output, .. } = &record.event else {
+            return None;
+        };
+        output.to::<Placement>().ok()
+    });
+    let today = find.missed(found.unwrap().latest_start);
+    assert_ne!(today.latest_start, missed.latest_start);
+
+    let preflight = input_of(&mut history, "preflight");
+    let mut in_blackout = preflight.to_value();
+    in_blackout["blackout"] = json!("2027-01-01");
+    *preflight = Json::of(&in_blackout).unwrap();
+    assert!(replay(history, &registry()).unwrap().ended.is_some());
+}
+
+/// The input of the first step of this name.
+fn input_of<'a>(history: &'a mut [Record], name: &str) -> &'a mut Json {
+    for record in history {
+        if let Event::ActivityScheduled {
+            activity, input, ..
+        } = &mut record.event
+            && activity.as_str() == name
+        {
+            return input;
+        }
+    }
+    panic!("no step {name} is recorded");
+}
+
 /// These steps have changed; a run left open at any old step must still resume.
 #[tokio::test(start_paused = true)]
 async fn migrations_and_hosted_runs_replay_wherever_they_were_left() {
-    let registry = registry().await;
+    let registry = registry();
     let migrations = corpus().into_iter().filter(|dir| {
         let name = dir.file_name().unwrap().to_string_lossy();
         name.contains("ovn") || name.starts_with("hosted-")
@@ -131,7 +162,7 @@ async fn migrations_and_hosted_runs_replay_wherever_they_were_left() {
 /// Wherever a run of an earlier release was left with an approval that no worker has acted on.
 #[tokio::test(start_paused = true)]
 async fn a_cancel_stops_the_step_behind_each_recorded_approval() {
-    let registry = registry().await;
+    let registry = registry();
     let mut stopped = 0;
     for dir in corpus() {
         let reader = JournalReader::open(&dir).unwrap();

@@ -28,11 +28,16 @@ const RUNS: [&str; 3] = [
     "eus-update-r2-01dec960-half-way",
 ];
 
+/// From `scripts/record-histories`: killed between two rounds, under the admission policy.
+const RUNS_IN_ROUNDS: [&str; 2] = ["eus-update-r2-0.3-half-way", "eus-update-r2-0.4-half-way"];
+
 /// The cluster's start parameters.
 #[derive(Deserialize)]
 struct InitialState {
     at: DateTime<Utc>,
     seed: u64,
+    /// As for `--pools`.
+    pools: Option<String>,
 }
 
 fn began(name: &str) -> InitialState {
@@ -122,11 +127,14 @@ async fn resumed(
     first: Option<Action>,
     act: impl AsyncFnOnce(&TestCluster),
 ) -> (TestCluster, ClusterBaseline, Vec<Record>) {
-    let InitialState { at, seed } = began(name);
-    let shape = ClusterShape {
+    let InitialState { at, seed, pools } = began(name);
+    let mut shape = ClusterShape {
         seed,
         ..ClusterShape::default()
     };
+    if let Some(pools) = pools {
+        shape = shape.with_pools(&pools).expect("they are pools");
+    }
     let cluster = TestCluster::beginning_at(at, "eus-update", shape, Scenario::default());
     let before = ClusterBaseline::of(&cluster.sim);
     write_again(&cluster, writes(name)).await;
@@ -163,47 +171,60 @@ fn a_run_of_each_release_keeps_its_pools_paused() {
             })
             .await;
             assert_eq!(undone(&whole).len(), 1);
-            let violations = before.check_update(&cluster.sim, &["4.17.11", "4.18.5"]);
-            assert!(violations.is_empty(), "{name}: {violations:?}");
+            assert_completed(name, &cluster, &before, &whole, true);
+        });
+    }
+}
+
+/// The other runs complete in the test above.
+#[test]
+fn a_run_of_each_release_completes() {
+    for name in [RUNS[0]].into_iter().chain(RUNS_IN_ROUNDS) {
+        on_paused_time(async {
+            let (cluster, before, whole) = resumed(name, None, async |_| {}).await;
+            assert_completed(name, &cluster, &before, &whole, name != RUNS[0]);
         });
     }
 }
 
 /// Catches: the audit log lacks the second update request, or has it twice.
-#[test]
-fn a_run_of_each_release_completes() {
-    for name in RUNS {
-        on_paused_time(async {
-            let (cluster, before, whole) = resumed(name, None, async |_| {}).await;
-            let end = whole.last().map(|record| &record.event);
-            assert!(
-                matches!(end, Some(Event::RunCompleted { .. })),
-                "{name}: {end:?}"
-            );
-            let violations = [
-                before.check_update(&cluster.sim, &["4.17.11", "4.18.5"]),
-                before.check_reverted(&cluster.sim),
-            ]
-            .concat();
-            assert!(violations.is_empty(), "{name}: {violations:?}");
-            let mut effects = cluster.effects();
-            // Each hop and each round pauses and unpauses again.
-            effects.retain(|effect| name == RUNS[0] || !effect.contains("paused"));
-            assert_eq!(
-                effects.iter().collect::<BTreeSet<_>>().len(),
-                effects.len(),
-                "each effect once: {effects:#?}"
-            );
-        });
+fn assert_completed(
+    name: &str,
+    cluster: &TestCluster,
+    before: &ClusterBaseline,
+    whole: &[Record],
+    repeats_pauses: bool,
+) {
+    let end = whole.last().map(|record| &record.event);
+    assert!(
+        matches!(end, Some(Event::RunCompleted { .. })),
+        "{name}: {end:?}"
+    );
+    let violations = [
+        before.check_update(&cluster.sim, &["4.17.11", "4.18.5"]),
+        before.check_reverted(&cluster.sim),
+    ]
+    .concat();
+    assert!(violations.is_empty(), "{name}: {violations:?}");
+    let mut effects = cluster.effects();
+    if repeats_pauses {
+        // Each hop and each round pauses and unpauses again, and each round clears its tickets.
+        effects.retain(|effect| !effect.contains("paused") && !effect.contains("/spec/variables"));
     }
+    assert_eq!(
+        effects.iter().collect::<BTreeSet<_>>().len(),
+        effects.len(),
+        "{name}: each effect once: {effects:#?}"
+    );
 }
 
 /// The stored audit log matches the stored journal: the run was not killed before its second hop.
 #[test]
 fn each_was_killed_half_way() {
-    for name in RUNS {
+    for name in RUNS.into_iter().chain(RUNS_IN_ROUNDS) {
         let asked = writes(name)
             .iter()
+            .filter(|write| write.path.contains("/clusterversions/"))
             .filter(|write| write.body.to_string().contains("desiredUpdate"))
             .count();
         assert!((1..=2).contains(&asked), "{asked} updates were asked for");

@@ -8,6 +8,10 @@ on:
 
 permissions: {}
 
+env:
+  # A newer Clippy has new warnings, which fail the checks. Both workflows name the same version.
+  RUST_VERSION: "1.95.0"
+
 concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: true
@@ -24,7 +28,7 @@ jobs:
           persist-credentials: false
       - name: Install Rust
         run: |
-          rustup toolchain install stable --profile minimal --component clippy,rustfmt --no-self-update
-          rustup default stable
+          rustup toolchain install "$RUST_VERSION" --profile minimal --component clippy,rustfmt --no-self-update
+          rustup default "$RUST_VERSION"
       - uses: Swatinem/rust-cache@v2
       - run: .ci/run

@@ -7,6 +7,10 @@ on:
 
 permissions: {}
 
+env:
+  # A newer Clippy has new warnings, which fail the checks. Both workflows name the same version.
+  RUST_VERSION: "1.95.0"
+
 defaults:
   run:
     shell: bash
@@ -24,8 +28,8 @@ jobs:
           persist-credentials: false
       - name: Install Rust
         run: |
-          rustup toolchain install stable --profile minimal --no-self-update
-          rustup default stable
+          rustup toolchain install "$RUST_VERSION" --profile minimal --no-self-update
+          rustup default "$RUST_VERSION"
       - name: Compare the tag with the version
         run: |
           version=$(cargo metadata --no-deps --format-version 1 |
@@ -47,9 +51,10 @@ jobs:
           path: dist/
           if-no-files-found: error
 
+  # It builds the tests, as .ci/run does, and runs a part of them.
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 150
     permissions:
       contents: read
     steps:
@@ -58,8 +63,8 @@ jobs:
           persist-credentials: false
       - name: Install Rust
         run: |
-          rustup toolchain install stable --profile minimal --component clippy --no-self-update
-          rustup default stable
+          rustup toolchain install "$RUST_VERSION" --profile minimal --component clippy --no-self-update
+          rustup default "$RUST_VERSION"
       - run: .ci/release-check
 
   macos:
@@ -73,8 +78,8 @@ jobs:
           persist-credentials: false
       - name: Install Rust
         run: |
-          rustup toolchain install stable --profile minimal --no-self-update
-          rustup default stable
+          rustup toolchain install "$RUST_VERSION" --profile minimal --no-self-update
+          rustup default "$RUST_VERSION"
       - run: tests/run --quick
 
   # The files are for Linux, so a failure on macOS is shown, and does not stop them.

@@ -128,10 +128,9 @@ fn capabilities(chromium: &Path, profile: &Path) -> Value {
     let mut args = FLAGS.map(str::to_owned).to_vec();
     let data = profile.join("data");
     args.push(format!("--user-data-dir={}", data.display()));
-    // Chromium refuses to start as root with its sandbox.
-    if rustix::process::geteuid().is_root() {
-        args.push("--no-sandbox".to_owned());
-    }
+    // The sandbox starts neither as root nor where user namespaces are restricted, as on Ubuntu
+    // 24.04. The browser loads only our own pages.
+    args.push("--no-sandbox".to_owned());
     json!({"capabilities": {"alwaysMatch": {
         "goog:chromeOptions": {"binary": chromium, "args": args},
         "goog:loggingPrefs": {"browser": "ALL", "performance": "ALL"},

@@ -13,7 +13,7 @@ mod script;
 
 use std::collections::BTreeSet;
 
-use windlass_tests::soaking;
+use windlass_tests::{proving_all, seeds};
 
 use super::STACK;
 use crate::args::root;
@@ -78,7 +78,7 @@ fn every_command_has_a_row_or_a_column_or_needs_none() {
     let listed = COMMANDS.iter().flat_map(|(names, _)| names.iter().copied());
     assert_eq!(listed.collect::<BTreeSet<_>>(), all.collect());
 
-    let played = sample();
+    let played = sample(0);
     for (names, part) in COMMANDS {
         let is_covered = match part {
             Part::Rows(rows) => rows.iter().all(|no| played.iter().any(|it| it.no == *no)),
@@ -98,14 +98,14 @@ fn cells() -> Vec<Cell> {
 }
 
 /// A script takes ten times as long as a run, since it starts `oc` for each look.
-fn sample() -> Vec<Cell> {
+fn sample(shift: usize) -> Vec<Cell> {
     let (mut scripts, runs): (Vec<_>, Vec<_>) =
         cells().into_iter().partition(|cell| cell.way.is_runbook());
     scripts.retain(|cell| cell.no == No::FreezeByOc);
     let mut sample = Vec::new();
     for row in runs.chunk_by(|one, next| one.no == next.no) {
         // Each row begins at another column.
-        let first = row[0].no as usize % STRIDE.min(row.len());
+        let first = (row[0].no as usize + shift) % STRIDE.min(row.len());
         sample.extend(row.iter().skip(first).step_by(STRIDE));
     }
     [sample, scripts].concat()
@@ -113,7 +113,14 @@ fn sample() -> Vec<Cell> {
 
 #[test]
 fn no_work_begins_against_a_stop() {
-    let mut chosen = if soaking() { cells() } else { sample() };
+    // The default seed is 1, and each later one moves the sample by a column.
+    let mut seeds = seeds(1);
+    let shift = usize::try_from(seeds.next().unwrap().saturating_sub(1)).unwrap();
+    let mut chosen = if proving_all() {
+        cells()
+    } else {
+        sample(shift)
+    };
     if let Ok(text) = std::env::var("WINDLASS_CASE") {
         chosen = cells();
         chosen.retain(|cell| cell.name().contains(&text));

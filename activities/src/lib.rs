@@ -16,7 +16,9 @@ pub use windlass_update as update;
 pub use windlass_vsphere as vsphere;
 
 pub use windlass_common::wait::{API_LOST, OUTAGE_BUDGET, WaitOptions, WaitOutcome, wait_for};
-pub use windlass_common::{card, check, condition, drain, parse, rbac, recorder, release, windows};
+pub use windlass_common::{
+    card, check, condition, drain, overtaken, parse, rbac, recorder, release, windows,
+};
 pub use windlass_openshift::{self as openshift, alerts, backup, hooks, preflight, registry};
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ pub mod drain;
 pub mod findings;
 pub mod helper_pod;
 pub mod local;
+pub mod overtaken;
 pub mod owner;
 pub mod parse;
 pub mod poll;

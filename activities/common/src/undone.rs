@@ -30,7 +30,12 @@ pub fn is_ours(object: &ObjectMeta, field: &str) -> bool {
     entries.any(|entry| entry.manager.as_deref() == Some(FIELD_MANAGER) && owns(entry, field))
 }
 
-fn owns(entry: &ManagedFieldsEntry, field: &str) -> bool {
+/// Whether the server has on record that only another client has set the field.
+pub fn is_foreign(object: &ObjectMeta, field: &str) -> bool {
+    !is_ours(object, field) && others(object).any(|entry| owns(entry, field))
+}
+
+pub fn owns(entry: &ManagedFieldsEntry, field: &str) -> bool {
     let fields = entry.fields_v1.as_ref();
     fields.is_some_and(|fields| fields.0.pointer(field).is_some())
 }

@@ -1,20 +1,22 @@
 //! Scaling the workloads of a paused control plane.
 
 use std::fmt;
+use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use windlass_cluster::views::{Deployment, LabelSelector, Pod, StatefulSet, View as _};
+use windlass_cluster::views::{Condition, Deployment, LabelSelector, Pod, StatefulSet, View as _};
 use windlass_cluster::{Cluster, Patch};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use windlass_common::condition::{Reason, Verdict};
+use windlass_common::overtaken::already;
 use windlass_common::rbac::{Permission, within};
 use windlass_common::text::requests::{ASSUMED, patch_line};
 use windlass_common::{poll, undone};
-use windlass_engine::{ActivityContext, ActivityError};
+use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 use crate::pods::stuck_pods;
 use crate::rbac::{CONTROL_PLANE, LIST_EVENTS};
@@ -103,6 +105,22 @@ pub struct ScalePlaneWorkload {
     pub cluster: HostedRef,
     pub workload: PlaneWorkload,
     pub replicas: i32,
+    /// For a kept stop that yields to a rescue: when the workload was stopped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub yields_since: Option<Timestamp>,
+}
+
+/// A runner restores a stop within a minute or two. Pods that have served for this long were
+/// started in its absence, and clients rely on them.
+const RESCUED_AFTER: Duration = minutes(5);
+
+/// Whether a pod became ready after its workload was stopped, and has been serving since.
+fn is_rescued(pod: &Pod, stopped: Timestamp, now: Timestamp) -> bool {
+    let ready = pod.status.conditions.iter().find(|it| it.kind == "Ready");
+    let since = ready.and_then(Condition::since);
+    pod.runs()
+        && pod.is_ready()
+        && since.is_some_and(|since| since > stopped && now.since(since) >= RESCUED_AFTER)
 }
 
 impl ScalePlaneWorkload {
@@ -155,8 +173,9 @@ impl ClusterActivity for ScalePlaneWorkload {
         let namespace = self.cluster.name.control_plane_namespace();
         let namespace = Some(namespace.as_str());
         let patch = self.patch();
+        let evidence = format!("{} wants {} replicas", self.workload, self.replicas);
         match &self.workload {
-            _ if replicas == self.replicas => {}
+            _ if replicas == self.replicas => return Ok(already(evidence)),
             PlaneWorkload::Deployment(name) => {
                 drop(
                     management
@@ -172,10 +191,7 @@ impl ClusterActivity for ScalePlaneWorkload {
                 );
             }
         }
-        Ok(format!(
-            "{} wants {} replicas",
-            self.workload, self.replicas
-        ))
+        Ok(evidence)
     }
 
     async fn check_undone(
@@ -185,6 +201,19 @@ impl ClusterActivity for ScalePlaneWorkload {
         let management = self.cluster.management(cx.world()).await?;
         let found = self.workload.read(&management, &self.cluster).await?;
         let changed = found.filter(|(replicas, ..)| *replicas != self.replicas);
+        if let Some(((_, selector, _), stopped)) = changed.as_ref().zip(self.yields_since) {
+            // The wait that follows every stop has this permission.
+            let mut pods: Vec<Pod> = management
+                .list(&self.cluster.in_control_plane(None))
+                .await?;
+            pods.retain(|pod| selector.selects(pod.metadata.labels.as_ref()));
+            if pods
+                .iter()
+                .any(|pod| is_rescued(pod, stopped, management.time()))
+            {
+                return Ok(None);
+            }
+        }
         Ok(changed.map(|(replicas, _, metadata)| {
             let by = undone::by(&metadata, "/f:spec/f:replicas");
             format!("{} was scaled to {replicas} by {by}", self.workload)
@@ -280,5 +309,28 @@ impl ClusterActivity for AwaitPlaneStopped {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         poll::until_met(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_common::testing::view;
+
+    use super::*;
+
+    #[test]
+    fn only_a_pod_that_has_served_for_a_while_since_the_stop_is_a_rescue() {
+        let at = |minute| Timestamp::default().plus(minutes(minute));
+        for (status, since, expected) in [
+            ("True", 20, true),
+            ("True", 58, false),
+            ("True", 5, false),
+            ("False", 20, false),
+        ] {
+            let time = at(since).to_datetime();
+            let ready = json!({"type": "Ready", "status": status, "lastTransitionTime": time});
+            let pod = view(json!({"status": {"phase": "Running", "conditions": [ready]}}));
+            assert_eq!(is_rescued(&pod, at(10), at(60)), expected, "{ready}");
+        }
     }
 }

@@ -21,6 +21,7 @@ pub mod prepared;
 mod rbac;
 pub mod reboot;
 pub mod remove;
+mod requested;
 pub mod settings;
 pub mod stranded;
 pub mod switch;

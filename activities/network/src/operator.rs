@@ -21,6 +21,7 @@ use crate::egress::{
     EgressObjects, RESTART_OPERATOR, StallWatch, cause_of_stall, refuse_request, refuse_stalled,
 };
 use crate::rbac::{FIND_STALL, PATCH_OPERATOR, READ_CONFIG, READ_OPERATOR};
+use crate::requested::{active, switched_by_others};
 use crate::settings::{Features, OvnSettings};
 use crate::{CLUSTER, NetworkPlugin, OPERATOR_LIMIT};
 
@@ -101,6 +102,7 @@ impl ClusterActivity for PrepareMigration {
 
     fn permissions() -> Vec<Permission> {
         let own = vec![
+            READ_CONFIG,
             PATCH_OPERATOR,
             on("list", MACHINE_CONFIG, "machineconfigpools"),
         ];
@@ -120,6 +122,9 @@ impl ClusterActivity for PrepareMigration {
                 generation: generation(&found),
                 already: true,
             });
+        }
+        if active(&cx.world().must_get(None, CLUSTER).await?) == Some(self.to) {
+            return Err(switched_by_others(self.to));
         }
         let other = found["spec"]["migration"]["networkType"]
             .as_str()
@@ -286,6 +291,9 @@ impl ClusterActivity for EndMigration {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationEnded, ActivityError> {
         let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
         let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
+        if let Some(other) = active(&network).filter(|it| *it != self.applied) {
+            return Err(switched_by_others(other));
+        }
         let was = operator.spec.migration.network_type;
         if was == self.applied.name() {
             // The operator would delete the objects that it has not converted.
@@ -378,6 +386,9 @@ impl ClusterActivity for AwaitNetworkOperator {
         let mut stall = StallWatch::after(started.plus(SILENCE));
         loop {
             let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
+            if let Some(other) = active(&network).filter(|it| *it != self.applied) {
+                return Err(switched_by_others(other));
+            }
             let plugin = network.status.network_type;
             let migration = network.status.migration.network_type;
             let seen = format!(
@@ -388,8 +399,10 @@ impl ClusterActivity for AwaitNetworkOperator {
                     &migration
                 }
             );
+            // People may have ended the migration since its switch.
+            let has_ended = self.migration == Some(self.applied) && migration.is_empty();
             if plugin == self.applied.name()
-                && migration == self.migration.map_or("", NetworkPlugin::name)
+                && (has_ended || migration == self.migration.map_or("", NetworkPlugin::name))
             {
                 return Ok(NetworkApplied {
                     evidence: seen,

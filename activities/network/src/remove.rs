@@ -11,12 +11,14 @@ use windlass_cluster::{Cluster, Patch};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use windlass_common::overtaken::overtaken;
 use windlass_common::poll;
 use windlass_common::rbac::{Permission, on};
 use windlass_common::text::requests::{ASSUMED, patch_line};
 use windlass_engine::{ActivityContext, ActivityError};
 
 use crate::rbac::{PATCH_OPERATOR, READ_OPERATOR};
+use crate::requested::switched_by_others;
 use crate::{CLUSTER, NetworkPlugin};
 
 const PAUSE: Duration = Duration::from_secs(3);
@@ -71,7 +73,7 @@ impl ClusterActivity for ClearPluginSettings {
                 "{} is the active network, so its settings were kept; plan again",
                 self.plugin
             );
-            return Err(ActivityError::permanent("in-use", message));
+            return Err(overtaken(message));
         }
         let there = match self.plugin {
             NetworkPlugin::OvnKubernetes => network.ovn.is_some(),
@@ -123,7 +125,11 @@ impl ClusterActivity for DeleteNamespace {
     }
 
     fn permissions() -> Vec<Permission> {
-        vec![on("get", "", "namespaces"), on("delete", "", "namespaces")]
+        vec![
+            READ_OPERATOR,
+            on("get", "", "namespaces"),
+            on("delete", "", "namespaces"),
+        ]
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NamespaceDeleted, ActivityError> {
@@ -134,6 +140,12 @@ impl ClusterActivity for DeleteNamespace {
             return Ok(NamespaceDeleted::Another);
         }
         if found.metadata.deletion_timestamp.is_none() {
+            // A plugin that people have gone back to runs in its old namespace, with the same UID.
+            let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
+            let active = NetworkPlugin::named(&operator.spec.default_network.kind);
+            if let Some(active) = active.filter(|it| it.namespace() == self.name) {
+                return Err(switched_by_others(active));
+            }
             cx.world()
                 .delete::<Namespace>(None, &self.name, &self.uid)
                 .await?;

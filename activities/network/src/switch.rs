@@ -13,12 +13,16 @@ use windlass_common::card::{
 use windlass_common::poll::{self, Limit, Look};
 use windlass_common::rbac::{Permission, within};
 use windlass_common::text::requests::{ASSUMED, patch_line};
+use windlass_common::undone::is_foreign;
 use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck};
 
 use crate::egress::{UNCONVERTIBLE, cause_of_stall};
 use crate::rbac::{FIND_STALL, PATCH_CONFIG, READ_CONFIG};
 use crate::settings::ClusterRange;
 use crate::{CLUSTER, NetworkPlugin, OPERATOR_LIMIT};
+
+/// `spec.networkType` among the managed fields.
+pub(crate) const NETWORK_TYPE: &str = "/f:spec/f:networkType";
 
 /// Switches the cluster to another plugin: from here on pods reach each other only where both nodes
 /// have rebooted.
@@ -37,6 +41,9 @@ pub struct SwitchPlugin {
 pub struct PluginSwitched {
     /// The current `spec.networkType`.
     pub network_type: String,
+    /// Whether someone else had switched it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub already: bool,
 }
 
 impl SwitchPlugin {
@@ -77,6 +84,7 @@ impl ClusterActivity for SwitchPlugin {
     fn assumed(&self) -> Option<PluginSwitched> {
         Some(PluginSwitched {
             network_type: self.to.name().to_owned(),
+            already: false,
         })
     }
 
@@ -90,6 +98,7 @@ impl ClusterActivity for SwitchPlugin {
         if wished == self.to.name() {
             return Ok(PluginSwitched {
                 network_type: wished.to_owned(),
+                already: true,
             });
         }
         if wished != self.from.name() || network.status.migration.network_type != self.to.name() {
@@ -110,6 +119,7 @@ impl ClusterActivity for SwitchPlugin {
         let set: ClusterNetwork = cx.world().patch(None, CLUSTER, &self.patch()).await?;
         Ok(PluginSwitched {
             network_type: set.spec.network_type,
+            already: false,
         })
     }
 
@@ -122,7 +132,10 @@ impl ClusterActivity for SwitchPlugin {
         let seen = format!("spec.networkType is {network_type}");
         Ok(if network_type == self.to.name() {
             OutcomeCheck::Happened {
-                output: PluginSwitched { network_type },
+                output: PluginSwitched {
+                    network_type,
+                    already: is_foreign(&network.metadata, NETWORK_TYPE),
+                },
                 evidence: seen,
             }
         } else if network_type == self.from.name() {

@@ -312,6 +312,9 @@ pub struct ReleasePool {
 pub struct PoolReleased {
     /// The pool's state at that time.
     pub pool: PoolState,
+    /// Whether someone else had unpaused it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub already: bool,
 }
 
 impl ClusterActivity for ReleasePool {
@@ -331,6 +334,7 @@ impl ClusterActivity for ReleasePool {
 
     fn assumed(&self) -> Option<PoolReleased> {
         Some(PoolReleased {
+            already: false,
             pool: PoolState::unseen(&self.pool, false),
         })
     }
@@ -344,6 +348,7 @@ impl ClusterActivity for ReleasePool {
         if self.is_guarded {
             marks::release(cx.world(), &pool).await?;
         }
+        let already = !pool.spec.paused && !self.is_guarded;
         let released = if pool.spec.paused {
             let patch = Patch::Merge(unpause_patch(&pool));
             cx.world().patch(None, self.pool.as_str(), &patch).await?
@@ -351,6 +356,7 @@ impl ClusterActivity for ReleasePool {
             pool
         };
         Ok(PoolReleased {
+            already,
             pool: PoolState::of(&released),
         })
     }
@@ -371,6 +377,8 @@ impl ClusterActivity for ReleasePool {
             }
             Some(pool) => OutcomeCheck::Happened {
                 output: PoolReleased {
+                    already: !self.is_guarded
+                        && undone::is_foreign(&pool.metadata, "/f:spec/f:paused"),
                     pool: PoolState::of(&pool),
                 },
                 evidence: format!(

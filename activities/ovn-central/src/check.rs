@@ -11,6 +11,7 @@ use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::preflight::table::{self, families};
 use windlass_openshift::preflight::{CheckFamily, CheckIds, PlanFindings};
 
+use crate::clients::ListClients;
 use crate::directory::DatabaseDirectory;
 use crate::observe::{PAUSE, POLLS, look};
 use crate::rbac::READ_CENTRAL;
@@ -19,6 +20,7 @@ use crate::{Central, Database, Installation, OvnNamespace, list};
 mod disks;
 mod judge;
 mod lists;
+mod made;
 mod repair;
 mod version;
 
@@ -184,14 +186,14 @@ impl ClusterActivity for CheckCentral {
     }
 
     fn permissions() -> Vec<Permission> {
-        READ_CENTRAL.to_vec()
+        [READ_CENTRAL.to_vec(), ListClients::permissions()].concat()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CentralReport, ActivityError> {
         let namespace = OvnNamespace::find(cx.world()).await?;
-        let first = look(cx.world(), &namespace).await?;
+        let mut seen = look(cx.world(), &namespace).await?;
         let directory = DatabaseDirectory::read(cx.world(), &namespace, None).await?;
-        let mut report = judge::judge(&self, &first, &directory);
+        let mut report = judge::judge(&self, &seen, &directory);
         for _ in 1..POLLS {
             if !report.is_firmly_blocked() {
                 break;
@@ -199,7 +201,12 @@ impl ClusterActivity for CheckCentral {
             // Busy leaders and elections pass in seconds, so only persistent blockers count.
             cx.progress(report.blockers.join("; "));
             cx.sleep(PAUSE).await;
-            report = judge::judge(&self, &look(cx.world(), &namespace).await?, &directory);
+            seen = look(cx.world(), &namespace).await?;
+            report = judge::judge(&self, &seen, &directory);
+        }
+        if let Some(made) = made::find(&self, &seen) {
+            let clients = ListClients { namespace }.run(cx).await?;
+            made::advise(&mut report, made, &clients);
         }
         Ok(report)
     }

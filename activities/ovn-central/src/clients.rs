@@ -61,6 +61,24 @@ pub enum ClientKind {
     DaemonSet,
 }
 
+impl OvnClient {
+    /// Its addresses, and the command that gives it those of the `members`.
+    pub fn correction(&self, members: &[IpAddr]) -> String {
+        let kind = match self.kind {
+            ClientKind::Deployment => "deployment",
+            ClientKind::DaemonSet => "daemonset",
+        };
+        format!(
+            "{0} has {1}: run `kubectl set env -n {2} {kind}/{0} -c {3} {OVN_DB_IPS}={4}`",
+            self.name,
+            crate::list(&self.addresses),
+            self.namespace,
+            self.container,
+            crate::list(members)
+        )
+    }
+}
+
 /// Lists the workloads that carry `OVN_DB_IPS`: ovs-ovn first, then the controller, then whatever
 /// else does.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

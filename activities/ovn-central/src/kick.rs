@@ -13,6 +13,7 @@ use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::views::Node;
 use windlass_cluster::{Cluster, Query};
 use windlass_common::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use windlass_common::overtaken::already;
 use windlass_common::poll::{self, Limit, Look};
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::ASSUMED;
@@ -106,7 +107,11 @@ impl ClusterActivity for KickServer {
             self.check_placement(cx.world()).await?;
         }
         let order = match self.next(&cx).await? {
-            KickDecision::Gone(evidence) => return Ok(ServerKicked { evidence }),
+            KickDecision::Gone(evidence) => {
+                return Ok(ServerKicked {
+                    evidence: already(evidence),
+                });
+            }
             KickDecision::Kick(order) => order,
         };
         let words = self.words(&order.server);

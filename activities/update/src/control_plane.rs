@@ -8,9 +8,11 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use windlass_common::condition::{UpdateAcceptance, control_plane_done};
+use windlass_common::overtaken::{control_plane_beyond, overtaken};
 use windlass_common::rbac::{PATCH_VERSION, Permission, READ_VERSION, WAIT};
 use windlass_common::release::Release;
 use windlass_common::text::requests::{ASSUMED, patch_line};
+use windlass_common::undone::is_foreign;
 use windlass_common::wait::{STALL, WaitOptions, wait_for};
 use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck, Timestamp};
 
@@ -99,7 +101,8 @@ impl HistoryHead {
     }
 }
 
-/// Requests a release by digest, unless another update was requested since `seen`.
+/// Requests a release by digest, unless another update was requested since `seen`, or the cluster
+/// has a newer release.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RequestUpdate {
     pub release: Release,
@@ -115,6 +118,9 @@ pub struct UpdateRequested {
     pub release: Release,
     /// The state observed afterwards.
     pub evidence: String,
+    /// Whether someone else had requested it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub already: bool,
 }
 
 impl ClusterActivity for RequestUpdate {
@@ -146,6 +152,7 @@ impl ClusterActivity for RequestUpdate {
         Some(UpdateRequested {
             release: self.release.clone(),
             evidence: ASSUMED.to_owned(),
+            already: false,
         })
     }
 
@@ -155,7 +162,10 @@ impl ClusterActivity for RequestUpdate {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateRequested, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
-        let evidence = match self.standing(&version) {
+        let standing = self.standing(&version);
+        let already = matches!(standing, UpdateRequestState::Ours(_));
+        let evidence = match standing {
+            UpdateRequestState::Overtaken(why) => return Err(overtaken(why)),
             UpdateRequestState::Ours(evidence) => evidence,
             UpdateRequestState::Foreign(evidence) => {
                 return Err(ActivityError::permanent("retargeted", evidence));
@@ -177,6 +187,7 @@ impl ClusterActivity for RequestUpdate {
         Ok(UpdateRequested {
             release: self.release,
             evidence,
+            already,
         })
     }
 
@@ -190,10 +201,15 @@ impl ClusterActivity for RequestUpdate {
                 let output = UpdateRequested {
                     release: self.release.clone(),
                     evidence: evidence.clone(),
+                    already: self.seen.asks_for(&self.release)
+                        || (UpdateState::of(&version).asks_for(&self.release)
+                            && is_foreign(&version.metadata, "/f:spec/f:desiredUpdate")),
                 };
                 OutcomeCheck::Happened { output, evidence }
             }
-            UpdateRequestState::Untouched(evidence) => OutcomeCheck::DidNotHappen(evidence),
+            UpdateRequestState::Untouched(evidence) | UpdateRequestState::Overtaken(evidence) => {
+                OutcomeCheck::DidNotHappen(evidence)
+            }
             UpdateRequestState::Foreign(evidence) => OutcomeCheck::CannotTell(evidence),
         })
     }
@@ -208,6 +224,8 @@ enum UpdateRequestState {
     Untouched(String),
     /// Changed externally.
     Foreign(String),
+    /// The cluster has gone on to another release, from which ours may be a downgrade.
+    Overtaken(String),
 }
 
 impl RequestUpdate {
@@ -241,6 +259,19 @@ impl RequestUpdate {
         }
         if version.status.desired.image == *image {
             return UpdateRequestState::Ours(format!("status.desired names {image}"));
+        }
+        if let Some(why) = control_plane_beyond(version, &self.release) {
+            return UpdateRequestState::Overtaken(why);
+        }
+        if !self.release.is_named()
+            && let Some((now, seen)) = now.head.as_ref().zip(self.seen.head.as_ref())
+            && now.image != seen.image
+        {
+            return UpdateRequestState::Overtaken(format!(
+                "someone else has taken the control plane to {}, and {image} may be older; plan \
+                 what is left with `windlass start`",
+                now.version
+            ));
         }
         if now.asked == self.seen.asked {
             let asked = now.asked.map_or_else(

@@ -17,6 +17,7 @@ use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::condition::recorded::delays_in;
 use windlass_activities::hooks::{HookOutput, is_hook_activity};
 use windlass_activities::openshift::deadline::ReadDeadlines;
+use windlass_activities::overtaken::wrote_nothing;
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::watch::Warning;
 use windlass_engine::{
@@ -372,6 +373,9 @@ impl Logbook {
                 };
                 let found = findings_of(is_hook, output, evidence.as_deref());
                 let mut remarks = held_up(output);
+                if wrote_nothing(&output.to_value()) {
+                    remarks.push("it was so already; this attempt wrote nothing".to_owned());
+                }
                 remarks.extend(backup.into_iter().flat_map(|backup| backup.lines));
                 let remarks = remarks
                     .iter()

@@ -50,7 +50,10 @@ fn preparation(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Runbook
         ]));
     }
     if let Some(prepare) = call.input::<PrepareMigration>() {
-        let checks = [sh!("require migration_requested ''")];
+        let checks = [
+            sh!("require plugin_requested OpenShiftSDN"),
+            sh!("require migration_requested ''"),
+        ];
         let mut commands = known.before_disruption("await_clearance", known.needs, checks);
         commands.push(oc(&prepare)?);
         let back = oc(&EndMigration {
@@ -130,7 +133,9 @@ fn outage(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep>
         return None;
     };
     if call.is::<ReadBoots>() {
-        return Some(RunbookStep::run([sh!("keep boots.json boots")]));
+        return Some(RunbookStep::run([sh!(
+            "keep boots.json boots_before_switch"
+        )]));
     }
     if call.is::<AwaitReboots>() {
         return Some(RunbookStep::wait(sh!("await all_rebooted")));
@@ -140,6 +145,7 @@ fn outage(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep>
         at,
         unit,
         way: HostAccess::Daemon,
+        ..
     } = call.input()?
     else {
         return None;

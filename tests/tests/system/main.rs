@@ -50,6 +50,7 @@ mod shim;
 mod snapshot;
 mod texts;
 mod unfinished;
+mod unpaused;
 mod update;
 mod upstream;
 mod vsphere;

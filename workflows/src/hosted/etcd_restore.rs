@@ -26,6 +26,7 @@ use super::suspension;
 use crate::activities::{Activities, cards};
 use crate::declaration::{Declaration, InputForm, RoleScope};
 use crate::options::Options;
+use crate::patch::Patch;
 use crate::run::{Basis, Rank, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -288,7 +289,13 @@ impl Restore {
         for writer in writers() {
             run.stop_keeping(&run.replicas_key(&writer));
         }
-        run.revert_one(&run.replicas_key(&etcd())).await?;
+        let key = run.replicas_key(&etcd());
+        // If people had stopped etcd before the run did, no revert starts it.
+        if !run.pending(Rank::Replicas).contains(&key) && run.patched(Patch::StoppedEtcdStarts) {
+            let members = i32::try_from(self.report.volumes.members.len()).unwrap_or(i32::MAX);
+            run.step(run.scale(&etcd(), members)).await?;
+        }
+        run.revert_one(&key).await?;
         await_healthy(run, self.healthy(staged)).await
     }
 

@@ -21,6 +21,9 @@ pub(super) struct HostedRun {
     pub(super) cluster: HostedRef,
     /// Qualifies the records of pauses and stopped workloads, if they are not always reverted.
     pub(super) caveat: &'static str,
+    /// Whether workloads that people have started again in a runner's absence stay up. Those of a
+    /// cluster that is moved or deleted must not.
+    pub(super) yields_to_rescue: bool,
 }
 
 impl Deref for HostedRun {
@@ -38,6 +41,7 @@ impl HostedRun {
             settings: settings.clone(),
             cluster: settings.target(),
             caveat: "",
+            yields_to_rescue: false,
         }
     }
 

@@ -100,7 +100,9 @@ impl HostedRun {
             if is_api {
                 outage = None;
             }
-            self.keep(key, &scale(0));
+            let mut kept = scale(0);
+            kept.yields_since = self.yields_to_rescue.then(|| self.now());
+            self.keep(key, &kept);
         }
         let wait = AwaitPlaneStopped {
             cluster: cluster.clone(),
@@ -123,10 +125,17 @@ impl HostedRun {
         let mut asked = 0;
         let mut undone = 0;
         loop {
-            let error = match step(tries).await {
-                Err(error @ WorkflowError::Activity { .. }) => error,
+            let (summary, mut error) = match step(tries).await {
+                Err(WorkflowError::Activity { summary, error }) => (summary, error),
                 outcome => return outcome,
             };
+            if self.yields_to_rescue && ["scaled-up", "etcd-running"].contains(&&*error.code) {
+                error.message.push_str(
+                    ". If people have started it on purpose, end this run instead: the restore \
+                     would lose every write since",
+                );
+            }
+            let error = WorkflowError::Activity { summary, error };
             tries += 1;
             if self.patched_onward(Patch::StoppedAgain) {
                 match self.await_stopped_again(workloads).await {
@@ -188,13 +197,14 @@ impl HostedRun {
         }
     }
 
-    fn scale(&self, workload: &PlaneWorkload, replicas: i32) -> ScalePlaneWorkload {
+    pub(super) fn scale(&self, workload: &PlaneWorkload, replicas: i32) -> ScalePlaneWorkload {
         let cluster = self.target();
         let workload = workload.clone();
         ScalePlaneWorkload {
             cluster,
             workload,
             replicas,
+            yields_since: None,
         }
     }
 

@@ -5,10 +5,8 @@ use std::net::IpAddr;
 
 use windlass_activities::ovn_central::check::CentralReport;
 use windlass_activities::ovn_central::clients::{
-    AwaitClient, ClientKind, ListClients, ListStalePods, OvnClient, RestartOvsPod,
-    SetDatabaseAddresses,
+    AwaitClient, ListClients, ListStalePods, OvnClient, RestartOvsPod, SetDatabaseAddresses,
 };
-use windlass_activities::ovn_central::list;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::run::Run;
@@ -64,23 +62,8 @@ pub(super) async fn list_clients(
     let node_ips = &found.central.node_ips;
     let namespace = found.namespace();
     let clients = run.step(ListClients { namespace }).await?;
-    let fix = |client: &OvnClient| {
-        let kind = match client.kind {
-            ClientKind::Deployment => "deployment",
-            ClientKind::DaemonSet => "daemonset",
-        };
-        format!(
-            "{} has {}: run `kubectl set env -n {} {kind}/{} -c {} OVN_DB_IPS={}`",
-            client.name,
-            list(&client.addresses),
-            client.namespace,
-            client.name,
-            client.container,
-            list(node_ips)
-        )
-    };
     let other = (clients.iter()).filter(|client| staying(&client.addresses) != staying(node_ips));
-    let other: Vec<String> = other.map(fix).collect();
+    let other: Vec<String> = other.map(|client| client.correction(node_ips)).collect();
     if other.is_empty() {
         return Ok(clients);
     }

@@ -25,6 +25,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::Serialize;
+use windlass_activities::overtaken::is_final;
 use windlass_activities::windows::Calendar;
 use windlass_engine::{
     ActivityError, Approval, Gate, WorkflowContext, WorkflowError, WorkflowResult,
@@ -297,6 +298,11 @@ impl Run {
     ) -> WorkflowResult<()> {
         if !matches!(failure, WorkflowError::Activity { .. }) || *asked >= MAX_QUESTIONS {
             return Err(failure);
+        }
+        if matches!(&failure, WorkflowError::Activity { error, .. } if is_final(error))
+            && self.patched_onward(Patch::NoFutileRetries)
+        {
+            return Err(WorkflowError::Failed(failure.to_string()));
         }
         *asked += 1;
         let question = format!(

@@ -7,6 +7,7 @@ use windlass_activities::openshift::accounts::Opened;
 use windlass_activities::openshift::admin_ack::{AcknowledgeGate, AdminGate, ReadGates};
 use windlass_activities::openshift::channel::AwaitUpdatesRetrieved;
 use windlass_activities::openshift::rendering::{FindSkippedPools, WAITS_SINCE};
+use windlass_activities::overtaken::OVERTAKEN;
 use windlass_activities::release::{Minor, Release};
 use windlass_activities::update::control_plane::{
     AwaitControlPlane, ReadUpdateState, RequestUpdate, UpdateState,
@@ -366,7 +367,10 @@ impl ControlPlane<'_> {
             {
                 run.settle(UPDATE_REQUEST);
                 if withdrawal == UpdateWithdrawal::Withdrawn {
-                    error.message.push_str("; the request was withdrawn");
+                    // Otherwise someone else has replaced or removed it.
+                    if ![OVERTAKEN, "retargeted"].contains(&&*error.code) {
+                        error.message.push_str("; the request was withdrawn");
+                    }
                     // Nothing updates, so the close of the window does not wait for the gate.
                     if run.patched_onward(Patch::WithdrawalCalms) {
                         run.calm().await?;

@@ -9,6 +9,7 @@ use windlass_engine::Timestamp;
 use super::acceptance::not_accepted;
 use super::recorded::UPDATE;
 use super::{Concern, Reason, Verdict, operator_troubles, pool_rolled_out};
+use crate::overtaken::{OVERTAKEN, control_plane_beyond};
 use crate::release::Release;
 
 /// Whether the control plane is fully at a release: the cluster version, all the release's
@@ -82,6 +83,12 @@ fn required_pools(snapshot: &Snapshot) -> Vec<PoolName> {
 
 /// Detects that the request was replaced or withdrawn externally.
 fn not_ours(version: &ClusterVersion, release: &Release) -> Option<Verdict> {
+    if version.status.desired.image != release.image
+        && let Some(message) = control_plane_beyond(version, release)
+    {
+        let code = OVERTAKEN;
+        return Some(Verdict::Failed { code, message });
+    }
     // A withdrawal leaves the accepted risks.
     let asked = version.spec.desired_update.as_ref();
     let asked = asked.filter(|it| !(it.image.is_empty() && it.version.is_empty()));

@@ -9,6 +9,7 @@ use windlass_cluster::views::hosted::CapiMachine;
 use windlass_cluster::views::{Conditions as _, Node, Status, View as _};
 use windlass_common::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use windlass_common::condition::{Concern, Reason, Verdict, pod_trouble};
+use windlass_common::overtaken::{OVERTAKEN, beyond};
 use windlass_common::poll;
 use windlass_common::rbac::Permission;
 use windlass_common::release::Release;
@@ -187,7 +188,14 @@ impl AwaitNodePool {
 
     fn failure(&self, seen: &NodePoolObservation, waited: Duration) -> Option<Verdict> {
         let image = &seen.pool.spec.release.image;
-        if matches!(&self.goal, NodePoolGoal::Updated(release) if release.image != *image) {
+        if let NodePoolGoal::Updated(release) = &self.goal
+            && release.image != *image
+        {
+            let subject = format!("node pool {}", self.pool);
+            if let Some(message) = beyond(&subject, &seen.pool.status.version, release) {
+                let code = OVERTAKEN;
+                return Some(Verdict::Failed { code, message });
+            }
             return Some(Verdict::Failed {
                 code: "retargeted",
                 message: format!(

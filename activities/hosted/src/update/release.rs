@@ -5,16 +5,20 @@ use serde_json::{Value, json};
 use windlass_cluster::views::hosted::{HostedCluster, NodePool};
 use windlass_cluster::views::{Conditions as _, Status, View as _};
 use windlass_cluster::{Cluster, Patch, retry_on_conflict};
+use windlass_common::overtaken::{OVERTAKEN, already, beyond, control_plane_beyond, overtaken};
 use windlass_common::release::Release;
 use windlass_common::text::requests::patch_line;
+use windlass_common::undone::is_foreign;
 use windlass_engine::{ActivityError, OutcomeCheck};
 
+use super::path::as_cluster_version;
 use crate::pools::hold::{HeldPool, rolls_with_control_plane};
 use crate::pools::observation::{NodePoolObservation, failed_validation, is_held, read_pool};
 use crate::state::{PREREQUISITES, condition_text, read_plane, reconcile_failure};
 use crate::target::HostedRef;
 
 const IMAGE: &str = "/spec/release/image";
+const IMAGE_FIELD: &str = "/f:spec/f:release/f:image";
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReleaseChange {
@@ -38,6 +42,8 @@ pub struct ReleaseChange {
 pub(super) struct ReleaseStatus {
     pub(super) image: String,
     pub(super) is_requested: bool,
+    /// Why the release would be a downgrade by now.
+    pub(super) beyond: Option<String>,
     pub(super) resource_version: String,
     pub(super) answer: OperatorAnswer,
 }
@@ -188,7 +194,8 @@ impl ReleaseChange {
         }
     }
 
-    /// The outcome, and the resource version that it is true of.
+    /// The outcome, and the resource version that it is true of. Fails if the release would be a
+    /// downgrade.
     async fn observe(
         &self,
         management: &Cluster,
@@ -196,10 +203,16 @@ impl ReleaseChange {
         let Some(pool) = &self.pool else {
             let hosted = self.cluster.read(management).await?;
             let outcome = self.judge(&hosted.spec.release.image, false);
+            let beyond = control_plane_beyond(&as_cluster_version(&hosted), &self.to);
+            let outcome =
+                allow_for_others(outcome, beyond, is_foreign(&hosted.metadata, IMAGE_FIELD))?;
             return Ok((outcome, hosted.meta_version().to_owned()));
         };
         let pool = read_pool(&self.cluster, management, pool).await?;
         let outcome = self.judge(&pool.spec.release.image, is_held(&pool));
+        let beyond = beyond(&self.subject(), &pool.status.version, &self.to);
+        let by_other = self.held.is_none() && is_foreign(&pool.metadata, IMAGE_FIELD);
+        let outcome = allow_for_others(outcome, beyond, by_other)?;
         Ok((outcome, pool.meta_version().to_owned()))
     }
 
@@ -208,13 +221,17 @@ impl ReleaseChange {
         world: &Cluster,
     ) -> Result<OutcomeCheck<String>, ActivityError> {
         let management = self.cluster.management(world).await?;
-        Ok(self.observe(&management).await?.0)
+        match self.observe(&management).await {
+            // The request is not in force, and the next attempt refuses it.
+            Err(error) if error.code == OVERTAKEN => Ok(OutcomeCheck::DidNotHappen(error.message)),
+            observed => Ok(observed?.0),
+        }
     }
 
     pub(super) async fn request(&self, world: &Cluster) -> Result<String, ActivityError> {
         let management = self.cluster.management(world).await?;
         match self.observe(&management).await? {
-            (OutcomeCheck::Happened { output, .. }, _) => Ok(output),
+            (OutcomeCheck::Happened { evidence, .. }, _) => Ok(already(evidence)),
             (OutcomeCheck::CannotTell(why), _) => Err(ActivityError::permanent("retargeted", why)),
             (OutcomeCheck::DidNotHappen(_), version) => {
                 if self.pool.is_none() {
@@ -264,6 +281,7 @@ impl ReleaseChange {
             unaccepted(&hosted)
         };
         Ok(ReleaseStatus {
+            beyond: control_plane_beyond(&as_cluster_version(&hosted), &self.to),
             resource_version: hosted.meta_version().to_owned(),
             is_requested: hosted.spec.release.image == self.to.image,
             image: hosted.spec.release.image,
@@ -285,12 +303,31 @@ impl ReleaseChange {
             None => OperatorAnswer::Silent,
         };
         ReleaseStatus {
+            beyond: beyond(&self.subject(), &pool.status.version, &self.to),
             image: pool.spec.release.image.clone(),
             is_requested: pool.spec.release.image == self.to.image
                 && !(self.keeps_release && is_held(pool)),
             resource_version: pool.meta_version().to_owned(),
             answer,
         }
+    }
+}
+
+/// Refuses a request for a subject that is `beyond` it, and claims none that was made `by_other`.
+fn allow_for_others(
+    outcome: OutcomeCheck<String>,
+    beyond: Option<String>,
+    by_other: bool,
+) -> Result<OutcomeCheck<String>, ActivityError> {
+    match (outcome, beyond) {
+        (OutcomeCheck::Happened { evidence, .. }, _) if by_other => Ok(OutcomeCheck::Happened {
+            output: already(&evidence),
+            evidence,
+        }),
+        (OutcomeCheck::DidNotHappen(_) | OutcomeCheck::CannotTell(_), Some(why)) => {
+            Err(overtaken(why))
+        }
+        (outcome, _) => Ok(outcome),
     }
 }
 
@@ -320,6 +357,24 @@ mod tests {
 
     use super::*;
     use crate::testing::shop;
+
+    #[test]
+    fn a_pool_with_a_newer_release_gets_no_request() {
+        let wanted = windlass_common::testing::release("4.17.9");
+        for (present, to, is_refused) in [
+            ("4.17.8", &wanted, false),
+            ("4.17.9", &wanted, false),
+            ("4.17.10", &wanted, true),
+            ("", &wanted, false),
+            ("4.17.10", &Release::unnamed("its own"), false),
+        ] {
+            for outcome in [OutcomeCheck::DidNotHappen, OutcomeCheck::CannotTell] {
+                let found =
+                    allow_for_others(outcome(String::new()), beyond("a", present, to), false);
+                assert_eq!(found.is_err(), is_refused, "{present} {to:?}");
+            }
+        }
+    }
 
     #[test]
     fn a_failure_is_a_refusal_only_before_the_release_was_found_valid() {

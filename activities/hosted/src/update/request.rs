@@ -9,6 +9,7 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow, waits,
 };
 use windlass_common::condition::{Concern, Reason, Verdict};
+use windlass_common::overtaken::OVERTAKEN;
 use windlass_common::poll;
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::ASSUMED;
@@ -148,6 +149,9 @@ impl AwaitReleaseAccepted {
         let management = change.cluster.management(world).await?;
         let status = change.status(&management).await?;
         let failed = |code, message| Ok(Verdict::Failed { code, message });
+        if let Some(why) = status.beyond {
+            return failed(OVERTAKEN, why);
+        }
         if status.image != change.to.image {
             return failed("retargeted", change.retargeted(&status.image));
         }
@@ -312,6 +316,8 @@ impl ClusterActivity for WithdrawHostedRelease {
             let status = change.status(&management).await?;
             match status.answer {
                 _ if !status.is_requested => return Ok(ReleaseWithdrawal::Withdrawn),
+                // The old image would be a downgrade.
+                _ if status.beyond.is_some() => return Ok(ReleaseWithdrawal::TooLate),
                 OperatorAnswer::Accepted => return Ok(ReleaseWithdrawal::TooLate),
                 // It may be passing the release on at this moment.
                 OperatorAnswer::Failing(_) | OperatorAnswer::Pending | OperatorAnswer::Silent

@@ -6,12 +6,14 @@ use windlass_cluster::Cluster;
 use windlass_cluster::views::{Conditions as _, HistoryState, Status, View as _};
 use windlass_common::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use windlass_common::condition::{Reason, Verdict};
+use windlass_common::overtaken::{OVERTAKEN, control_plane_beyond};
 use windlass_common::poll;
 use windlass_common::rbac::Permission;
 use windlass_common::release::Release;
 use windlass_common::text::requests::ASSUMED;
 use windlass_engine::{ActivityContext, ActivityError};
 
+use super::path::as_cluster_version;
 use crate::limits;
 use crate::state::{
     API_SERVER, HostedObservation, RELEASE_IMAGE, about_hosted, add_new_subjects, state_permissions,
@@ -46,6 +48,12 @@ impl AwaitHostedControlPlane {
         let wanted = &self.release.version;
         let asked = &state.hosted.spec.release.image;
         if *asked != self.release.image {
+            if let Some(message) =
+                control_plane_beyond(&as_cluster_version(&state.hosted), &self.release)
+            {
+                let code = OVERTAKEN;
+                return Verdict::Failed { code, message };
+            }
             return Verdict::Failed {
                 code: "retargeted",
                 message: format!(

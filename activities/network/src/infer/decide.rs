@@ -1,16 +1,10 @@
 //! Infers from a snapshot where a migration stopped. Pure; never guesses.
 
-use std::time::Duration;
-
 use windlass_engine::Timestamp;
 
 use super::snapshot::{MigratingNode, MigrationSnapshot, OtherNetworkChange};
 use super::{Inferred, MigrationStep};
-use crate::reboot::{Boot, Boots};
-
-/// Allowed clock skew between hosts and the API server. A boot this close to the switch is
-/// inconclusive.
-const SKEW: Duration = Duration::from_secs(60);
+use crate::reboot::{Boot, Boots, SKEW};
 
 pub(super) fn decide(picture: &MigrationSnapshot) -> Inferred {
     let fates = RebootProgress::of(picture);

@@ -14,7 +14,7 @@ use windlass_openshift::pool::PoolState;
 use crate::live::is_annotated;
 use crate::operator::refusal;
 use crate::prepared::{CheckPrepared, Configs, prepares, trouble};
-use crate::reboot::{Boot, Daemon};
+use crate::reboot::{BOOT_TIME, Boot, Daemon, read_boot};
 use crate::{CLUSTER, NetworkPlugin, daemons};
 
 /// Cluster state, read between two identical reads of both network objects.
@@ -239,11 +239,10 @@ async fn booted(
     if node.says("Ready") != Status::True {
         return Ok(Err("it is not ready".to_owned()));
     }
-    let words = ["cat", "/proc/stat", "/proc/sys/kernel/random/boot_id"];
     let output = match Daemon::on(cluster, name).await {
         Ok(daemon) => {
             daemon
-                .command(&words, CommandEffect::Read, CommandLimits::QUICK)
+                .command(&BOOT_TIME, CommandEffect::Read, CommandLimits::QUICK)
                 .await
         }
         Err(error) => Err(error),
@@ -259,45 +258,7 @@ async fn booted(
     }
 }
 
-/// The boot time in `/proc/stat`, if the host's boot ID matches the node's.
-fn read_boot(text: &str, boot_id: &str) -> Result<Timestamp, String> {
-    let seconds = text
-        .lines()
-        .find_map(|line| line.strip_prefix("btime ")?.trim().parse::<i64>().ok());
-    let seconds = seconds.ok_or_else(|| "its kernel does not report when it booted".to_owned())?;
-    if text.lines().last().map(str::trim) != Some(boot_id) {
-        return Err("it rebooted just now".to_owned());
-    }
-    Ok(Timestamp::from_micros(seconds.saturating_mul(1_000_000)))
-}
-
 fn unwell(operator: &ClusterOperator) -> Option<String> {
     let is = |kind| operator.says(kind) == Status::True;
     (!is("Available") || is("Degraded")).then(|| operator.name().to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn boot_time_counts_only_if_boot_ids_match() {
-        let check = |text: &str, expect: Result<i64, &str>| {
-            let found = read_boot(text, "b1").map(|at| at.as_micros() / 1_000_000);
-            assert_eq!(found, expect.map_err(str::to_owned), "{text}");
-        };
-        check(
-            "cpu  1 2\nbtime 1772431200\nprocesses 9\nb1\n",
-            Ok(1_772_431_200),
-        );
-        check(
-            "cpu  1 2\nbtime 1772431200\nb2\n",
-            Err("it rebooted just now"),
-        );
-        check(
-            "cpu  1 2\nbtime soon\nb1\n",
-            Err("its kernel does not report when it booted"),
-        );
-        check("", Err("its kernel does not report when it booted"));
-    }
 }

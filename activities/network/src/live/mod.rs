@@ -11,10 +11,11 @@ use windlass_cluster::{Cluster, Patch};
 use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::patch_line;
+use windlass_common::undone::is_foreign;
 use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck};
 
 use crate::rbac::{PATCH_CONFIG, READ_CONFIG, READ_OPERATOR};
-use crate::switch::PluginSwitched;
+use crate::switch::{NETWORK_TYPE, PluginSwitched};
 use crate::{CLUSTER, NetworkPlugin};
 
 pub use phase::LivePhase;
@@ -50,9 +51,10 @@ impl StartLiveMigration {
         }))
     }
 
-    fn started(&self) -> PluginSwitched {
+    fn started(&self, already: bool) -> PluginSwitched {
         PluginSwitched {
             network_type: self.to.name().to_owned(),
+            already,
         }
     }
 
@@ -75,7 +77,7 @@ impl ClusterActivity for StartLiveMigration {
     }
 
     fn assumed(&self) -> Option<PluginSwitched> {
-        Some(self.started())
+        Some(self.started(false))
     }
 
     fn permissions() -> Vec<Permission> {
@@ -85,7 +87,7 @@ impl ClusterActivity for StartLiveMigration {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PluginSwitched, ActivityError> {
         let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
         if self.is_requested(&network) {
-            return Ok(self.started());
+            return Ok(self.started(true));
         }
         let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
         if !LivePhase::Finished.is_reached(&network, self.from)
@@ -98,7 +100,7 @@ impl ClusterActivity for StartLiveMigration {
         cx.world()
             .patch::<ClusterNetwork>(None, CLUSTER, &self.patch())
             .await?;
-        Ok(self.started())
+        Ok(self.started(false))
     }
 
     async fn check_outcome(
@@ -117,7 +119,7 @@ impl ClusterActivity for StartLiveMigration {
         );
         Ok(if self.is_requested(&network) {
             OutcomeCheck::Happened {
-                output: self.started(),
+                output: self.started(is_foreign(&network.metadata, NETWORK_TYPE)),
                 evidence: seen,
             }
         } else if LivePhase::Finished.is_reached(&network, self.from) {

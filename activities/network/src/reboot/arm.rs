@@ -6,9 +6,8 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
 use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::hosts::HostAccess;
-use windlass_cluster::views::Node;
 use windlass_common::card::{
-    ActivityOptions, ClusterActivity, Planning, card, minutes, through_outage,
+    ActivityOptions, ClusterActivity, Planning, card, requests_per_node, through_outage,
 };
 use windlass_common::rbac::Permission;
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
@@ -17,6 +16,8 @@ use windlass_openshift::hosts::daemon::{DAEMON, EXEC_ON_HOSTS, NAMESPACE};
 use windlass_openshift::hosts::host::NodeHost;
 
 use super::Boot;
+use crate::NetworkPlugin;
+use crate::requested::boot_id_if_requested;
 
 /// The delay for a reboot that is already due, so the response can arrive first.
 const CONCURRENCY: Duration = Duration::from_secs(10);
@@ -33,6 +34,9 @@ pub struct ArmReboot {
     pub unit: String,
     #[serde(default, skip_serializing_if = "HostAccess::is_daemon")]
     pub way: HostAccess,
+    /// The plugin that must still be requested. Absent in older histories.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plugin: Option<NetworkPlugin>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -83,19 +87,20 @@ impl ClusterActivity for ArmReboot {
         Some(RebootArmed::Armed)
     }
 
+    /// The main role of every migration adds the network and the watches.
     fn permissions() -> Vec<Permission> {
         EXEC_ON_HOSTS.to_vec()
     }
 
-    /// Requests queue up; hundreds are sent within minutes.
+    /// The wait for its turn counts, behind the requests for all other hosts.
     fn limits(&self) -> ActivityOptions {
-        through_outage(minutes(10))
+        through_outage(requests_per_node().timeout)
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<RebootArmed, ActivityError> {
         let cluster = cx.world();
-        let node: Node = cluster.must_get(None, self.boot.node.as_str()).await?;
-        let boot_id = node.status.node_info.boot_id;
+        let boot_id =
+            boot_id_if_requested(&cx, self.plugin, &self.boot.node, &self.boot.boot_id).await?;
         if boot_id != self.boot.boot_id {
             return Ok(RebootArmed::AlreadyRebooted { boot_id });
         }

@@ -2,10 +2,11 @@
 //! ID, so the host need not be reachable at that time. Alternatively the cloud reboots it
 //! immediately, and is checked before any retry.
 //!
-//! In migration order: [`CheckLogins`] or [`CheckServers`]; [`ReadBoots`]; [`ArmReboot`], or
-//! [`ReadServers`] and [`RebootServer`], depending on the method; [`AwaitReboots`].
+//! In migration order: [`CheckLogins`] or [`CheckServers`]; [`ReadBoots`]; [`FindRebooted`];
+//! [`ArmReboot`], or [`ReadServers`] and [`RebootServer`], depending on the method; [`AwaitReboots`].
 
 mod arm;
+mod by_others;
 mod login;
 mod method;
 mod nova;
@@ -15,6 +16,7 @@ mod servers;
 mod wait;
 
 pub use arm::{ArmReboot, RebootArmed};
+pub use by_others::{FindRebooted, RebootedNodes};
 pub use login::{CheckLogins, Logins};
 pub use method::RebootMethod;
 pub use nova::{RebootServer, ServerRebooted};
@@ -23,4 +25,5 @@ pub use servers::{CheckServers, HostServer, HostServers, ReadServers};
 pub use wait::{AwaitReboots, Rebooted};
 pub use windlass_openshift::hosts::boots::{Boot, Boots, ReadBoots};
 
+pub(crate) use by_others::{BOOT_TIME, SKEW, read_boot};
 pub(crate) use windlass_openshift::hosts::daemon::Daemon;

@@ -8,16 +8,19 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::Cluster;
 use windlass_cluster::openstack::{CloudError, Server};
-use windlass_cluster::views::Node;
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, Planning, card, minutes, through_outage,
 };
-use windlass_common::rbac::{Permission, on};
+use windlass_common::overtaken::OVERTAKEN;
+use windlass_common::rbac::{Permission, WAIT, on};
 use windlass_common::text::requests::ASSUMED;
 use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck};
 
 use super::HostServer;
 use super::server_status::ServerObservation;
+use crate::NetworkPlugin;
+use crate::rbac::READ_CONFIG;
+use crate::requested::{TAKEN_BACK, boot_id_if_requested};
 
 /// How long a request with a lost response may be in flight: cloud load balancers time out after a
 /// minute or two.
@@ -33,6 +36,9 @@ pub struct RebootServer {
     pub cloud: String,
     /// The host and its earlier state.
     pub host: HostServer,
+    /// The plugin that must still be requested. Absent in older histories.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plugin: Option<NetworkPlugin>,
 }
 
 /// The host is rebooting or has rebooted.
@@ -77,7 +83,7 @@ impl ClusterActivity for RebootServer {
     }
 
     fn permissions() -> Vec<Permission> {
-        vec![on("get", "", "nodes")]
+        [WAIT, &[READ_CONFIG, on("get", "", "nodes")]].concat()
     }
 
     /// A request that is in doubt is watched for two minutes.
@@ -88,7 +94,7 @@ impl ClusterActivity for RebootServer {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ServerRebooted, ActivityError> {
         let cluster = cx.world();
         let id = &self.host.id;
-        match self.look(cluster).await? {
+        match self.look(&cx, self.plugin).await? {
             RebootState::Requested(evidence) => return Ok(ServerRebooted { evidence }),
             RebootState::Idle(_) => {}
             RebootState::Busy(seen) => return Err(ActivityError::transient("server-busy", seen)),
@@ -107,7 +113,7 @@ impl ClusterActivity for RebootServer {
             Ok(_) => Ok(ServerRebooted {
                 evidence: format!("cloud {} is rebooting server {id}", self.cloud),
             }),
-            Err(CloudError::Conflict(said)) => match self.look(cluster).await? {
+            Err(CloudError::Conflict(said)) => match self.look(&cx, None).await? {
                 RebootState::Requested(evidence) => Ok(ServerRebooted { evidence }),
                 RebootState::Idle(_) | RebootState::Busy(_) | RebootState::Off(_) => {
                     Err(ActivityError::transient("server-busy", said))
@@ -124,7 +130,7 @@ impl ClusterActivity for RebootServer {
         let until = cx.now().plus(ARRIVES_WITHIN);
         loop {
             let is_over = cx.now() >= until;
-            match self.look(cx.world()).await? {
+            match self.look(&cx, None).await? {
                 RebootState::Requested(evidence) => {
                     return Ok(OutcomeCheck::Happened {
                         output: ServerRebooted {
@@ -150,19 +156,23 @@ fn soft() -> Value {
 }
 
 impl RebootServer {
-    async fn look(&self, cluster: &Cluster) -> Result<RebootState, ActivityError> {
-        let node = cluster.get::<Node>(None, self.host.node.as_str());
+    async fn look(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        plugin: Option<NetworkPlugin>,
+    ) -> Result<RebootState, ActivityError> {
+        let node = boot_id_if_requested(cx, plugin, &self.host.node, &self.host.boot_id);
         let (seen, node) = futures::future::join(
-            ServerObservation::of(cluster, &self.cloud, &self.host.id),
+            ServerObservation::of(cx.world(), &self.cloud, &self.host.id),
             node,
         )
         .await;
         // Once most of the control plane is rebooting, the API is down and the cloud's status must
         // suffice.
-        let boot_id = node
-            .ok()
-            .flatten()
-            .map(|node| node.status.node_info.boot_id);
+        let boot_id = match node {
+            Err(error) if [OVERTAKEN, TAKEN_BACK].contains(&&*error.code) => return Err(error),
+            read => read.ok(),
+        };
         self.judge(boot_id.as_deref(), seen)
     }
 
@@ -228,6 +238,7 @@ mod tests {
         let reboot = RebootServer {
             cloud: "prod".to_owned(),
             host,
+            plugin: None,
         };
         let check = |boot_id: Option<&str>,
                      seen: Result<Option<ServerObservation>, ActivityError>,

@@ -1,9 +1,11 @@
 //! A host's Nova server and its reboot requests.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Deserialize;
 use windlass_cluster::openstack::Server;
+use windlass_cluster::views::timestamp;
 use windlass_cluster::{Cluster, ServerId};
-use windlass_engine::ActivityError;
+use windlass_engine::{ActivityError, Timestamp};
 
 /// A server's `os-instance-actions`, newest first.
 #[derive(Deserialize)]
@@ -21,6 +23,9 @@ pub(super) struct InstanceAction {
     /// By the cloud's clock.
     #[serde(default, deserialize_with = "windlass_cluster::views::nullable")]
     pub(super) start_time: String,
+    /// Set if it has failed.
+    #[serde(default)]
+    message: Option<String>,
 }
 
 /// A server, and its reboots.
@@ -67,6 +72,17 @@ impl ServerObservation {
         self.server.task_state.starts_with("reboot") || self.server.status.ends_with("REBOOT")
     }
 
+    /// When its last reboot was requested, if that has succeeded.
+    pub(super) fn rebooted_at(&self) -> Option<Timestamp> {
+        let last = self.reboots.first()?;
+        if self.is_rebooting() || !self.runs() || last.message.is_some() {
+            return None;
+        }
+        // Nova's times are in UTC, and name no zone.
+        let time = format!("{}Z", last.start_time).parse().ok()?;
+        Some(timestamp(&Time(time)))
+    }
+
     /// Whether it is running or rebooting.
     pub(super) fn runs(&self) -> bool {
         self.server.status == "ACTIVE" || self.is_rebooting()
@@ -78,6 +94,7 @@ impl ServerObservation {
             action: "reboot".to_owned(),
             request_id: (*id).to_owned(),
             start_time: "noon".to_owned(),
+            message: None,
         };
         let server = Server {
             status: status.to_owned(),
@@ -87,6 +104,33 @@ impl ServerObservation {
         Self {
             server,
             reboots: reboots.iter().map(reboot).collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// upstream: nova-action-outcome
+    #[test]
+    fn only_a_reboot_that_has_succeeded_has_a_time() {
+        let time = "1970-01-01T00:00:07.000000";
+        for (status, start_time, message, expected) in [
+            ("ACTIVE", time, None, Some(7_000_000)),
+            ("ACTIVE", time, Some("Error"), None),
+            ("ACTIVE", "noon", None, None),
+            ("REBOOT", time, None, None),
+            ("SHUTOFF", time, None, None),
+        ] {
+            let mut seen = ServerObservation::new(status, "", &["a"]);
+            seen.reboots[0].start_time = start_time.to_owned();
+            seen.reboots[0].message = message.map(str::to_owned);
+            assert_eq!(
+                seen.rebooted_at(),
+                expected.map(Timestamp::from_micros),
+                "{seen:?}"
+            );
         }
     }
 }

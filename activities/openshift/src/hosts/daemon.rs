@@ -1,5 +1,7 @@
 //! Host access through the machine-config daemon's pod.
 
+use std::collections::BTreeMap;
+
 use windlass_cluster::command::{CommandLimits, CommandOutput};
 use windlass_cluster::exec::{CommandEffect, Exec};
 use windlass_cluster::views::{Pod, View as _};
@@ -19,27 +21,41 @@ pub struct Daemon<'a> {
 
 impl<'a> Daemon<'a> {
     pub async fn on(cluster: &'a Cluster, node: &NodeName) -> Result<Self, ActivityError> {
-        let query = Query {
-            namespace: Some(NAMESPACE.to_owned()),
-            fields: Some(format!("spec.nodeName={node}")),
-            labels: None,
-        };
-        let pods: Vec<Pod> = cluster.list(&query).await?;
-        let is_daemon = |pod: &&Pod| {
-            let owners = pod.metadata.owner_references.iter().flatten();
-            owners
-                .into_iter()
-                .any(|owner| owner.kind == "DaemonSet" && owner.name == DAEMON)
-        };
-        let running = pods
-            .iter()
-            .filter(|pod| pod.metadata.deletion_timestamp.is_none())
-            .find(is_daemon);
-        let pod = running.map(|pod| pod.name().to_owned()).ok_or_else(|| {
+        let mut found = Self::list(cluster, Some(format!("spec.nodeName={node}"))).await?;
+        found.remove(node).ok_or_else(|| {
             let advice = format!("check `oc -n {NAMESPACE} get pods -o wide`, then retry");
             ActivityError::transient("no-daemon", format!("no {DAEMON} runs on {node}; {advice}"))
-        })?;
-        Ok(Self { cluster, pod })
+        })
+    }
+
+    /// Those of all nodes, from one list.
+    pub async fn all(cluster: &'a Cluster) -> Result<BTreeMap<NodeName, Self>, ActivityError> {
+        Self::list(cluster, None).await
+    }
+
+    async fn list(
+        cluster: &'a Cluster,
+        fields: Option<String>,
+    ) -> Result<BTreeMap<NodeName, Self>, ActivityError> {
+        let query = Query {
+            namespace: Some(NAMESPACE.to_owned()),
+            fields,
+            labels: None,
+        };
+        let mut found = BTreeMap::new();
+        for pod in cluster.list::<Pod>(&query).await? {
+            let mut owners = pod.metadata.owner_references.iter().flatten();
+            if owners.any(|owner| owner.kind == "DaemonSet" && owner.name == DAEMON)
+                && pod.metadata.deletion_timestamp.is_none()
+                && let Some(node) = pod.spec.node_name.as_deref()
+            {
+                let pod = pod.name().to_owned();
+                found
+                    .entry(NodeName::new(node))
+                    .or_insert(Self { cluster, pod });
+            }
+        }
+        Ok(found)
     }
 
     pub async fn command(

@@ -96,7 +96,10 @@ impl ClusterActivity for SetCentralMembers {
             .must_get(Some(self.namespace.as_str()), DEPLOYMENT)
             .await?;
         let configured = configured_addresses(&deployment)?;
-        let Some(operations) = self.decide(&deployment, &configured).map_err(permanent)? else {
+        let decided = self.decide(&deployment, &configured);
+        let Some(operations) =
+            decided.map_err(|why| ActivityError::permanent("changed-by-other", why))?
+        else {
             return Ok(CentralSet {
                 generation: deployment.generation(),
                 already: true,

@@ -176,3 +176,26 @@ fn the_journaled_input_is_stable() {
         "{\"release\":{\"version\":\"4.17.9\",\"image\":\"registry.example.com/release@sha256:4.17.9\"},\"seen\":{\"asked\":null,\"head\":{\"version\":\"4.16.20\",\"image\":\"registry.example.com/release@sha256:4.16.20\",\"started_at\":1769940000000000},\"generation\":3}}"
     );
 }
+
+/// Catches: a retry reads `seen` again, so that a later update counts as untouched.
+#[test]
+fn no_request_leads_back_from_a_release_that_someone_else_applied() {
+    let cases = [
+        ("4.17.10", release("4.17.9"), true, true),
+        ("4.17.10", release("4.17.9"), false, true),
+        ("4.17.8", release("4.17.9"), true, false),
+        ("4.17.8", release("4.17.9"), false, false),
+        ("4.17.8", Release::unnamed("by-digest"), false, true),
+        ("4.17.8", Release::unnamed("by-digest"), true, false),
+    ];
+    for (applied, wanted, is_seen, expected) in cases {
+        let before = healthy();
+        let mut after = healthy();
+        updated_to(&mut after, &release(applied));
+        let mut request = request(if is_seen { &after } else { &before });
+        request.release = wanted;
+        let standing = request.standing(after.version().unwrap());
+        let is_refused = matches!(standing, UpdateRequestState::Overtaken(_));
+        assert_eq!(is_refused, expected, "{request:?}: {standing:?}");
+    }
+}

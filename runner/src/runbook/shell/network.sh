@@ -49,6 +49,18 @@ multus_rolled_out() {
 }
 
 boots() { get nodes | query '.items | map({(.metadata.name): .status.nodeInfo.bootID}) | add'; }
+
+# A node that has booted since the switch gets the ID 0, and so counts as rebooted. One in doubt does not.
+boots_before_switch() {
+  local since node booted rebooted=
+  since=$(get daemonsets/ovnkube-node -n openshift-ovn-kubernetes | query '.metadata.creationTimestamp | fromdate + 60') &&
+    for node in $(get nodes | query '.items[] | select(any(.status.conditions[]; .type == "Ready" and .status != "Unknown"
+        and (.lastTransitionTime | fromdate) >= $since)).metadata.name' --argjson since "$since"); do
+      booted=$(on_host "$node" cat /proc/stat /proc/sys/kernel/random/boot_id | sed -n 's/^btime //p') || continue
+      if [ "${booted:-0}" -ge "$since" ]; then rebooted+=" $node"; fi
+    done
+  boots | query 'with_entries(if .key | IN($rebooted | split(" ")[]) then .value = "0" else . end)' --arg rebooted "$rebooted"
+}
 has_rebooted() {
   boots | query 'need(.[$node] != $old[0][$node]; "it has not")' --arg node "$1" --slurpfile old "$FILES/boots.json"
 }
@@ -71,6 +83,7 @@ reboot_once() {
   boot=$(query '.[$node]' --arg node "$1" <"$FILES/boots.json")
   [[ $boot =~ ^[0-9a-f-]+$ ]] || stop "$FILES/boots.json has no boot ID of $1"
   holds has_rebooted "$1" && return 0
+  require plugin_requested OVNKubernetes
   on_host "$1" systemd-run "--unit=$2" "--on-active=$3" --timer-property=AccuracySec=1s /bin/sh -c \
     "[ \"\$(cat /proc/sys/kernel/random/boot_id)\" = \"$boot\" ] && systemctl reboot" ||
     [ "$(on_host "$1" systemctl show --property=ActiveState --value "$2.timer")" = active ]

@@ -61,7 +61,7 @@ fn set(simulated: &TestCluster, operator: bool, field: &[&str], value: &Value) {
 }
 
 /// `oc rsh` into the daemon's pod, and `shutdown -r +1` on the host.
-pub(super) async fn shut_down(simulated: &TestCluster, node: &str) {
+pub(crate) async fn shut_down(simulated: &TestCluster, node: &str) {
     let client = kube::Client::new(simulated.sim.service(), "default");
     let cluster = Cluster::from_client(client, Settings::simulated(simulated.clock().clone()))
         .await

@@ -14,3 +14,5 @@ mod reboot_ssh;
 mod rollback;
 mod stall;
 mod vendor_text;
+
+pub(super) use adopted::shut_down;

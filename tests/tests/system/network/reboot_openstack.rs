@@ -204,6 +204,7 @@ impl<'a> CloudSteps<'a> {
 
 fn reboot(host: &HostServer) -> RebootServer {
     RebootServer {
+        plugin: None,
         cloud: "openstack".to_owned(),
         host: host.clone(),
     }

@@ -71,6 +71,7 @@ impl SshHosts {
             user: RebootMethod::USER.to_owned(),
         };
         let arm = ArmReboot {
+            plugin: None,
             boot: boot.clone(),
             at,
             unit: UNIT.to_owned(),

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use windlass_activities::card::ClusterActivity;
 use windlass_activities::card::THROUGH_OUTAGE;
+use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::reboot::{
-    ArmReboot, AwaitReboots, Boot, Boots, ReadBoots, ReadServers, RebootMethod, RebootServer,
+    ArmReboot, AwaitReboots, Boot, Boots, FindRebooted, ReadBoots, ReadServers, RebootMethod,
+    RebootServer,
 };
 use windlass_activities::network::stranded::AwaitPods;
 use windlass_cluster::hosts::HostAccess;
@@ -26,6 +28,11 @@ const OUTAGE_MINUTES: u32 = 60;
 const LEAD: Duration = Duration::from_secs(60);
 const LEAD_A_NODE: Duration = Duration::from_secs(3);
 
+/// The lead is part of the outage, so beyond this allowance a node gets only what its request takes
+/// under the rate limit, rounded up. A plan counts the same second for each request.
+const LONG_LEAD: Duration = Duration::from_secs(300);
+const LEAD_A_NODE_OF_MANY: Duration = Duration::from_secs(1);
+
 /// Delays the control plane's reboot, so that all requests are sent before the API goes down.
 const CONTROL_PLANE_AFTER: Duration = Duration::from_secs(180);
 
@@ -40,8 +47,39 @@ const AGAIN: &str = "reboot-again";
 impl Migration<'_> {
     pub(crate) async fn reboot_all_nodes(&self) -> WorkflowResult<()> {
         // Read only now: a node that rebooted before the switch was applied runs the old plugin.
-        let boots = self.run.step(ReadBoots {}).await?;
+        let mut boots = self.run.step(ReadBoots {}).await?;
+        self.leave_out_rebooted(&mut boots).await?;
         self.reboot_and_wait(&boots, None).await
+    }
+
+    /// People don't wait for a runner during an outage.
+    async fn leave_out_rebooted(&self, boots: &mut Boots) -> WorkflowResult<()> {
+        let (run, Some(plugin)) = (self.run, self.required_plugin()) else {
+            return Ok(());
+        };
+        let by = self.input.reboot_by.clone();
+        let found = run
+            .step(FindRebooted { plugin, by })
+            .or_ask("rebooted")
+            .await?;
+        if !found.nodes.is_empty() {
+            run.notice(format!(
+                "{} of {} nodes had booted since the switch, and were not rebooted again",
+                found.nodes.len(),
+                boots.all().count()
+            ));
+        }
+        for doubt in found.unknown {
+            run.add_evidence(format!("counted as not rebooted yet: {doubt}"));
+        }
+        for group in [&mut boots.workers, &mut boots.control_plane] {
+            group.retain(|boot| !found.nodes.contains(&boot.node));
+        }
+        Ok(())
+    }
+
+    fn required_plugin(&self) -> Option<NetworkPlugin> {
+        self.run.patched(Patch::RebootsLookFirst).then_some(self.to)
     }
 
     pub(crate) async fn reboot_remaining_nodes(&self, left: &Boots) -> WorkflowResult<()> {
@@ -143,7 +181,12 @@ impl Migration<'_> {
         );
         run.name_request("reboots", text)?;
         let count = u32::try_from(boots.all().count()).unwrap_or(u32::MAX);
-        let first = run.now().plus(LEAD + LEAD_A_NODE * count);
+        let mut allowance = LEAD_A_NODE * count;
+        if allowance > LONG_LEAD && run.patched(Patch::LargeClustersRebootSooner) {
+            allowance = LONG_LEAD.max(LEAD_A_NODE_OF_MANY * count);
+        }
+        let first = run.now().plus(LEAD + allowance);
+        let plugin = self.required_plugin();
         let arm = |(place, boot): (usize, &Boot)| {
             let mut at = first.plus(self.reboot_intervals(place));
             if place >= boots.workers.len() {
@@ -154,6 +197,7 @@ impl Migration<'_> {
                 at,
                 unit: format!("windlass-reboot-{}-{}", run.run_id(), boot.node),
                 way: way.clone(),
+                plugin,
             });
             step.or_ask(format!("arm-{}", boot.node))
         };
@@ -181,6 +225,7 @@ impl Migration<'_> {
             boots: boots.clone(),
         };
         let servers = run.step(read).or_ask("servers").await?;
+        let plugin = self.required_plugin();
         let at_a_time = starts.map_or(SERVERS_AT_A_TIME, |_| 1);
         let workers = servers.workers.chunks(at_a_time);
         for few in workers.chain(servers.control_plane.chunks(at_a_time)) {
@@ -188,7 +233,11 @@ impl Migration<'_> {
             for host in few.iter().cloned() {
                 let name = format!("reboot-{}", host.node);
                 let cloud = cloud.clone();
-                let reboot = run.step(RebootServer { cloud, host });
+                let reboot = run.step(RebootServer {
+                    cloud,
+                    host,
+                    plugin,
+                });
                 reboots.push(reboot.or_ask(name).starts_if(starts));
             }
             run.side_by_side(reboots).await?;

@@ -4,6 +4,7 @@ use windlass_activities::card::minutes;
 use windlass_activities::network::operator::AwaitNetworkOperator;
 use windlass_activities::network::withdraw::WithdrawMigration;
 use windlass_activities::openshift::pool::PoolState;
+use windlass_activities::overtaken::OVERTAKEN;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::Migration;
@@ -64,7 +65,9 @@ impl Migration<'_> {
             }
             if let Some((summary, mut error)) = failure {
                 run.calm().await?;
-                error.message.push_str("; the request was withdrawn");
+                if error.code != OVERTAKEN {
+                    error.message.push_str("; the request was withdrawn");
+                }
                 let failure = WorkflowError::Activity { summary, error };
                 run.ask_to_retry("operator-accepted", &mut asked, failure)
                     .await?;

@@ -8,6 +8,7 @@ use windlass_activities::network::infer::Inferred;
 use windlass_activities::network::nodes::FindNodesReady;
 use windlass_activities::network::operator::POOL_NOT_PAUSED;
 use windlass_activities::openshift::pool::{PausePool, PoolState, ReleasePool};
+use windlass_activities::overtaken::OVERTAKEN;
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
 use super::prepare::{FIRST_NODE_P90, PREPARE_GATE};
@@ -45,7 +46,7 @@ impl Migration<'_> {
         run.name_request("rollback", text)?;
         let requested = run.step(self.request()).await;
         if let Err(WorkflowError::Activity { error, .. }) = &requested
-            && [POOL_NOT_PAUSED, UNCONVERTIBLE].contains(&error.code.as_str())
+            && [OVERTAKEN, POOL_NOT_PAUSED, UNCONVERTIBLE].contains(&error.code.as_str())
         {
             run.settle(LEAVE_POOLS);
             run.settle_request("rollback");

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card};
+use windlass_common::overtaken::already;
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::ASSUMED;
 use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck};
@@ -67,7 +68,7 @@ impl ClusterActivity for ResumeEtcdWriter {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         if self.is_started(cx.clone()).await? {
-            return Ok(self.started());
+            return Ok(already(self.started()));
         }
         let verdict = self.healthy.observe(cx.world(), Duration::ZERO).await?;
         if !verdict.is_met() {

@@ -1,6 +1,7 @@
 use serde_json::json;
 
 use super::*;
+use crate::check::made::{self, ChangeMade};
 use crate::fixtures::{MemberFixture, address, answers, pod};
 use crate::observe::version_of;
 use crate::{CentralNode, CentralPod, OvnNamespace};
@@ -560,5 +561,25 @@ fn a_member_that_joins_first_counts_at_the_kick() {
         lines(&report.blockers, &[]);
         report.warnings.retain(|line| line.contains("will be left"));
         lines(&report.warnings, left);
+    }
+}
+
+#[test]
+fn a_change_that_was_made_already_is_recognized_only_with_healthy_members() {
+    let half = ChangeMade::Removal(Some(NodeName::new("node-4")));
+    let cases = [
+        (replace("node-4", "node-3"), Some(ChangeMade::Whole)),
+        (add("node-3"), Some(ChangeMade::Whole)),
+        (replace("172.18.0.9", "node-4"), Some(half)),
+        (replace("node-3", "node-4"), None),
+        (replace("node-3", "node-3"), None),
+        (replace("node-9", "node-3"), None),
+        (add("node-4"), None),
+    ];
+    for (check, expected) in cases {
+        let mut look = observation(&HEALTHY);
+        assert_eq!(made::find(&check, &look), expected, "{check:?}");
+        look.central.node_ips.remove(0);
+        assert_eq!(made::find(&check, &look), None, "{check:?}");
     }
 }

@@ -1,6 +1,7 @@
 //! `hosted-etcd-restore`.
 
 use serde_json::json;
+use windlass_activities::hosted::etcd::WRITERS;
 use windlass_engine::control::Action;
 use windlass_engine::{ActivityError, Before};
 use windlass_runner::report::aftermath::Stop;
@@ -24,6 +25,7 @@ use super::support::{
     start, start_with, unattended,
 };
 use crate::unfinished::{model, remaining, warns, way_out};
+use crate::unpaused::{die_in, resume_despite_hold};
 
 fn healthy() -> TestCluster {
     cluster(RESTORE, unattended(EtcdState::Healthy))
@@ -384,4 +386,36 @@ async fn a_volume_that_is_behind_what_etcd_reported_needs_its_own_approval() {
     pass(&cluster, 60).await;
     cluster.approve("retry-volumes").await.unwrap();
     assert_says(&question(&cluster, "lose-writes"), &["Restore from etcd-2"]);
+}
+
+/// Catches: the runner stops them again, and swaps the live data for the snapshot.
+#[tokio::test(start_paused = true)]
+async fn api_servers_that_people_have_started_again_keep_serving() {
+    let cluster = healthy();
+    let sim = &cluster.sim;
+    let file = snapshot_file(sim);
+    let input = restore_input(file.path().to_str());
+    die_in(
+        &cluster,
+        "await-plane-stopped",
+        &input,
+        &names(&RESTORE_GATES),
+    )
+    .await;
+    pass(&cluster, 600).await;
+    for name in WRITERS {
+        let scale = |it: &mut serde_json::Value| it["spec"]["replicas"] = json!(3);
+        sim.store()
+            .modify(&DEPLOYMENTS, Some(PLANE), name, scale)
+            .unwrap();
+    }
+    pass(&cluster, 1800).await;
+    etcd(sim).put("rescued", "1").unwrap();
+
+    resume_despite_hold(&cluster).await;
+    assert_says(&question(&cluster, "retry-stop"), &["end this run instead"]);
+    assert!(sim.hosted().unwrap().is_up("shop"));
+    reject(&cluster, "retry-stop").await;
+    assert_reverted(&cluster);
+    assert_everywhere(sim, "rescued", Some("1"));
 }

@@ -56,8 +56,6 @@ pub(crate) enum Expected {
     /// This gate opens with this text after this many kicks. The run succeeds once the cause is
     /// fixed.
     Asks(&'static str, &'static [&'static str], usize),
-    /// This gate opens with this text, and the run can't continue. No server was kicked.
-    Ends(&'static str, &'static [&'static str]),
     /// The run parks with this message after this many kicks.
     Parks(&'static [&'static str], usize),
     /// The run is unaffected.
@@ -65,7 +63,7 @@ pub(crate) enum Expected {
 }
 
 use Change::{Add, Remove, RemoveAt, Replace, ReplaceMovingStale};
-use Expected::{Asks, Ends, Parks, Passes, Refused, Stopped, Waits};
+use Expected::{Asks, Parks, Passes, Refused, Stopped, Waits};
 use Onset::{AfterMinutes, Before as Right};
 
 const MEMBERS: &[&str] = &["control-plane-0", "control-plane-1", "control-plane-2"];
@@ -187,10 +185,7 @@ fn member_hazards() -> Vec<Case> {
             52,
             Replace,
             AfterMinutes(5),
-            Ends(
-                "retry-kick-northbound-control-plane-2",
-                &["the server at 172.18.0.5 was", "and is", "plan again"],
-            ),
+            Stopped(&["the server at 172.18.0.5 was", "and is", "plan again"]),
         ),
     ]
 }
@@ -292,10 +287,7 @@ fn in_the_middle() -> Vec<Case> {
             52,
             Remove,
             Right("kick-ovn-server", 1, rejoins(LAST)),
-            Ends(
-                "retry-kick-northbound-control-plane-2",
-                &["the server at 172.18.0.5 was", "and is", "plan again"],
-            ),
+            Stopped(&["the server at 172.18.0.5 was", "and is", "plan again"]),
         ),
         case(
             54,

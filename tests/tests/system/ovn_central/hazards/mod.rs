@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use cases::Change::Add;
-use cases::Expected::{Asks, Ends, Parks, Passes, Refused, Stopped, Waits};
+use cases::Expected::{Asks, Parks, Passes, Refused, Stopped, Waits};
 use cases::Onset::{AfterMinutes, Before as Right};
 use cases::{Case, MemberFault, cases};
 use serde_json::Value;
@@ -188,10 +188,6 @@ impl<'a> HazardTrial<'a> {
                 self.advance_minutes(60).await;
                 self.cluster.approve(gate).await.expect("an open gate");
                 wrong.extend(self.completion_errors(&self.cluster.ending()).await);
-            }
-            Ends(gate, parts) => {
-                wrong.extend(self.missing_gate(&ending, gate, parts));
-                wrong.extend(self.unexpected_changes());
             }
             Parks(parts, kicks) => {
                 let failure = self.cluster.last_failure();

@@ -14,7 +14,6 @@ use crate::error::ApiCall;
 use crate::external::ExternalTransport;
 use crate::ids::{ClusterId, PoolName};
 use crate::lease::LeaseGuard;
-use crate::limiter::Limiter;
 use crate::openstack::{CloudAccess, Clouds};
 use crate::plain_http::PlainHttp;
 use crate::progress::CallEvent;
@@ -53,8 +52,7 @@ impl Cluster {
         settings: Settings,
     ) -> Result<Self, ConnectError> {
         let external = settings.external.serving_http_from(client.clone());
-        let transport =
-            ApiTransport::new(None, client, Limiter::new(settings.budget), settings.clock);
+        let transport = ApiTransport::new(None, client, settings.clock);
         Self::over(transport, external, settings.cloud).await
     }
 
@@ -74,7 +72,7 @@ impl Cluster {
             ))
         });
         let client = kube::Client::new(unreachable, "default");
-        let transport = ApiTransport::new(None, client, Limiter::new(None), settings.clock);
+        let transport = ApiTransport::new(None, client, settings.clock);
         let identity = ClusterIdentity {
             id: ClusterId::new(Self::NONE),
             is_openshift: false,

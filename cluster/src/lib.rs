@@ -88,7 +88,6 @@ pub use external::ExternalTransport;
 pub use ids::{
     Channel, ClusterId, HealthCheckName, HostedName, NodeName, PoolName, RenderedConfig, ServerId,
 };
-pub use limiter::CallBudget;
 pub use name::cluster_name;
 pub use plain_http::PlainHttp;
 pub use progress::CallEvent;

@@ -1,72 +1,43 @@
-//! API rate limiting: a token bucket on tokio's clock.
+//! API rate limiting: a token bucket on the cluster's clock.
 
-use std::sync::Mutex;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::time::Instant;
+use windlass_engine::{Clock, Timestamp};
+
+/// Five calls a second, which is client-go's default rate.
+const INTERVAL: Duration = Duration::from_millis(200);
+/// The calls that may be made at once. This is kubectl's burst, which fits a plan.
+const BURST: u32 = 300;
 
 /// Allows a burst of calls, then a steady rate.
-#[derive(Debug)]
-pub(crate) struct Limiter {
-    budget: Option<TokenBucket>,
-}
+#[derive(Default)]
+pub(crate) struct Limiter(Mutex<TokenBucket>);
 
-/// An API rate limit.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct CallBudget {
-    /// The sustained rate.
-    pub per_second: u32,
-    /// Calls that may be made at once.
-    pub burst: u32,
-}
-
-impl CallBudget {
-    /// Normal limits for a user's client on a shared API server: client-go's default rate, and
-    /// kubectl's burst, which fits a plan without throttling.
-    pub const POLITE: Self = Self {
-        per_second: 5,
-        burst: 300,
-    };
-}
-
-#[derive(Debug)]
+#[derive(Default)]
 struct TokenBucket {
-    interval: Duration,
-    burst: Duration,
-    /// When the bucket would be full again; a call that finds it further than `burst` ahead has to
-    /// wait.
-    full_at: Mutex<Instant>,
+    last_call: Timestamp,
+    /// How long after the last call the bucket is full again. It is no date, so that a clock that
+    /// is set back delays no call.
+    full_after: Duration,
 }
 
 impl Limiter {
-    pub(crate) fn new(budget: Option<CallBudget>) -> Self {
-        let budget = budget.map(|budget| {
-            let interval = Duration::from_secs(1) / budget.per_second.max(1);
-            TokenBucket {
-                interval,
-                burst: interval * budget.burst.max(1),
-                full_at: Mutex::new(Instant::now()),
-            }
-        });
-        Self { budget }
-    }
-
     /// Returns when a call may be made.
-    pub(crate) async fn admit(&self) {
-        if let Some(budget) = &self.budget {
-            tokio::time::sleep_until(budget.reserve(Instant::now())).await;
+    pub(crate) async fn admit(&self, clock: &dyn Clock) {
+        let wait = self.reserve(clock.now());
+        if !wait.is_zero() {
+            clock.sleep(wait).await;
         }
     }
-}
 
-impl TokenBucket {
-    fn reserve(&self, now: Instant) -> Instant {
-        let mut full_at = self
-            .full_at
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
-        *full_at = (*full_at).max(now) + self.interval;
-        full_at.checked_sub(self.burst).unwrap_or(now)
+    /// Takes a token, and returns the wait for it.
+    fn reserve(&self, now: Timestamp) -> Duration {
+        let mut bucket = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let refilled = now.since(bucket.last_call);
+        bucket.last_call = now;
+        bucket.full_after = bucket.full_after.saturating_sub(refilled) + INTERVAL;
+        bucket.full_after.saturating_sub(INTERVAL * BURST)
     }
 }
 
@@ -74,27 +45,19 @@ impl TokenBucket {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn a_burst_passes_at_once_and_the_rest_at_the_steady_rate() {
-        let check = async |budget, calls: u32, expect: Duration| {
-            let limiter = Limiter::new(budget);
-            let began = Instant::now();
-            for _ in 0..calls {
-                limiter.admit().await;
-            }
-            assert_eq!(began.elapsed(), expect);
-        };
-        check(None, 1000, Duration::ZERO).await;
-        check(Some(CallBudget::POLITE), 300, Duration::ZERO).await;
-        check(Some(CallBudget::POLITE), 305, Duration::from_secs(1)).await;
-        check(
-            Some(CallBudget {
-                per_second: 1,
-                burst: 1,
-            }),
-            3,
-            Duration::from_secs(2),
-        )
-        .await;
+    #[test]
+    fn a_burst_passes_at_once_and_the_rest_at_the_steady_rate() {
+        let limiter = Limiter::default();
+        for (what, second, calls, last_waits) in [
+            ("the burst", 9000, 300, 0),
+            ("beyond it", 9000, 10, 2),
+            ("a second later", 9001, 5, 2),
+            ("the clock is set back", 0, 5, 3),
+            ("a long rest gives one burst", 5000, 305, 1),
+        ] {
+            let now = Timestamp::from_micros(second * 1_000_000);
+            let longest = (0..calls).map(|_| limiter.reserve(now)).max();
+            assert_eq!(longest, Some(Duration::from_secs(last_waits)), "{what}");
+        }
     }
 }

@@ -5,15 +5,12 @@ use std::sync::Arc;
 use windlass_engine::{Clock, SystemClock};
 
 use crate::external::ExternalTransport;
-use crate::limiter::CallBudget;
 use crate::openstack::CloudAccess;
 
 /// The environment of a cluster client.
 #[derive(Clone)]
 pub struct Settings {
     pub clock: Arc<dyn Clock>,
-    /// API rate limit; `None` is unlimited.
-    pub budget: Option<CallBudget>,
     pub external: ExternalTransport,
     /// Cloud credentials to use instead of `clouds.yaml`.
     pub cloud: Option<CloudAccess>,
@@ -23,7 +20,6 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             clock: Arc::new(SystemClock),
-            budget: Some(CallBudget::POLITE),
             external: ExternalTransport::default(),
             cloud: None,
         }
@@ -31,11 +27,10 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// For a simulated cluster: its clock, no rate limit and no hosts.
+    /// For a simulated cluster: its clock, and the simulator as the far end of all connections.
     pub fn simulated(clock: Arc<dyn Clock>) -> Self {
         Self {
             clock,
-            budget: None,
             external: ExternalTransport::simulated_hosts(),
             cloud: None,
         }

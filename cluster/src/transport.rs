@@ -69,19 +69,18 @@ impl ApiTransport {
     pub(crate) fn new(
         kubeconfig: Option<Connection>,
         client: impl Into<ClientSource>,
-        limiter: Limiter,
         clock: Arc<dyn Clock>,
     ) -> Self {
         Self {
             kubeconfig,
             hub_login: None,
+            limiter: Arc::default(),
             clock,
             time: ServerTime::default(),
             read_your_writes: ReadYourWrites::default(),
             address: IN_MEMORY.to_owned(),
             proxy: None,
             client: watch::Sender::new(client.into()),
-            limiter: Arc::new(limiter),
             login_ended: Mutex::new(None),
             refusals: Refusals::default(),
             listener: Arc::default(),
@@ -107,7 +106,7 @@ impl ApiTransport {
             limiter: parent.limiter.clone(),
             listener: parent.listener.clone(),
             parent: Some(parent.clone()),
-            ..Self::new(kubeconfig, client, Limiter::new(None), parent.clock.clone())
+            ..Self::new(kubeconfig, client, parent.clock.clone())
         }
     }
 
@@ -197,7 +196,17 @@ impl ApiTransport {
 
     /// Waits for the rate limiter.
     pub(crate) async fn admit_turn(&self) {
-        self.limiter.admit().await;
+        self.limiter.admit(self.clock.as_ref()).await;
+    }
+
+    /// Waits for the rate limiter. A call on our lease never waits: behind other calls, renewals
+    /// would come too late, and so would the check before each write.
+    async fn throttle(&self, call: &ApiCall) {
+        let is_on_lease = call.resource == Lease::RESOURCE.plural
+            && call.namespace.as_deref() == Some(lease::NAMESPACE);
+        if !is_on_lease {
+            self.admit_turn().await;
+        }
     }
 
     /// Makes one call and returns the response body. A write rejected by the fence is not sent.
@@ -208,7 +217,7 @@ impl ApiTransport {
     ) -> Result<Vec<u8>, CallError> {
         let client = self.client();
         // Rate-limit first: nothing may wait between the lease check and the send.
-        self.limiter.admit().await;
+        self.throttle(&call).await;
         let passage = self.admit(&client, &call).await?;
         let sending = Sending::start(call.is_write() && !call.stores_nothing(), || {
             let server = self.parent.as_ref().map_or("", |_| &self.address);
@@ -233,8 +242,19 @@ impl ApiTransport {
         request: Request<Vec<u8>>,
     ) -> Result<Vec<u8>, CallError> {
         let client = client.unwrap_or_else(|| self.client());
-        self.limiter.admit().await;
+        self.throttle(&call).await;
         let outcome = self.answer(client, &call, request).await;
+        self.conclude(call, outcome)
+    }
+
+    /// Calls a host or service that the simulator plays. As for a real one, the rate limit and the
+    /// fence are the caller's to apply.
+    pub(crate) async fn exchange_with_simulator(
+        &self,
+        call: ApiCall,
+        request: Request<Vec<u8>>,
+    ) -> Result<Vec<u8>, CallError> {
+        let outcome = self.answer(self.client(), &call, request).await;
         self.conclude(call, outcome)
     }
 

@@ -19,7 +19,6 @@ use crate::connect::hive;
 use crate::connect::hub_login::{HubInventory, HubLogin};
 use crate::connect::kubeconfig::{Connection, Kubeconfig};
 use crate::connect::plugin::Interactivity;
-use crate::limiter::Limiter;
 use crate::settings::Settings;
 use crate::transport::{ApiResponse, ApiTransport, Projection};
 use crate::views::{ApiResource, ListPage};
@@ -265,12 +264,7 @@ impl Cluster {
         let address = access.server();
         let proxy = access.proxy.clone();
         let client = access.client(attendance).await?;
-        let mut transport = ApiTransport::new(
-            Some(connection.clone()),
-            client,
-            Limiter::new(settings.budget),
-            settings.clock,
-        );
+        let mut transport = ApiTransport::new(Some(connection.clone()), client, settings.clock);
         transport.address = address;
         transport.proxy = proxy;
         transport.hub_login = login.cloned();

@@ -13,7 +13,6 @@ use crate::connect::expiry::LoginExpiry;
 use crate::connect::identity::{fresh_client, identify};
 use crate::connect::kubeconfig::Connection;
 use crate::error::CallError;
-use crate::limiter::Limiter;
 use crate::settings::Settings;
 use crate::transport::{ApiResponse, ApiTransport, Projection, unreadable};
 use crate::views::ApiResource;
@@ -52,7 +51,6 @@ impl Cluster {
         let transport = ApiTransport::new(
             expiry.is_some().then(|| connection.clone()),
             ClientSource::from(client).expiring(expiry),
-            Limiter::new(settings.budget),
             settings.clock,
         );
         Self::over(transport, external, settings.cloud).await

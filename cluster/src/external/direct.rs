@@ -8,7 +8,6 @@ use futures::future::BoxFuture;
 use http::Uri;
 use kube::{Client, Config};
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
 use windlass_engine::ActivityError;
 use windlass_engine::secrets::remember;
 use windlass_input::limits::{CERTIFICATES, LOGIN};
@@ -20,9 +19,6 @@ use crate::error::CallFailure;
 use crate::openstack::{CloudAccess, clouds};
 use crate::plain_http::PlainHttp;
 use crate::transport::ApiTransport;
-
-/// A jump host allows ten pending logins (OpenSSH's `MaxStartups`) and drops some beyond that.
-const MAX_LOGINS: usize = 8;
 
 /// Never prompt, and detect dead hosts.
 const OPTIONS: [&str; 8] = [
@@ -58,15 +54,11 @@ const CAUSES: [&str; 11] = [
 pub(super) struct DirectHosts {
     /// Overrides the `ssh` on the PATH.
     ssh: Option<PathBuf>,
-    logins: Semaphore,
 }
 
 impl DirectHosts {
     pub(super) fn new(ssh: Option<PathBuf>) -> Self {
-        Self {
-            ssh,
-            logins: Semaphore::new(MAX_LOGINS),
-        }
+        Self { ssh }
     }
 
     fn program(&self) -> Option<PathBuf> {
@@ -88,8 +80,6 @@ impl HostTransport for DirectHosts {
             let program = self
                 .program()
                 .ok_or_else(|| CallFailure::NotSent(SSH_MISSING.to_owned()))?;
-            // The semaphore is never closed.
-            let _permit = self.logins.acquire().await;
             let ended = output(&program, &command.arguments(), command.limits).await?;
             if ended.code != SSH_FAILED {
                 return Ok(ended);

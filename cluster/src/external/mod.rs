@@ -14,6 +14,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use http::Uri;
 use kube::{Client, Config};
+use tokio::sync::Semaphore;
 use windlass_engine::ActivityError;
 
 use self::direct::{DirectHosts, DirectHttp};
@@ -24,10 +25,15 @@ use crate::openstack::CloudAccess;
 use crate::plain_http::PlainHttp;
 use crate::transport::ApiTransport;
 
+/// A jump host allows ten pending logins (OpenSSH's `MaxStartups`) and drops some beyond that.
+const MAX_LOGINS: usize = 8;
+
 /// How hosts and HTTP servers are reached. The default uses the network and `ssh` from the PATH.
 #[derive(Clone)]
 pub struct ExternalTransport {
     pub(crate) hosts: Arc<dyn HostTransport>,
+    /// Limits the ssh logins that are open at once. It is never closed.
+    pub(crate) logins: Arc<Semaphore>,
     pub(crate) http: Arc<dyn HttpTransport>,
     /// Whether the simulator plays the [outside](crate::outside).
     pub(crate) is_outside_simulated: bool,
@@ -82,6 +88,7 @@ impl ExternalTransport {
     fn with_hosts(hosts: impl HostTransport + 'static) -> Self {
         Self {
             hosts: Arc::new(hosts),
+            logins: Arc::new(Semaphore::new(MAX_LOGINS)),
             http: Arc::new(DirectHttp),
             is_outside_simulated: false,
         }

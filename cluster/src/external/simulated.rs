@@ -89,7 +89,7 @@ async fn send(
         namespace: None,
         name: Some(address.to_string()),
     };
-    api.exchange_unfenced(None, call, request)
+    api.exchange_with_simulator(call, request)
         .await
         .map_err(|error| error.failure)
 }

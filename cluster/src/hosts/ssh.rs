@@ -94,6 +94,8 @@ impl<'a> Ssh<'a> {
                 self.place()
             )))
         };
+        // Before the fence: nothing may wait between the lease check and the command.
+        let _login = self.cluster.external.logins.acquire().await;
         Ok(self
             .cluster
             .fenced(call, Some(words), operation)
@@ -103,6 +105,7 @@ impl<'a> Ssh<'a> {
 
     /// Reads a file as root. A failed login is not an error: it shows in the exit code.
     pub async fn read_file(&self, path: &str) -> Result<CommandOutput, CallFailure> {
+        let _login = self.cluster.external.logins.acquire().await;
         self.run_unfenced(&["cat", path], CommandLimits::QUICK)
             .await
     }

@@ -54,7 +54,7 @@ async fn post<T: DeserializeOwned>(
         namespace: None,
         name: None,
     };
-    let answer = api.exchange_unfenced(None, call, request).await;
+    let answer = api.exchange_with_simulator(call, request).await;
     match serde_json::from_slice(&answer.map_err(|error| error.failure)?).map_err(unreadable)? {
         Played::Done(answer) => Ok(answer),
         Played::Absent(cause) => Err(CallFailure::NotSent(cause)),

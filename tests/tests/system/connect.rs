@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::json;
 use windlass_activities::openshift::estimate::Estimates;
 use windlass_cluster::views::ClusterVersion;
-use windlass_cluster::{CallBudget, Cluster, Connection, Settings};
+use windlass_cluster::{Cluster, Connection, Settings};
 use windlass_engine::{ActivityError, Json};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Fixture, ServedCluster, TestCluster};
@@ -315,10 +315,7 @@ async fn a_plan_for_sixty_nodes_over_a_slow_line_takes_under_three_seconds() -> 
     test_cluster.sim.faults().add(serde_json::from_value(
         json!({"api": [{"effect": {"delay": {"seconds": 0.02}}}]}),
     )?);
-    let settings = Settings {
-        budget: Some(CallBudget::POLITE),
-        ..Settings::simulated(test_cluster.clock().clone())
-    };
+    let settings = Settings::simulated(test_cluster.clock().clone());
     let start = tokio::time::Instant::now();
     let client = kube::Client::new(test_cluster.sim.service(), "default");
     let cluster = Arc::new(Cluster::from_client(client, settings).await?);

@@ -720,3 +720,28 @@ async fn a_worker_holds_each_lease_only_once() {
     assert_eq!(first.release().await.unwrap(), ReleaseOutcome::Released);
     assert_eq!(take().await.unwrap().epoch(), 2);
 }
+
+/// Catches: a renewal, the check before a write or the list of stops waits in the rate limiter.
+#[tokio::test(start_paused = true)]
+async fn the_lease_never_queues_behind_other_requests() {
+    let test_cluster = TestCluster::new("eus-update", quick(), Scenario::calm());
+    let sim = &test_cluster.sim;
+    let ana = Laptop::new(sim, "ana@laptop", 0).await;
+    let _held = ana.start().await.unwrap();
+    let began = Instant::now();
+    let writes = futures::future::try_join_all((0..700).map(|_| ana.write("queued")));
+    let renewals = async {
+        for _ in 0..4 {
+            let before = lease_of(sim)["spec"]["renewTime"].clone();
+            sleep(16).await;
+            assert_ne!(lease_of(sim)["spec"]["renewTime"], before);
+            let asked = Instant::now();
+            lease::read_stops(&ana.cluster).await.unwrap();
+            assert_eq!(asked.elapsed(), Duration::ZERO);
+        }
+    };
+    let (written, ()) = tokio::join!(writes, renewals);
+    written.unwrap();
+    // A burst of 300, then five a second, as on a real cluster.
+    assert_eq!(began.elapsed().as_secs(), 80);
+}

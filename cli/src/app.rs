@@ -3,15 +3,19 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use futures::future::LocalBoxFuture;
 use windlass_cluster::{Connection, PlainHttp, Settings};
 use windlass_engine::{Clock, RunId};
 use windlass_runner::report::hints::Hints;
 use windlass_runner::{
-    BlockingRun, ClusterAccess, ClusterEndpoint, Failure, JournalLocation, JournalView,
-    KnownContext, Planner, Runner,
+    BlockingRun, ClusterAccess, ClusterEndpoint, DrivenRun, Failure, JournalLocation, JournalView,
+    KnownContext, Planner, Runner, Session,
 };
 
+use crate::args::config::Config;
 use crate::args::global::Global;
+use crate::exit::Outcome;
+use crate::live::WatchEnd;
 use crate::live::notify::Channels;
 use crate::output::ui::NEXT;
 use crate::output::ui::Ui;
@@ -21,6 +25,19 @@ use crate::render;
 /// Gives the clock and the surroundings of the cluster behind a connection.
 pub(crate) type ConnectionSettings = Arc<dyn Fn(&Connection) -> Settings + Send + Sync>;
 
+/// Stays with runs while a worker drives them.
+pub(crate) trait RunViewer: Send + Sync {
+    /// Drives the session's runs in this process.
+    fn drive<'a>(
+        &'a self,
+        app: &'a App,
+        session: Session,
+    ) -> LocalBoxFuture<'a, Result<(WatchEnd, Vec<DrivenRun>), Failure>>;
+
+    /// Follows a run that the worker of another process drives.
+    fn follow<'a>(&'a self, app: &'a App, run: RunId) -> LocalBoxFuture<'a, Outcome>;
+}
+
 pub(crate) struct App {
     pub(crate) ui: Ui,
     pub(crate) runner: Runner,
@@ -28,6 +45,9 @@ pub(crate) struct App {
     pub(crate) settings: ConnectionSettings,
     /// Notification channels.
     pub(crate) notify: Channels,
+    /// Reads the config file as it is now; a server outlasts changes to it.
+    pub(crate) load_config: Arc<dyn Fn() -> Result<Config, Failure> + Send + Sync>,
+    pub(crate) viewer: Arc<dyn RunViewer>,
 }
 
 impl App {
@@ -39,6 +59,8 @@ impl App {
             global: self.global.clone(),
             settings: self.settings.clone(),
             notify: self.notify.clone(),
+            load_config: self.load_config.clone(),
+            viewer: self.viewer.clone(),
         }
     }
 
@@ -49,6 +71,7 @@ impl App {
         global: Global,
         settings: ConnectionSettings,
         notify: Channels,
+        viewer: Arc<dyn RunViewer>,
     ) -> Self {
         let own = own_connection(&global);
         let allow_http = global.allow_http.clone();
@@ -66,7 +89,13 @@ impl App {
             global,
             settings,
             notify,
+            load_config: Arc::new(Config::load),
+            viewer,
         }
+    }
+
+    pub(crate) fn config(&self) -> Result<Config, Failure> {
+        (self.load_config)()
     }
 
     /// The journal directory. With etcd, it holds only this machine's own files.

@@ -21,6 +21,7 @@ use crate::args::{completion, usage};
 use crate::clock;
 use crate::commands::CliCommand;
 use crate::exit::exit_code;
+use crate::live::drive::LiveViewer;
 use crate::live::notify::{self, Channels};
 use crate::output::ui::{Detail, Format, Ui};
 
@@ -40,7 +41,14 @@ pub(crate) fn main() -> ExitCode {
         PresentedToken::from_env()
     };
     let settings = Arc::new(clock::settings);
-    let app = App::new(ui, runner.presenting(token), cli.global, settings, notify);
+    let app = App::new(
+        ui,
+        runner.presenting(token),
+        cli.global,
+        settings,
+        notify,
+        Arc::new(LiveViewer),
+    );
     let code = match block_on(cli.command.run(&app)) {
         Ok(exit) => exit.code(),
         Err(failure) => {

@@ -23,7 +23,6 @@ pub(crate) use proposal::{ApplySettings, Proposal, ProposedWork};
 pub(crate) use served::FilesOnDisk;
 
 use crate::app::App;
-use crate::args::config::Config;
 use crate::fleet::{FleetFile, FleetPlan};
 use crate::output::progress::ReadProgress;
 
@@ -55,7 +54,7 @@ impl Application {
 
     async fn of_one(app: &App, file: &FleetFile, past: &FilePast) -> Result<Self, Failure> {
         let options = file.options_of("", &Labels::new());
-        let procedure = file.procedure.parse(&options, &Config::load()?)?;
+        let procedure = file.procedure.parse(&options, &app.config()?)?;
         let input = procedure.input();
         let mut input = input.map_err(|failure| file.procedure.locate(&options, &failure))?;
         let access = app.cluster_access().for_input(&input);

@@ -36,10 +36,7 @@ impl FilesOnDisk {
         Ok(Self {
             app: App {
                 ui: app.ui.unattended(),
-                runner: app.runner.clone(),
-                global: app.global.clone(),
-                settings: app.settings.clone(),
-                notify: app.notify.clone(),
+                ..app.with_runner(app.runner.clone())
             },
             paths: paths.iter().map(found).collect::<Result<_, _>>()?,
         })

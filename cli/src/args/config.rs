@@ -163,13 +163,6 @@ pub(crate) struct Config {
 impl Config {
     /// A missing file counts as empty, unless the environment names it.
     pub(crate) fn load() -> Result<Self, Failure> {
-        #[cfg(all(test, feature = "sim"))]
-        if let Some(process) = crate::sim::search::Process::current() {
-            return match process.config() {
-                Some(path) => Self::parse(&path, &text_file::read(&path, "the settings")?),
-                None => Ok(Self::default()),
-            };
-        }
         let named = std::env::var_os(VARIABLE).map(PathBuf::from);
         let Some(path) = named
             .clone()
@@ -184,7 +177,11 @@ impl Config {
                 ..Self::default()
             });
         }
-        Self::parse(&path, &text_file::read(&path, "the settings")?)
+        Self::read(&path)
+    }
+
+    pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
+        Self::parse(path, &text_file::read(path, "the settings")?)
     }
 
     fn parse(path: &Path, text: &str) -> Result<Self, Failure> {

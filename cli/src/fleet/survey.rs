@@ -14,7 +14,6 @@ use super::file::FleetFile;
 use super::yaml::{FilePlace, suggestion};
 use crate::app::App;
 use crate::apply::FileCalendar;
-use crate::args::config::Config;
 use crate::procedure::Procedure;
 
 /// Connections under way or waiting for their plan. Many systems allow 1,024 open files.
@@ -69,7 +68,7 @@ pub(crate) async fn survey(
     done: &BTreeMap<String, String>,
 ) -> Result<FleetSurvey, Failure> {
     let (clusters, hubs) = discover(app, file).await?;
-    let config = Config::load()?;
+    let config = app.config()?;
     let mut procedures = BTreeMap::new();
     let mut wanted = Vec::new();
     for cluster in clusters {

@@ -21,7 +21,7 @@ use windlass_runner::{
 };
 use windlass_workflows::{hook_and_stage, hook_of_run};
 
-use crate::app::App;
+use crate::app::{App, RunViewer};
 use crate::exit::{Exit, Outcome};
 use crate::live::notify::Notifier;
 use crate::live::{Feed, LiveView, RequestSink, WatchEnd, unattended, watch_remote};
@@ -30,8 +30,8 @@ use crate::output::ui::Ui;
 
 /// The runs after their worker has stopped.
 pub(crate) struct DriveOutcome {
-    pub(crate) ending: WatchEnd,
-    pub(crate) runs: Vec<DrivenRun>,
+    ending: WatchEnd,
+    runs: Vec<DrivenRun>,
 }
 
 impl DriveOutcome {
@@ -90,7 +90,8 @@ fn warn_of_hooks_in_force(app: &App, run: &OpenRun) {
 
 /// Drives until every run has ended, is parked, or waits for input that is not available here.
 pub(crate) async fn drive(app: &App, session: Session) -> Result<DriveOutcome, Failure> {
-    let mut outcome = app.viewer.drive(app, session).await?;
+    let (ending, runs) = app.viewer.drive(app, session).await?;
+    let mut outcome = DriveOutcome { ending, runs };
     if outcome.ending == WatchEnd::Settled && gate_policy(&app.ui) == GatePolicy::Stop {
         leave_windows(app, &mut outcome).await?;
     }
@@ -107,19 +108,6 @@ pub(crate) async fn drive(app: &App, session: Session) -> Result<DriveOutcome, F
     Ok(outcome)
 }
 
-/// Stays with runs while a worker drives them.
-pub(crate) trait RunViewer: Send + Sync {
-    /// Drives the session's runs in this process.
-    fn drive<'a>(
-        &'a self,
-        app: &'a App,
-        session: Session,
-    ) -> LocalBoxFuture<'a, Result<DriveOutcome, Failure>>;
-
-    /// Follows a run that the worker of another process drives.
-    fn follow<'a>(&'a self, app: &'a App, run: RunId) -> LocalBoxFuture<'a, Outcome>;
-}
-
 /// Shows runs live, takes answers from the terminal, and handles the signals of the process.
 pub(crate) struct LiveViewer;
 
@@ -128,8 +116,11 @@ impl RunViewer for LiveViewer {
         &'a self,
         app: &'a App,
         session: Session,
-    ) -> LocalBoxFuture<'a, Result<DriveOutcome, Failure>> {
-        Box::pin(drive_session(app, session))
+    ) -> LocalBoxFuture<'a, Result<(WatchEnd, Vec<DrivenRun>), Failure>> {
+        Box::pin(async move {
+            let outcome = drive_session(app, session).await?;
+            Ok((outcome.ending, outcome.runs))
+        })
     }
 
     fn follow<'a>(&'a self, app: &'a App, run: RunId) -> LocalBoxFuture<'a, Outcome> {

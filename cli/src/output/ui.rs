@@ -1,6 +1,7 @@
 //! Output: data on stdout, messages on stderr. No colour or drawing without a terminal.
 
-use std::io::{IsTerminal, Write};
+use std::io::{self, IsTerminal, Write};
+use std::sync::Arc;
 
 use clap::ValueEnum;
 use console::{Style, Term};
@@ -40,8 +41,29 @@ pub(crate) enum Detail {
     Verbose,
 }
 
+/// Where a command's text goes.
+pub(crate) trait Output: Send + Sync {
+    fn stdout(&self, text: &str) -> io::Result<()>;
+
+    /// Adds a line break.
+    fn stderr(&self, lines: &str);
+}
+
+struct StandardStreams;
+
+impl Output for StandardStreams {
+    fn stdout(&self, text: &str) -> io::Result<()> {
+        let mut out = io::stdout().lock();
+        out.write_all(text.as_bytes()).and_then(|()| out.flush())
+    }
+
+    fn stderr(&self, lines: &str) {
+        terminal::print(lines, &mut io::stderr());
+    }
+}
+
 /// Stdout and stderr, and their capabilities.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Ui {
     pub(crate) format: Format,
     detail: Detail,
@@ -51,6 +73,7 @@ pub(crate) struct Ui {
     pub(crate) asks: bool,
     /// Completes commands with this command's own options. A run has hints of its own.
     pub(crate) hints: Hints,
+    pub(crate) output: Arc<dyn Output>,
     out: Stream,
     err: Stream,
 }
@@ -80,6 +103,7 @@ impl Ui {
             draws,
             asks: attended && std::io::stdin().is_terminal(),
             hints: Hints::default(),
+            output: Arc::new(StandardStreams),
             out,
             err,
         }
@@ -129,13 +153,7 @@ impl Ui {
     /// Writes machine-readable output to stdout unchanged. Exits quietly on a broken pipe
     /// (`| head`).
     pub(crate) fn exact(&self, text: &str) -> Result<(), Failure> {
-        #[cfg(all(test, feature = "sim"))]
-        if let Some(process) = crate::sim::search::Process::current() {
-            process.write_stdout(text);
-            return Ok(());
-        }
-        let mut out = &self.out.term;
-        match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+        match self.output.stdout(text) {
             Ok(()) => Ok(()),
             Err(e) if e.kind() == std::io::ErrorKind::BrokenPipe => std::process::exit(0),
             Err(e) => Err(Failure::new(
@@ -190,11 +208,7 @@ impl Ui {
     }
 
     fn print(&self, lines: &Printable) {
-        #[cfg(all(test, feature = "sim"))]
-        if let Some(process) = crate::sim::search::Process::current() {
-            return process.write_stderr(lines.to_string());
-        }
-        terminal::print(&lines.to_string(), &mut &self.err.term);
+        self.output.stderr(&lines.to_string());
     }
 
     /// Writes prose to stderr even with `--quiet`, word-wrapped on a terminal.

@@ -18,7 +18,7 @@ mod report;
 mod reported;
 mod rule;
 #[cfg(test)]
-pub(crate) mod search;
+mod search;
 pub(crate) mod serve;
 mod transcript;
 mod workflows;

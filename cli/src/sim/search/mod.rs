@@ -45,7 +45,6 @@ use windlass_tests::seeds;
 use crate::procedure::Procedure;
 use finding::{Finding, FindingKind};
 use play::Play;
-pub(crate) use process::Process;
 use story::Story;
 use tally::Tally;
 

@@ -2,13 +2,13 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use clap::FromArgMatches as _;
 use futures::StreamExt as _;
+use futures::future::LocalBoxFuture;
 use http::header::AUTHORIZATION;
 use http::{Method, Request, Response};
 use http_body_util::BodyExt as _;
@@ -18,9 +18,9 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::AbortHandle;
 use tower::{BoxError, ServiceExt as _};
 use windlass_cluster::Connection;
-use windlass_engine::{Clock, Record, Update, WorkerHandle};
+use windlass_engine::{Clock, Record, RunId, Update, WorkerHandle};
 use windlass_runner::{
-    ActiveWorker, DrivenRun, Failure, ReplicaOptions, Runner, ServeOptions, SimulatedHost,
+    ActiveWorker, DrivenRun, Failure, ReplicaOptions, Runner, ServeOptions, Session, SimulatedHost,
 };
 use windlass_sim::Rng;
 use windlass_sim::api::ResponseBody;
@@ -28,18 +28,17 @@ use windlass_sim::api::ResponseBody;
 use super::cast::{BASTION, COLLEAGUE, STOP};
 use super::machine::{Machine, cluster_of};
 use super::pager::Pager;
-use crate::app::App;
+use crate::app::{App, RunViewer};
 use crate::args::config::Config;
 use crate::args::root::{self, Cli};
 use crate::args::usage;
 use crate::commands::CliCommand;
 use crate::exit::{Exit, Outcome};
+use crate::live::WatchEnd;
+use crate::live::drive::gate_policy;
 use crate::live::notify::Channels;
+use crate::output::ui::Output;
 use crate::render;
-
-tokio::task_local! {
-    pub(super) static CURRENT: Arc<Process>;
-}
 
 /// Each way of a write takes this long, so that an event can fall before its effect or its reply.
 const LATENCY: Duration = Duration::from_millis(10);
@@ -53,7 +52,7 @@ pub(super) enum News {
     Exited(Arc<Process>),
 }
 
-pub(crate) struct Process {
+pub(super) struct Process {
     pub(super) machine: Arc<Machine>,
     pub(super) is_server: bool,
     /// The machine's number goes with each message.
@@ -72,11 +71,6 @@ pub(super) struct ProcessState {
 }
 
 impl Process {
-    /// The process of a story that the caller belongs to.
-    pub(crate) fn current() -> Option<Arc<Self>> {
-        CURRENT.try_with(Arc::clone).ok()
-    }
-
     pub(super) fn spawn(
         machine: &Arc<Machine>,
         news: (usize, UnboundedSender<(usize, News)>),
@@ -98,7 +92,7 @@ impl Process {
             }),
         });
         let main = Box::pin(process.clone().main(words.to_vec()));
-        let task = tokio::task::spawn_local(CURRENT.scope(process.clone(), main));
+        let task = tokio::task::spawn_local(main);
         process.state().tasks.push(task.abort_handle());
         process
     }
@@ -133,20 +127,13 @@ impl Process {
     }
 
     /// The config file of its machine, if that has one.
-    pub(crate) fn config(&self) -> Option<PathBuf> {
-        Some(self.machine.config()).filter(|path| path.exists())
-    }
-
-    pub(crate) fn write_stdout(&self, text: &str) {
-        self.state().stdout.push_str(text);
-    }
-
-    pub(crate) fn write_stderr(&self, lines: String) {
-        self.state().stderr.push(lines);
+    fn config(&self) -> Result<Config, Failure> {
+        let path = Some(self.machine.config()).filter(|path| path.exists());
+        path.map_or_else(|| Ok(Config::default()), |path| Config::read(&path))
     }
 
     /// Takes the place of the live view, which would wake up every second and take over the signals.
-    pub(crate) async fn work(&self, worker: ActiveWorker) -> Result<Vec<DrivenRun>, Failure> {
+    async fn work(&self, worker: ActiveWorker) -> Result<Vec<DrivenRun>, Failure> {
         let mut updates = worker.handle().watch();
         self.state().worker = Some(worker.handle().clone());
         self.state().tasks.push(worker.abort_handle());
@@ -198,7 +185,7 @@ impl Process {
         line.extend(["--journal".into(), self.machine.journal().into()]);
         line.extend(["--kubeconfig".into(), self.machine.kubeconfig().into()]);
         line.extend(words.iter().map(OsString::from));
-        let config = Config::load().unwrap();
+        let config = self.config().unwrap();
         let cli = usage::parse(&line).and_then(|mut matches| {
             let added = config.applicable(root::command, &matches, || true);
             if !added.is_empty() {
@@ -209,15 +196,26 @@ impl Process {
         let cli = cli.unwrap_or_else(|error| panic!("{words:?}: {error}"));
         let mut ui = cli.global.ui();
         (ui.asks, ui.draws) = (false, false);
-        let process = self.clone();
+        ui.output = self.clone();
         let printer = ui.clone();
         let runner = Runner::new(Some(self.machine.journal()), move |event| {
-            CURRENT.sync_scope(process.clone(), || render::event::print(&printer, event));
+            render::event::print(&printer, event);
         });
         let runner = runner.on_simulated_host(Arc::new(Host(self.clone())));
         let machine = self.machine.clone();
         let settings = Arc::new(move |connection: &Connection| machine.settings(connection));
-        let app = App::new(ui, runner, cli.global, settings, Channels::default());
+        let process = self.clone();
+        let app = App {
+            load_config: Arc::new(move || process.config()),
+            ..App::new(
+                ui,
+                runner,
+                cli.global,
+                settings,
+                Channels::default(),
+                self.clone(),
+            )
+        };
         (app, cli.command)
     }
 
@@ -287,6 +285,35 @@ impl Process {
             return Err(io::ErrorKind::ConnectionReset.into());
         }
         Ok(())
+    }
+}
+
+impl Output for Process {
+    fn stdout(&self, text: &str) -> io::Result<()> {
+        self.state().stdout.push_str(text);
+        Ok(())
+    }
+
+    fn stderr(&self, lines: &str) {
+        self.state().stderr.push(lines.to_owned());
+    }
+}
+
+impl RunViewer for Process {
+    fn drive<'a>(
+        &'a self,
+        app: &'a App,
+        session: Session,
+    ) -> LocalBoxFuture<'a, Result<(WatchEnd, Vec<DrivenRun>), Failure>> {
+        Box::pin(async move {
+            let runs = self.work(session.drive(gate_policy(&app.ui))?).await?;
+            Ok((WatchEnd::Settled, runs))
+        })
+    }
+
+    /// The story's person leaves a run to its runner.
+    fn follow<'a>(&'a self, _: &'a App, _: RunId) -> LocalBoxFuture<'a, Outcome> {
+        Box::pin(async { Ok(Exit::Done) })
     }
 }
 

@@ -22,7 +22,7 @@ use windlass_sim::{ClusterShape, Rng, Scenario, Sim, SimClock};
 use super::script::Script;
 use crate::apply::FilesOnDisk;
 use crate::sim::search::machine::Machine;
-use crate::sim::search::process::{CURRENT, Process};
+use crate::sim::search::process::Process;
 
 /// Long enough to wait for the lease of a runner that was killed.
 const COMMAND_LIMIT: TimeDelta = TimeDelta::minutes(10);
@@ -146,7 +146,7 @@ impl Scene {
         path: &str,
     ) -> (String, Option<Failure>) {
         let server = self.processes(laptop).next().unwrap().clone();
-        let (app, _) = CURRENT.sync_scope(server.clone(), || server.parse(&["serve".to_owned()]));
+        let (app, _) = server.parse(&["serve".to_owned()]);
         let files = FilesOnDisk::new(&app, &[path.into()]).unwrap();
         let shown = Rc::new(RefCell::new(String::new()));
         let text = shown.clone();
@@ -162,7 +162,7 @@ impl Scene {
             };
             apply(settings).await
         };
-        let task = tokio::task::spawn_local(CURRENT.scope(server, Box::pin(start)));
+        let task = tokio::task::spawn_local(Box::pin(start));
         self.await_soon(|| task.is_finished()).await;
         let failure = task.await.unwrap().err();
         let error = failure.as_ref().map(Failure::with_next).unwrap_or_default();

@@ -1,6 +1,7 @@
 //! All workflows, and the registry that follows from their declarations.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU16;
 use std::sync::{Arc, LazyLock};
 
 use windlass_activities::card::Card;
@@ -83,6 +84,9 @@ pub fn local_use_of(workflow: &str, input: &Json) -> LocalUse {
     found
 }
 
+/// Enough writes to use up the rate limit on a slow link. Another request then waits four seconds.
+const WRITES_AT_ONCE: NonZeroU16 = NonZeroU16::new(20).expect("it is not zero");
+
 /// Registers every workflow and the activities they use, which work on `cluster`. A fleet only
 /// replays in this registry; see [`fleet::register`].
 pub fn register(mut registry: Registry, cluster: &Arc<Cluster>) -> Registry {
@@ -94,6 +98,7 @@ pub fn register(mut registry: Registry, cluster: &Arc<Cluster>) -> Registry {
         };
     }
     registry = registry.permit(ClocksAgree(cluster.clone()));
+    registry = registry.writes_at_once(WRITES_AT_ONCE);
     registry = fleet::register(registry, Arc::new(NoFleet));
     declarations().fold(registry.scrubbing(), |registry, workflow| {
         (workflow.register)(workflow, registry)

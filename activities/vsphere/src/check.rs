@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{Cluster, Query};
-use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
+use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, requests_per_node};
 use windlass_common::rbac::{Permission, on};
 use windlass_common::text::plural::count;
 use windlass_engine::{ActivityContext, ActivityError, FailureKind};
@@ -103,7 +103,7 @@ impl ClusterActivity for CheckHardware {
     }
 
     fn limits(&self) -> ActivityOptions {
-        slow(minutes(10))
+        requests_per_node()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<HardwareReport, ActivityError> {
@@ -146,7 +146,7 @@ impl ClusterActivity for CheckRide {
     }
 
     fn limits(&self) -> ActivityOptions {
-        slow(minutes(10))
+        requests_per_node()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<HardwareReport, ActivityError> {

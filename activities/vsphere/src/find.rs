@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{MachineConfigPool, Node, View as _};
 use windlass_cluster::{Cluster, NodeName, PoolName, Query, membership};
-use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
+use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, requests_per_node};
 use windlass_common::rbac::{LIST_POOLS, Permission, on};
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::hosts::boots::Boot;
@@ -212,7 +212,7 @@ impl ClusterActivity for FindOldVms {
     }
 
     fn limits(&self) -> ActivityOptions {
-        slow(minutes(10))
+        requests_per_node()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<OldVm>, ActivityError> {

@@ -55,7 +55,7 @@ impl ClusterActivity for ScheduleUpgrades {
     }
 
     fn limits(&self) -> ActivityOptions {
-        waits(minutes(15))
+        waits(minutes(60))
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
@@ -135,7 +135,7 @@ impl ClusterActivity for ResetSchedules {
     }
 
     fn limits(&self) -> ActivityOptions {
-        waits(minutes(15))
+        waits(minutes(60))
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {

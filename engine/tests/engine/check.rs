@@ -239,3 +239,29 @@ async fn an_unread_signal_ends_a_wait_and_stays_unread() {
     assert_eq!(harness.state(run), "completed 1");
     assert!(harness.elapsed() < MINUTE);
 }
+
+/// Catches: the limit is ignored; a write is checked before it waits for its turn.
+#[tokio::test(start_paused = true)]
+async fn limited_writes_take_turns_and_are_checked_at_their_turn() {
+    async fn five_writes(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
+        let write = |name| ctx.run(DeclareTouch(touch(name)));
+        let outcomes = ctx.all(["a", "b", "c", "d", "e"].map(write)).await;
+        outcomes.into_iter().try_for_each(|it| it.map(drop))
+    }
+    let harness = WorkerHarness::new(|registry| {
+        registry
+            .permit(Scripted(Arc::default()))
+            .writes_at_once(2.try_into().unwrap())
+            .workflow("five-writes", 1, five_writes)
+    });
+    let person = async |handle: windlass_engine::WorkerHandle, run| {
+        tokio::time::sleep(Duration::from_secs(15)).await;
+        let cancel = handle.send(signed(run, Action::Cancel));
+        cancel.await.unwrap().unwrap();
+        tokio::time::sleep(MINUTE).await;
+    };
+    harness.with_worker("five-writes", person).await;
+    let mut touched = harness.touched();
+    touched.sort();
+    assert_eq!(touched, ["a", "b"]);
+}

@@ -3,6 +3,7 @@
 pub(crate) mod access;
 pub(crate) mod cluster;
 pub(crate) mod contexts;
+pub(crate) mod in_turns;
 pub(crate) mod locate;
 pub(crate) mod own_cluster;
 pub(crate) mod own_etcd;

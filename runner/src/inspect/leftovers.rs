@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tokio::task::JoinSet;
 use windlass_activities::hooks::{HookAction, HookPatch};
 use windlass_activities::in_force::is_in_force;
 use windlass_activities::openshift::guard::find_lifted;
@@ -12,6 +11,7 @@ use windlass_engine::{ActivityError, Json, OpenRun, RunId};
 use windlass_workflows::fate::Harm;
 use windlass_workflows::{hook_and_stage, is_guard, lifted_text};
 
+use crate::connect::in_turns::in_turns;
 use crate::connect::locate::no_context;
 use crate::failure::Failure;
 use crate::inspect::elsewhere::within_limit;
@@ -170,12 +170,12 @@ impl Runner {
                 by_cluster.entry(id).or_default().push(run);
             }
         }
-        let mut tasks = JoinSet::new();
+        let mut tasks = Vec::new();
         for (id, runs) in by_cluster {
-            tasks.spawn(self.clone().survey_cluster(id, runs));
+            tasks.push(self.clone().survey_cluster(id, runs));
         }
         let mut all = ChangeSurvey::default();
-        for one in tasks.join_all().await {
+        for one in in_turns(tasks).await {
             all.in_force.extend(one.in_force);
             all.corrections.extend(one.corrections);
             all.failures.extend(one.failures);

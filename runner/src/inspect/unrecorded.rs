@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use tokio::task::JoinSet;
 use windlass_activities::openshift::enforce_pause::{HELD_BY, POLICY};
 use windlass_activities::openshift::guard::policy::{TICKETS, VERSION};
 use windlass_activities::openshift::guard::{GUARDED, HELD, left_policy};
@@ -16,6 +15,7 @@ use windlass_engine::{Clock, Event, Json, OpenRun, PendingRevert};
 use super::elsewhere::{RunElsewhere, within_limit};
 use super::leftovers::ChangeSurvey;
 use crate::connect::access::ClusterAccess;
+use crate::connect::in_turns::in_turns;
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::run::kind::RunKind;
@@ -44,11 +44,11 @@ impl Runner {
         others: &[RunElsewhere],
         survey: &mut ChangeSurvey,
     ) {
-        let mut tasks = JoinSet::new();
+        let mut tasks = Vec::new();
         for (id, restored) in self.restored_runs(runs, others) {
             let runner = self.clone();
             let clock = self.clock_of_run(&runs[restored.index]);
-            tasks.spawn(async move {
+            tasks.push(async move {
                 let found = within_limit(async {
                     let cluster = runner.connect_to(&id).await?;
                     runner.unowned_changes(&cluster, &clock).await
@@ -57,7 +57,7 @@ impl Runner {
                 (id, restored, found)
             });
         }
-        let mut answers = tasks.join_all().await;
+        let mut answers = in_turns(tasks).await;
         answers.sort_by(|(one, ..), (other, ..)| one.cmp(other));
         for (id, restored, found) in answers {
             match found {

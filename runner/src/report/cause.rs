@@ -326,6 +326,9 @@ impl<'a> Situation<'a> {
                 },
             ));
         }
+        if let Some(stall) = super::stall::in_outage(self) {
+            return Some(stall);
+        }
         let is_late = |step: &&StepView| {
             let longest = self
                 .estimate(step)

@@ -3,12 +3,12 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use windlass_cluster::{Cluster, lease};
 use windlass_engine::{OpenRun, RunId};
 
 use super::course::{RunCourse, RunPosition};
 use super::witness::{read_positions, unanswered, within, witnesses_of};
+use crate::connect::in_turns::in_turns;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::run::kind::RunKind;
@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 impl Runner {
     /// Returns when the leases have the decisions among these requests, or warns that they have not.
     pub async fn confirm_decisions(&self, requests: &[SentRequest]) {
-        let mut confirming = JoinSet::new();
+        let mut confirming = Vec::new();
         let mut undriven = None;
         for &sent in requests.iter().filter(|sent| sent.is_decision) {
             if sent.delivery == Delivery::Worker && undriven.is_none() {
@@ -35,9 +35,9 @@ impl Runner {
                     .as_ref()
                     .is_some_and(|it| !it.contains_key(&sent.run));
             let runner = self.clone();
-            confirming.spawn(async move { runner.confirm(sent, is_driven).await });
+            confirming.push(async move { runner.confirm(sent, is_driven).await });
         }
-        confirming.join_all().await;
+        in_turns(confirming).await;
     }
 
     async fn confirm(&self, sent: SentRequest, is_driven: bool) {

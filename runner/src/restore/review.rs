@@ -1,10 +1,8 @@
 //! Compares runs with their clusters after a restore, and says what may become of each.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::panic::resume_unwind;
 
 use serde::Serialize;
-use tokio::task::JoinSet;
 use windlass_cluster::lease::{Stop, read_stops};
 use windlass_cluster::views::{
     ClusterVersion, Conditions as _, MachineConfigPool, Node, View as _,
@@ -18,6 +16,7 @@ use windlass_workflows::paused_pool;
 
 use super::course::{LostEvents, RunCourse, RunPosition, last_event};
 use super::witness::{answered, read_positions, unanswered, witnesses_of};
+use crate::connect::in_turns::in_turns;
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::inspect::unrecorded::marked_changes;
@@ -25,9 +24,6 @@ use crate::report::{change, format, list};
 use crate::run::recorded::{self, RestoreHold, abandoned_error, ends_for_restore, why_ended};
 use crate::runner::{Runner, RunnerFuture};
 use crate::stops::RunWord;
-
-/// How many clusters are asked at once.
-const AT_ONCE: usize = 32;
 
 /// More turns than a person gives one cluster of a fleet.
 const MOST_TURNS: u32 = 32;
@@ -343,21 +339,12 @@ impl Runner {
         for input in runs.iter().filter_map(fleet_input) {
             clusters.extend(input.members().map(|(_, member)| member.id.clone()));
         }
-        let mut reports = ClusterReports::new();
-        let mut asking = JoinSet::new();
-        loop {
-            while asking.len() < AT_ONCE
-                && let Some(id) = clusters.pop_first()
-            {
-                let runner = self.clone();
-                asking.spawn(async move { (runner.ask_cluster(&id).await, id) });
-            }
-            match asking.join_next().await {
-                Some(Ok((report, id))) => drop(reports.insert(id, report)),
-                Some(Err(error)) => resume_unwind(error.into_panic()),
-                None => return reports,
-            }
+        let mut calls = Vec::new();
+        for id in clusters {
+            let runner = self.clone();
+            calls.push(async move { (id.clone(), runner.ask_cluster(&id).await) });
         }
+        in_turns(calls).await.into_iter().collect()
     }
 
     async fn ask_cluster(&self, id: &str) -> ClusterReport {

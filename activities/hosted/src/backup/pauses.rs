@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::View as _;
 use windlass_cluster::{Cluster, Patch, UntypedObject};
-use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, requests_per_node};
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::ASSUMED;
 use windlass_engine::{ActivityContext, ActivityError};
@@ -167,6 +167,10 @@ impl ClusterActivity for UnpauseObjects {
 
     fn permissions() -> Vec<Permission> {
         access(&["list", "patch"])
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        requests_per_node()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {

@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::{Cluster, Patch, UntypedObject, lease, retry_on_conflict};
 use windlass_common::card::{
-    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes,
+    requests_per_node, slow,
 };
 use windlass_common::condition::{Reason, Verdict};
 use windlass_common::poll;
@@ -375,7 +376,7 @@ impl ClusterActivity for TearDownHosted {
 
     /// Two requests for each machine object, of a few hundred machines.
     fn limits(&self) -> ActivityOptions {
-        slow(minutes(20))
+        slow(minutes(20) + requests_per_node().timeout)
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {

@@ -6,7 +6,7 @@ mod snapshot;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, requests_per_node};
 use windlass_common::rbac::{CONFIG, MACHINE_CONFIG, Permission, on};
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::hosts::daemon::EXEC_ON_HOSTS;
@@ -96,6 +96,10 @@ impl ClusterActivity for InferStep {
 
     fn permissions() -> Vec<Permission> {
         [READ_PROGRESS, EXEC_ON_HOSTS].concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        requests_per_node()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Inferred, ActivityError> {

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{InstallPlan, Subscription, View};
 use windlass_cluster::{CallError, Cluster, Patch};
-use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, requests_per_node};
 use windlass_common::rbac::{Permission, on};
 use windlass_engine::{ActivityContext, ActivityError};
 
@@ -70,6 +70,10 @@ impl ClusterActivity for WakeOlm {
 
     fn permissions() -> Vec<Permission> {
         [&READ_NAMESPACE[..], &[PATCH_PLANS, PATCH_SUBSCRIPTIONS]].concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        requests_per_node()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<String>, ActivityError> {

@@ -21,7 +21,9 @@ use crate::template::AddressVariable;
 
 /// A pod takes a few seconds to start.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// A DaemonSet on hundreds of nodes replaces its pods one after the other.
+/// Each poll lists all pods and nodes, so the polls of a large workload are further apart.
+const POLL_INTERVAL_A_POD: Duration = Duration::from_millis(50);
+/// Counted from the last pod that was replaced: on hundreds of nodes, a DaemonSet takes hours.
 const LIMIT: Duration = Duration::from_secs(60 * 60);
 /// Controllers act within seconds. After this long, a rollout stays stalled while a node is not
 /// ready.
@@ -75,7 +77,8 @@ impl ClusterActivity for AwaitClient {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ClientRolledOut, ActivityError> {
         let mut still = RolloutStall::default();
         let client = &self.client;
-        let until = cx.now().plus(LIMIT);
+        let mut until = cx.now().plus(LIMIT);
+        let mut fewest_stale = usize::MAX;
         loop {
             let found = ClientWorkload::read(cx.world(), client).await?;
             let configured =
@@ -105,6 +108,11 @@ impl ClusterActivity for AwaitClient {
                     held_up: true,
                 });
             }
+            let stale = pods.pods.iter().filter(|pod| look.is_stale(pod)).count();
+            if stale < fewest_stale {
+                fewest_stale = stale;
+                until = cx.now().plus(LIMIT);
+            }
             if cx.now() >= until {
                 let message = format!(
                     "{why}; waited {} min; check its pods, then retry",
@@ -113,7 +121,9 @@ impl ClusterActivity for AwaitClient {
                 return Err(ActivityError::transient("rollout-limit", message));
             }
             cx.progress(why);
-            cx.sleep(POLL_INTERVAL).await;
+            let count = u32::try_from(pods.pods.len()).unwrap_or(u32::MAX);
+            cx.sleep(POLL_INTERVAL.max(POLL_INTERVAL_A_POD * count))
+                .await;
         }
     }
 }

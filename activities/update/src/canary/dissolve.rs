@@ -6,7 +6,8 @@ use windlass_cluster::{
     Cluster, NodeName, PoolName, Query, RenderedConfig, Snapshot, membership, retry_on_conflict,
 };
 use windlass_common::card::{
-    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes,
+    requests_per_node, waits,
 };
 use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{Reason, Verdict, configuring, not_ready};
@@ -315,6 +316,10 @@ impl ClusterActivity for UnlabelWave {
 
     fn permissions() -> Vec<Permission> {
         [READ_WAVES, EDIT_NODE].concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        requests_per_node()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveUnlabelled, ActivityError> {

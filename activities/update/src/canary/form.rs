@@ -3,7 +3,8 @@ use serde_json::json;
 use windlass_cluster::views::{MachineConfigPool, Node, View as _};
 use windlass_cluster::{Cluster, NodeName, Patch, PoolName, Snapshot, membership};
 use windlass_common::card::{
-    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes,
+    requests_per_node, waits,
 };
 use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{
@@ -197,6 +198,10 @@ impl ClusterActivity for LabelWave {
 
     fn permissions() -> Vec<Permission> {
         EDIT_NODE.to_vec()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        requests_per_node()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveLabelled, ActivityError> {

@@ -248,7 +248,8 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
     let (cx, progress) = attempt(&cluster);
     let rolled = async {
         for (updated, node) in (1..).zip(["master-0", "master-1", "worker-0"]) {
-            tokio::time::sleep(Duration::from_secs(10)).await;
+            // Together they take longer than a rollout may stand still.
+            tokio::time::sleep(Duration::from_secs(21 * 60)).await;
             server.put(&pod(node, &format!("{node}-old"), "1,2,3", true));
             server.edit(SETS, "ovs-ovn", |set| {
                 set["status"]["updatedNumberScheduled"] = json!(updated);

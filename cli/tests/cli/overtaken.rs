@@ -12,6 +12,7 @@ use crate::borders::expect;
 use crate::support::{CliHarness, Terminal};
 
 async fn update_by_hand(sim: &Sim, to: &str) {
+    let token = sim.service().log_in(chrono::TimeDelta::days(1));
     let store = sim.store();
     for _ in 0..600 {
         let version = store.get(&CLUSTERVERSIONS, None, "version").unwrap();
@@ -27,6 +28,7 @@ async fn update_by_hand(sim: &Sim, to: &str) {
             let patch = json!({"spec": {"desiredUpdate": wish}});
             let request =
                 http::Request::patch("/apis/config.openshift.io/v1/clusterversions/version")
+                    .header("authorization", format!("Bearer {token}"))
                     .header("content-type", "application/merge-patch+json")
                     .body(patch.to_string().into_bytes());
             let client = kube::Client::new(sim.service(), "default");

@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use windlass_activities::ovn_central::kick::KickServer;
+use windlass_activities::ovn_central::{Central, Raft};
 use windlass_cluster::Cluster;
 use windlass_cluster::views::{ClusterNetwork, ClusterVersion, Deployment};
 use windlass_engine::view::RunView;
@@ -11,6 +13,7 @@ use windlass_engine::{ActivityError, Clock, Record};
 use windlass_workflows::DrivenField;
 use windlass_workflows::fate::Harm;
 
+use super::premises::is_broken;
 use super::unfinished::{have_all_rebooted, is_harm_over, unread};
 use crate::connect::in_turns::in_turns;
 use crate::failure::{Failure, FailureClass};
@@ -18,7 +21,7 @@ use crate::plan::Survey;
 use crate::run::model::RunModel;
 use crate::run::overtaken::{Expectation, FieldValue, lasting_harms};
 use crate::run::recorded::Overtaking;
-use crate::run::unfinished::Unfinished;
+use crate::run::unfinished::{Unfinished, steps};
 use crate::runner::Runner;
 
 /// A step or a person waits for the answer.
@@ -81,17 +84,27 @@ pub(crate) async fn compare(
     }
     let found = comparison.or_unknown(read_field(cluster, expected).await);
     let found = found.as_ref();
+    let mut broken = Vec::new();
+    for premise in &expected.premises.0 {
+        let read = async { Box::pin(is_broken(cluster, premise)).await.map_err(unread) };
+        if comparison.or_unknown(within(HARM_LIMIT, read).await) {
+            broken.push(premise);
+        }
+    }
     let mut lasting = Vec::new();
     let mut over = Vec::new();
     if !expected.harms.is_empty()
         && let Some(run) = RunView::fold(history).map(RunModel::new)
     {
         lasting = lasting_harms(&run, found);
+        if comparison.or_unknown(within(HARM_LIMIT, has_rejoined(cluster, &run.view)).await) {
+            lasting.push(Harm::OvnQuorum);
+        }
         let mut others: Vec<Harm> = Unfinished::of(&run).iter().map(|it| it.harm).collect();
         others.retain(|harm| !lasting.contains(harm));
         for harm in lasting.iter().chain(&others) {
             // The others decide nothing. A hold names them, so that no view goes on reporting them.
-            if lasting.contains(harm) || expected.judge(found, &over, &lasting).is_some() {
+            if lasting.contains(harm) || expected.judge(found, &broken, &over, &lasting).is_some() {
                 let is_over = within(HARM_LIMIT, async {
                     if *harm == Harm::NetworkOutage && asker == Asker::Runner {
                         Box::pin(have_all_rebooted(&Survey { cluster, clock }, &run.view)).await
@@ -105,7 +118,7 @@ pub(crate) async fn compare(
             }
         }
     }
-    comparison.overtaking = expected.judge(found, &over, &lasting);
+    comparison.overtaking = expected.judge(found, &broken, &over, &lasting);
     comparison
 }
 
@@ -149,6 +162,20 @@ async fn within<T>(
 ) -> Result<T, Failure> {
     let answer = tokio::time::timeout(limit, read).await;
     answer.map_err(|_| Failure::new(FailureClass::Unavailable, "no answer", "retry"))?
+}
+
+/// Whether another server has the address of the one that a step in doubt was to kick.
+async fn has_rejoined(cluster: &Cluster, run: &RunView) -> Result<bool, Failure> {
+    let step = run.current().find(|step| steps::is::<KickServer>(step));
+    let Some(kick) = step.and_then(steps::input::<KickServer>) else {
+        return Ok(false);
+    };
+    let central = Box::pin(Central::look(cluster)).await.map_err(unread)?;
+    let mut voters = central
+        .raft(kick.database)
+        .into_iter()
+        .flat_map(Raft::voters);
+    Ok(voters.any(|it| it.address == kick.address && it.short != kick.short))
 }
 
 fn members(central: &Deployment) -> Option<FieldValue> {

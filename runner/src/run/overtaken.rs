@@ -1,8 +1,9 @@
-//! Decides whether someone else has finished or undone a run's work. There are two signs: the field
-//! that the workflow drives has a value that the history can't explain, or a harm is over that the
-//! run has done nothing to end.
+//! Decides whether someone else has finished or undone a run's work. There are three signs: the field
+//! that the workflow drives has a value that the history can't explain, a harm is over that the run
+//! has done nothing to end, or a premise of its next steps no longer holds.
 
 mod harms;
+mod premises;
 #[cfg(test)]
 mod tests;
 
@@ -18,7 +19,7 @@ use windlass_activities::hosted::update::{
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::check::CheckMigration;
 use windlass_activities::network::infer::{InferStep, MigrationStep};
-use windlass_activities::network::live::StartLiveMigration;
+use windlass_activities::network::live::{AwaitLivePhase, StartLiveMigration};
 use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::openshift::round::OpenRound;
 use windlass_activities::ovn_central::central::SetCentralMembers;
@@ -36,6 +37,7 @@ use windlass_workflows::fate::{Harm, MIGRATION};
 use windlass_workflows::{DrivenField, declaration_of};
 
 pub(crate) use harms::lasting_harms;
+pub(crate) use premises::{Premise, Premises};
 
 use super::recorded::{Overtaking, changed_clause, over_clause};
 
@@ -101,6 +103,7 @@ pub(crate) struct Expectation {
     pub(crate) namespace: OvnNamespace,
     /// Those that the run may ever have had. With any, [`lasting_harms`] needs its steps.
     pub(crate) harms: BTreeSet<Harm>,
+    pub(crate) premises: Premises,
     pub(crate) is_cancelled: bool,
     /// The hold that is in force, or in which the run was cancelled.
     pub(crate) held_for: Option<Overtaking>,
@@ -153,6 +156,8 @@ impl OpenStep {
             Some(switch.to.into())
         } else if let Some(start) = self.input::<StartLiveMigration>() {
             Some(start.to.into())
+        } else if let Some(wait) = self.input::<AwaitLivePhase>() {
+            Some(wait.to.into())
         } else {
             let set = self.input::<SetCentralMembers>()?;
             Some(FieldValue::members(set.node_ips))
@@ -189,12 +194,14 @@ impl Expectation {
                 if !self.values.is_empty() {
                     self.values.extend(step.sends());
                 }
+                self.premises.on_scheduled(&step);
                 self.open.insert(*command, step);
             }
             Event::ActivityCompleted {
                 command, output, ..
             } => {
                 if let Some(step) = self.open.remove(command) {
+                    self.premises.on_completed(&step, output);
                     self.on_completed(&step, output);
                 }
             }
@@ -208,6 +215,8 @@ impl Expectation {
                 self.harms.insert(Harm::NetworkOutage);
             }
             Event::ChangeHeld { key, .. } => self.harms.extend(Harm::of(key)),
+            // An adoption expects people to go on until this gate is answered, and reads again.
+            Event::GateOpened { gate, .. } if gate == "adopt" => self.values.clear(),
             Event::RunPaused { by, reason } => self.held_for = Overtaking::in_pause(by, reason),
             Event::RunUnpaused { .. } => self.overruled.extend(self.held_for.take()),
             Event::CancelRequested { .. } => self.is_cancelled = true,
@@ -266,7 +275,7 @@ impl Expectation {
 
     /// Whether there is nothing to compare.
     pub(crate) fn is_blank(&self) -> bool {
-        self.field().is_none() && self.harms.is_empty()
+        self.field().is_none() && self.harms.is_empty() && self.premises.0.is_empty()
     }
 
     /// The outcome of a round is known only once its pool is paused, and a cancel waits for that.
@@ -280,6 +289,7 @@ impl Expectation {
     pub(crate) fn judge(
         &self,
         found: Option<&FieldValue>,
+        broken: &[&Premise],
         over: &[Harm],
         lasting: &[Harm],
     ) -> Option<Overtaking> {
@@ -290,6 +300,7 @@ impl Expectation {
         {
             clauses.push(changed_clause(field.label(), &found.name));
         }
+        clauses.extend(broken.iter().map(|premise| premise.broken_clause()));
         let mut is_overtaken = clauses.iter().any(|clause| is_news(clause));
         for harm in over {
             is_overtaken |= lasting.contains(harm) && is_news(over_clause(*harm));

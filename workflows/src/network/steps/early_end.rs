@@ -54,7 +54,8 @@ impl Migration<'_> {
                 "The pools drain and reboot their nodes without this run".to_owned()
             }
             Unfinished::Switch | Unfinished::Reboots | Unfinished::Boots(..) => format!(
-                "The network was switched from {from} to {to}, but not every node has rebooted"
+                "The network was switched from {from} to {to}, but this run has not seen every \
+                 node reboot"
             ),
             Unfinished::Live => format!(
                 "The network operator continues the live migration to {to} without this run"

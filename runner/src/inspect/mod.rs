@@ -6,6 +6,7 @@ pub mod labels;
 pub(crate) mod leftovers;
 pub(crate) mod models;
 pub(crate) mod overtaken;
+mod premises;
 mod rest;
 pub(crate) mod select;
 pub(crate) mod unfinished;

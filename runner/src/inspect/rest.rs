@@ -23,7 +23,7 @@ use crate::plan::{Planner, Survey, WorkflowInput};
 use crate::report::unfinished::with_host_options;
 use crate::run::model::RunModel;
 use crate::run::overtaken::{Expectation, FieldValue, Rest};
-use crate::run::recorded::fleet_of;
+use crate::run::recorded::{fleet_of, over_clause};
 use crate::run::unfinished::{Unfinished, steps};
 use crate::runner::Runner;
 use crate::steer::reschedule::calendar_standing;
@@ -54,9 +54,10 @@ impl Runner {
             Asker::View,
         );
         run.found_overtaking = compared.await.overtaking;
-        if run.found_overtaking.is_none() {
+        let Some(seen) = &run.found_overtaking else {
             return Ok(());
-        }
+        };
+        let has_ended_harm = expected.harms.iter().any(|it| seen.has(over_clause(*it)));
         let mut input = WorkflowInput::parse(&state.workflow, &state.input)?;
         let calendar = calendar_standing(&history, input.calendar_mut().take());
         *input.calendar_mut() = calendar.inherited()?;
@@ -68,6 +69,12 @@ impl Runner {
             }
         } else if let Some(found) = read_field(&planner.cluster, &expected).await? {
             rest(&planner, run, input, &found).await?
+        } else if !has_ended_harm {
+            Rest::Work {
+                what: "what a new plan shows, if the work is still wanted".to_owned(),
+                command: format!("windlass plan {} …", state.workflow),
+                input: None,
+            }
         } else {
             // A restore or a move that people have given up is no work to offer again.
             Rest::Nothing("the outage is over".to_owned())

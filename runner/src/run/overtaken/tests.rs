@@ -33,7 +33,9 @@ fn is_held(history: &[Record], found: &str, is_well: bool) -> bool {
     let lasting = lasting_harms(&run, found.as_ref());
     let over = if is_well { lasting.as_slice() } else { &[] };
     let expected = Expectation::of(history);
-    expected.judge(found.as_ref(), over, &lasting).is_some()
+    expected
+        .judge(found.as_ref(), &[], over, &lasting)
+        .is_some()
 }
 
 #[test]
@@ -101,7 +103,7 @@ fn only_the_unpause_of_a_hold_overrules_it_and_only_what_it_has_named() {
             by: "ana".to_owned(),
             reason: Some(reason),
         });
-        let seen = expected.judge(Some(&FieldValue::named(found)), &[], &[]);
+        let seen = expected.judge(Some(&FieldValue::named(found)), &[], &[], &[]);
         assert_eq!(seen.is_some(), expect, "{author}, {found}");
     }
 }
@@ -118,5 +120,28 @@ fn a_commit_may_name_the_same_release_in_another_way() {
     ] {
         let found = FieldValue::release(version, image);
         assert_eq!(sent.matches(&found), is_same, "{found:?}");
+    }
+}
+
+#[test]
+fn a_premise_lasts_until_the_run_may_end_it_itself() {
+    for (name, activity, words, is_relied_on) in [
+        (EUS, "create-wave-pool", "was deleted", false),
+        (EUS, "await-control-plane", "was deleted", true),
+        (EUS, "delete-wave-pool", "was deleted", false),
+        (EUS, "await-wave-formed", "taken out", true),
+        (EUS, "unlabel-wave", "taken out", false),
+        (SDN, "await-network-operator", "no longer requested", true),
+        (SDN, "end-network-migration", "no longer requested", false),
+        (ETCD, "read-plane-replicas", "has recovered", true),
+        (ETCD, "await-plane-stopped", "has recovered", false),
+        (RESTORE, "await-hosted-removed", "created again", true),
+        (RESTORE, "await-velero-restore", "created again", false),
+    ] {
+        let expected = Expectation::of(&dying_in(name, activity));
+        let all: Vec<&Premise> = expected.premises.0.iter().collect();
+        let seen = expected.judge(None, &all, &[], &[]);
+        let is_named = seen.is_some_and(|it| it.to_string().contains(words));
+        assert_eq!(is_named, is_relied_on, "{name} in {activity}: {all:?}");
     }
 }

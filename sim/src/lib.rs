@@ -15,6 +15,7 @@
 //! ```
 
 pub mod check;
+mod count;
 pub mod hazards;
 mod lineup;
 mod populate;

@@ -2,51 +2,24 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use crate::launch::{Running, TIMEOUT};
 use crate::{output, windlass};
-
-/// A run takes seconds; this long means that it hangs.
-const TIMEOUT: Duration = Duration::from_secs(300);
-
-/// A process that gets SIGKILL when it is dropped.
-struct Running(Child);
-
-impl Running {
-    fn has_ended(&mut self) -> bool {
-        self.0.try_wait().expect("it can be asked").is_some()
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 fn simulator(home: &Path, options: &[&str]) -> Running {
     let mut sim = windlass(home, &["sim", "--dir", "sim"]);
-    let sim = sim.args(options).stdout(Stdio::piped());
-    let mut sim = Running(sim.stderr(Stdio::null()).spawn().expect("it starts"));
-    let mut kubeconfig = String::new();
-    let mut out = BufReader::new(sim.0.stdout.as_mut().expect("it is piped"));
-    out.read_line(&mut kubeconfig).expect("it can be read");
-    assert!(!kubeconfig.is_empty(), "the simulator has ended");
-    sim
+    Running::serving(sim.args(options).stderr(Stdio::null())).0
 }
 
 fn runner(home: &Path, args: &[&str]) -> Running {
     let log = File::create(home.join("runner.log")).expect("it can be written");
     let mut runner = windlass(home, args);
-    let runner = runner.stdout(Stdio::null()).stderr(log);
-    Running(runner.spawn().expect("it starts"))
+    Running::spawn(runner.stdout(Stdio::null()).stderr(log))
 }
 
 fn log(home: &Path) -> String {

@@ -4,17 +4,18 @@
 #[path = "../src/binary.rs"]
 mod binary;
 mod killed;
+#[expect(dead_code, reason = "these tests need only a part of it")]
+#[path = "../src/command/launch.rs"]
+mod launch;
 mod replayed;
 
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 /// The command, with its settings and its journal in `home`.
 fn windlass(home: &Path, args: &[&str]) -> Command {
-    let mut command = Command::new(binary::windlass());
-    command.args(args).current_dir(home).stdin(Stdio::null());
-    command.env_clear().env("HOME", home);
-    command.env("WINDLASS_JOURNAL", home.join("journal"));
+    let mut command = launch::isolated(binary::windlass(), home);
+    command.args(args).current_dir(home);
     command.env("KUBECONFIG", home.join("sim/kubeconfig"));
     command
 }

@@ -1,18 +1,16 @@
 //! Runs the real CLI over HTTPS against a simulated cluster that audits it, and checks the result.
-#![expect(clippy::panic, reason = "a test fails by panicking, its helpers too")]
 
 use std::path::PathBuf;
-use std::process::Stdio;
-use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use tokio::process::{Child, Command};
-use windlass_engine::journal::{JournalReader, verify};
+use tokio::process::Command;
+use windlass_engine::journal::verify;
 use windlass_engine::{Event, Record};
 use windlass_sim::check::{ClusterBaseline, requested_targets};
 use windlass_sim::{AuditRecord, ClusterShape, Scenario, Sim, SimClock};
 
-use crate::fixture::{ServedCluster, TIMEOUT};
+use crate::command::{CommandRun, output_of, printed, records};
+use crate::fixture::ServedCluster;
 
 /// An EUS update of a simulated cluster, with the journal on a dedicated disk.
 pub struct CliHarness {
@@ -76,47 +74,27 @@ impl CliHarness {
         self.disk().join("journal")
     }
 
+    pub fn run(&self) -> CommandRun {
+        let mut run = CommandRun::new(self.served.home(), "eus-update --to 4.18");
+        run.journal = self.journal();
+        run.start.extend_from_slice(&self.options);
+        run
+    }
+
     /// The command that starts the update, or resumes it if it is in the journal.
     pub fn command(&self) -> Command {
-        let mut command = self.served.command(&self.journal());
-        if self.records().is_empty() {
-            command.args(["start", "eus-update", "--to", "4.18", "--yes"]);
-            command.args(&self.options);
-        } else {
-            command.args(["resume", "--yes"]);
-        }
-        command.stdout(Stdio::null()).stderr(Stdio::piped());
-        command
+        self.run().runner()
     }
 
     /// The journal's records.
     pub fn records(&self) -> Vec<Record> {
-        let Ok(reader) = JournalReader::open(&self.journal()) else {
-            return Vec::new();
-        };
-        reader
-            .records()
-            .map(|record| record.expect("the journal is intact"))
-            .collect()
+        records(&self.journal())
     }
 
     /// Runs to completion without faults.
     pub async fn finish(&self, what: &str) {
-        let last: Child = self.command().spawn().expect("the command starts");
-        let output = tokio::time::timeout(TIMEOUT, last.wait_with_output()).await;
-        let output = output.unwrap_or_else(|_| {
-            panic!(
-                "{what}: the worker hangs; its journal: {:#?}",
-                self.records().last()
-            )
-        });
-        let output = output.expect("the worker can be waited for");
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        assert!(
-            output.status.success(),
-            "{what}: {}\n{stderr}",
-            output.status
-        );
+        let output = output_of(&mut self.command()).await;
+        assert!(output.status.success(), "{what}: {}", printed(&output));
     }
 
     /// Checks the final invariants, however often the worker died. `known` holds earlier records.
@@ -162,16 +140,4 @@ impl CliHarness {
             "{what}: writes before the first intent was on record: {missing_text:?}"
         );
     }
-}
-
-/// Lets a worker run for a while, then sends SIGKILL to its PID. It may have exited already.
-pub async fn kill_after(mut worker: Child, timeout: Duration) {
-    // Drain stderr so that the worker never blocks on it.
-    let mut talk = worker.stderr.take().expect("stderr is piped");
-    let drain =
-        tokio::spawn(async move { tokio::io::copy(&mut talk, &mut tokio::io::sink()).await });
-    if tokio::time::timeout(timeout, worker.wait()).await.is_err() {
-        worker.kill().await.expect("a running child can be killed");
-    }
-    drain.abort();
 }

@@ -5,6 +5,7 @@ pub mod browser;
 mod bytes;
 mod cli_harness;
 pub mod clusters;
+pub mod command;
 mod dying;
 pub mod etcd;
 mod fixture;
@@ -28,17 +29,18 @@ pub mod usage;
 
 pub use binary::windlass;
 pub use bytes::{FuzzBudget, fuzz_reader};
-pub use cli_harness::{CliHarness, kill_after};
+pub use cli_harness::CliHarness;
+pub use command::TIMEOUT;
 pub use dying::DyingJournal;
 pub use fixture::{
-    ConnectedCluster, Fixture, RunOutcome, ServedCluster, SimulatedTime, TIMEOUT, TestCluster,
-    attempt, cloud_access, failing, failing_with, on_activity, serve,
+    ConnectedCluster, Fixture, RunOutcome, ServedCluster, SimulatedTime, TestCluster, attempt,
+    cloud_access, failing, failing_with, on_activity, serve,
 };
 pub use proof::{
     Baseline, Hooks, Proof, assert_judge_sees, assert_rule, cancel_after_every_rejection,
-    cancel_at_every_append, crash_at_every_append, crash_before_every_effect, delay_every_step,
-    fail_every_activity, lose_every_reply, on_paused_time, repeat_every_activity,
-    undo_every_change,
+    cancel_at_every_append, crash_at_every_append, delay_every_step, fail_every_activity,
+    on_paused_time, overtake_every_wait, recover_from_every_fault, repeat_every_activity,
+    stop_at_every_append, undo_every_change,
 };
 pub use sample::{prove_cases, proving_all, sample_of_cases};
 pub use seeds::{Seeds, seeds, soaking};

@@ -44,6 +44,7 @@ pub fn to_ovn() -> Proof {
         shape: shape.with_nodes("3+2").expect("a shape"),
         hooks: Hooks {
             after: |cluster| async { assert_migrated(cluster) }.boxed_local(),
+            opposite: Some(to_sdn),
             effect: normalize_write,
             ..Hooks::default()
         },
@@ -57,6 +58,7 @@ pub fn to_ovn() -> Proof {
 pub fn to_sdn() -> Proof {
     let hooks = Hooks {
         after: |cluster| async { assert_migrated_to_sdn(&cluster.sim) }.boxed_local(),
+        opposite: Some(to_ovn),
         effect: normalize_write,
         ..Hooks::default()
     };

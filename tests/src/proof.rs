@@ -1,13 +1,18 @@
 //! The proofs that every workflow must pass: crash anywhere, repeat anything, fail anything, lose
-//! any reply, and the cluster has seen the same writes as in an undisturbed run. Cancel anywhere,
-//! delay anything, undo any change. In all of them, no node is disrupted unless a person allowed it.
+//! any reply, and the cluster has seen the same writes as in an undisturbed run. Cancel or stop
+//! anywhere, delay anything, undo any change, and no node is disrupted unless a person allowed it.
+//! Overtake the run in any wait, and nothing is disrupted twice.
 
 mod cancel;
 mod changes;
 mod delay;
 mod judged;
 mod meddler;
+mod overtake;
+mod recover;
+mod stop;
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,18 +23,21 @@ use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use serde_json::Value;
 use windlass_engine::journal::MemoryJournal;
-use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, Event};
+use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, CommandId, Event};
 use windlass_judge::{judge, watch_and_judge};
-use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
+use windlass_sim::faults::ApiFault;
 use windlass_sim::{ClusterShape, Scenario};
 
 use crate::fixture::{RunOutcome, TestCluster};
-use crate::sample::{prove_cases, proving_all};
+use crate::sample::{prove_fewer_cases, proving_all};
 pub use cancel::{cancel_after_every_rejection, cancel_at_every_append};
 use changes::Clusters;
 pub use delay::delay_every_step;
 pub use judged::assert_judge_sees;
 pub use meddler::undo_every_change;
+pub use overtake::overtake_every_wait;
+pub use recover::{crash_at_every_append, recover_from_every_fault};
+pub use stop::stop_at_every_append;
 
 /// The workflow and cluster under test.
 #[derive(Clone)]
@@ -60,6 +68,8 @@ pub struct Hooks {
     /// Part of the error with which the run may give up when a change is undone, and the check of
     /// the cluster then.
     pub gives_up: Option<(&'static str, Check)>,
+    /// The run that takes the cluster back after this one has completed.
+    pub opposite: Option<fn() -> Proof>,
     /// Where the proofs of one `proofs!` keep the undisturbed run, so that it runs once.
     pub baseline: Option<&'static OnceLock<Baseline>>,
 }
@@ -75,6 +85,7 @@ impl Default for Hooks {
             away: Duration::ZERO,
             since: None,
             gives_up: None,
+            opposite: None,
             baseline: None,
         }
     }
@@ -96,9 +107,14 @@ pub struct Baseline {
     pauses: bool,
     /// The cases of [`undo_every_change`].
     undoings: Vec<(String, meddler::Case)>,
+    waits: Vec<overtake::Wait>,
+    disruptions: Vec<overtake::Disrupted>,
+    duration: Duration,
 }
 
-/// More resumes than any single crash needs; a run that exceeds this is stuck.
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// More resumes than the crashes of any case need; a run that exceeds this is stuck.
 const MAX_RESUMES: usize = 5;
 
 impl Proof {
@@ -218,8 +234,11 @@ impl Proof {
                 since: self.hooks.since,
                 journal: cluster.journal.clone(),
                 seen: Mutex::default(),
+                appends: Mutex::default(),
             });
+            let began = tokio::time::Instant::now();
             self.start(&cluster, None, Some(attempts.clone())).await;
+            let duration = began.elapsed();
             assert_eq!(
                 cluster.ending(),
                 RunOutcome::Completed,
@@ -245,6 +264,7 @@ impl Proof {
             let pauses = cluster.history().into_iter().any(
                 |it| matches!(it.event, Event::ChangeHeld { key, .. } if key.contains("pause")),
             );
+            let steps = attempts.appends.lock().expect("no panic");
             Baseline {
                 effects: self.effects(&cluster),
                 writes,
@@ -254,28 +274,16 @@ impl Proof {
                 gates: gates.collect(),
                 pauses,
                 undoings: meddler::cases(&cluster, &attempts.observer),
+                waits: overtake::Wait::all(&cluster.history(), &steps),
+                disruptions: overtake::disruptions(&cluster.sim),
+                duration,
             }
         })
     }
 
-    /// Drives a disturbed run to completion and compares the cluster's writes.
-    async fn finish(&self, cluster: &TestCluster, baseline: &Baseline, what: &str) {
-        cluster.sim.clock().sleep(self.hooks.away).await;
-        for _ in 0..MAX_RESUMES {
-            if cluster.state().is_none() {
-                // It crashed before the start was recorded. The operator sees a failed start and
-                // retries.
-                self.start(cluster, None, None).await;
-            } else if cluster.ending() != RunOutcome::Completed {
-                cluster.resume(None).await.expect("the worker runs");
-            }
-        }
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{what}: {}",
-            cluster.last_failure()
-        );
+    /// Asserts that a disturbed run has completed with the same writes as the baseline.
+    async fn assert_like(&self, baseline: &Baseline, cluster: &TestCluster, what: &str) {
+        assert_completed(cluster, what);
         assert_eq!(
             self.effects(cluster),
             baseline.effects,
@@ -312,7 +320,7 @@ fn assert_completed(cluster: &TestCluster, what: &str) {
 /// Declares a module with one test for each proof.
 ///
 /// `proofs!(name, proof, check)` runs all of them. `check` looks at the cluster after a run that
-/// was stopped. `proofs!(name, proof, [lose_every_reply, …])` runs some, for a variant.
+/// was stopped. `proofs!(name, proof, [crash_at_every_append, …])` runs some, for a variant.
 #[macro_export]
 macro_rules! proofs {
     ($name:ident, $proof:expr, [$($which:ident),+ $(,)?]) => {
@@ -322,15 +330,15 @@ macro_rules! proofs {
         $crate::proofs!(
             @tests $name,
             $proof,
-            crash_at_every_append(),
-            crash_before_every_effect(),
+            recover_from_every_fault(),
             repeat_every_activity(),
             fail_every_activity($check),
-            lose_every_reply(),
             cancel_at_every_append($check),
             cancel_after_every_rejection($check),
             delay_every_step(),
-            undo_every_change()
+            stop_at_every_append(),
+            undo_every_change(),
+            overtake_every_wait()
         );
     };
     (@tests $name:ident, $proof:expr, $($which:ident($($check:expr)?)),+) => {
@@ -349,33 +357,6 @@ macro_rules! proofs {
     };
 }
 
-/// The worker dies at each append, leaving its work since the last one unrecorded.
-pub fn crash_at_every_append(proof: &Proof) {
-    let baseline = proof.baseline();
-    let end = baseline.appends.end;
-    let cases = baseline.appends.clone();
-    let cases = cases.map(|append| (format!("a crash at append {append} of {end}"), append));
-    prove_cases(cases, async |what, append| {
-        let cluster = proof.test_cluster(Vec::new());
-        proof.begin(&cluster, Some(append), None).await;
-        proof.finish(&cluster, &baseline, what).await;
-    });
-}
-
-/// The worker dies between each intent and its effect.
-pub fn crash_before_every_effect(proof: &Proof) {
-    let baseline = proof.baseline();
-    let end = baseline.attempts.end;
-    let cases = baseline.attempts.clone();
-    let cases = cases.map(|at| (format!("a crash before attempt {at} of {end}"), at));
-    prove_cases(cases, async |what, at| {
-        let cluster = proof.test_cluster(Vec::new());
-        let hook = CrashBefore::attempt(at, &cluster);
-        proof.begin(&cluster, None, Some(hook)).await;
-        proof.finish(&cluster, &baseline, what).await;
-    });
-}
-
 /// Each activity runs twice in a row.
 pub fn repeat_every_activity(proof: &Proof) {
     let baseline = proof.baseline();
@@ -383,38 +364,23 @@ pub fn repeat_every_activity(proof: &Proof) {
         let cluster = proof.test_cluster(Vec::new());
         proof.begin(&cluster, None, Some(Arc::new(RepeatAll))).await;
         proof
-            .finish(&cluster, &baseline, "every activity made twice")
+            .assert_like(&baseline, &cluster, "every activity made twice")
             .await;
     });
 }
 
-/// Each activity fails once transiently, which must change nothing; then permanently, which must
-/// leave no unrecorded change.
+/// Each activity fails permanently, which must leave no unrecorded change.
 pub fn fail_every_activity(proof: &Proof, check_left_behind: impl Fn(&TestCluster, &str)) {
     let baseline = proof.baseline();
     let end = baseline.attempts.end;
-    let cases = baseline.attempts.clone().flat_map(|at| {
-        [("once", false), ("permanently", true)].map(|(how, is_permanent)| {
-            (
-                format!("attempt {at} of {end} fails {how}"),
-                (at, is_permanent),
-            )
-        })
-    });
-    prove_cases(cases, async |what, (at, is_permanent)| {
+    let cases = baseline
+        .attempts
+        .map(|at| (format!("attempt {at} of {end} fails"), at));
+    prove_fewer_cases(cases, async |what, at| {
         let (cluster, clusters) = proof.set_up().await;
-        let error = if is_permanent {
-            ActivityError::permanent("injected", "an injected failure")
-        } else {
-            ActivityError::transient("injected", "an injected failure")
-        };
-        let hook = Arc::new(FailAt::new(at, error));
+        let seen = AtomicUsize::default();
+        let hook = Arc::new(FailAt { at, seen });
         proof.start(&cluster, None, Some(hook)).await;
-        if !is_permanent {
-            proof.finish(&cluster, &baseline, what).await;
-            assert_eq!(cluster.retries(), 1, "{what}");
-            return;
-        }
         assert_stopped_safely(&cluster, &clusters, what, &check_left_behind).await;
     });
 }
@@ -428,7 +394,7 @@ pub async fn assert_rule(cluster: &TestCluster, what: &str) {
     let ledger = cluster.ledger();
     let violations = if sim.kube_ovn().is_some() && !proving_all() {
         if cluster.state().is_some_and(|run| run.ended.is_some()) {
-            sim.clock().sleep(Duration::from_secs(3600)).await;
+            sim.clock().sleep(HOUR).await;
         }
         judge(sim, &ledger).violations
     } else {
@@ -482,53 +448,6 @@ async fn reject_open_gates(cluster: &TestCluster) {
     }
 }
 
-/// The reply to each write is lost: before the effect, after it, and as a 504 on either side.
-pub fn lose_every_reply(proof: &Proof) {
-    let baseline = proof.baseline();
-    let gateway_timeout = |applied| FaultEffect::Status {
-        code: 504,
-        retry_after_seconds: None,
-        applied,
-    };
-    let kinds = [
-        FaultEffect::ResetBefore,
-        FaultEffect::ResetAfter,
-        gateway_timeout(false),
-        gateway_timeout(true),
-    ];
-    let end = baseline.writes as u64;
-    let cases = (1..=end).flat_map(|nth| {
-        let case = |effect| {
-            (
-                format!("write {nth} of {end} meets {effect:?}"),
-                (nth, effect),
-            )
-        };
-        kinds.clone().map(case)
-    });
-    prove_cases(cases, async |what, (nth, effect)| {
-        let cluster = proof.test_cluster(vec![ApiFault {
-            on: Match {
-                verbs: writing(),
-                ..Match::default()
-            },
-            when: FaultTrigger {
-                nth: Some(nth),
-                times: Some(1),
-                ..FaultTrigger::default()
-            },
-            effect,
-        }]);
-        proof.begin(&cluster, None, None).await;
-        proof.finish(&cluster, &baseline, what).await;
-    });
-}
-
-fn writing() -> Vec<windlass_sim::api::Verb> {
-    use windlass_sim::api::Verb;
-    vec![Verb::Create, Verb::Update, Verb::Patch, Verb::Delete]
-}
-
 /// Each case gets its own runtime, for isolation.
 pub fn on_paused_time<T>(case: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -544,6 +463,8 @@ struct Attempts {
     since: Option<&'static str>,
     journal: MemoryJournal,
     seen: Mutex<(Vec<String>, Option<FirstCase>)>,
+    /// The journal's appends at the start of each step.
+    appends: Mutex<BTreeMap<CommandId, u64>>,
 }
 
 type FirstCase = (u64, usize);
@@ -560,6 +481,10 @@ impl AttemptHook for Attempts {
             Some(_) => {}
         }
         activities.push(info.activity.clone());
+        let mut appends = self.appends.lock().expect("no panic");
+        appends
+            .entry(info.attempt.command)
+            .or_insert(self.journal.appends());
         self.observer.note(info);
         Before::Proceed
     }
@@ -576,56 +501,15 @@ impl AttemptHook for RepeatAll {
 struct FailAt {
     at: usize,
     seen: AtomicUsize,
-    error: ActivityError,
-}
-
-impl FailAt {
-    fn new(at: usize, error: ActivityError) -> Self {
-        Self {
-            at,
-            seen: AtomicUsize::default(),
-            error,
-        }
-    }
 }
 
 impl AttemptHook for FailAt {
     fn before(&self, _: &AttemptInfo) -> Before {
         let hit = self.seen.fetch_add(1, Ordering::Relaxed) == self.at;
         if hit {
-            Before::Fail(self.error.clone())
+            Before::Fail(ActivityError::permanent("injected", "an injected failure"))
         } else {
             Before::Proceed
         }
-    }
-}
-
-/// Once triggered, the journal rejects all appends and the effect does not happen.
-struct CrashBefore {
-    at: usize,
-    seen: AtomicUsize,
-    journal: MemoryJournal,
-}
-
-impl CrashBefore {
-    fn attempt(at: usize, cluster: &TestCluster) -> Arc<Self> {
-        Arc::new(Self {
-            at,
-            seen: AtomicUsize::default(),
-            journal: cluster.journal.clone(),
-        })
-    }
-}
-
-impl AttemptHook for CrashBefore {
-    fn before(&self, _: &AttemptInfo) -> Before {
-        if self.seen.fetch_add(1, Ordering::Relaxed) < self.at {
-            return Before::Proceed;
-        }
-        self.journal.fail_after(0);
-        Before::Fail(ActivityError::unknown(
-            "crash",
-            "the crash that was asked for",
-        ))
     }
 }

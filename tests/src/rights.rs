@@ -38,6 +38,8 @@ struct Access {
     name: Option<String>,
     /// A Role exists only with its namespace.
     has_namespace: bool,
+    /// Whether it is the command that reads when a host has booted.
+    reads_boot_time: bool,
 }
 
 #[derive(Clone, Default)]
@@ -78,9 +80,14 @@ impl Accesses {
             return;
         };
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        // A cloud does not see a reboot from inside. The run also asks the daemon, and does without
+        // its answer if it lacks the role for hosts.
+        let input = input.to_value();
+        let by_cloud = input["reboot_by"]["openstack"].is_object() && input["adopt"] != true;
         let denied: Vec<&Access> = all
             .iter()
             .filter(|access| !access.is_exempt())
+            .filter(|access| !(by_cloud && access.reads_boot_time))
             .filter(|access| !granted.iter().any(|it| access.is_within(it)))
             .collect();
         assert!(
@@ -168,6 +175,8 @@ impl Access {
             namespace: namespace.map(str::to_owned),
             name: name.map(str::to_owned).or(selected),
             has_namespace: false,
+            reads_boot_time: form_urlencoded::parse(query.as_bytes())
+                .any(|(_, word)| word == "/proc/stat"),
         })
     }
 
@@ -185,6 +194,7 @@ impl Access {
             namespace: needed.namespace.clone(),
             name: needed.name.clone(),
             has_namespace: true,
+            reads_boot_time: false,
         }
     }
 

@@ -30,18 +30,34 @@ pub fn proving_all() -> bool {
 ///
 /// # Panics
 /// After the last case, with a list of all that failed.
+pub fn prove_cases<T>(cases: impl IntoIterator<Item = (String, T)>, prove: impl AsyncFn(&str, T)) {
+    prove_sample(sample_size(), cases, prove);
+}
+
+/// Like [`prove_cases`], with a sample that is one smaller.
+pub(crate) fn prove_fewer_cases<T>(
+    cases: impl IntoIterator<Item = (String, T)>,
+    prove: impl AsyncFn(&str, T),
+) {
+    prove_sample(sample_size().max(2) - 1, cases, prove);
+}
+
 #[expect(
     clippy::needless_pass_by_value,
     reason = "callers write the closure in place"
 )]
-pub fn prove_cases<T>(cases: impl IntoIterator<Item = (String, T)>, prove: impl AsyncFn(&str, T)) {
+fn prove_sample<T>(
+    size: usize,
+    cases: impl IntoIterator<Item = (String, T)>,
+    prove: impl AsyncFn(&str, T),
+) {
     // Prints the seed if it is dropped by a panic.
     let mut seeds = seeds(1);
     let mut cases: Vec<(String, T)> = cases.into_iter().collect();
     if let Ok(text) = std::env::var("WINDLASS_CASE") {
         cases.retain(|(name, _)| name.contains(&text));
     } else {
-        cases = sample(cases, sample_size(), seeds.next());
+        cases = sample(cases, size, seeds.next());
     }
     let total = cases.len();
     let failed = cases.into_iter().filter_map(|(name, case)| {

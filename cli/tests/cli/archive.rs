@@ -9,6 +9,7 @@ use serde_json::Value;
 use windlass_engine::archive::import_run;
 use windlass_engine::journal::{Journal, JournalReader};
 use windlass_engine::{Effect, Event, Json, NewEvent, Record, RunId};
+use windlass_tests::command::in_environment_of;
 
 use crate::support::{
     CliHarness, CommandOutput, append, crafted, id, open, resumed, scheduled, started,
@@ -491,7 +492,7 @@ fn memory_does_not_grow_with_the_history() {
             cli.journal().display(),
             args.join(" ")
         );
-        let output = std::process::Command::new("sh")
+        let output = in_environment_of(&cli.command(&[]), "sh")
             .args(["-c", &script])
             .output()
             .expect("it runs");

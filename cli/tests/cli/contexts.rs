@@ -1,6 +1,7 @@
 //! One journal with the runs of two clusters.
 
 use serde_json::Value;
+use windlass_tests::command::in_environment_of;
 
 use crate::borders::expect;
 use crate::served::Served;
@@ -27,12 +28,9 @@ impl TwoClusters {
     /// Runs a line in a shell, as if it was pasted.
     pub(crate) fn paste(&self, line: &str) -> CommandOutput {
         let binary = self.cli.command(&[]);
-        let variables = binary.get_envs();
-        let output = std::process::Command::new("sh")
+        let output = in_environment_of(&binary, "sh")
             .args(["-c", &format!("windlass() {{ \"$0\" \"$@\"; }}; {line}")])
             .arg(binary.get_program())
-            .env_clear()
-            .envs(variables.filter_map(|(name, value)| Some((name, value?))))
             .current_dir(self.cli.path(""))
             .output()
             .unwrap();

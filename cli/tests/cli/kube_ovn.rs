@@ -1,10 +1,10 @@
 //! Options for simulated Kube-OVN clusters.
 
-use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use windlass_sim::ovn_central::real;
+use windlass_tests::command::Running;
 
 use crate::support::CliHarness;
 
@@ -68,17 +68,6 @@ fn kube_ovn_option_takes_an_optional_version() {
     );
 }
 
-/// A simulated cluster as a process of its own, which ends with the test.
-struct Served(Child);
-
-impl Drop for Served {
-    fn drop(&mut self) {
-        // It may have exited already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// The rafts need a few seconds to form.
 const HEALTHY_WITHIN: Duration = Duration::from_secs(60);
 
@@ -102,22 +91,11 @@ fn a_cluster_on_real_rafts_is_served_and_planned_on() {
         "20",
         "--kube-ovn",
     ]);
-    let mut served = Served(
-        serve
-            .arg("--dir")
-            .arg(&dir)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("it starts"),
-    );
-    let mut kubeconfig = String::new();
-    BufReader::new(served.0.stdout.take().expect("a pipe"))
-        .read_line(&mut kubeconfig)
-        .expect("it says where its kubeconfig is");
+    let (_served, kubeconfig) =
+        Running::serving(serve.arg("--dir").arg(&dir).stderr(Stdio::null()));
     let plan = [
         "--kubeconfig",
-        kubeconfig.trim(),
+        &kubeconfig,
         "plan",
         "ovn-central-replace",
         "--node",

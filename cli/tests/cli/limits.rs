@@ -2,10 +2,10 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::Command;
 
 use windlass_input::Limit;
 use windlass_input::limits::{self, count_text, size_text};
+use windlass_tests::command::in_environment_of;
 
 use crate::support::CliHarness;
 
@@ -162,15 +162,9 @@ impl InputHarness {
             .replace("windlass", "\"$0\"")
             .replace("PLAN", "plan eus-update --to 4.18")
             .replace("SERVE", "serve --listen 127.0.0.1:0");
-        let output = Command::new("sh")
+        let output = in_environment_of(&plain, "sh")
             .args(["-c", &format!("ulimit -v 2000000; {line}")])
             .arg(plain.get_program())
-            .env_clear()
-            .envs(
-                plain
-                    .get_envs()
-                    .filter_map(|(name, value)| Some((name, value?))),
-            )
             .current_dir(self.0.path(""))
             .output()
             .expect("a shell");

@@ -1,5 +1,7 @@
 //! A rehearsal produces the same report each time and reverts every temporary change.
 
+use windlass_tests::command::in_environment_of;
+
 use crate::support::CliHarness;
 
 pub(crate) const NIGHTS: &str = "Sat,Sun 22:00-06:00 Europe/Berlin";
@@ -210,17 +212,12 @@ fn rehearsal_time_is_subquadratic_in_nodes() {
         let cli = CliHarness::new();
         let nodes = format!("3+{workers}");
         let rehearsal = cli.command(&["rehearse", "eus-update", "--nodes", &nodes]);
-        let mut shell = std::process::Command::new("bash");
+        let mut shell = in_environment_of(&rehearsal, "bash");
         // CPU time, which other tests don't affect.
         shell
             .args(["-c", "TIMEFORMAT=%U; time \"$@\" >&2 2>/dev/null", "time"])
             .arg(rehearsal.get_program())
             .args(rehearsal.get_args());
-        shell.env_clear().envs(
-            rehearsal
-                .get_envs()
-                .filter_map(|(name, value)| Some((name, value?))),
-        );
         let output = shell.output().expect("bash runs");
         let text = String::from_utf8_lossy(&output.stderr).into_owned();
         text.lines()

@@ -2,16 +2,17 @@
 
 use std::io::{BufRead, BufReader, Write as _};
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
+use windlass_tests::command::Running;
 use windlass_tests::served::try_until;
 
 use crate::support::{CliHarness, append, id, open, started};
 
 /// A served simulated cluster, stopped when dropped.
 pub(crate) struct Served {
-    child: Child,
+    _process: Running,
     pub(crate) dir: PathBuf,
 }
 
@@ -24,20 +25,14 @@ impl Served {
         let dir = cli.path("sim");
         let name = dir.display().to_string();
         let mut command = cli.command(&[&["sim", "--dir", &name, "--speed", speed], args].concat());
-        let mut child = command
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("the binary runs");
-        let mut line = String::new();
-        let out = child.stdout.take().expect("stdout is piped");
-        BufReader::new(out)
-            .read_line(&mut line)
-            .expect("the kubeconfig's path is printed");
-        assert_eq!(line.trim(), dir.join("kubeconfig").display().to_string());
+        let (process, line) = Running::serving(command.stderr(Stdio::null()));
+        assert_eq!(line, dir.join("kubeconfig").display().to_string());
         // Its operators take a simulated minute for their first status.
         std::thread::sleep(Duration::from_millis(600));
-        Self { child, dir }
+        Self {
+            _process: process,
+            dir,
+        }
     }
 
     pub(crate) fn kubeconfig(&self) -> String {
@@ -46,14 +41,6 @@ impl Served {
 
     fn writes(&self) -> usize {
         std::fs::read_to_string(self.dir.join("audit.jsonl")).map_or(0, |text| text.lines().count())
-    }
-}
-
-impl Drop for Served {
-    fn drop(&mut self) {
-        // It may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -2,13 +2,15 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 
 use windlass_engine::journal::{DiskJournal, Journal, JournalOptions};
 use windlass_engine::{
     Clock, CommandId, Effect, Event, Json, NewEvent, RunId, SystemClock, Timestamp,
 };
+
+use crate::support::CliHarness;
 
 /// Allowance for noise. Buffering the whole history would take about 30 MiB.
 const SLACK_KIB: u64 = 4 << 10;
@@ -68,10 +70,10 @@ fn step(number: u32) -> [Event; 2] {
 
 /// Peak memory of `history` near its end, and how much it printed.
 fn history_of(dir: &Path, steps: u32) -> (u64, usize) {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_windlass"))
-        .args(["history", "-o", "json", "--journal"])
+    let cli = CliHarness::new();
+    let mut child = cli
+        .command(&["history", "-o", "json", "--journal"])
         .arg(dir)
-        .env_clear()
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();

@@ -1,63 +1,24 @@
 //! Commands beside a running or interrupted worker.
 
-use std::path::PathBuf;
-use std::process::{Child, Stdio};
 use std::time::Duration;
 
-use windlass_tests::served::try_until;
+use rustix::process::Signal;
+use windlass_tests::served::{Daemon, try_until};
 
 use crate::served::Served;
 use crate::support::{CliHarness, CommandOutput, append, id, open, started};
 
-/// A background command whose output goes to a file.
-struct Running {
-    child: Child,
-    words: PathBuf,
-}
-
-impl Running {
-    fn start(cli: &CliHarness, name: &str, args: &[&str]) -> Self {
-        let words = cli.path(name);
-        let file = std::fs::File::create(&words).expect("it can be made");
-        let child = cli
-            .command(args)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(file)
-            .spawn();
-        Self {
-            child: child.expect("the binary runs"),
-            words,
-        }
-    }
-
-    /// Returns its exit code and output.
-    fn wait(mut self) -> (Option<i32>, String) {
-        let status = self.child.wait().expect("it ends");
-        (
-            status.code(),
-            std::fs::read_to_string(&self.words).unwrap_or_default(),
-        )
-    }
-
-    /// Signals it to stop, as a shutdown would.
-    fn terminate(self) -> (Option<i32>, String) {
-        let pid = self.child.id().to_string();
-        // Its worker starts before it listens for signals.
-        try_until("the command to catch SIGTERM", || {
-            let status = std::fs::read_to_string(format!("/proc/{pid}/status"));
-            let status = status.expect("a child has a status");
-            catches_sigterm(&status).then_some(()).ok_or(status)
-        });
-        let sent = std::process::Command::new("sh")
-            .args(["-c", &format!("kill -TERM {pid}")])
-            .status();
-        assert!(
-            sent.is_ok_and(|status| status.success()),
-            "the signal is sent"
-        );
-        self.wait()
-    }
+/// Signals the command to stop, as a shutdown would. Returns its exit code and output.
+fn terminate(mut command: Daemon) -> (Option<i32>, String) {
+    let pid = command.pid();
+    // Its worker starts before it listens for signals.
+    try_until("the command to catch SIGTERM", || {
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status"));
+        let status = status.expect("a child has a status");
+        catches_sigterm(&status).then_some(()).ok_or(status)
+    });
+    command.signal(Signal::TERM);
+    (command.wait().code(), command.log())
 }
 
 /// Reads the text of `/proc/PID/status`.
@@ -88,17 +49,20 @@ fn one_worker_drives_a_journal_and_a_signal_leaves_its_run_resumable() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &["--seed", "1"]);
     let kubeconfig = sim.kubeconfig();
-    let first = Running::start(&cli, "first", &["rehearse", "eus-update", "--speed", "20"]);
+    let first = Daemon::spawn(
+        cli.command(&["rehearse", "eus-update", "--speed", "20"]),
+        &cli.path("first"),
+    );
     assert!(
         has_runs(&cli, 1),
         "{}",
         cli.windlass(&["list"]).transcript()
     );
-    let owner = format!("pid {}", first.child.id());
+    let owner = format!("pid {}", first.pid());
     let resume = cli.windlass(&["--kubeconfig", &kubeconfig, "resume"]);
     assert_eq!(resume.code, 5, "{}", resume.transcript());
     assert!(resume.err.contains(&owner), "{}", resume.err);
-    let (code, output) = first.terminate();
+    let (code, output) = terminate(first);
     let last = output.lines().last().unwrap_or_default();
     assert!(
         code == Some(3) && last.starts_with("next: windlass resume "),
@@ -163,8 +127,8 @@ fn an_open_run_comes_before_every_check() {
         [&cluster[..], &[command, "eus-update", "--to", "4.18"], more].concat()
     };
     let update = |command, more: &[&'static str]| cli.windlass(&words(command, more));
-    let first = Running::start(&cli, "first", &words("start", &["--yes"]));
-    assert!(pauses_worker_pool(&sim), "{:?}", first.wait());
+    let first = Daemon::spawn(cli.command(&words("start", &["--yes"])), &cli.path("first"));
+    assert!(pauses_worker_pool(&sim), "{}", first.log());
     let id = first_run_id(&cli);
     let last = |text: &str| text.lines().last().unwrap_or_default().to_owned();
 
@@ -177,9 +141,9 @@ fn an_open_run_comes_before_every_check() {
     );
     assert!(output.err.contains(&format!(
         "run {id} (eus-update to 4.18) is running on this cluster: pid {}",
-        first.child.id()
+        first.pid()
     )));
-    let (_, said) = first.terminate();
+    let (_, said) = terminate(first);
     assert!(said.contains("nothing restores a pause"), "{said}");
     let output = update("start", &["--yes"]);
     assert_eq!(
@@ -216,11 +180,14 @@ fn a_run_is_interrupted_while_the_worker_drives_another() {
     let mut journal = open(&cli.journal());
     append(&mut journal, id(1), 1, vec![(-400 * 86_400, started())]);
     drop(journal);
-    let other = Running::start(&cli, "other", &["rehearse", "eus-update", "--speed", "20"]);
+    let other = Daemon::spawn(
+        cli.command(&["rehearse", "eus-update", "--speed", "20"]),
+        &cli.path("other"),
+    );
     let listed = (0..2000)
         .map(|_| cli.windlass(&["list"]))
         .find(|output| output.err.contains("runner: pid"));
-    other.terminate();
+    terminate(other);
     let listed = listed.expect("the runner answers").out;
     assert!(
         listed

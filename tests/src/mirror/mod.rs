@@ -1,12 +1,10 @@
 //! Real registries on loopback, and a signed release that `oc` and `gpg` have made.
-#![expect(clippy::panic, reason = "a test fails by panicking, its helpers too")]
 
 mod registry;
 mod release;
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -14,7 +12,7 @@ use serde_json::json;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::TIMEOUT;
+use crate::command::{isolated, output_of};
 use crate::etcd::certificates;
 use crate::etcd::programs::program;
 pub use registry::{RealRegistry, RegistryReply};
@@ -65,13 +63,11 @@ impl Workstation {
 
     /// A program that sees none of the user's logins, keys, proxies or kubeconfigs.
     pub fn command(&self, name: impl AsRef<Path>) -> Command {
-        let mut command = Command::new(name.as_ref());
-        command.env_clear().current_dir(self.0.path());
+        let mut command = Command::from(isolated(name.as_ref(), self.0.path()));
+        command.current_dir(self.0.path());
         command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
-        for variable in ["HOME", "XDG_RUNTIME_DIR"] {
-            command.env(variable, self.0.path());
-        }
-        command.stdin(Stdio::null()).kill_on_drop(true);
+        command.env("XDG_RUNTIME_DIR", self.0.path());
+        command.kill_on_drop(true);
         command
     }
 
@@ -83,9 +79,7 @@ impl Workstation {
             .args(words)
             .env("SSL_CERT_FILE", self.path("ca.crt"));
         command.env("REGISTRY_AUTH_FILE", self.path("auth.json"));
-        let output = tokio::time::timeout(TIMEOUT, command.output()).await;
-        let output = output.unwrap_or_else(|_| panic!("{line} hangs"));
-        let output = output.expect("it is installed");
+        let output = output_of(&mut command).await;
         let printed = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{line}: {printed}");
         String::from_utf8_lossy(&output.stdout).into_owned()

@@ -5,7 +5,8 @@ use std::time::Duration;
 use serde_json::json;
 use windlass_workflows::{CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN};
 
-use super::{CrashBefore, Proof, assert_completed, assert_rule};
+use super::recover::{Fault, FaultyAttempts};
+use super::{Proof, assert_completed, assert_rule};
 use crate::sample::prove_cases;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -20,7 +21,7 @@ pub fn delay_every_step(proof: &Proof) {
     let cases = cases.map(|(at, step)| (format!("a day before attempt {at}, {step}"), at));
     prove_cases(cases, async |what, at| {
         let cluster = proof.test_cluster(Vec::new());
-        let hook = CrashBefore::attempt(at, &cluster);
+        let hook = FaultyAttempts::new(&[Fault::CrashBefore(at)], &cluster);
         proof.begin(&cluster, None, Some(hook)).await;
         cluster.sim.clock().sleep(DAY).await;
         proof.go_on_with_approvals(&cluster).await;

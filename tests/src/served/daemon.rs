@@ -2,15 +2,16 @@
 
 use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use super::wait::{poll, try_until};
+use crate::command::Running;
 
 /// Its output goes to files, so that it never blocks on a pipe.
 pub struct Daemon {
-    child: Child,
+    child: Running,
     stdout: PathBuf,
     stderr: PathBuf,
 }
@@ -21,14 +22,12 @@ impl Daemon {
         let stdout = log.with_extension("out");
         let stderr = log.with_extension("err");
         let appended = OpenOptions::new().create(true).append(true).open(&stderr);
-        let child = command
+        command
             .stdin(Stdio::null())
             .stdout(File::create(&stdout).expect("a file can be created"))
-            .stderr(appended.expect("a file can be created"))
-            .spawn()
-            .expect("the program starts");
+            .stderr(appended.expect("a file can be created"));
         Self {
-            child,
+            child: Running::spawn(&mut command),
             stdout,
             stderr,
         }
@@ -42,7 +41,7 @@ impl Daemon {
             if let Some(line) = lines.find(|line| line.contains(text) && line.ends_with('\n')) {
                 return Ok(Ok(line.trim().to_owned()));
             }
-            match self.child.try_wait().expect("a child has a status") {
+            match self.child.0.try_wait().expect("a child has a status") {
                 Some(status) => Ok(Err(format!("{status}: {printed}{}", self.log()))),
                 None => Err(self.log()),
             }
@@ -50,7 +49,7 @@ impl Daemon {
     }
 
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.child.0.id()
     }
 
     pub fn log(&self) -> String {
@@ -58,12 +57,11 @@ impl Daemon {
     }
 
     pub fn has_ended(&mut self) -> bool {
-        let status = self.child.try_wait().expect("a child has a status");
-        status.is_some()
+        self.child.has_ended()
     }
 
     pub fn signal(&self, signal: Signal) {
-        let pid = Pid::from_child(&self.child);
+        let pid = Pid::from_child(&self.child.0);
         kill_process(pid, signal).expect("it takes a signal");
         if signal == Signal::STOP {
             // Its threads stop one by one, and can answer a request until then.
@@ -74,16 +72,12 @@ impl Daemon {
 
     pub fn terminate(mut self) -> ExitStatus {
         self.signal(Signal::TERM);
-        poll("the program to end after SIGTERM", || {
-            self.child.try_wait().expect("a child has a status")
-        })
+        self.wait()
     }
-}
 
-impl Drop for Daemon {
-    fn drop(&mut self) {
-        // It may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+    pub fn wait(&mut self) -> ExitStatus {
+        poll("the program to end", || {
+            self.child.0.try_wait().expect("a child has a status")
+        })
     }
 }

@@ -3,7 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitStatus, Output, Stdio};
+use std::process::{Command, ExitStatus, Output};
 
 use serde_json::Value;
 use windlass_engine::journal::{JournalReader, Records};
@@ -14,6 +14,7 @@ use super::client::{HttpAnswer, HttpRequest};
 use super::daemon::Daemon;
 use super::wait::{try_seldom, try_until};
 use crate::binary::windlass;
+use crate::command::{isolated, printed};
 
 /// Simulated seconds per second: an EUS update reaches its first gate in three seconds.
 const SPEED: &str = "2000";
@@ -178,27 +179,22 @@ impl Served {
 
     /// The binary with a clean environment.
     pub fn command(&self, args: &[&str]) -> Command {
-        self.isolated(Command::new(&self.binary), args)
+        self.isolated(&self.binary, args)
     }
 
     /// A command that notices a closed terminal, even if the tests run under `nohup`.
     pub fn command_with_hangup(&self, args: &[&str]) -> Command {
-        let mut env = Command::new("/usr/bin/env");
-        env.arg("--default-signal=HUP").arg(&self.binary);
-        self.isolated(env, args)
+        let mut env = self.isolated(Path::new("/usr/bin/env"), &["--default-signal=HUP"]);
+        env.arg(&self.binary).args(args);
+        env
     }
 
-    fn isolated(&self, mut command: Command, args: &[&str]) -> Command {
+    fn isolated(&self, program: &Path, args: &[&str]) -> Command {
+        let mut command = isolated(program, self.home.path());
         command
             .args(args)
-            .env_clear()
-            .envs([("TZ", "UTC"), ("USER", "ana"), ("TERM", "dumb")])
-            .env("PATH", "/usr/bin:/bin")
-            .env("HOME", self.home.path())
-            .env("WINDLASS_JOURNAL", self.journal())
             .envs(self.environment.iter().cloned())
-            .current_dir(self.home.path())
-            .stdin(Stdio::null());
+            .current_dir(self.home.path());
         command
     }
 
@@ -365,7 +361,5 @@ impl Drop for Served {
 }
 
 fn transcript(output: &Output) -> String {
-    let stdout = String::from_utf8_lossy(&output.stdout);
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    format!("{}\n{stdout}{stderr}", output.status)
+    format!("{}\n{}", output.status, printed(output))
 }

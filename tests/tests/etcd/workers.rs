@@ -4,7 +4,6 @@ mod cut_off;
 mod own_contexts;
 
 use std::ffi::OsString;
-use std::process::Stdio;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -364,12 +363,11 @@ fn start_three_at_once(site: &SharedSite) -> String {
     let machines = [site.machine(), site.machine(), site.machine()];
     let starts = machines.each_ref().map(|machine| {
         let mut start = machine.command(&[]);
-        start.args(&args).stdout(Stdio::null());
-        let log = std::fs::File::create(machine.path("start.err")).unwrap();
-        start.stderr(log).spawn().unwrap()
+        start.args(&args);
+        Daemon::spawn(start, &machine.path("start"))
     });
     for mut start in starts {
-        poll("the command to end", || start.try_wait().unwrap());
+        start.wait();
     }
     let run = format!("{:#}", site.only_run());
     let logs = machines.map(|machine| std::fs::read_to_string(machine.path("start.err")).unwrap());

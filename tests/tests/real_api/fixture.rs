@@ -15,6 +15,7 @@ use windlass_engine::journal::JournalReader;
 use windlass_engine::{ActivityError, Event, Record};
 use windlass_sim::shape::Timing;
 use windlass_sim::{ClusterShape, Sim, SimServer};
+use windlass_tests::command::{command_on, output_of};
 use windlass_tests::served::Daemon;
 use windlass_tests::{Fixture, TIMEOUT, serve, windlass};
 
@@ -223,11 +224,11 @@ impl RealCluster {
     }
 
     fn command(&self, words: &str) -> Command {
-        let mut command = Command::new(windlass());
-        command.arg("--kubeconfig").arg(&self.kubeconfig);
-        command.arg("--journal").arg(&self.journal);
+        let mut command = command_on(self.scratch.path(), &self.journal, &self.kubeconfig);
+        // For `oc`.
+        command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
         command.args(words.split(' '));
-        command
+        command.into_std()
     }
 
     /// Later commands have this journal, as on another machine.
@@ -261,8 +262,7 @@ impl RealCluster {
 
     /// Runs the command to its end.
     pub async fn windlass(&self, words: &str) -> Result<Printed> {
-        let mut command = tokio::process::Command::from(self.command(words));
-        let output = tokio::time::timeout(TIMEOUT, command.kill_on_drop(true).output()).await??;
+        let output = output_of(&mut self.command(words).into()).await;
         Ok(Printed {
             code: output.status.code(),
             stdout: String::from_utf8(output.stdout)?,

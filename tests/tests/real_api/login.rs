@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use tokio::process::Command;
+use windlass_tests::command::isolated;
 use windlass_tests::windlass;
 
 use crate::fixture::{RealCluster, small_cluster};
@@ -17,12 +18,10 @@ fn block_with(command: &str) -> Result<&'static str> {
 /// Runs commands as an administrator. Returns whether they succeed, and what they print.
 async fn shell(cluster: &RealCluster, commands: &str) -> Result<(bool, String)> {
     let script = format!("exec 2>&1; windlass() {{ \"$PROGRAM\" \"$@\"; }}\n{commands}");
-    let output = Command::new("bash")
+    let output = Command::from(isolated("bash", &cluster.path("")))
         .args(["-eo", "pipefail", "-c", &script])
         .current_dir(cluster.path(""))
-        .env_clear()
         .env("PATH", std::env::var_os("PATH").unwrap_or_default())
-        .env("HOME", cluster.path(""))
         .env("PROGRAM", windlass())
         .env("KUBECONFIG", cluster.admin_kubeconfig()?)
         .output();

@@ -40,7 +40,10 @@ async fn by_many<J: Journal + 'static>(
         match real.drive(dying(worker), hook.clone()).await? {
             RunOutcome::Completed => return Ok(worker + 1),
             RunOutcome::Stuck(_) => {}
-            other @ (RunOutcome::Failed(_) | RunOutcome::Parked(_) | RunOutcome::AtGates(_)) => {
+            other @ (RunOutcome::Failed(_)
+            | RunOutcome::Parked(_)
+            | RunOutcome::Held(_)
+            | RunOutcome::AtGates(_)) => {
                 bail!("{other:?}: {}", real.cluster.last_failure())
             }
         }

@@ -1,6 +1,7 @@
 //! The commands with several clusters, and beside a running worker.
 
 use windlass_engine::RunId;
+use windlass_tests::command::Running;
 use windlass_tests::served::{Served, poll};
 
 /// Two clusters, each with a run that has minutes of work before its first gate, and no worker.
@@ -21,23 +22,8 @@ fn resumptions(served: &Served, run: RunId) -> usize {
     records.filter(resumed).count()
 }
 
-/// Ends the process when the test does.
-struct ForegroundWorker(std::process::Child);
-
-impl Drop for ForegroundWorker {
-    fn drop(&mut self) {
-        drop(self.0.kill());
-        drop(self.0.wait());
-    }
-}
-
-fn resume(served: &Served, args: &[&str]) -> ForegroundWorker {
-    ForegroundWorker(
-        served
-            .command(&[&["-q", "resume"], args].concat())
-            .spawn()
-            .expect("the command starts"),
-    )
+fn resume(served: &Served, args: &[&str]) -> Running {
+    Running::spawn(served.command(&["-q", "resume"]).args(args))
 }
 
 #[test]

@@ -2,7 +2,6 @@
 //! its login ends, or its cluster is deleted.
 
 use std::fs;
-use std::process::Command;
 
 use chrono::{DateTime, Duration, Utc};
 use rustix::process::{Pid, Signal, kill_process};
@@ -13,6 +12,7 @@ use windlass_engine::{Event, RunId};
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::{MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, POLICIES};
 use windlass_sim::{FaultScript, Sim, SimServer};
+use windlass_tests::command::in_environment_of;
 use windlass_tests::served::{Daemon, Served, poll, try_until};
 use windlass_tests::{Fixture, serve};
 
@@ -271,12 +271,8 @@ fn the_printed_command_keeps_a_run_going_without_a_terminal() {
     await_exit(&mut worker);
     let log = worker.log();
     let line = log.lines().find(|line| line.contains("setsid")).unwrap();
-    let template = site.laptop.command(&[]);
-    let variables = template
-        .get_envs()
-        .map(|(name, value)| (name, value.unwrap()));
-    let mut shell = Command::new("/bin/sh");
-    shell.args(["-c", line]).env_clear().envs(variables);
+    let mut shell = in_environment_of(&site.laptop.command(&[]), "/bin/sh");
+    shell.args(["-c", line]);
     let shell = shell.current_dir(site.laptop.path("")).status().unwrap();
     assert!(shell.success(), "{line}");
 

@@ -4,10 +4,11 @@ use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use windlass_engine::Event;
+use windlass_tests::command::{Running, in_environment_of};
 use windlass_tests::served::{HttpRequest, Served, WAIT_LIMIT, poll, synthetic};
 
 use crate::guards::write_with_mode;
@@ -158,10 +159,9 @@ fn the_token_stays_out_of_logs() {
         .expect("it is a socket");
     let mut command = served.command(&["serve", "--listen", "127.0.0.1:0"]);
     command.stdout(OwnedFd::from(stdout)).stderr(Stdio::null());
-    let mut service = command.spawn().expect("the binary runs");
+    let service = Running::spawn(&mut command);
     let line = BufReader::new(log).lines().next();
-    service.kill().expect("it is our child");
-    service.wait().expect("it ends");
+    drop(service);
     let line = line.expect("it prints a line").expect("it is text");
     assert!(
         line.starts_with("http://127.0.0.1:") && line.ends_with('/'),
@@ -209,72 +209,35 @@ fn sigterm_releases_the_lease_and_leaves_the_run_resumable() {
     });
 }
 
-/// A server that survives SIGXFSZ, so that it sees its writes fail. Killed when dropped.
-struct FailingServer(Child);
-
-impl FailingServer {
-    fn start(served: &Served) -> Self {
-        let command = served.command(&["serve", "--listen", "127.0.0.1:0"]);
-        let variables = command
-            .get_envs()
-            .filter_map(|(name, value)| Some((name, value?)));
-        let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", "trap '' XFSZ; exec \"$@\"", "sh"]);
-        shell.arg(command.get_program()).args(command.get_args());
-        shell
-            .env_clear()
-            .envs(variables)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
-        let mut failing = Self(shell.spawn().expect("the shell runs"));
-        let stdout = BufReader::new(failing.0.stdout.as_mut().expect("it is piped"));
-        let link = stdout
-            .lines()
-            .next()
-            .expect("it starts")
-            .expect("it is text");
-        let address = link
-            .split('/')
-            .nth(2)
-            .and_then(|address| address.parse().ok());
-        let ready = HttpRequest::new(address.expect("it is an address"), "GET", "/readyz");
-        assert_eq!(ready.send().status, 200);
-        failing
-    }
-
-    /// The exit code and stderr.
-    fn await_exit(mut self) -> (Option<i32>, String) {
-        let status = poll("the server to exit", || {
-            self.0.try_wait().expect("it is our child")
-        });
-        let stderr = self.0.stderr.take().expect("it is piped");
-        (
-            status.code(),
-            std::io::read_to_string(stderr).expect("it is text"),
-        )
-    }
-}
-
-impl Drop for FailingServer {
-    fn drop(&mut self) {
-        // It has exited, unless the test failed.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// A server that survives SIGXFSZ, so that it sees its writes fail.
+fn failing_server(served: &Served) -> Running {
+    let command = served.command(&["serve", "--listen", "127.0.0.1:0"]);
+    let mut shell = in_environment_of(&command, "/bin/sh");
+    shell.args(["-c", "trap '' XFSZ; exec \"$@\"", "sh"]);
+    shell.arg(command.get_program()).args(command.get_args());
+    let (failing, link) = Running::serving(shell.stderr(Stdio::piped()));
+    let address = link
+        .split('/')
+        .nth(2)
+        .and_then(|address| address.parse().ok());
+    let ready = HttpRequest::new(address.expect("it is an address"), "GET", "/readyz");
+    assert_eq!(ready.send().status, 200);
+    failing
 }
 
 #[test]
 fn a_worker_that_fails_ends_the_command() {
     let served = Served::new();
     let run = synthetic::parked(&served.journal(), 1)[0];
-    let failing = FailingServer::start(&served);
+    let mut failing = failing_server(&served);
     let no_room = Rlimit {
         current: Some(1),
         maximum: Some(1),
     };
     prlimit(Some(Pid::from_child(&failing.0)), Resource::Fsize, no_room).expect("it is our child");
     served.run(&["note", &run.to_string(), "one write too many"]);
-    let (code, log) = failing.await_exit();
+    let code = poll("the server to exit", || failing.0.try_wait().unwrap()).code();
+    let log = std::io::read_to_string(failing.0.stderr.take().unwrap()).unwrap();
     assert_eq!(code, Some(1), "{log}");
     assert!(log.contains("00000001.seg"), "{log}");
 }

@@ -1,9 +1,8 @@
 //! SIGHUP.
 
-use std::process::Command;
-
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
+use windlass_tests::command::in_environment_of;
 use windlass_tests::served::{Daemon, Served, poll, synthetic, team};
 
 use crate::guards::{cookie_of, curl, write_with_mode};
@@ -78,14 +77,11 @@ fn a_renewed_certificate_is_served_once_its_key_is_there() {
 fn a_server_stops_in_order_when_its_terminal_closes() {
     let served = Served::new();
     let template = served.command(&[]);
-    let variables = template.get_envs();
     let line = "echo $$ >pid; exec env --default-signal=HUP \"$WINDLASS\" serve \
                 --listen 127.0.0.1:0 2>serve.err";
-    let mut script = Command::new("/usr/bin/script");
+    let mut script = in_environment_of(&template, "/usr/bin/script");
     script
         .args(["--quiet", "--command", line, "/dev/null"])
-        .env_clear()
-        .envs(variables.filter_map(|(name, value)| Some((name, value?))))
         .env("WINDLASS", template.get_program())
         .current_dir(served.path(""));
     let terminal = Daemon::spawn(script, &served.path("terminal"));

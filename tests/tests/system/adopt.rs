@@ -11,20 +11,17 @@ use std::time::Duration;
 use tokio::process::Command;
 use windlass_cluster::replica::read_cluster;
 use windlass_cluster::{Cluster, Settings};
-use windlass_engine::journal::JournalReader;
 use windlass_engine::replica::{Adoptable, adoptable, read_directory};
 use windlass_engine::{Event, Record};
 use windlass_sim::Rng;
 use windlass_sim::check::{ClusterBaseline, requested_targets};
+use windlass_tests::command::{CommandRun, TIMEOUT, output_of, printed, records};
 use windlass_tests::{Fixture, ServedCluster, seeds, windlass};
 
 use crate::shapes::quick_with_seed;
 
 /// Simulated seconds per second: the update takes about five seconds.
 const SPEED: f64 = 900.0;
-
-/// A worker normally takes a few seconds; this long means it hung.
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The replica's location.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -102,48 +99,21 @@ impl TwoLaptops {
     }
 
     async fn run(&self, laptop: &str, args: &[&str]) -> Output {
-        let output = tokio::time::timeout(TIMEOUT, self.command(laptop, args).output()).await;
-        output
-            .unwrap_or_else(|_| panic!("seed {}: {args:?} hangs", self.seed))
-            .expect("the command runs")
+        output_of(&mut self.command(laptop, args)).await
     }
 
     /// Runs and kills the first laptop until the replica has an open run that changed the cluster.
     async fn first_laptop(&self, flags: &[&str]) -> Adoptable {
         let mut rng = Rng::new(self.seed);
-        let mirror = self.mirror();
-        let start = [
-            &[
-                "start",
-                "eus-update",
-                "--to",
-                "4.18",
-                "--yes",
-                "--replica",
-                &mirror,
-            ],
-            flags,
-        ]
-        .concat();
+        let mut first = CommandRun::new(self.served.home(), "eus-update --to 4.18");
+        first.journal = self.path("a");
+        // A resume remembers the replica settings from the start.
+        first.start.push(format!("--replica={}", self.mirror()));
+        first.start.extend(flags.iter().map(|it| (*it).to_owned()));
         for round in 1..40 {
-            let first = JournalReader::open(&self.path("a"))
-                .map_or(true, |journal| journal.runs().runs.is_empty());
-            // The replica settings from the start are remembered.
-            let args = if first {
-                start.as_slice()
-            } else {
-                &["resume", "--yes"]
-            };
-            let mut worker = self
-                .command("a", args)
-                .stdout(Stdio::null())
-                .stderr(Stdio::null())
-                .spawn()
-                .expect("it starts");
-            let timeout = Duration::from_millis(100 * round + rng.range(0..400));
-            if tokio::time::timeout(timeout, worker.wait()).await.is_err() {
-                worker.kill().await.expect("a running child can be killed");
-            }
+            let life = Duration::from_millis(100 * round + rng.range(0..400));
+            // A runner that ends first leaves nothing to adopt, which fails below.
+            drop(first.kill_at(tokio::time::sleep(life)).await);
             let run = self
                 .adoptable()
                 .await
@@ -225,21 +195,8 @@ impl TwoLaptops {
     }
 }
 
-fn records(journal: &Path) -> Vec<Record> {
-    let reader = JournalReader::open(journal).expect("there is a journal");
-    reader
-        .records()
-        .map(|record| record.expect("the journal is intact"))
-        .collect()
-}
-
 fn output_text(output: &Output) -> String {
-    format!(
-        "{}{}{}",
-        output.status,
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    )
+    format!("{}{}", output.status, printed(output))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
-use std::process::{Command, Output, Stdio};
+use std::process::Output;
 
 use anyhow::{Context as _, Result, ensure};
 use chrono::Utc;
@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use windlass_sim::{FrozenCluster, SimClock, SimServer};
 use windlass_tests::clusters::{image, objects, successors};
+use windlass_tests::command::{isolated, output_of};
 
 /// A described cluster, an update of it, and the checks that block that update.
 const TABLE: [(&str, &[&str], &[&str]); 14] = [
@@ -77,18 +78,16 @@ impl Served {
         Ok(Self { server, home })
     }
 
-    async fn windlass(&self, args: &[&str]) -> Result<Output> {
-        let mut command = Command::new(windlass_tests::windlass());
+    async fn windlass(&self, args: &[&str]) -> Output {
+        let mut command = isolated(windlass_tests::windlass(), self.home.path());
         command
             .args(args)
-            .env("HOME", self.home.path())
-            .env("KUBECONFIG", self.server.kubeconfig())
-            .stdin(Stdio::null());
-        Ok(tokio::task::spawn_blocking(move || command.output()).await??)
+            .env("KUBECONFIG", self.server.kubeconfig());
+        output_of(&mut command.into()).await
     }
 
     async fn json(&self, args: &[&str]) -> Result<Value> {
-        let output = self.windlass(&[args, &["-o", "json"]].concat()).await?;
+        let output = self.windlass(&[args, &["-o", "json"]].concat()).await;
         serde_json::from_slice(&output.stdout)
             .with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
     }
@@ -174,11 +173,11 @@ async fn faults(
     if !found.keys().eq(BTreeSet::from_iter(blocks)) {
         faults.push(format!("preflight blocks {found:#?}"));
     }
-    let plan = cluster.windlass(&[&["plan"], update].concat()).await?;
+    let plan = cluster.windlass(&[&["plan"], update].concat()).await;
     if plan.status.success() != blocks.is_empty() {
         faults.push(format!("plan: {}", String::from_utf8_lossy(&plan.stderr)));
     }
-    let snapshot = cluster.windlass(&["snapshot"]).await?;
+    let snapshot = cluster.windlass(&["snapshot"]).await;
     ensure!(
         snapshot.status.success(),
         "snapshot: {}",
@@ -196,7 +195,7 @@ async fn faults(
             "-o",
             "json",
         ])
-        .await?;
+        .await;
     if rehearsal.status.success() != blocks.is_empty() {
         faults.push(format!(
             "rehearse: {}",

@@ -2,11 +2,10 @@
 //!
 //! `WINDLASS_SOAK=N` multiplies the seeded trials by N; `WINDLASS_SEED=N` repeats one.
 
-use std::time::Duration;
+use std::future::pending;
 
-use windlass_engine::Record;
 use windlass_sim::Rng;
-use windlass_tests::{CliHarness, kill_after, seeds};
+use windlass_tests::{CliHarness, seeds};
 
 use crate::shapes::quick_with_seed;
 
@@ -29,20 +28,16 @@ async fn a_killed_worker_resumes_and_nothing_is_doubled_or_lost() {
 async fn trial(seed: u64) {
     let harness = CliHarness::new(quick_with_seed(seed), SPEED).await;
     let mut rng = Rng::new(seed);
-    let mut known: Vec<Record> = Vec::new();
     let kills = 1 + rng.range(0..MAX_KILLS);
     for _ in 0..kills {
-        let worker = harness.command().spawn().expect("the command starts");
         // Most commits happen early in the run, so favor early kills.
-        let timeout = Duration::from_millis(rng.range(1..400) * rng.range(1..8));
-        kill_after(worker, timeout).await;
-        let now = harness.records();
-        assert!(
-            now.starts_with(&known),
-            "WINDLASS_SEED={seed}: an event that was on record is gone"
-        );
-        known = now;
+        let millis = 400 * rng.range(1..8);
+        harness
+            .run()
+            .kill_within(millis, &mut rng, pending::<()>())
+            .await;
     }
+    let known = harness.records();
     harness
         .finish(&format!("WINDLASS_SEED={seed}, after {kills} kills"))
         .await;

@@ -2,15 +2,16 @@
 //! nothing is granted without a use.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 
 use serde_json::{Value, json};
 use windlass_sim::audit::AuditedAccess;
 use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::{ClusterShape, Scenario};
+use windlass_tests::command::expect_exit;
 use windlass_tests::migration::{by_openstack, to_ovn};
-use windlass_tests::{Fixture, RunOutcome, TestCluster, windlass};
+use windlass_tests::served::Served;
+use windlass_tests::{Fixture, RunOutcome, TestCluster};
 
 use crate::shapes::{lean, short_timing};
 
@@ -120,8 +121,8 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
 ];
 
 pub(super) fn roles(args: &str) -> Vec<Value> {
-    let output = Command::new(windlass())
-        .args(["rbac", "-o", "json"])
+    let output = Served::new()
+        .command(&["rbac", "-o", "json"])
         .args(args.split(' '))
         .output()
         .expect("the command runs");
@@ -541,22 +542,14 @@ async fn kuryr_migration_roles_match_usage() {
 
 /// The real CLI's accesses to a served cluster, including its plan and lease.
 async fn used_by_command(args: &str) -> BTreeSet<AuditedAccess> {
-    let sim = Fixture::default().beginning_now().speed(1500.0).sim();
-    let home = tempfile::tempdir().expect("a folder");
-    let server = windlass_tests::serve(&sim, &home.path().join("sim")).await;
-    let mut command = tokio::process::Command::new(windlass());
-    command
-        .args(args.split(' '))
-        .env_clear()
-        .env("KUBECONFIG", server.kubeconfig())
-        .env("HOME", home.path());
-    let output = command.output().await.expect("it runs");
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    let mut used = sim.audit().accesses();
+    let served = Fixture::default()
+        .beginning_now()
+        .speed(1500.0)
+        .served()
+        .await;
+    let mut command = served.command(&served.path("journal"));
+    expect_exit(command.args(args.split(' ')), 0).await;
+    let mut used = served.sim.audit().accesses();
     // The namespace of the lease comes with the roles.
     used.retain(|access| describe(access) != "create namespaces */*");
     used
@@ -621,8 +614,8 @@ fn workflows_share_no_role_and_secrets_have_their_own() {
 #[test]
 fn every_role_is_bound_to_its_subject() {
     let print = |args: &[&str]| {
-        let output = Command::new(windlass())
-            .args(["rbac", "eus-update", "-o", "json"])
+        let output = Served::new()
+            .command(&["rbac", "eus-update", "-o", "json"])
             .args(args)
             .output()
             .expect("the command runs");

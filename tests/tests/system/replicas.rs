@@ -2,8 +2,6 @@
 //! HTTPS.
 
 use std::path::Path;
-use std::process::{Output, Stdio};
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -13,15 +11,13 @@ use windlass_engine::replica::{ReplicaCopy, read_directory};
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::LEASES;
 use windlass_sim::{FaultScript, Scenario, Sim, SimClock};
-use windlass_tests::{Fixture, ServedCluster, serve, windlass};
+use windlass_tests::command::{self, TIMEOUT, command_on};
+use windlass_tests::{Fixture, ServedCluster, serve};
 
 use crate::shapes::{quick, quick_with_seed};
 
 /// Simulated seconds per second.
 const SPEED: f64 = 3_000.0;
-
-/// A command takes a second or two; this long means it hung.
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A cluster, two shares, and a run with these flags that waits for its first approval.
 async fn waiting_run(flags: &[&str]) -> ServedCluster {
@@ -67,24 +63,11 @@ async fn expect_exit_on(
     kubeconfig: &str,
     args: &[&str],
 ) -> String {
-    let mut command = Command::new(windlass());
-    command
-        .arg("--journal")
-        .arg(served.path("journal"))
-        .arg("--kubeconfig")
-        .arg(served.path(kubeconfig))
-        .args(args);
-    command
-        .current_dir(served.home())
-        .stdin(Stdio::null())
-        .kill_on_drop(true);
-    let output: Output = tokio::time::timeout(TIMEOUT, command.output())
-        .await
-        .expect("it does not hang")
-        .expect("it runs");
-    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert_eq!(output.status.code(), Some(code), "{args:?}: {printed}");
-    printed
+    command::expect_exit(
+        command_on(served.home(), "journal", kubeconfig).args(args),
+        code,
+    )
+    .await
 }
 
 /// The replica's `status` output, as text and JSON.

@@ -1,7 +1,7 @@
 //! Snapshots end to end: from cluster to file to rehearsal.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::Output;
 
 use anyhow::{Context, Result, ensure};
 use chrono::Utc;
@@ -12,6 +12,7 @@ use windlass_sim::store::resources::{
 };
 use windlass_sim::store::{ResourceType, Store};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
+use windlass_tests::command::output_of;
 use windlass_tests::{Fixture, ServedCluster};
 
 /// Must not appear in any file.
@@ -33,21 +34,13 @@ async fn start_at(shape: ClusterShape, speed: f64) -> ServedCluster {
         .await
 }
 
-async fn windlass(served: &ServedCluster, args: &[&str]) -> Result<Output> {
-    let mut command = Command::new(windlass_tests::windlass());
-    command
-        .args(args)
-        .arg("--kubeconfig")
-        .arg(served.server.kubeconfig())
-        .arg("--journal")
-        .arg(served.path("journal"));
-    command.env("HOME", served.home()).stdin(Stdio::null());
-    Ok(tokio::task::spawn_blocking(move || command.output()).await??)
+async fn windlass(served: &ServedCluster, args: &[&str]) -> Output {
+    output_of(served.command(&served.path("journal")).args(args)).await
 }
 
 /// Takes a snapshot and returns its path.
 async fn take_snapshot(served: &ServedCluster) -> Result<PathBuf> {
-    let output = windlass(served, &["snapshot"]).await?;
+    let output = windlass(served, &["snapshot"]).await;
     ensure!(
         output.status.success(),
         "{}",
@@ -63,7 +56,7 @@ async fn plan(served: &ServedCluster) -> Result<Value> {
         served,
         &["plan", "eus-update", "--to", "4.18", "-o", "json"],
     )
-    .await?;
+    .await;
     serde_json::from_slice(&output.stdout)
         .with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
 }
@@ -223,7 +216,7 @@ async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
             "json",
         ],
     )
-    .await?;
+    .await;
     let talk = String::from_utf8_lossy(&output.stderr);
     let report: Value =
         serde_json::from_slice(&output.stdout).with_context(|| talk.clone().into_owned())?;
@@ -380,7 +373,7 @@ async fn a_cluster_of_any_id_is_rehearsed_from_its_snapshot() -> Result<()> {
             "latest",
         ],
     )
-    .await?;
+    .await;
     assert_eq!(
         output.status.code(),
         Some(0),

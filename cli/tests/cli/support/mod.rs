@@ -13,6 +13,7 @@ use windlass_engine::{
     ActivityError, Clock, CommandId, Effect, Event, Json, NewEvent, OutcomeVerdict, ParkReason,
     RunId, SystemClock, Timestamp,
 };
+use windlass_tests::command::isolated;
 
 pub(crate) use self::terminal::Terminal;
 
@@ -55,23 +56,12 @@ impl CliHarness {
 
     /// The binary with a clean environment.
     pub(crate) fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_windlass"));
-        command.args(args).env_clear();
+        let mut command = isolated(env!("CARGO_BIN_EXE_windlass"), self.dir.path());
+        command.args(args);
         // A rehearsal ignores the environment's journal, which holds real runs.
         if args.first() == Some(&"rehearse") {
             command.arg("--journal").arg(self.journal());
         }
-        for (name, value) in [
-            ("TZ", "UTC"),
-            ("USER", "ana"),
-            ("PATH", "/usr/bin:/bin"),
-            ("TERM", "dumb"),
-        ] {
-            command.env(name, value);
-        }
-        command
-            .env("HOME", self.dir.path())
-            .env("WINDLASS_JOURNAL", self.journal());
         command
     }
 

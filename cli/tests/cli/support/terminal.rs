@@ -1,9 +1,11 @@
 //! The binary on a pseudo-terminal, with a person who reads before typing.
 
 use std::io::{Read as _, Write as _};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{ChildStdin, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
+
+use windlass_tests::command::{Running, in_environment_of};
 
 use super::{CliHarness, CommandOutput};
 
@@ -12,7 +14,7 @@ const LONGEST_SILENCE: Duration = Duration::from_secs(120);
 
 pub(crate) struct Terminal<'a> {
     cli: &'a CliHarness,
-    child: Child,
+    child: Running,
     keyboard: ChildStdin,
     output: Receiver<Vec<u8>>,
     screen: Vec<u8>,
@@ -27,12 +29,9 @@ impl<'a> Terminal<'a> {
         let line: Vec<String> = words
             .map(|word| format!("'{}'", word.to_string_lossy()))
             .collect();
-        let variables = plain.get_envs();
-        let mut child = Command::new("script")
+        let mut child = in_environment_of(&plain, "script")
             .args(["--quiet", "--return", "--command"])
             .args([&line.join(" "), "/dev/null"])
-            .env_clear()
-            .envs(variables.filter_map(|(name, value)| Some((name, value?))))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
@@ -50,7 +49,7 @@ impl<'a> Terminal<'a> {
         Self {
             cli,
             keyboard: child.stdin.take().expect("it is piped"),
-            child,
+            child: Running(child),
             output,
             screen: Vec::new(),
             read: 0,
@@ -85,7 +84,7 @@ impl<'a> Terminal<'a> {
     pub(crate) fn finish(mut self) -> CommandOutput {
         while self.receive() {}
         CommandOutput {
-            code: self.child.wait().expect("it ends").code().unwrap_or(-1),
+            code: self.child.0.wait().expect("it ends").code().unwrap_or(-1),
             out: self.cli.redacted(&self.text()),
             err: String::new(),
         }
@@ -103,13 +102,5 @@ impl<'a> Terminal<'a> {
 
     fn text(&self) -> String {
         String::from_utf8_lossy(&self.screen).replace('\r', "")
-    }
-}
-
-impl Drop for Terminal<'_> {
-    fn drop(&mut self) {
-        // It may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

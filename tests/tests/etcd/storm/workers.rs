@@ -2,10 +2,11 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use rustix::process::Signal;
 use serde_json::Value;
+use windlass_tests::command::isolated;
 use windlass_tests::etcd::{EtcdProxy, journal_at};
 use windlass_tests::served::Daemon;
 
@@ -66,15 +67,11 @@ impl StormMachine {
     }
 
     fn command(&self, program: &Path) -> Command {
-        let mut command = Command::new(program);
+        let mut command = isolated(program, &self.home);
         command
-            .env_clear()
-            .envs([("TZ", "UTC"), ("USER", "ana"), ("PATH", "/usr/bin:/bin")])
-            .env("HOME", &self.home)
             .env("KUBECONFIG", &self.kubeconfig)
             .env("WINDLASS_JOURNAL", &self.journal)
-            .current_dir(&self.home)
-            .stdin(Stdio::null());
+            .current_dir(&self.home);
         command
     }
 }

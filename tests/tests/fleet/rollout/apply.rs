@@ -1,13 +1,11 @@
 //! `windlass apply`, repeated as CI would.
 
-use std::process::{Output, Stdio};
-use std::sync::mpsc;
+use std::process::Output;
 
 use chrono::{Days, NaiveDate, Utc};
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use windlass_engine::Event;
-use windlass_tests::TIMEOUT;
+use windlass_tests::command::output_of;
 use windlass_tests::served::{Served, poll, try_seldom};
 
 use super::support::{simulated, stderr, write};
@@ -24,20 +22,10 @@ fn calendar(day: NaiveDate) -> String {
 }
 
 fn apply(served: &Served, more: &[&str]) -> Output {
-    let mut command = served.command(&[&["apply", "-f", "patch.yaml"], more].concat());
-    let child = command
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let pid = Pid::from_child(&child);
-    let (sender, ended) = mpsc::channel();
-    std::thread::spawn(move || sender.send(child.wait_with_output().unwrap()));
-    // A run that is stuck keeps the command waiting.
-    ended.recv_timeout(TIMEOUT).unwrap_or_else(|_| {
-        kill_process(pid, Signal::KILL).unwrap();
-        ended.recv().unwrap()
-    })
+    let command = served.command(&[&["apply", "-f", "patch.yaml"], more].concat());
+    // A run that is stuck keeps the command waiting, so it needs a time limit.
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime.block_on(output_of(&mut command.into()))
 }
 
 fn plan(served: &Served) -> Value {

@@ -8,6 +8,7 @@ use windlass_cluster::{Cluster, PlainHttp};
 use windlass_engine::SystemClock;
 use windlass_sim::monitoring::TOKEN_MARK;
 use windlass_sim::store::resources::{CONFIGMAPS, ROUTES};
+use windlass_tests::command::{output_of, printed};
 use windlass_tests::{Fixture, ServedCluster, attempt};
 
 use super::*;
@@ -88,14 +89,9 @@ async fn the_command_warns_by_default_and_refuses_contradictions() {
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     let preflight = async |options: &str| {
-        let mut command = tokio::process::Command::new(windlass_tests::windlass());
+        let mut command = served.command(&served.path("journal"));
         command.args(format!("preflight eus-update --to 4.18 {options}").split_whitespace());
-        command.env_clear().env("HOME", served.home());
-        let output = command
-            .env("KUBECONFIG", served.server.kubeconfig())
-            .output();
-        let output = output.await.unwrap();
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+        printed(&output_of(&mut command).await)
     };
     assert_has(&preflight("").await, "etcdNoLeader has been firing");
     for (options, expect) in [

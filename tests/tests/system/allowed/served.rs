@@ -1,13 +1,12 @@
 //! The real command against a served cluster, with everything at once.
 
-use std::process::Stdio;
-
 use chrono::{NaiveTime, TimeDelta, Timelike as _, Utc};
 use tokio::process::Command;
 use windlass_sim::SimClock;
 use windlass_sim::check::paused_pools;
 use windlass_sim::disruption::Kind;
-use windlass_tests::{CliHarness, TIMEOUT, windlass};
+use windlass_tests::CliHarness;
+use windlass_tests::command::{expect_exit, kill_at, output_of};
 
 use super::*;
 
@@ -21,23 +20,8 @@ fn with_a_short_hop() -> ClusterShape {
     shape
 }
 
-fn command(harness: &CliHarness, arguments: &[&str]) -> Command {
-    let mut command = Command::new(windlass());
-    command.arg("--journal").arg(harness.journal());
-    command
-        .arg("--kubeconfig")
-        .arg(harness.beside("sim/kubeconfig"));
-    command.args(arguments).kill_on_drop(true);
-    command
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null());
-    command
-}
-
 async fn succeeds(harness: &CliHarness, arguments: &[&str]) {
-    let status = tokio::time::timeout(TIMEOUT, command(harness, arguments).status()).await;
-    assert!(status.unwrap().unwrap().success(), "{arguments:?}");
+    expect_exit(&mut harness.run().command(arguments), 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -51,7 +35,7 @@ async fn no_node_is_begun_after_the_close_despite_a_low_estimate_and_a_kill() {
         drains.filter_map(|it| it.chosen).collect::<Vec<_>>()
     };
     let line = "start cluster-update --to latest --yes --expect-hop 5m --expect-node 1m --window";
-    let mut start = command(&harness, &line.split(' ').collect::<Vec<_>>());
+    let mut start = harness.run().command(&line.split(' ').collect::<Vec<_>>());
     let mut worker = start.arg("cron 0 * * * * 30m UTC").spawn().unwrap();
 
     until(sim, || {
@@ -79,7 +63,7 @@ async fn a_machine_that_sleeps_through_the_close_starts_no_node_and_calls_no_per
             .count()
     };
     let line = "start cluster-update --to latest --yes --expect-hop 5m --window";
-    let mut start = command(&harness, &line.split(' ').collect::<Vec<_>>());
+    let mut start = harness.run().command(&line.split(' ').collect::<Vec<_>>());
     let mut worker = start.arg("cron 0 * * * * 40m UTC").spawn().unwrap();
     let pid = worker.id().unwrap().to_string();
     let signal = async |name: &str| {
@@ -116,7 +100,9 @@ async fn each_worker_reboots_once_in_a_window_despite_a_kill_an_unpause_and_a_pa
         opens.format("%H:00"),
         (opens + TimeDelta::hours(20)).format("%H:00")
     );
-    let mut start = command(&harness, &["start", "eus-update", "--to", "4.18", "--yes"]);
+    let mut start = harness
+        .run()
+        .command(&["start", "eus-update", "--to", "4.18", "--yes"]);
     start.args([
         "--window",
         &window,
@@ -159,28 +145,18 @@ async fn three_nights_with_a_kill_approvals_by_day_and_a_new_blackout() {
     let clock = SimClock::new(at(0, 20), SPEED);
     let harness = CliHarness::of(lean(), clock).await;
     let sim = harness.sim();
-    let spawn = |arguments: &[&str]| command(&harness, arguments).spawn().unwrap();
-    let stops_at_gate = async |mut worker: tokio::process::Child| {
-        let status = tokio::time::timeout(TIMEOUT, worker.wait()).await;
-        assert_eq!(status.unwrap().unwrap().code(), Some(3));
-    };
+    let stops_at_gate = async || expect_exit(&mut harness.run().command(&["resume"]), 3).await;
 
     let nightly = "Mon,Tue,Wed,Thu,Fri,Sat,Sun 00:00-18:00 UTC";
     let start = ["start", "eus-update", "--to", "4.18", "--window", nightly];
     let plan = [&["plan"], &start[1..], &["-o", "json"]].concat();
-    let plan = command(&harness, &plan)
-        .stdout(Stdio::piped())
-        .output()
-        .await;
-    let plan: Value = serde_json::from_slice(&plan.unwrap().stdout).unwrap();
+    let plan = output_of(&mut harness.run().command(&plan)).await;
+    let plan: Value = serde_json::from_slice(&plan.stdout).unwrap();
     let consent = ["--digest", plan["digest"].as_str().unwrap()];
-    let mut worker = spawn(&[&start[..], &consent].concat());
-    tokio::select! {
-        () = until(sim, || is_updating(sim)) => {}
-        status = worker.wait() => panic!("it has ended before the first hop: {status:?}"),
-    }
-    worker.kill().await.unwrap();
-    stops_at_gate(spawn(&["resume"])).await;
+    let mut start = harness.run().command(&[&start[..], &consent].concat());
+    let first_hop = until(sim, || is_updating(sim));
+    kill_at(&mut start, first_hop).await.unwrap();
+    stops_at_gate().await;
 
     harness.skip_to(at(1, 18));
     let freeze = at(2, 0).date_naive().to_string();
@@ -194,7 +170,7 @@ async fn three_nights_with_a_kill_approvals_by_day_and_a_new_blackout() {
         "a freeze",
     ];
     succeeds(&harness, &reschedule).await;
-    stops_at_gate(spawn(&["resume"])).await;
+    stops_at_gate().await;
 
     // A pool that was left open would reboot a node in this time.
     sim.clock().sleep(MINUTE * 60).await;

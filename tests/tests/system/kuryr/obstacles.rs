@@ -28,6 +28,7 @@ fn check_obstacle(obstacle: &Obstacle) {
                 RunOutcome::Completed
                 | RunOutcome::Failed(_)
                 | RunOutcome::Parked(_)
+                | RunOutcome::Held(_)
                 | RunOutcome::Stuck(_) => Vec::new(),
             };
             let text: Vec<String> = gates.iter().map(|gate| cluster.gate_text(gate)).collect();

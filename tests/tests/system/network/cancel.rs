@@ -81,6 +81,7 @@ async fn cancel(cluster: &TestCluster, what: &str) -> Option<CancelPoint> {
         ending @ (RunOutcome::Completed
         | RunOutcome::Parked(_)
         | RunOutcome::AtGates(_)
+        | RunOutcome::Held(_)
         | RunOutcome::Stuck(_)) => {
             unreachable!("{what}: {ending:?}")
         }

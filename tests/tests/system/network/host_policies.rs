@@ -9,7 +9,7 @@ use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{NODENETWORKCONFIGURATIONPOLICIES as POLICIES, NODES};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{
-    Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, lose_every_reply, on_paused_time,
+    Hooks, Proof, RunOutcome, TestCluster, on_paused_time, recover_from_every_fault,
 };
 
 const GATES: [&str; 4] = [
@@ -203,6 +203,5 @@ fn deleting_policies_survives_crashes_and_lost_replies() {
             ..Hooks::default()
         },
     };
-    crash_at_every_append(&proof);
-    lose_every_reply(&proof);
+    recover_from_every_fault(&proof);
 }

@@ -36,11 +36,7 @@ proofs!(offline, quick_proof(), assert_revert_pending_if_started);
 
 // The simulated cluster's server emulates ssh; `reboot_ssh.rs` uses a real one.
 // Catches: the boot id is neither read on the host nor included in the request.
-proofs!(
-    over_ssh,
-    by_ssh(quick_proof()),
-    [crash_at_every_append, lose_every_reply]
-);
+proofs!(over_ssh, by_ssh(quick_proof()), [recover_from_every_fault]);
 
 // The laptop returns after all requested reboots have happened.
 proofs!(
@@ -409,8 +405,8 @@ fn network_operator_blockers_are_shown_within_a_minute() {
                 .unwrap();
             let (tell, log) = std::sync::mpsc::channel();
             let wait = AwaitNetworkOperator {
-                applied: NetworkPlugin::OvnKubernetes,
-                migration: None,
+                applied: NetworkPlugin::OpenShiftSdn,
+                migration: Some(NetworkPlugin::OvnKubernetes),
             };
             let wait = cluster.run_alone(wait, move |line| tell.send(line).unwrap());
             let ended = tokio::time::timeout(Duration::from_secs(60), wait)

@@ -57,11 +57,14 @@ fn replace_on_delete() -> Proof {
 fn add() -> Proof {
     let mut proof = proof("ovn-central-add", json!({"node": "worker-0"}));
     proof.hooks.after = |cluster| assert_nothing_lost(cluster).boxed_local();
+    proof.hooks.opposite = Some(|| self::proof("ovn-central-remove", json!({"node": "worker-0"})));
     proof
 }
 
 fn remove() -> Proof {
-    proof("ovn-central-remove", json!({"node": "control-plane-2"}))
+    let mut remove = proof("ovn-central-remove", json!({"node": "control-plane-2"}));
+    remove.hooks.opposite = Some(|| proof("ovn-central-add", json!({"node": "control-plane-2"})));
+    remove
 }
 
 fn add_first() -> Proof {
@@ -185,11 +188,7 @@ proofs!(
 proofs!(
     pods_restarted_one_by_one,
     replace_on_delete(),
-    [
-        crash_at_every_append,
-        repeat_every_activity,
-        lose_every_reply
-    ]
+    [recover_from_every_fault, repeat_every_activity]
 );
 proofs!(the_other_order, add_first(), [crash_at_every_append]);
 proofs!(

@@ -15,8 +15,9 @@ use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 
-use windlass_engine::journal::{JournalReader, verify};
+use windlass_engine::journal::verify;
 use windlass_engine::{Event, Record};
+use windlass_tests::command::records;
 use windlass_tests::shim::{Call, Fault, Shim, trace};
 
 /// The `storm` program with its disk and external state. Its concurrent runs append each line to a
@@ -147,16 +148,6 @@ fn assert_nothing_lost(what: &str, records: &[Record], acknowledged: &str) {
             "{what}: event {event:?} was acknowledged and is lost"
         );
     }
-}
-
-fn records(journal: &Path) -> Vec<Record> {
-    let Ok(reader) = JournalReader::open(journal) else {
-        return Vec::new();
-    };
-    reader
-        .records()
-        .map(|record| record.expect("the journal is readable to its end"))
-        .collect()
 }
 
 /// Reads a file that may be missing.

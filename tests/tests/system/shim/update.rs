@@ -7,8 +7,9 @@ use std::process::ExitStatus;
 use futures::{StreamExt as _, stream};
 use windlass_engine::{Event, Record};
 use windlass_sim::Rng;
+use windlass_tests::command::output_of;
 use windlass_tests::shim::{Disk, Fault, FaultKind, Shim, Unsynced, trace};
-use windlass_tests::{CliHarness, TIMEOUT, seeds, soaking};
+use windlass_tests::{CliHarness, proving_all, seeds};
 
 use crate::shapes::quick_with_seed;
 
@@ -69,11 +70,11 @@ async fn crash_in_a_row(seed: u64) {
     harness.verify(&what, &[]);
 }
 
-/// Every write, sync and truncation of the log; only a sample outside soak runs.
+/// Every write, sync and truncation of the log; only a sample unless the proofs run every case.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_update_survives_a_kill_at_every_call_on_its_log() {
     let some = seeds(2).map(|seed| 1 + Rng::new(seed).range(0..LOG_CALLS));
-    let calls: Vec<u64> = if soaking() {
+    let calls: Vec<u64> = if proving_all() {
         (1..=LOG_CALLS).collect()
     } else {
         some.collect()
@@ -122,10 +123,7 @@ pub(crate) async fn run_with_fault(
         &harness.beside("trace"),
         fault,
     );
-    let output = tokio::time::timeout(TIMEOUT, command.output()).await;
-    let output = output
-        .unwrap_or_else(|_| panic!("{fault:?}: the command hangs"))
-        .unwrap();
+    let output = output_of(&mut command).await;
     (
         output.status,
         String::from_utf8_lossy(&output.stderr).into_owned(),

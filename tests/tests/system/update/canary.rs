@@ -324,6 +324,7 @@ async fn failed_wave_is_drained_on_request_and_stays_drained_if_stopped() {
             other @ (RunOutcome::Completed
             | RunOutcome::Parked(_)
             | RunOutcome::AtGates(_)
+            | RunOutcome::Held(_)
             | RunOutcome::Stuck(_)) => {
                 format!("{other:?}")
             }

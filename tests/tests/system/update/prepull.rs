@@ -234,8 +234,7 @@ fn assert_gone_or_on_record(cluster: &TestCluster, what: &str) {
 proofs!(
     @tests with_backups,
     with_backups().quick(),
-    crash_at_every_append(),
-    lose_every_reply(),
+    recover_from_every_fault(),
     fail_every_activity(assert_gone_or_on_record),
     cancel_at_every_append(assert_gone_or_on_record)
 );

@@ -18,6 +18,7 @@ use windlass_cluster::{Cluster, Connection};
 use windlass_engine::{ActivityError, SystemClock};
 use windlass_sim::shape::Extra;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
+use windlass_tests::command::{command_on, printed};
 use windlass_tests::{Fixture, ServedCluster, attempt};
 
 /// Connects with a `proxy-url` in the kubeconfig.
@@ -262,21 +263,18 @@ async fn a_served_simulator_plays_the_vendors_service() {
     let _api = windlass_tests::serve(&sim, &scratch.path().join("sim")).await;
     // Any request that leaves this machine would end at this proxy, which never answers.
     let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let plan = tokio::process::Command::new(windlass_tests::windlass())
-        .current_dir(scratch.path())
-        .args(["--journal", "journal", "--kubeconfig", "sim/kubeconfig"])
+    let plan = command_on(scratch.path(), "journal", "sim/kubeconfig")
         .args(["plan", "release-mirror", "--to", "4.18", "--registry"])
         .arg(format!("{}/other", windlass_sim::mirror::MIRROR))
         .env("HTTPS_PROXY", proxy.local_addr().unwrap().to_string())
         .env("NO_PROXY", "127.0.0.1")
-        .kill_on_drop(true)
         .output();
     let output = tokio::select! {
         output = plan => Some(output.unwrap()),
         _ = proxy.accept() => None,
     };
     let output = output.expect("no request goes to the proxy");
-    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    let text = printed(&output);
     assert!(output.status.success() && text.contains("4.18.5"), "{text}");
     // The cluster has no rule for that path.
     assert!(

@@ -143,7 +143,10 @@ async fn fix(cluster: &TestCluster) {
             .send(Action::Unpark)
             .expect("the journal works")
             .expect("it is parked"),
-        RunOutcome::Completed | RunOutcome::Failed(_) | RunOutcome::Stuck(_) => {}
+        RunOutcome::Completed
+        | RunOutcome::Failed(_)
+        | RunOutcome::Held(_)
+        | RunOutcome::Stuck(_) => {}
     }
 }
 

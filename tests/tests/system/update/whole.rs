@@ -4,19 +4,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
-use chrono::{NaiveTime, Utc};
+use chrono::{NaiveTime, TimeDelta, Utc};
 use serde_json::json;
-use windlass_engine::{Event, Record};
 use windlass_judge::judge;
 use windlass_sim::check::{approved_once, operators_sound};
 use windlass_sim::shape::OlmOperator::{Anchor, Cargo, Crane, Dredger, Ferry};
 use windlass_sim::store::resources::SUBSCRIPTIONS;
 use windlass_sim::{AuditRecord, ClusterShape, Sim, SimClock};
 use windlass_tests::ledger::ledger_of;
-use windlass_tests::{CliHarness, Hooks, Proof, TIMEOUT, TestCluster, proofs};
+use windlass_tests::{CliHarness, Hooks, Proof, TestCluster, proofs};
 
 /// A chain, two that share their plans, one with a limit, and one with a channel for each release.
 fn shape() -> ClusterShape {
@@ -302,44 +300,22 @@ fn skip_to_the_evening(harness: &CliHarness) {
     let clock = harness.sim().clock();
     let millis = (DAY.end - clock.now().time()).num_milliseconds();
     let millis = millis.rem_euclid(24 * 3600 * 1000);
-    let path = harness.beside("sim/kubeconfig");
-    let text = std::fs::read_to_string(&path).unwrap();
-    let (before, rest) = text.split_once("showed_micros: ").unwrap();
-    let (micros, after) = rest.split_once('\n').unwrap();
-    let micros = micros.parse::<i64>().unwrap() + millis * 1000;
-    std::fs::write(path, format!("{before}showed_micros: {micros}\n{after}")).unwrap();
-    clock.jump(millis);
+    harness.skip_to(clock.now() + TimeDelta::milliseconds(millis));
 }
 
 /// Each new write costs the worker its life. Returns the number of kills.
 async fn run_with_kills(harness: &CliHarness) -> usize {
-    let has_completed = |record: &Record| matches!(record.event, Event::RunCompleted { .. });
-    let mut kills = 0;
     let mut has_slept = false;
-    while !harness.records().iter().any(has_completed) {
+    let cue = |_| {
         // Once, the laptop stays dead for the rest of the night.
         let is_off = !has_slept && hook_log(harness).contains("after hop-1");
         has_slept |= is_off;
         if is_off || is_day(harness) {
             skip_to_the_evening(harness);
         }
-        let output = harness.beside("stderr");
-        let stderr = Stdio::from(std::fs::File::create(&output).unwrap());
-        let before = writes(harness);
-        let mut worker = harness.command().stderr(stderr).spawn().unwrap();
-        tokio::select! {
-            status = worker.wait() => {
-                let output = std::fs::read_to_string(output).unwrap();
-                assert!(status.unwrap().success(), "after {kills} kills: {output}");
-            }
-            wrote = tokio::time::timeout(TIMEOUT, next_write(harness, before)) => {
-                assert!(wrote.is_ok(), "it hangs: {:#?}", harness.records().last());
-                worker.kill().await.unwrap();
-                kills += 1;
-            }
-        }
-    }
-    kills
+        next_write(harness, writes(harness))
+    };
+    harness.run().complete_with_kills(cue).await
 }
 
 #[test]

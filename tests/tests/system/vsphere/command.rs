@@ -1,11 +1,10 @@
 //! The real command against a vCenter on loopback, over real TLS.
 
 use std::path::Path;
-use std::process::Stdio;
 
-use tokio::process::Command;
 use windlass_sim::vsphere::{PASSWORD, SECRET, TEMPLATE, USER};
-use windlass_tests::{Fixture, TIMEOUT, serve, windlass};
+use windlass_tests::command::{command_on, output_of, printed};
+use windlass_tests::{Fixture, serve};
 
 fn contents(path: &Path) -> String {
     let Ok(entries) = std::fs::read_dir(path) else {
@@ -37,26 +36,15 @@ async fn the_login_goes_over_verified_tls_and_appears_nowhere() {
 
     let mut shown = String::new();
     let mut run = async |arguments: &str, variables: &[(&str, &str)]| {
-        let mut command = Command::new(windlass());
-        for name in ["GOVC_USERNAME", "GOVC_PASSWORD", "GOVC_TLS_CA_CERTS"] {
-            command.env_remove(name);
-        }
-        let output = command
-            .current_dir(scratch.path())
-            .args(["--journal", "journal", "--kubeconfig", "sim/kubeconfig"])
+        let mut command = command_on(scratch.path(), "journal", "sim/kubeconfig");
+        command
             .args(arguments.split(' '))
             .env("WINDLASS_SIM_REAL_OUTSIDE", "1")
             .env("NO_PROXY", "127.0.0.1")
             .env("GOVC_URL", format!("{USER}:{PASSWORD}@{}", served.address))
-            .envs(variables.iter().copied())
-            .stdin(Stdio::null())
-            .kill_on_drop(true)
-            .output();
-        let output = tokio::time::timeout(TIMEOUT, output)
-            .await
-            .unwrap()
-            .unwrap();
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            .envs(variables.iter().copied());
+        let output = output_of(&mut command).await;
+        let text = printed(&output);
         shown.push_str(&text);
         let words: Vec<&str> = text.split_whitespace().collect();
         (output.status.success(), words.join(" "))

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::process::Child;
 use windlass_sim::shape::{MirrorShape, PoolShape};
 use windlass_sim::{ClusterShape, Sim, SimServer};
+use windlass_tests::command::records;
 use windlass_tests::mirror::{
     PASSWORD, RealRegistry, SignedRelease, Workstation, encoded_login, real_oc,
 };
@@ -147,14 +148,7 @@ impl MirrorSite {
     /// disk and the cluster's audit log.
     pub(super) async fn assert_no_login(&self, password: &str, journals: &[&str]) {
         for journal in journals {
-            let reader = windlass_engine::journal::JournalReader::open(
-                &self.path(&format!("{WRITTEN}/{journal}")),
-            );
-            let reader = reader.expect("it is a journal");
-            let records: Vec<_> = reader
-                .records()
-                .map(|it| it.expect("it is intact"))
-                .collect();
+            let records = records(&self.path(&format!("{WRITTEN}/{journal}")));
             self.write(&format!("{WRITTEN}/{journal}.txt"), format!("{records:?}"));
             let run = records.last().expect("it has a run").run;
             let export = format!("export {run} {WRITTEN}/{journal}.export");

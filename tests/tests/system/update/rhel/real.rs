@@ -10,6 +10,7 @@ use tokio::process::Command;
 use windlass_engine::Event;
 use windlass_sim::SimClock;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, NODES};
+use windlass_tests::command::{expect_exit, kill_at, output_of, printed};
 use windlass_tests::{CliHarness, TIMEOUT};
 
 use super::{assert_updated, run_by_hand, shape};
@@ -97,8 +98,7 @@ fn command(harness: &CliHarness) -> Command {
         )
         .env("HOME", harness.beside("home"))
         .env("ANSIBLE_REMOTE_TMP", harness.beside("remote"))
-        .env("LC_ALL", "C.UTF-8")
-        .env_remove("XDG_STATE_HOME");
+        .env("LC_ALL", "C.UTF-8");
     command
 }
 
@@ -122,26 +122,16 @@ async fn a_playbook_that_outlives_its_worker_is_waited_for() {
 
     // The playbook would end with 0 and no work.
     put_host_in(&harness, "new_workers");
-    let refusal = command(&harness)
-        .stdout(std::process::Stdio::piped())
-        .output();
-    let refusal = refusal.await.unwrap();
-    let output = String::from_utf8([refusal.stdout, refusal.stderr].concat()).unwrap();
+    let refusal = output_of(&mut command(&harness)).await;
+    let output = printed(&refusal);
     assert!(!refusal.status.success(), "{output}");
     assert!(output.contains("calls itself worker-0"), "{output}");
 
     put_host_in(&harness, "workers");
-    let mut worker = command(&harness).spawn().unwrap();
-    let mut errors = worker.stderr.take().unwrap();
-    let mut output = Vec::new();
-    let has_started = tokio::select! {
-        () = until("the playbook starts", || !started().is_empty()) => true,
-        _ = tokio::io::copy(&mut errors, &mut output) => false,
-    };
-    assert!(has_started, "{}", String::from_utf8_lossy(&output));
-    worker.kill().await.unwrap();
+    let has_started = until("the playbook starts", || !started().is_empty());
+    kill_at(&mut command(&harness), has_started).await.unwrap();
 
-    let resumed = tokio::time::timeout(TIMEOUT, command(&harness).output());
+    let mut resume = command(&harness);
     let playbook = async {
         let is_in_doubt = |event| matches!(event, Event::ActivityInDoubt { .. });
         let has_resumed = || {
@@ -157,10 +147,7 @@ async fn a_playbook_that_outlives_its_worker_is_waited_for() {
         run_by_hand(sim, "worker-0").await;
         write(&harness.beside("updated"), "");
     };
-    let (resumed, ()) = tokio::join!(resumed, playbook);
-    let resumed = resumed.unwrap().unwrap();
-    let output = String::from_utf8_lossy(&resumed.stderr);
-    assert!(resumed.status.success(), "{output}");
+    tokio::join!(expect_exit(&mut resume, 0), playbook);
     assert_eq!(started(), "rhel.invalid force false\n");
     assert_updated(harness.sim());
 }

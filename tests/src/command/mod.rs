@@ -1,0 +1,10 @@
+//! How every test launches the real command, waits for it, and kills it.
+#![expect(clippy::panic, reason = "a test fails by panicking, its helpers too")]
+
+mod launch;
+mod run;
+mod wait;
+
+pub use launch::{Running, TIMEOUT, in_environment_of, isolated};
+pub use run::{CommandRun, command_on, has_completed, records};
+pub use wait::{expect_exit, kill_at, output_of, printed};

@@ -1,6 +1,6 @@
 //! Verifies that every host is prepared for the new plugin before the old one is removed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{MachineConfig, NetworkOperator, Node, View as _};
@@ -31,6 +31,9 @@ pub struct CheckPrepared {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NodesPrepared {
     pub evidence: String,
+    /// A node that still has one of these has not rebooted since, whatever its clock says.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub boot_ids: BTreeSet<String>,
 }
 
 impl ClusterActivity for CheckPrepared {
@@ -45,6 +48,7 @@ impl ClusterActivity for CheckPrepared {
     fn assumed(&self) -> Option<NodesPrepared> {
         Some(NodesPrepared {
             evidence: ASSUMED.to_owned(),
+            boot_ids: BTreeSet::new(),
         })
     }
 
@@ -74,7 +78,11 @@ impl ClusterActivity for CheckPrepared {
                 configs.len(),
                 self.to.exec_start()
             );
-            return Ok(NodesPrepared { evidence });
+            let boot_ids = nodes
+                .into_iter()
+                .map(|it| it.status.node_info.boot_id)
+                .collect();
+            return Ok(NodesPrepared { evidence, boot_ids });
         }
         let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
         if operator.spec.migration.network_type != self.to.name() {

@@ -9,7 +9,9 @@ use windlass_activities::in_force::{
 };
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::infer::{InferStep, MigrationStep};
+use windlass_activities::network::prepared::CheckPrepared;
 use windlass_activities::network::reboot::{FindRebooted, ReadBoots};
+use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::ovn_central::Central;
 use windlass_activities::ovn_central::clients::ListClients;
 use windlass_activities::vsphere::UpgradeVm;
@@ -86,7 +88,12 @@ pub(super) async fn have_all_rebooted(survey: &Survey<'_>, run: &RunView) -> Res
         return Ok(false);
     }
     let boots = survey.read(ReadBoots {}).await?;
-    Ok(boots.all().all(|boot| rebooted.contains(&boot.node)))
+    let is_own_switch = steps::first_output::<SwitchPlugin>(run).is_none_or(|it| !it.already);
+    let prepared = steps::first_output::<CheckPrepared>(run).filter(|_| is_own_switch);
+    let old_ids = prepared.map(|it| it.boot_ids).unwrap_or_default();
+    Ok(boots
+        .all()
+        .all(|boot| rebooted.contains(&boot.node) && !old_ids.contains(&boot.boot_id)))
 }
 
 async fn is_central_whole(survey: &Survey<'_>, run: &RunView) -> Result<bool, Failure> {

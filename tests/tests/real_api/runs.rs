@@ -43,6 +43,7 @@ async fn eus_update_reboots_each_worker_once() -> Result<()> {
     cluster.finish().await
 }
 
+/// Catches: hosts whose clocks are ahead of the API server's, as here, count as rebooted.
 #[tokio::test]
 async fn sdn_to_ovn_reboots_each_node_twice() -> Result<()> {
     let shape = ClusterShape {

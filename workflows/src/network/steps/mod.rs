@@ -10,6 +10,7 @@ mod rollback;
 mod switch;
 mod waits;
 
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use windlass_activities::network::NetworkPlugin;
@@ -48,6 +49,8 @@ struct Seen {
     opening: Opening,
     /// Why the operator has not reported the switch.
     stall: Option<String>,
+    /// The boot IDs of the prepared nodes, if they are known to be from before the switch.
+    old_boot_ids: BTreeSet<String>,
 }
 
 impl<'a> Migration<'a> {

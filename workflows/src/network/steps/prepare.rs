@@ -82,7 +82,9 @@ impl Migration<'_> {
             }
             run.step(CheckPrepared { to }).await
         };
-        run.retry_or_ask(name, check).await.map(drop)
+        let prepared = run.retry_or_ask(name, check).await?;
+        self.seen().old_boot_ids = prepared.boot_ids;
+        Ok(())
     }
 
     /// Waits for a preparation that is under way.

@@ -58,10 +58,16 @@ impl Migration<'_> {
             return Ok(());
         };
         let by = self.input.reboot_by.clone();
-        let found = run
+        let mut found = run
             .step(FindRebooted { plugin, by })
             .or_ask("rebooted")
             .await?;
+        // On a host whose clock is ahead, the boot of the preparation looks like a later one.
+        for boot in boots.all() {
+            if self.seen().old_boot_ids.contains(&boot.boot_id) {
+                found.nodes.remove(&boot.node);
+            }
+        }
         if !found.nodes.is_empty() {
             run.notice(format!(
                 "{} of {} nodes had booted since the switch, and were not rebooted again",

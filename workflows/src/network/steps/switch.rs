@@ -121,6 +121,9 @@ impl Migration<'_> {
         } else {
             run.settle_request("switch");
         }
-        switched.map(drop)
+        if switched?.already {
+            self.seen().old_boot_ids.clear();
+        }
+        Ok(())
     }
 }

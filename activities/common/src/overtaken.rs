@@ -12,12 +12,11 @@ use crate::release::Release;
 /// The error code of a step that must not be made any more.
 pub const OVERTAKEN: &str = "overtaken";
 
-/// Each of these says that the cluster no longer has a value or an identity from the step's input.
-const FINAL: [&str; 8] = [
+/// Each of these says that the cluster no longer has an identity from the step's input. A value
+/// that a person can put back, such as a number of replicas, does not belong here.
+const FINAL: [&str; 6] = [
     OVERTAKEN,
-    "changed-by-other",
     "members-changed",
-    "network-changed",
     "other-cluster",
     "rebooted",
     "replaced",
@@ -99,6 +98,22 @@ mod tests {
             let status = json!({"desired": {"version": accepted}, "history": [entry]});
             let found = control_plane_beyond(&view(json!({"status": status})), &wanted);
             assert_eq!(found.is_some(), expected, "{status} {wanted:?}");
+        }
+    }
+
+    #[test]
+    fn a_value_that_a_person_can_put_back_keeps_its_retry() {
+        for (code, expected) in [
+            (OVERTAKEN, true),
+            ("replaced", true),
+            ("changed-by-other", false),
+            ("network-changed", false),
+        ] {
+            assert_eq!(
+                is_final(&ActivityError::permanent(code, "")),
+                expected,
+                "{code}"
+            );
         }
     }
 

@@ -96,10 +96,7 @@ impl ClusterActivity for SetCentralMembers {
             .must_get(Some(self.namespace.as_str()), DEPLOYMENT)
             .await?;
         let configured = configured_addresses(&deployment)?;
-        let decided = self.decide(&deployment, &configured);
-        let Some(operations) =
-            decided.map_err(|why| ActivityError::permanent("changed-by-other", why))?
-        else {
+        let Some(operations) = self.decide(&deployment, &configured).map_err(permanent)? else {
             return Ok(CentralSet {
                 generation: deployment.generation(),
                 already: true,

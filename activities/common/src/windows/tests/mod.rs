@@ -254,8 +254,8 @@ fn adjacent_windows_are_merged() {
     // Midnight repeats there, which must not split the window.
     check(
         "zone: America/Havana, slots: [{days: [sat, sun], from: '00:00', until: '24:00'}]",
-        "2026-10-31T12:00",
-        &["2026-10-31T04:00 2026-11-02T05:00"],
+        "2025-11-01T12:00",
+        &["2025-11-01T04:00 2025-11-03T05:00"],
     );
     let once = "once: [{from: 2026-11-22T06:00, until: 2026-11-22T09:00}]";
     let slot = "slots: [{days: [sat], from: '22:00', until: '06:00'}]";

@@ -2,7 +2,7 @@
 
 use futures::future::LocalBoxFuture;
 use windlass_cluster::shell::quote;
-use windlass_engine::view::RunStatus;
+use windlass_engine::view::{RunStatus, RunView};
 use windlass_engine::{OpenRun, RunEnd, RunId};
 use windlass_runner::report::backups;
 use windlass_runner::report::fleet::FleetTable;
@@ -164,11 +164,11 @@ async fn leave_windows(app: &App, outcome: &mut DriveOutcome) -> Result<(), Fail
             "run {run:#} leaves its window, because this command does not stay until the close; the \
              hooks that it undoes run again before its next disruptive step"
         ));
-        let left = Box::pin(drive_session(app, session)).await?;
-        if let Some(now) = left.runs.into_iter().find(|it| it.state.run == run) {
+        let (ending, left) = app.viewer.drive(app, session).await?;
+        if let Some(now) = left.into_iter().find(|it| it.state.run == run) {
             *driven = now;
         }
-        outcome.ending = left.ending;
+        outcome.ending = ending;
         if outcome.ending != WatchEnd::Settled {
             break;
         }
@@ -337,7 +337,11 @@ pub(crate) async fn watch(app: &App, run: RunId) -> Result<bool, Failure> {
 pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
     let mut exit = Exit::Done;
     for run in runs {
-        let (line, next, one) = conclusion(run, ending);
+        let (line, mut next, one) = conclusion(run, ending);
+        if one == Exit::RunFailed && read_model(app, run).is_some_and(|it| it.has_outdated_advice())
+        {
+            next = vec![format!("windlass history {:#}", run.run)];
+        }
         let hints = app.runner.hints(run);
         let name = labels::name(run).filter(|_| runs.len() > 1);
         let name = name.map(|name| format!("{name}: ")).unwrap_or_default();
@@ -386,12 +390,21 @@ fn unfinished(app: &App, run: &OpenRun) -> Option<RunModel> {
     if !Unfinished::is_possible(run) {
         return None;
     }
-    // The status says all that is known of a journal that can't be read.
+    read_model(app, run).filter(|model| !Unfinished::of(model).is_empty())
+}
+
+/// The status says all that is known of a journal that can't be read.
+fn read_model(app: &App, run: &OpenRun) -> Option<RunModel> {
     let journal = app.runner.view().ok()?;
-    let mut model = RunModel::with_hints(journal.run(run.run).ok()?.view, app.runner.hints(run));
+    let mut records = journal.records_of(run.run);
+    let view = RunView::begin(&records.next()?.ok()?)?;
+    let mut model = RunModel::with_hints(view, app.runner.hints(run));
+    for record in records {
+        model.apply(&record.ok()?);
+    }
     journal.reverted().apply_to_model(&mut model);
     model.is_driven = false;
-    (!Unfinished::of(&model).is_empty()).then_some(model)
+    Some(model)
 }
 
 fn left_by(run: &OpenRun, unfinished: Option<&RunModel>, next: &[String]) -> Vec<String> {

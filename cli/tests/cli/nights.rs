@@ -55,6 +55,16 @@ fn a_plan_learns_from_the_nodes_of_an_earlier_run() {
 /// Catches: a person pauses the run when nodes reboot, and `resume` then leaves the pool open.
 #[test]
 fn resume_closes_the_pool_of_an_interrupted_round_also_for_a_paused_run() {
+    resume_closes_the_pool(None);
+}
+
+#[test]
+fn resume_closes_the_pool_of_an_interrupted_round_also_for_an_overtaken_run() {
+    resume_closes_the_pool(Some(crate::overtaken::hold()));
+}
+
+/// Without a `hold`, a person pauses the run.
+fn resume_closes_the_pool(hold: Option<Event>) {
     let cli = CliHarness::new();
     let faults = cli.path("rolling.yaml");
     let rolling = "world: [{kind: drain-blocked, node: worker/0}, \
@@ -74,11 +84,15 @@ fn resume_closes_the_pool_of_an_interrupted_round_also_for_a_paused_run() {
         *input = Json::of(&seen).unwrap();
     }
     let mut journal = open(&cli.journal());
-    append(&mut journal, id(1), 1, vec![(0, first), (1, round)]);
+    let is_held = hold.is_some();
+    let events = [first, round].into_iter().chain(hold);
+    append(&mut journal, id(1), 1, (0..).zip(events).collect());
     Box::new(journal).close().unwrap();
 
     let warning = "pool worker may be open and rolling";
-    expect(&run("pause latest --reason reboots"), 0, warning);
+    if !is_held {
+        expect(&run("pause latest --reason reboots"), 0, warning);
+    }
     assert!(run("status").transcript().contains(warning));
     expect(
         &run("resume latest"),

@@ -3,13 +3,54 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use windlass_engine::control::OVERTAKEN_CHECK;
+use windlass_engine::journal::Journal as _;
+use windlass_engine::{CommandId, Event, Json};
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::store::resources::CLUSTERVERSIONS;
 use windlass_sim::{ClusterShape, Sim};
 use windlass_tests::Fixture;
 
 use crate::borders::expect;
-use crate::support::{CliHarness, Terminal};
+use crate::support::{CliHarness, Terminal, append, id, open, started};
+
+pub(crate) fn hold() -> Event {
+    Event::RunPaused {
+        by: OVERTAKEN_CHECK.to_owned(),
+        reason: "the release is now 4.16.25".to_owned(),
+    }
+}
+
+#[test]
+fn an_overtaken_run_that_has_ended_does_not_advise_its_old_release() {
+    let command = "start cluster-update --to 4.16.23";
+    for hold in [None, Some(hold())] {
+        let is_advised = hold.is_none();
+        let cancel = Event::CancelRequested {
+            by: "ana".to_owned(),
+            reason: None,
+        };
+        let end = Event::RunCancelled {
+            error: format!("cancelled\nTo continue now: windlass {command}"),
+        };
+        let paused_pool = Event::ChangeHeld {
+            command: CommandId(0),
+            key: "pool/worker/paused".to_owned(),
+            text: "pool worker is paused".to_owned(),
+            prior: Json::null(),
+        };
+        let events = [started(), paused_pool]
+            .into_iter()
+            .chain(hold)
+            .chain([cancel, end]);
+        let cli = CliHarness::new();
+        let mut journal = open(&cli.journal());
+        append(&mut journal, id(1), 1, (0..).zip(events).collect());
+        Box::new(journal).close().unwrap();
+        let said = cli.windlass(&["explain", "latest"]).transcript();
+        assert_eq!(said.contains(command), is_advised, "{said}");
+    }
+}
 
 async fn update_by_hand(sim: &Sim, to: &str) {
     let token = sim.service().log_in(chrono::TimeDelta::days(1));

@@ -230,7 +230,7 @@ impl RunAdoption<'_> {
         let id = session.id;
         let ownership = ownership::acquire(self.runner, &cluster, id, &mode, &runs).await?;
         let make_safe = MakeSafe::on(self.runner, &cluster);
-        let pools = open_pools(&make_safe, first_read, &runs).await;
+        let pools = open_pools(first_read, &runs);
         let mut writes = make_safe.pause_pools(&pools).await;
         // The replica may have grown since it was first read.
         let found = self.source.open_runs().await?;
@@ -248,7 +248,7 @@ impl RunAdoption<'_> {
                 "find out who can write to the replica",
             ));
         }
-        let mut later_pools = open_pools(&make_safe, &found, &runs).await;
+        let mut later_pools = open_pools(&found, &runs);
         later_pools.retain(|pool| !pools.contains(pool));
         writes.extend(make_safe.pause_pools(&later_pools).await);
         let adopted: Vec<OpenRun> = states(&found, &runs).collect();
@@ -466,17 +466,11 @@ fn states(found: &[Adoptable], runs: &[RunId]) -> impl Iterator<Item = OpenRun> 
         .filter_map(|found| OpenRun::fold(&found.records))
 }
 
-/// Those of an overtaken run are left to the people who have overtaken it.
-async fn open_pools(make_safe: &MakeSafe, found: &[Adoptable], runs: &[RunId]) -> Vec<OpenPool> {
-    let MakeSafe { cluster, clock, .. } = make_safe;
-    let mut pools = Vec::new();
-    for Adoptable { records, .. } in found.iter().filter(|found| runs.contains(&found.run)) {
-        let open = OpenPool::of_replica(records);
-        if !open.is_empty() && find_overtaking(cluster, clock, records).await.is_none() {
-            pools.extend(open);
-        }
-    }
-    pools
+fn open_pools(found: &[Adoptable], runs: &[RunId]) -> Vec<OpenPool> {
+    let adopted = found.iter().filter(|found| runs.contains(&found.run));
+    adopted
+        .flat_map(|found| OpenPool::of_replica(&found.records))
+        .collect()
 }
 
 /// The runs' actions on this machine. Inputs suffice: a step that does not follow from the input

@@ -116,6 +116,7 @@ impl Resumption<'_> {
         if self.only.is_some() && RunKind::of(first) == RunKind::Fleet {
             self.runner.secure_suspended(self.access, first).await?;
         }
+        Box::pin(self.secure(&open)).await?;
         // With a context, only the cluster tells which of them are meant.
         let are_meant = self.only.is_some() || self.access.named_context().is_none();
         if are_meant
@@ -124,7 +125,6 @@ impl Resumption<'_> {
         {
             return Ok(Resumed::Suspended(open));
         }
-        Box::pin(self.secure(&open)).await?;
         // A parked run that is not named stays parked.
         let continuing = open
             .iter()

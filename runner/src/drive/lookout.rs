@@ -83,17 +83,22 @@ impl Lookout {
         }
     }
 
+    /// What a run expects of the cluster, if it comes back from an absence.
+    fn due(&self, run: RunId, now: Timestamp) -> Option<Expectation> {
+        let runs = self.runs();
+        let absent = runs.get(&run).filter(|it| !it.lasts_at(now))?;
+        Some(absent.expected.clone())
+    }
+
     /// For the engine's worker. `None` unless the run comes back from an absence.
     pub(crate) fn check_if_due(&self, run: RunId, clock: &Arc<dyn Clock>) -> Option<Finding> {
-        let needs_history = match self.runs().get(&run) {
-            Some(it) if !it.lasts_at(clock.now()) => !it.expected.harms.is_empty(),
-            Some(_) | None => return None,
-        };
+        self.due(run, clock.now())?;
         let lookout = self.clone();
         let clock = clock.clone();
         Some(Box::pin(async move {
             let mut history = Vec::new();
-            if needs_history {
+            // An attempt may have waited for its turn, while another one made the check.
+            if !lookout.due(run, clock.now())?.harms.is_empty() {
                 history = lookout.history(run).await?;
             }
             Some(lookout.check(run, &clock, &history).await?.to_string())

@@ -52,7 +52,7 @@ pub(crate) fn pool_in_doubt(run: &OpenRun) -> Option<PoolName> {
 
 /// For a run that no worker drives.
 pub fn open_pool_warning(run: &OpenRun) -> Option<String> {
-    let pool = pool_in_doubt(run).filter(|_| run.ended.is_none() && !run.is_overtaken())?;
+    let pool = pool_in_doubt(run).filter(|_| run.ended.is_none())?;
     let state = if run.held.keys().any(|key| is_guard(key)) {
         "open, and held only by its admission policy"
     } else {

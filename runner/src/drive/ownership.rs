@@ -168,7 +168,7 @@ fn holder(dir: &Path, id: JournalId) -> Result<Holder, Failure> {
 }
 
 impl Ownership {
-    /// Finds which of these runs are overtaken, and closes the pools that the others have left open.
+    /// Closes the pools that these runs have left open, and finds which runs are overtaken.
     pub(crate) async fn take_up(
         &mut self,
         runner: &Runner,
@@ -176,7 +176,6 @@ impl Ownership {
         runs: &[OpenRun],
     ) {
         let make_safe = MakeSafe::on(runner, cluster);
-        let mut pools = Vec::new();
         for state in runs {
             let run = state.run;
             if state.ended.is_some()
@@ -185,21 +184,23 @@ impl Ownership {
             {
                 continue;
             }
+            // Also for an overtaken run: nothing else would close its round when the window ends.
+            if let Some(pool) = pool_in_doubt(state) {
+                let writes = make_safe.pause_pools(&[OpenPool { run, pool }]).await;
+                self.safe_writes.extend(writes);
+            }
             let history = self.lookout.history(run).await.unwrap_or_default();
             self.lookout.add(run, Expectation::of(&history));
             // A history that the lease shows to be outdated gets the hold of a restored journal.
             let on_lease = self.positions().on_lease(run);
             if on_lease.is_none_or(|it| lacked_position(&history, &it, false).is_none())
                 && let Some(seen) = self.lookout.check(run, &make_safe.clock, &history).await
+                && state.paused.is_none()
+                && !state.cancelling
             {
-                if state.paused.is_none() && !state.cancelling {
-                    self.holds.push(seen.hold(run));
-                }
-            } else if let Some(pool) = pool_in_doubt(state) {
-                pools.push(OpenPool { run, pool });
+                self.holds.push(seen.hold(run));
             }
         }
-        self.safe_writes = make_safe.pause_pools(&pools).await;
     }
 
     /// The number of times the lease was acquired.

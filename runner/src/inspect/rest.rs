@@ -1,6 +1,7 @@
 //! What an overtaken run leaves to do, as the input of a new run.
 
 use windlass_activities::in_force::is_in_force;
+use windlass_activities::network::NetworkPlugin;
 use windlass_activities::openshift::pool::ListPools;
 use windlass_activities::ovn_central::check::CheckCentral;
 use windlass_activities::release::{Minor, present};
@@ -10,6 +11,7 @@ use windlass_cluster::views::ClusterVersion;
 use windlass_engine::OpenRun;
 use windlass_engine::view::RunView;
 use windlass_workflows::is_health_check_pause;
+use windlass_workflows::network::NetworkMigration;
 use windlass_workflows::ovn_central::{OvnCentralAdd, OvnCentralRemove};
 use windlass_workflows::update::{ClusterUpdate, EusUpdate};
 
@@ -135,6 +137,11 @@ async fn rest(
             }
         }
     }
+    if !Unfinished::of(run).is_empty()
+        && let Some(back) = way_back(&input, found)
+    {
+        return work(&back, found);
+    }
     match within_limit(planner.reached(&mut input)).await {
         Ok(Some(why)) => match input.migration_mut() {
             // A migration that ends early leaves its health checks paused, for an adoption.
@@ -150,7 +157,32 @@ async fn rest(
         // The plan asks again, and reports it.
         Err(failure) => tracing::debug!(cause = failure.message, "the goal may be reached"),
     }
-    let (what, command) = describe(&input, found)?;
+    work(&input, found)
+}
+
+/// The adoption of the opposite migration, if people have switched back to the former plugin.
+fn way_back(input: &WorkflowInput, found: &FieldValue) -> Option<WorkflowInput> {
+    let adoption = |of: &NetworkMigration| NetworkMigration {
+        adopt: true,
+        reboot_by: of.reboot_by.clone(),
+        reboot_interval_seconds: of.reboot_interval_seconds,
+        windows: of.windows.clone(),
+        extras: of.extras.clone(),
+        ..NetworkMigration::default()
+    };
+    match (input, NetworkPlugin::named(&found.name)?) {
+        (WorkflowInput::ToOvn(it), NetworkPlugin::OpenShiftSdn) => {
+            Some(WorkflowInput::ToSdn(adoption(it)))
+        }
+        (WorkflowInput::ToSdn(it), NetworkPlugin::OvnKubernetes) => {
+            Some(WorkflowInput::ToOvn(adoption(it)))
+        }
+        _ => None,
+    }
+}
+
+fn work(input: &WorkflowInput, found: &FieldValue) -> Result<Rest, Failure> {
+    let (what, command) = describe(input, found)?;
     Ok(Rest::Work {
         what,
         command,
@@ -242,7 +274,15 @@ fn describe(input: &WorkflowInput, found: &FieldValue) -> Result<(String, String
         };
         let live = if is_live { " --live" } else { "" };
         let command = format!("windlass {verb} {workflow}{live}");
-        Ok((what.to_owned(), with_host_options(&command, &input.json()?)))
+        let outage = if adopts && !is_live {
+            "; after the switch, pods have no network until their node has rebooted"
+        } else {
+            ""
+        };
+        Ok((
+            format!("{what}{outage}"),
+            with_host_options(&command, &input.json()?),
+        ))
     };
     let (what, options) = match input {
         WorkflowInput::ToOvn(it) | WorkflowInput::ToSdn(it) => return migration(it.adopt, it.live),
@@ -280,4 +320,31 @@ fn describe(input: &WorkflowInput, found: &FieldValue) -> Result<(String, String
         WorkflowInput::Plain(..) => ("what a new plan shows".to_owned(), "…".to_owned()),
     };
     Ok((what, format!("windlass start {workflow} {options}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_engine::Json;
+
+    use super::*;
+
+    #[test]
+    fn an_outage_that_people_have_switched_back_ends_with_the_opposite_adoption() {
+        let options =
+            Json::of(&serde_json::json!({"reboot_by": {"ssh": {"user": "core"}}})).unwrap();
+        for (workflow, own, former, opposite) in [
+            ("sdn-to-ovn", "OVNKubernetes", "OpenShiftSDN", "ovn-to-sdn"),
+            ("ovn-to-sdn", "OpenShiftSDN", "OVNKubernetes", "sdn-to-ovn"),
+        ] {
+            let input = WorkflowInput::parse(workflow, &options).unwrap();
+            assert!(way_back(&input, &FieldValue::named(own)).is_none());
+            let found = FieldValue::named(former);
+            let (what, command) = describe(&way_back(&input, &found).unwrap(), &found).unwrap();
+            assert_eq!(
+                command,
+                format!("windlass adopt-procedure {opposite} --reboot-by ssh:core")
+            );
+            assert!(what.contains("pods have no network"), "{what}");
+        }
+    }
 }

@@ -481,8 +481,9 @@ fn ended(details: &RunDetails<'_>) -> Reasons {
         Some(RunEnd::Cancelled(_)) => format!("Cancelled at {at}: {error}"),
     };
     let evidence = change::left_by(details.run);
-    let again =
-        again.map(|command| option(command, "continues with the pools that are still paused"));
+    let again = again
+        .filter(|_| !details.run.has_outdated_advice())
+        .map(|command| option(command, "continues with the pools that are still paused"));
     let look = crate::has_leftovers(&details.run.view.state)
         .then(|| option("windlass leftovers", "drops what was reverted by hand"));
     let options = again

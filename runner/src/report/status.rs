@@ -272,7 +272,12 @@ impl RunDetails<'_> {
     }
 
     fn driver(&self) -> String {
-        if self.worker.is_none() && self.elsewhere.is_none() && self.run.overtaking().is_some() {
+        let has_open_pool = crate::open_pool_warning(&self.run.view.state).is_some();
+        if self.worker.is_none()
+            && self.elsewhere.is_none()
+            && self.run.overtaking().is_some()
+            && !has_open_pool
+        {
             return "not running".to_owned();
         }
         if let Some(elsewhere) = self.elsewhere {

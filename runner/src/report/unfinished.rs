@@ -135,6 +135,8 @@ pub(super) fn after_the_end(run: &RunModel, one: Unfinished<'_>) -> String {
         // Starting over would delete a cluster that is coming up.
         Harm::HostedRestore if one.course == Course::EndsByItself => None,
         Harm::HostedRestore | Harm::VmOff => recorded.map(str::to_owned),
+        // People may have switched back, and then the opposite migration ends it.
+        Harm::NetworkOutage if run.has_outdated_advice() => None,
         Harm::NetworkOutage => {
             // An adoption that ends at its first gate has recorded none.
             let again = format!("windlass adopt-procedure {}", state.workflow);

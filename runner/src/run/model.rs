@@ -3,6 +3,7 @@
 use windlass_activities::alerts::AlertNote;
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::check::is_line_of;
+use windlass_activities::overtaken::OVERTAKEN;
 use windlass_activities::preflight::{Preflight, table};
 use windlass_activities::recorder::{ClusterChanges, Hold};
 use windlass_activities::update::watch::WatchLog;
@@ -220,6 +221,12 @@ impl RunModel {
     pub fn stops_at(&self, now: Timestamp) -> impl Iterator<Item = &Stop> {
         let is_open = self.view.state.ended.is_none();
         (self.stops.iter()).filter(move |stop| is_open && !stop.has_expired(now))
+    }
+
+    /// Whether it has ended because it was overtaken, so that the commands in its history are outdated.
+    pub fn has_outdated_advice(&self) -> bool {
+        let mut errors = self.view.steps.iter().filter_map(|it| it.error.as_ref());
+        self.ends_overtaken || errors.any(|it| it.code == OVERTAKEN)
     }
 
     /// Why it is held, or will be before its next step.

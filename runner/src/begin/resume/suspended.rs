@@ -11,7 +11,6 @@ use crate::drive::open_pool::{OpenPool, pool_in_doubt};
 use crate::drive::stopped_vm;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
-use crate::inspect::overtaken::find_overtaking;
 use crate::run::kind::RunKind;
 use crate::runner::{Runner, RunnerFuture};
 
@@ -71,11 +70,8 @@ impl Resumption<'_> {
                 continue;
             };
             let make_safe = self.make_safe(run).await?;
-            let MakeSafe { cluster, clock, .. } = &make_safe;
-            let history = self.runner.history(run.run)?;
             let pool = OpenPool { run: run.run, pool };
-            if run.cluster.as_deref() == Some(cluster.id().as_str())
-                && find_overtaking(cluster, clock, &history).await.is_none()
+            if run.cluster.as_deref() == Some(make_safe.cluster.id().as_str())
                 && let Some(write) = make_safe.pause_pool(&pool).await?
             {
                 writes.push((make_safe, write));

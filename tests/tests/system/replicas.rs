@@ -64,7 +64,9 @@ async fn expect_exit_on(
     args: &[&str],
 ) -> String {
     command::expect_exit(
-        command_on(served.home(), "journal", kubeconfig).args(args),
+        command_on(served.home(), "journal", kubeconfig)
+            .env_remove("WINDLASS_JOURNAL")
+            .args(args),
         code,
     )
     .await

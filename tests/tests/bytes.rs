@@ -1,6 +1,6 @@
 //! Parsers of untrusted bytes must not panic or use excessive memory.
 //!
-//! The invariants are in `tests/src/readers/`. `fuzz/` is coverage-guided; these tests use random
+//! The invariants are in `tests/src/readers/`. `tests/fuzz/` is coverage-guided; these tests use random
 //! inputs.
 
 use std::sync::{Arc, Mutex, PoisonError};

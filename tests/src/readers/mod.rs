@@ -1,7 +1,7 @@
 //! Parsers of untrusted bytes, with valid seeds for each. Any input must parse or fail with an
 //! error message, without a panic and in bounded memory.
 //!
-//! `tests/tests/bytes.rs` mutates the seeds at random; `fuzz/` uses them for coverage-guided
+//! `tests/tests/bytes.rs` mutates the seeds at random; `tests/fuzz/` uses them for coverage-guided
 //! fuzzing.
 #![expect(
     clippy::unwrap_used,

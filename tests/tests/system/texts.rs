@@ -28,17 +28,16 @@ const PHRASES: &[(&str, &str)] = &[
 ];
 
 /// Crates with user-facing text.
-const SOURCES: [&str; 11] = [
+const SOURCES: [&str; 10] = [
     "activities",
     "cli/src",
     "cluster/src",
     "engine/src",
-    "etcd/src",
-    "input/src",
+    "formats",
+    "runner/etcd/src",
     "runner/src",
     "server/src",
     "sim",
-    "snapshot/src",
     "workflows/src",
 ];
 

@@ -5,6 +5,7 @@ pub(crate) mod cluster;
 pub(crate) mod contexts;
 pub(crate) mod in_turns;
 pub(crate) mod locate;
+pub(crate) mod look;
 pub(crate) mod own_cluster;
 pub(crate) mod own_etcd;
 pub(crate) mod reconnect;

@@ -40,7 +40,7 @@ impl Runner {
             return Ok(());
         };
         let planner = Planner {
-            cluster: within_limit(self.connect_to(id)).await?,
+            cluster: self.look_at(id).await?,
             clock: self.clock_of_run(state),
             open: Vec::new(),
             learns_from: Some(self.clone()),

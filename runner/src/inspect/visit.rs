@@ -33,7 +33,7 @@ impl Runner {
         runs: Vec<RunElsewhere>,
     ) -> RunnerFuture<'a, Visit> {
         Box::pin(async move {
-            let cluster = self.connect(access).await?;
+            let cluster = self.look_through(access).await?;
             let dir = tempfile::tempdir()
                 .map_err(|error| Failure::io("creating", &std::env::temp_dir(), &error))?;
             let path = dir.path().join("journal");

@@ -52,7 +52,8 @@ impl Cluster {
         settings: Settings,
     ) -> Result<Self, ConnectError> {
         let external = settings.external.serving_http_from(client.clone());
-        let transport = ApiTransport::new(None, client, settings.clock);
+        let mut transport = ApiTransport::new(None, client, settings.clock);
+        transport.silence_limit = settings.silence_limit;
         Self::over(transport, external, settings.cloud).await
     }
 
@@ -110,9 +111,10 @@ impl Cluster {
         external: ExternalTransport,
         cloud: Option<CloudAccess>,
     ) -> Result<Self, ConnectError> {
+        let may_wait = transport.silence_limit.is_none();
         let id = loop {
             match identify(&transport, None).await {
-                Err(error) if is_transient_refusal(&error.failure) => {
+                Err(error) if may_wait && is_transient_refusal(&error.failure) => {
                     transport.clock.sleep(RETRY_AFTER).await;
                 }
                 outcome => {
@@ -136,6 +138,11 @@ impl Cluster {
     /// From now on it sends only reads: no write, no dry run and no access review.
     pub fn forbid_writes(&self) {
         self.transport.forbid_writes();
+    }
+
+    /// Whether its caller would rather do without the cluster than wait for it.
+    pub fn has_silence_limit(&self) -> bool {
+        self.transport.silence_limit.is_some()
     }
 
     /// The hosts that may get credentials unencrypted.

@@ -14,7 +14,7 @@ pub(crate) mod identity;
 pub(crate) mod kubeconfig;
 mod login;
 mod login_end;
-mod plugin;
+pub(crate) mod plugin;
 mod pod;
 pub(crate) mod program;
 pub(crate) mod refusal;

@@ -80,6 +80,7 @@ pub use connect::error::ConnectError;
 pub use connect::hub::HubEntry;
 pub use connect::hub_login::{HubInventory, HubLogin};
 pub use connect::kubeconfig::Connection;
+pub use connect::plugin::await_login_prompts;
 pub use connect::program::ProgramKubeconfig;
 pub use dry_run::{DryRunVerdict, DryRunWrite};
 pub use dynamic::UntypedObject;

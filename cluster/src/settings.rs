@@ -1,6 +1,7 @@
 //! What a cluster client needs besides its server.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use windlass_engine::{Clock, SystemClock};
 
@@ -14,6 +15,9 @@ pub struct Settings {
     pub external: ExternalTransport,
     /// Cloud credentials to use instead of `clouds.yaml`.
     pub cloud: Option<CloudAccess>,
+    /// How long a read may be silent, for a caller that can do without the cluster. Neither the login
+    /// nor a write has this limit.
+    pub silence_limit: Option<Duration>,
 }
 
 impl Default for Settings {
@@ -22,6 +26,7 @@ impl Default for Settings {
             clock: Arc::new(SystemClock),
             external: ExternalTransport::default(),
             cloud: None,
+            silence_limit: None,
         }
     }
 }
@@ -33,6 +38,7 @@ impl Settings {
             clock,
             external: ExternalTransport::simulated_hosts(),
             cloud: None,
+            silence_limit: None,
         }
     }
 

@@ -3,6 +3,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Request, header};
@@ -24,7 +25,7 @@ use crate::read_your_writes::ReadYourWrites;
 use crate::sent::Sending;
 use crate::server_time::ServerTime;
 use crate::views::{ApiResource, Lease, View};
-use crate::wire::{refusal, round_trip};
+use crate::wire::{CALL_LIMIT, refusal, round_trip};
 
 /// How the address of a simulator in this process begins.
 const IN_MEMORY: &str = "memory://";
@@ -40,6 +41,8 @@ pub(crate) struct ApiTransport {
     pub(crate) read_your_writes: ReadYourWrites,
     pub(crate) address: String,
     pub(crate) proxy: Option<http::Uri>,
+    /// See [`Settings::silence_limit`](crate::Settings::silence_limit).
+    pub(crate) silence_limit: Option<Duration>,
     client: watch::Sender<ClientSource>,
     limiter: Arc<Limiter>,
     login_ended: Mutex<Option<LoginEnded>>,
@@ -80,6 +83,7 @@ impl ApiTransport {
             read_your_writes: ReadYourWrites::default(),
             address: IN_MEMORY.to_owned(),
             proxy: None,
+            silence_limit: None,
             client: watch::Sender::new(client.into()),
             login_ended: Mutex::new(None),
             refusals: Refusals::default(),
@@ -93,8 +97,7 @@ impl ApiTransport {
         }
     }
 
-    /// A transport to another API server, with the clock, rate limit, listener and fence of
-    /// `parent`.
+    /// A transport to another API server, with the clock, limits, listener and fence of `parent`.
     pub(crate) fn below(
         parent: &Arc<Self>,
         kubeconfig: Option<Connection>,
@@ -103,6 +106,7 @@ impl ApiTransport {
     ) -> Self {
         Self {
             address,
+            silence_limit: parent.silence_limit,
             limiter: parent.limiter.clone(),
             listener: parent.listener.clone(),
             parent: Some(parent.clone()),
@@ -425,7 +429,8 @@ impl ApiTransport {
             let close = HeaderValue::from_static("close");
             request.headers_mut().insert(header::CONNECTION, close);
         }
-        let (parts, body) = round_trip(client, request).await?.into_parts();
+        let silence = self.silence_limit.unwrap_or(CALL_LIMIT);
+        let (parts, body) = round_trip(client, request, silence).await?.into_parts();
         let headers = &parts.headers;
         if let Some(date) = headers
             .get(header::DATE)

@@ -19,29 +19,33 @@ use crate::views::{Lease, View as _};
 pub(crate) const CALL_LIMIT: Duration = Duration::from_secs(30);
 
 /// A read may take as long as its bytes keep coming. A write may not, nor may a call on a lease:
-/// the lease's timings rely on when they end.
+/// the lease's timings rely on when they end. `silence` is for reads only, since a write that is
+/// given up early may still take effect.
 pub(crate) async fn round_trip(
     client: Client,
     request: Request<Vec<u8>>,
+    silence: Duration,
 ) -> Result<Response<Vec<u8>>, CallFailure> {
-    let is_lease = request.uri().path().contains(Lease::RESOURCE.api_version);
-    if request.method() == Method::GET && !is_lease {
-        receive(client, request).await
+    if request.method() != Method::GET {
+        in_time(CALL_LIMIT, receive(client, request, CALL_LIMIT)).await?
+    } else if request.uri().path().contains(Lease::RESOURCE.api_version) {
+        in_time(CALL_LIMIT, receive(client, request, silence)).await?
     } else {
-        in_time(receive(client, request)).await?
+        receive(client, request, silence).await
     }
 }
 
 async fn receive(
     client: Client,
     request: Request<Vec<u8>>,
+    silence: Duration,
 ) -> Result<Response<Vec<u8>>, CallFailure> {
-    let response = in_time(client.send(request.map(Body::from))).await?;
+    let response = in_time(silence, client.send(request.map(Body::from))).await?;
     let response = response.map_err(|error| sending_failed(&error))?;
     let (parts, mut body) = response.into_parts();
     // One growing buffer would leave each of its smaller sizes with the allocator.
     let mut pieces = Vec::new();
-    while let Some(frame) = in_time(body.frame()).await? {
+    while let Some(frame) = in_time(silence, body.frame()).await? {
         pieces.extend(frame.map_err(|error| broken_off(&error))?.into_data().ok());
     }
     let whole = if pieces.len() == 1 {
@@ -52,9 +56,9 @@ async fn receive(
     Ok(Response::from_parts(parts, whole))
 }
 
-async fn in_time<T>(future: impl Future<Output = T>) -> Result<T, CallFailure> {
-    let outcome = tokio::time::timeout(CALL_LIMIT, future).await;
-    outcome.map_err(|_| CallFailure::TimedOut(CALL_LIMIT))
+async fn in_time<T>(limit: Duration, future: impl Future<Output = T>) -> Result<T, CallFailure> {
+    let outcome = tokio::time::timeout(limit, future).await;
+    outcome.map_err(|_| CallFailure::TimedOut(limit))
 }
 
 fn broken_off(error: &(dyn Error + 'static)) -> CallFailure {
@@ -111,7 +115,7 @@ mod tests {
         });
         let request = Request::builder().method(method).uri(path);
         let request = request.body(Vec::new()).expect("the path is valid");
-        match round_trip(Client::new(service, "default"), request).await {
+        match round_trip(Client::new(service, "default"), request, CALL_LIMIT).await {
             Ok(response) => Some(response.body().len()),
             Err(failure) => {
                 assert!(matches!(failure, CallFailure::TimedOut(CALL_LIMIT)));
@@ -142,7 +146,8 @@ mod tests {
             let body = Limited::new(Full::new(Bytes::from_static(b"{}")), 1);
             Ok::<_, BoxError>(Response::new(body))
         });
-        let outcome = round_trip(Client::new(service, "default"), Request::default()).await;
+        let client = Client::new(service, "default");
+        let outcome = round_trip(client, Request::default(), CALL_LIMIT).await;
         let is_named = |cause: &str| cause.ends_with("limit of 256 MiB");
         assert!(matches!(outcome, Err(CallFailure::Unreadable(cause)) if is_named(&cause)));
     }

@@ -16,6 +16,7 @@ use windlass_etcd::EtcdStore;
 use crate::approval::PresentedToken;
 use crate::connect::access::ClusterAccess;
 use crate::connect::contexts::KnownContext;
+use crate::connect::recent::RecentConnections;
 use crate::documents::Documents;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
@@ -45,6 +46,7 @@ pub struct Runner {
     permissions_checked: Arc<Once>,
     pub(crate) locator: Option<ClusterLocator>,
     pub(crate) simulated: Option<Arc<dyn SimulatedHost>>,
+    pub(crate) recent: Arc<RecentConnections>,
     pub(crate) shared_contexts: Arc<SharedContexts>,
     pub(crate) journal_options: Arc<JournalOptions>,
     /// By cluster id, with the time of the lookup.
@@ -81,6 +83,7 @@ impl Runner {
             permissions_checked: Arc::new(Once::new()),
             locator: None,
             simulated: None,
+            recent: Arc::default(),
             shared_contexts: Arc::default(),
             journal_options: Arc::default(),
             cluster_options: Arc::default(),

@@ -10,7 +10,7 @@ use windlass_cluster::lease::{Stop, StopList};
 use windlass_cluster::shell::quote;
 use windlass_runner::report::format::count;
 use windlass_runner::stops::{self, Freeze, add_freeze, lift_freeze, list_stops};
-use windlass_runner::{ClusterAccess, Failure, FailureClass, local_time};
+use windlass_runner::{ClusterAccess, Failure, FailureCause, FailureClass, local_time};
 
 use crate::app::App;
 use crate::args::freeze::FreezeDates;
@@ -92,7 +92,7 @@ type NamedAnswer = (String, Result<Answer, Failure>);
 
 async fn on_own_cluster(app: &App, task: &Task, args: &Args) -> Result<NamedAnswer, Failure> {
     let access = app.cluster_access();
-    let cluster = app.runner.connect(&access).await?;
+    let cluster = app.runner.look_through(&access).await?;
     let answer = carry_out(app, (&cluster, &access), task, args).await?;
     let name = match app
         .runner
@@ -116,7 +116,7 @@ async fn on_fleet(
     let answers = clusters.into_iter().map(async |found| {
         let access = app.access_to(found.endpoint);
         let answer = async {
-            let cluster = app.runner.connect(&access).await?;
+            let cluster = app.runner.look_through(&access).await?;
             carry_out(app, (&cluster, &access), task, args).await
         };
         (found.name, answer.await)
@@ -183,8 +183,17 @@ fn unaware_holder(list: &StopList, stop: &Stop) -> Result<Option<String>, Failur
 
 /// What the open runs of this journal and of the replicas have begun.
 async fn unstoppable(app: &App, cluster: &Cluster, access: &ClusterAccess) -> Vec<String> {
+    let mut lines = Vec::new();
+    let elsewhere = app.runner.runs_elsewhere(access).await;
     // Neither a journal nor the right to read a replica is needed.
-    let elsewhere = app.runner.runs_elsewhere(access).await.unwrap_or_default();
+    if let Err(failure) = &elsewhere
+        && failure.cause != FailureCause::PermissionMissing
+    {
+        lines.push(format!(
+            "what the runs of other machines have begun: not checked: {failure}"
+        ));
+    }
+    let elsewhere = elsewhere.unwrap_or_default();
     let elsewhere = elsewhere
         .into_iter()
         .map(|it| (it.driver.is_some(), it.state));
@@ -197,7 +206,6 @@ async fn unstoppable(app: &App, cluster: &Cluster, access: &ClusterAccess) -> Ve
                 .map(|run| (is_driven, run)),
         );
     }
-    let mut lines = Vec::new();
     for (is_driven, run) in &runs {
         let id = run.run;
         let left = stops::unstopped(run, *is_driven).into_iter();

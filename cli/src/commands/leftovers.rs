@@ -5,7 +5,9 @@ use windlass_runner::report::change;
 use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::run::change::ChangeId;
 use windlass_runner::run::unfinished::Unfinished;
-use windlass_runner::{ChangeSurvey, JournalView, has_leftovers};
+use windlass_runner::{
+    ChangeSurvey, Failure, FailureCause, FailureClass, JournalView, has_leftovers,
+};
 
 use crate::app::App;
 use crate::elsewhere;
@@ -35,15 +37,19 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         if runs.iter().all(|run| run.ended.is_some()) {
             let access = app.cluster_access();
             let marked = app.runner.changes_without_run(&access, &runs);
-            let (others, marked) = tokio::join!(elsewhere::find(app), marked);
-            // The first has reported a cluster that does not answer.
-            (others, marked.unwrap_or_default())
+            tokio::join!(app.runner.runs_elsewhere(&access), marked)
         } else {
-            (Vec::new(), Vec::new())
+            (Ok(Vec::new()), Ok(Vec::new()))
         }
     };
     let ((others, marked), mut survey) =
         tokio::join!(find_others, app.runner.survey_changes(&runs));
+    let unasked = unasked(others.as_ref().err(), marked.as_ref().err());
+    let others = match unasked {
+        Some(_) => others.unwrap_or_default(),
+        None => elsewhere::or_none(app, others),
+    };
+    let marked = marked.unwrap_or_default();
     Box::pin(app.runner.add_unrecorded(&mut runs, &others, &mut survey)).await;
     if let Some(journal) = &journal {
         drop_reverted(app, journal, &survey, &mut runs);
@@ -78,17 +84,41 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
             app.ui.notice(&line);
         }
     }
-    if !others.is_empty() {
-        elsewhere::print(app, &others);
-    } else if journal.is_none() {
+    elsewhere::print(app, &others);
+    if let Some(damage) = damage {
+        return Err(damage.into());
+    }
+    refuse_unchecked(unasked, &survey)?;
+    if others.is_empty() && journal.is_none() {
         elsewhere::print_nothing_known(app)?;
-    } else if leftovers.is_empty() && damage.is_none() && marked.is_empty() {
+    } else if others.is_empty() && leftovers.is_empty() && marked.is_empty() {
         app.ui.info("no temporary changes are left");
     }
-    match damage {
-        Some(damage) => Err(damage.into()),
-        None => Ok(Exit::Done),
+    Ok(Exit::Done)
+}
+
+/// Why the current cluster could not be asked for the runs of other machines, or for its marked
+/// changes. Without a kubeconfig no cluster was meant, and the replicas need a role of their own.
+fn unasked(others: Option<&Failure>, marked: Option<&Failure>) -> Option<Failure> {
+    let others = others.filter(|it| it.cause != FailureCause::PermissionMissing);
+    let failure = marked.or(others)?;
+    (failure.kind != FailureClass::Usage).then(|| failure.clone())
+}
+
+/// A list that may be wrong must not pass for the state of the clusters.
+fn refuse_unchecked(unasked: Option<Failure>, survey: &ChangeSurvey) -> Result<(), Failure> {
+    if let Some(failure) = unasked {
+        let message = format!("not checked: the cluster may have other changes: {failure}");
+        return Err(Failure { message, ..failure });
     }
+    if survey.failures.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::new(
+        FailureClass::Unavailable,
+        "not checked: the list may differ from the cluster, for the cause above",
+        "fix that, then repeat the command",
+    ))
 }
 
 /// Drops the changes of ended runs that their clusters no longer have, and says so.

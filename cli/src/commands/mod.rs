@@ -164,6 +164,8 @@ impl CliCommand {
     pub(crate) async fn run(self, app: &App) -> Outcome {
         let outcome = Box::pin(self.dispatch(app)).await;
         app.runner.replicate_requests().await;
+        // A look that was given up may have left a login at its prompt.
+        windlass_cluster::await_login_prompts().await;
         outcome
     }
 

@@ -267,6 +267,7 @@ impl Cluster {
         let mut transport = ApiTransport::new(Some(connection.clone()), client, settings.clock);
         transport.address = address;
         transport.proxy = proxy;
+        transport.silence_limit = settings.silence_limit;
         transport.hub_login = login.cloned();
         Self::over(transport, settings.external, settings.cloud).await
     }

@@ -48,11 +48,12 @@ impl Cluster {
         let access = connection.access().ok();
         let expiry = access.and_then(|access| access.expiry());
         let external = settings.external.serving_http_from(client.clone());
-        let transport = ApiTransport::new(
+        let mut transport = ApiTransport::new(
             expiry.is_some().then(|| connection.clone()),
             ClientSource::from(client).expiring(expiry),
             settings.clock,
         );
+        transport.silence_limit = settings.silence_limit;
         Self::over(transport, external, settings.cloud).await
     }
 

@@ -14,6 +14,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::{Child, ChildStderr, Command};
+use tokio::sync::RwLock;
 use windlass_engine::{Clock as _, SystemClock, Timestamp};
 use windlass_input::decode;
 use windlass_input::limits::LOGIN;
@@ -68,6 +69,15 @@ struct PluginSettings {
 
 /// Process-wide plugin cache, as in client-go, so reconnecting does not prompt again.
 static KNOWN: Mutex<Vec<Arc<Plugin>>> = Mutex::new(Vec::new());
+
+/// Each plugin that has been given the terminal holds this for reading.
+static TERMINAL: RwLock<()> = RwLock::const_new(());
+
+/// Waits until no login plugin has the terminal. One that is killed at its prompt leaves the terminal
+/// without echo, and the password goes to the shell.
+pub async fn await_login_prompts() {
+    drop(TERMINAL.write().await);
+}
 
 impl Plugin {
     /// The plugin that a kubeconfig names.
@@ -155,7 +165,13 @@ impl PluginSettings {
     async fn run(&self, attendance: Interactivity) -> Result<PluginCredentials, PluginError> {
         let program = || self.program.clone();
         let attended = attendance == Interactivity::Attended;
-        let mut command = self.command(attended);
+        let interactive = attended && self.takes_input && std::io::stdin().is_terminal();
+        let _terminal = if interactive {
+            Some(TERMINAL.read().await)
+        } else {
+            None
+        };
+        let mut command = self.command(attended, interactive);
         let mut started = command.spawn().map_err(|error| {
             // A missing interpreter also yields `NotFound`.
             if error.kind() == ErrorKind::NotFound && !Path::new(&self.program).exists() {
@@ -220,8 +236,7 @@ impl PluginSettings {
         })
     }
 
-    fn command(&self, attended: bool) -> Command {
-        let interactive = attended && self.takes_input && std::io::stdin().is_terminal();
+    fn command(&self, attended: bool, interactive: bool) -> Command {
         let mut command = own_secrets::command(&self.program);
         command
             .args(&self.arguments)

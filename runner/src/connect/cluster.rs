@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use windlass_cluster::{Cluster, ConnectError};
+use windlass_cluster::{Cluster, ConnectError, Connection};
 use windlass_engine::{OpenRun, RunId};
 use windlass_workflows::local_use_of;
 
@@ -10,6 +10,7 @@ use crate::connect::access::{ClusterAccess, ClusterEndpoint};
 use crate::drive::ownership;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
+use crate::host::simulated::SimulatedHost;
 use crate::runner::{Runner, RunnerFuture};
 
 /// Subdirectory of the journal for data that runs copied from clusters.
@@ -19,40 +20,32 @@ impl Runner {
     /// Connects without taking the lease, for reading.
     pub fn connect<'a>(&'a self, access: &'a ClusterAccess) -> RunnerFuture<'a, Arc<Cluster>> {
         Box::pin(async move {
-            let cluster = self
-                .open_connection(access)
-                .await?
-                .allowing(access.plain_http.clone());
-            // Without a journal directory we own nothing on any cluster.
-            if let Ok(dir) = self.journal_dir() {
-                if let Some(holder) = self.read_unblocked(ownership::existing_holder).await? {
-                    cluster.introduce(holder);
-                }
-                cluster.keep_files_in(dir.join(COPIES));
+            if let Some(failure) = self.recent.failed_login(&access.endpoint) {
+                return Err(failure);
             }
+            let cluster = open_connection(self.simulated.as_deref(), access).await?;
+            if self.is_unverified(access) {
+                self.report(RunnerEvent::ServerUnverified);
+            }
+            self.introduce_to(&cluster).await?;
             Ok(Arc::new(cluster))
         })
     }
 
-    async fn open_connection(&self, access: &ClusterAccess) -> Result<Cluster, ConnectError> {
-        let settings = access.settings.clone();
-        if let (Some(host), Some(connection)) = (&self.simulated, access.connection()) {
-            return Cluster::from_client_of(connection, host.client(connection), settings).await;
-        }
-        match &access.endpoint {
-            ClusterEndpoint::Client(client) => Cluster::from_client(client.clone(), settings).await,
-            ClusterEndpoint::None => Ok(Cluster::none(settings)),
-            ClusterEndpoint::Hub(hub, login) => {
-                Cluster::connect_through(hub, login, settings).await
+    pub(super) fn is_unverified(&self, access: &ClusterAccess) -> bool {
+        self.simulated.is_none() && access.connection().is_some_and(Connection::is_unverified)
+    }
+
+    /// Tells a connection which journal it works for.
+    pub(super) async fn introduce_to(&self, cluster: &Cluster) -> Result<(), Failure> {
+        // Without a journal directory we own nothing on any cluster.
+        if let Ok(dir) = self.journal_dir() {
+            if let Some(holder) = self.read_unblocked(ownership::existing_holder).await? {
+                cluster.introduce(holder);
             }
-            ClusterEndpoint::Kubeconfig(connection) => {
-                let cluster = Cluster::connect_with(connection, settings).await?;
-                if connection.is_unverified() {
-                    self.report(RunnerEvent::ServerUnverified);
-                }
-                Ok(cluster)
-            }
+            cluster.keep_files_in(dir.join(COPIES));
         }
+        Ok(())
     }
 
     /// A run of another cluster is an error if the user named it, and is skipped otherwise.
@@ -95,6 +88,30 @@ impl Runner {
             });
         }
     }
+}
+
+/// A login plugin runs only if this process has no credentials from it yet.
+pub(super) async fn open_connection(
+    host: Option<&dyn SimulatedHost>,
+    access: &ClusterAccess,
+) -> Result<Cluster, ConnectError> {
+    let settings = access.settings.clone();
+    let cluster = match (&access.endpoint, host) {
+        (ClusterEndpoint::Kubeconfig(connection), Some(host)) => {
+            Cluster::from_client_of(connection, host.client(connection), settings).await?
+        }
+        (ClusterEndpoint::Kubeconfig(connection), None) => {
+            Cluster::connect_with(connection, settings).await?
+        }
+        (ClusterEndpoint::Hub(hub, login), _) => {
+            Cluster::connect_through(hub, login, settings).await?
+        }
+        (ClusterEndpoint::Client(client), _) => {
+            Cluster::from_client(client.clone(), settings).await?
+        }
+        (ClusterEndpoint::None, _) => Cluster::none(settings),
+    };
+    Ok(cluster.allowing(access.plain_http.clone()))
 }
 
 pub(crate) fn wrong_cluster(message: String) -> Failure {

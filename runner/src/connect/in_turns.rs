@@ -5,7 +5,7 @@ use std::panic::resume_unwind;
 use tokio::task::JoinSet;
 
 /// Each connection takes a socket, and perhaps a process for its login.
-const CLUSTERS_AT_ONCE: usize = 64;
+pub(super) const CLUSTERS_AT_ONCE: usize = 64;
 
 /// Runs one call for each cluster, and returns the answers as they came. A call is first polled when
 /// its turn comes, so a time limit inside it does not count the wait.

@@ -10,7 +10,7 @@ use crate::connect::contexts::{KnownContext, context_of, watch_context};
 use crate::documents::Documents;
 use crate::failure::{Failure, FailureCause};
 use crate::labels;
-use crate::runner::Runner;
+use crate::runner::{Runner, RunnerFuture};
 
 /// A connection, and how it was made.
 pub(crate) struct ReachedCluster {
@@ -148,13 +148,22 @@ impl Runner {
         wanted: Option<&str>,
         candidates: Vec<ClusterAccess>,
     ) -> Result<ReachedCluster, Failure> {
+        self.reach_with(wanted, candidates, Self::connect).await
+    }
+
+    pub(super) async fn reach_with(
+        &self,
+        wanted: Option<&str>,
+        candidates: Vec<ClusterAccess>,
+        connect: for<'a> fn(&'a Self, &'a ClusterAccess) -> RunnerFuture<'a, Arc<Cluster>>,
+    ) -> Result<ReachedCluster, Failure> {
         let mut failed = None;
         let mut other = None;
         for mut access in candidates {
             if wanted == Some(Cluster::NONE) {
                 access = access.without_cluster();
             }
-            match self.connect(&access).await {
+            match connect(self, &access).await {
                 Ok(cluster) if wanted.is_none_or(|wanted| wanted == cluster.id().as_str()) => {
                     return Ok(ReachedCluster { cluster, access });
                 }

@@ -8,4 +8,5 @@ pub(crate) mod locate;
 pub(crate) mod look;
 pub(crate) mod own_cluster;
 pub(crate) mod own_etcd;
+pub(crate) mod recent;
 pub(crate) mod reconnect;

@@ -15,7 +15,7 @@ const ATTEMPTS: u32 = 7;
 /// Caps a server's requested delay, since the user is waiting.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(10);
 
-/// Repeats the activity after a transient failure, so that must be safe.
+/// Repeats the activity after a transient failure, so that must be safe. A look tries only once.
 pub(crate) async fn run_directly<A: ClusterActivity>(
     cluster: &Arc<Cluster>,
     clock: &Arc<dyn Clock>,
@@ -29,6 +29,9 @@ pub(crate) async fn run_directly<A: ClusterActivity>(
     };
     let quiet = Arc::new(|_: String| {});
     let cx = ActivityContext::new(cluster.clone(), attempt, clock.clone(), quiet);
+    if cluster.has_silence_limit() {
+        return activity.run(cx).await;
+    }
     for attempt in 1..ATTEMPTS {
         match activity.clone().run(cx.clone()).await {
             Err(error) if error.kind == FailureKind::Transient && error.code != "unauthorized" => {

@@ -12,9 +12,7 @@ use windlass_workflows::fate::Harm;
 use windlass_workflows::{hook_and_stage, is_guard, lifted_text};
 
 use crate::connect::in_turns::in_turns;
-use crate::connect::locate::no_context;
-use crate::failure::Failure;
-use crate::inspect::elsewhere::within_limit;
+use crate::failure::{Failure, FailureClass};
 use crate::inspect::unfinished::is_harm_over;
 use crate::journal::{JournalView, retain_leftovers};
 use crate::plan::WorkflowInput;
@@ -76,31 +74,25 @@ impl ChangeSurvey {
         id: &str,
         runs: &[SurveyedRun],
     ) -> Result<(), Failure> {
-        let reach = runner.reach(Some(id), runner.candidates(id));
-        let cluster = within_limit(reach).await?.cluster;
-        if cluster.id().as_str() != id {
-            return Err(no_context(id));
-        }
+        let cluster = runner.look_at(id).await?;
         for SurveyedRun { state: run, model } in runs {
             for (key, change) in &run.held {
                 if model.is_some() && Harm::of(key).is_some() {
                     continue;
                 }
-                let read = Box::pin(look_up(&cluster, run, key, &change.prior));
-                match within_limit(async { Ok(read.await) }).await? {
+                match Box::pin(look_up(&cluster, run, key, &change.prior)).await {
                     Ok(Some(found)) => _ = self.in_force.insert((run.run, key.clone()), found),
                     Ok(None) => {}
-                    Err(error) => self.failures.push((runner.run_label(run), error.message)),
+                    Err(error) => self.note_unread(runner.run_label(run), error)?,
                 }
                 if is_guard(key) && self.is_in_force(run.run, key) == Some(true) {
-                    let read = Box::pin(find_lifted(&cluster));
-                    match within_limit(async { Ok(read.await) }).await? {
+                    match Box::pin(find_lifted(&cluster)).await {
                         Ok(Some(what)) => {
                             self.corrections
                                 .insert((run.run, key.clone()), lifted_text(&what));
                         }
                         Ok(None) => {}
-                        Err(error) => self.failures.push((runner.run_label(run), error.message)),
+                        Err(error) => self.note_unread(runner.run_label(run), error)?,
                     }
                 }
             }
@@ -111,11 +103,23 @@ impl ChangeSurvey {
         Ok(())
     }
 
+    fn note_unread(&mut self, cluster: String, error: ActivityError) -> Result<(), Failure> {
+        if error.code == "timeout" {
+            return Err(Failure::new(
+                FailureClass::Unavailable,
+                error.message,
+                "retry",
+            ));
+        }
+        self.failures.push((cluster, error.message));
+        Ok(())
+    }
+
     async fn read_harms(&mut self, runner: &Runner, cluster: &Arc<Cluster>, model: &RunModel) {
         let run = &model.view.state;
         let clock = runner.clock_of_run(run);
         for (harm, keys) in keys_by_harm(model) {
-            match within_limit(is_harm_over(cluster, &clock, &model.view, harm)).await {
+            match is_harm_over(cluster, &clock, &model.view, harm).await {
                 Ok(is_over) => {
                     for key in keys {
                         self.in_force.insert((run.run, key.to_owned()), !is_over);

@@ -216,7 +216,7 @@ impl Runner {
     async fn harms_over(&self, run: &RunModel) -> Result<Vec<Harm>, Failure> {
         let state = &run.view.state;
         let id = state.cluster.as_deref().unwrap_or(Cluster::NONE);
-        let cluster = self.connect_to(id).await?;
+        let cluster = self.look_at(id).await?;
         let clock = self.clock_of_run(state);
         let mut over = Vec::new();
         for Unfinished { harm, .. } in Unfinished::of(run) {

@@ -15,7 +15,6 @@ use windlass_workflows::network::NetworkMigration;
 use windlass_workflows::ovn_central::{OvnCentralAdd, OvnCentralRemove};
 use windlass_workflows::update::{ClusterUpdate, EusUpdate};
 
-use super::elsewhere::within_limit;
 use super::overtaken::{Asker, compare, read_field};
 use super::unfinished::unread;
 use crate::connect::access::ClusterAccess;
@@ -142,7 +141,7 @@ async fn rest(
     {
         return work(&back, found);
     }
-    match within_limit(planner.reached(&mut input)).await {
+    match planner.reached(&mut input).await {
         Ok(Some(why)) => match input.migration_mut() {
             // A migration that ends early leaves its health checks paused, for an adoption.
             Some(migration) if !migration.live && has_paused_checks(planner, &run.view).await? => {

@@ -12,7 +12,7 @@ use windlass_cluster::views::{AdmissionPolicy, MachineConfigPool, NodeHealthChec
 use windlass_cluster::{CallError, Cluster, Query};
 use windlass_engine::{Clock, Event, Json, OpenRun, PendingRevert};
 
-use super::elsewhere::{RunElsewhere, within_limit};
+use super::elsewhere::RunElsewhere;
 use super::leftovers::ChangeSurvey;
 use crate::connect::access::ClusterAccess;
 use crate::connect::in_turns::in_turns;
@@ -49,11 +49,10 @@ impl Runner {
             let runner = self.clone();
             let clock = self.clock_of_run(&runs[restored.index]);
             tasks.push(async move {
-                let found = within_limit(async {
-                    let cluster = runner.connect_to(&id).await?;
-                    runner.unowned_changes(&cluster, &clock).await
-                })
-                .await;
+                let found = match runner.look_at(&id).await {
+                    Ok(cluster) => runner.unowned_changes(&cluster, &clock).await,
+                    Err(failure) => Err(failure),
+                };
                 (id, restored, found)
             });
         }
@@ -127,8 +126,8 @@ impl Runner {
         access: &'a ClusterAccess,
         runs: &'a [OpenRun],
     ) -> RunnerFuture<'a, Vec<String>> {
-        Box::pin(within_limit(async move {
-            let cluster = self.reporting_to(|_| {}).connect(access).await?;
+        Box::pin(async move {
+            let cluster = self.reporting_to(|_| {}).look_through(access).await?;
             let id = Some(cluster.id().as_str());
             if runs.iter().any(|run| run.cluster.as_deref() == id) {
                 return Ok(Vec::new());
@@ -137,7 +136,7 @@ impl Runner {
                 .unowned_changes(&cluster, &access.settings.clock)
                 .await?;
             Ok(found.into_iter().map(|change| change.text).collect())
-        }))
+        })
     }
 
     async fn unowned_changes(

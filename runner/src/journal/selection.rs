@@ -22,7 +22,7 @@ impl Runner {
             };
             let cluster = match self.known_cluster(&journal, connection, context) {
                 Some(cluster) => cluster,
-                None => self.connect(access).await?.id().to_string(),
+                None => self.look_through(access).await?.id().to_string(),
             };
             Ok(journal.limited_to(ContextScope {
                 context: context.to_owned(),

@@ -75,7 +75,12 @@ impl Runner {
             if RunKind::of(&start) != RunKind::Fleet
                 && !has_ended
                 && let Some(id) = runner.known_witnesses(&start)?.pop()
-                && within(WORKER_LIMIT, runner.await_worker(&start, &id, decision)).await?
+                && let cluster = runner.look_at(&id).await?
+                && within(
+                    WORKER_LIMIT,
+                    runner.await_worker(&start, &cluster, decision),
+                )
+                .await?
             {
                 return Ok(());
             }
@@ -87,12 +92,11 @@ impl Runner {
     async fn await_worker(
         &self,
         run: &OpenRun,
-        cluster: &str,
+        cluster: &Cluster,
         decision: RunPosition,
     ) -> Result<bool, Failure> {
-        let cluster = self.connect_to(cluster).await?;
         loop {
-            let positions = read_positions(&cluster).await?;
+            let positions = read_positions(cluster).await?;
             if positions.get(&run.run).is_some_and(|it| it.has(&decision)) {
                 return Ok(true);
             }

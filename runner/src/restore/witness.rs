@@ -292,10 +292,10 @@ impl Runner {
         for id in clusters {
             let runner = self.clone();
             let call = call.clone();
-            calls.push(within(WRITE_LIMIT, async move {
-                let cluster = runner.connect_to(&id).await?;
-                call(cluster).await
-            }));
+            calls.push(async move {
+                let cluster = runner.look_at(&id).await?;
+                within(WRITE_LIMIT, call(cluster)).await
+            });
         }
         in_turns(calls).await
     }

@@ -2,7 +2,6 @@
 //! it too, and can hand back a history that continues this journal's.
 
 use std::sync::PoisonError;
-use std::time::Duration;
 
 use windlass_cluster::lease;
 use windlass_engine::RunId;
@@ -10,9 +9,6 @@ use windlass_engine::RunId;
 use crate::drive::session::Session;
 use crate::replica::{ReplicaOptions, SavedReplica};
 use crate::runner::{Runner, RunnerFuture};
-
-/// A command waits this long for a cluster that does not answer.
-const LOOK_LIMIT: Duration = Duration::from_secs(3);
 
 impl Runner {
     pub(crate) fn note_unreplicated(&self, run: RunId) {
@@ -48,13 +44,13 @@ impl Runner {
                 return Ok(());
             }
             let look = async {
-                let cluster = self.connect_to(state.cluster.as_deref()?).await.ok()?;
+                let cluster = self.look_at(state.cluster.as_deref()?).await.ok()?;
                 // A holder may be a copy of this journal, which writes to the same replica.
                 let is_ours = lease::is_released(&cluster).await.ok()?
                     && self.adopter_of(&cluster, run).await.ok()?.is_none();
                 is_ours.then_some(cluster)
             };
-            let Ok(Some(cluster)) = tokio::time::timeout(LOOK_LIMIT, look).await else {
+            let Some(cluster) = look.await else {
                 return Ok(());
             };
             let options = ReplicaOptions {

@@ -10,7 +10,7 @@ use clap::{ArgMatches, FromArgMatches as _};
 use windlass_cluster::own_secrets;
 use windlass_runner::approval::PresentedToken;
 use windlass_runner::{
-    Failure, FailureClass, JournalLocation, Runner, find_worker, is_replica_chosen,
+    Failure, FailureClass, JournalLocation, ReplicaOptions, Runner, find_worker, is_replica_chosen,
 };
 
 use crate::app::{App, runner_at};
@@ -119,7 +119,8 @@ fn parse(words: &[OsString]) -> Result<(Cli, Runner, Channels), ExitCode> {
         .ok()
         .flatten()
         .cloned();
-    let runner = runner_at(&cli.global.ui(), journal);
+    let replica = planned_replica(config::innermost(&matches), &config, journal.as_ref());
+    let runner = runner_at(&cli.global.ui(), journal).planning_for(replica);
     refuse_mirror_of_etcd(&runner, config::innermost(&matches)).map_err(fail)?;
     Ok((
         cli,
@@ -130,6 +131,26 @@ fn parse(words: &[OsString]) -> Result<(Cli, Runner, Channels), ExitCode> {
             bell: config.bell(),
         },
     ))
+}
+
+/// `plan` has no option for the replica, so it assumes the one that `start` would get.
+fn planned_replica(
+    options: &ArgMatches,
+    config: &Config,
+    journal: Option<&JournalLocation>,
+) -> ReplicaOptions {
+    let named = options.try_get_one::<String>("mirror").ok().flatten();
+    let is_chosen = matches!(journal, Some(JournalLocation::Folder(dir)) if is_replica_chosen(dir));
+    let target = if is_chosen {
+        named
+    } else {
+        named.or(config.replica())
+    };
+    ReplicaOptions {
+        target: target.cloned(),
+        defaults_to_cluster: true,
+        ..ReplicaOptions::default()
+    }
 }
 
 fn refuse_mirror_of_etcd(runner: &Runner, options: &ArgMatches) -> Result<(), Failure> {

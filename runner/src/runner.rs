@@ -24,6 +24,7 @@ use crate::host::simulated::SimulatedHost;
 use crate::journal::{
     EtcdLocation, FollowedRuns, JournalLocation, JournalView, LazyEtcd, ScratchFiles,
 };
+use crate::replica::ReplicaOptions;
 use crate::report::hints::{ClusterOptions, JournalOptions};
 use crate::shared::SharedContexts;
 
@@ -52,6 +53,7 @@ pub struct Runner {
     /// By cluster id, with the time of the lookup.
     pub(crate) cluster_options: Arc<Mutex<BTreeMap<String, (Instant, ClusterOptions)>>>,
     pub(crate) leases: HeldLeases,
+    pub(crate) planned_replica: Option<ReplicaOptions>,
     pub(crate) token: Option<Arc<PresentedToken>>,
     /// By cluster id.
     pub(crate) clocks: Arc<Mutex<BTreeMap<String, Arc<dyn Clock>>>>,
@@ -88,6 +90,7 @@ impl Runner {
             journal_options: Arc::default(),
             cluster_options: Arc::default(),
             leases: HeldLeases::default(),
+            planned_replica: None,
             token: None,
             clocks: Arc::default(),
             unreplicated: Arc::default(),

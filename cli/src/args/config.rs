@@ -310,6 +310,11 @@ impl Config {
             .map_or_else(|| PathBuf::from(path), |folder| folder.join(path))
     }
 
+    /// The replica of journals that have none yet.
+    pub(crate) fn replica(&self) -> Option<&String> {
+        self.values(REPLICA).first()
+    }
+
     /// Whether to ring the terminal bell when a run needs attention.
     pub(crate) fn bell(&self) -> bool {
         self.values(BELL)

@@ -14,6 +14,7 @@ mod planner;
 mod preflight;
 mod prepared;
 mod read_only;
+mod replica;
 mod standing;
 mod stops;
 mod survey;

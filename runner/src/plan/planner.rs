@@ -262,12 +262,9 @@ pub(super) async fn plan_with_checks(
         registry: &registry,
     };
     let mut plan = plan(&found);
+    let central = draft.central.as_ref();
+    let kube_ovn = central.map(CentralReport::namespace).unwrap_or_default();
     for &role in &draft.options.roles {
-        let kube_ovn = draft
-            .central
-            .as_ref()
-            .map(CentralReport::namespace)
-            .unwrap_or_default();
         match roles::missing(cluster, workflow, role, &kube_ovn).await {
             Ok(blocker) if is_read_only => plan.warnings.extend(blocker),
             Ok(blocker) => plan.blockers.extend(blocker),
@@ -299,6 +296,10 @@ pub(super) async fn plan_with_checks(
     prepared.runbook = runbook::of_plan(&prepared, &draft, cluster, &registry);
     if planner.dump.is_some() {
         prepared.runbook.mark_as_of_dump();
+    }
+    // A runbook has no replica, and a login that only reads starts no run.
+    if !is_read_only {
+        planner.add_replica(&mut prepared, &kube_ovn).await;
     }
     Ok((prepared, draft.preflight))
 }

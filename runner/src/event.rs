@@ -162,6 +162,11 @@ pub enum RunnerEvent<'a> {
         replica: &'a str,
         cause: &'a str,
     },
+    /// A line for each backup of an adopted run that this machine lacks.
+    BackupsLeftBehind {
+        run: RunId,
+        backups: &'a [String],
+    },
     /// Where an adopted run's etcd backups go on this machine.
     BackupsGoTo {
         run: RunId,

@@ -25,6 +25,7 @@ pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
             | RunnerEvent::PoolNotClosed { .. }
             | RunnerEvent::SafeWriteNotRecorded { .. }
             | RunnerEvent::BackupsUnusable { .. }
+            | RunnerEvent::BackupsLeftBehind { .. }
             | RunnerEvent::DefaultReplicaKept { .. }
             | RunnerEvent::ClusterTakenAsGone { .. }
             | RunnerEvent::ProbeNotAllowed { .. }
@@ -86,6 +87,7 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             replica,
             cause,
         } => backups_unusable(run, replica, cause),
+        RunnerEvent::BackupsLeftBehind { run, backups } => return left_behind(run, backups),
         RunnerEvent::BackupsGoTo { run, dir } => backups_go_to(run, dir),
         RunnerEvent::DefaultReplicaKept { journal, cause } => default_replica_kept(journal, cause),
         RunnerEvent::ClusterTakenAsGone { cause } => format!("the cluster counts as gone: {cause}"),
@@ -258,6 +260,15 @@ fn backups_unusable(run: RunId, replica: &str, cause: &str) -> String {
          machine, or name another directory: windlass adopt --from {} {run:#} --etcd-backup DIR",
         quote(replica)
     )
+}
+
+fn left_behind(run: RunId, backups: &[String]) -> Vec<String> {
+    let mut lines = vec![format!(
+        "warning: the backups of run {run:#} stayed on the machine that made them, and the run \
+         does not make them again. Copy them from there, or make your own before it goes on:"
+    )];
+    lines.extend(backups.iter().map(|backup| format!("  {backup}")));
+    lines
 }
 
 fn backups_go_to(run: RunId, dir: &str) -> String {

@@ -263,6 +263,7 @@ impl RunAdoption<'_> {
         }
         session.record_safe_writes(writes);
         for run in &adopted {
+            self.runner.report_left_backups(run.run)?;
             self.place_backups(&cluster, run).await?;
         }
         // Only now: until the import, this journal's own replica may be ahead of it.

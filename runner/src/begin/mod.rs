@@ -3,6 +3,7 @@
 pub(crate) mod adopt;
 pub(crate) mod allowed;
 pub(crate) mod applied;
+mod left_backups;
 pub(crate) mod resume;
 pub(crate) mod start;
 pub(crate) mod watch;

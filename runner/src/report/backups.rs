@@ -1,4 +1,6 @@
-//! Where a run has put its backups.
+//! Where a run has put its backups. No replica has their files, so each is looked for on this machine.
+
+use std::path::Path;
 
 use windlass_activities::backup::{CopyEtcdBackup, UploadEtcdBackup};
 use windlass_activities::card::ClusterActivity as _;
@@ -31,6 +33,8 @@ pub(super) struct Backup {
     place: String,
     /// The first names the place. A command has a line of its own.
     pub(super) lines: Vec<String>,
+    /// Whether it is a file that this machine lacks.
+    is_missing: bool,
 }
 
 impl BackupKind {
@@ -68,6 +72,7 @@ impl BackupKind {
                 Backup {
                     lines: vec![format!("backup of etcd: {place}, uploaded with {program}")],
                     place,
+                    is_missing: false,
                 }
             }
             Self::Network => {
@@ -82,7 +87,9 @@ impl BackupKind {
                 let database = input.to::<BackUpDatabase>().ok()?.database;
                 let copy: DatabaseCopy = output.to().ok()?;
                 let mut backup = Backup::at(&format!("the {database} database"), copy.path);
-                backup.lines.extend(restore_lines(&copy.evidence));
+                if !backup.is_missing {
+                    backup.lines.extend(restore_lines(&copy.evidence));
+                }
                 backup
             }
             Self::Velero => {
@@ -90,14 +97,16 @@ impl BackupKind {
                 Backup {
                     lines: vec![place.clone()],
                     place,
+                    is_missing: false,
                 }
             }
             Self::HostedSnapshot => {
                 let snapshot: EtcdSnapshot = output.to().ok()?;
-                Backup {
-                    lines: vec![snapshot.summary()],
-                    place: snapshot.path,
+                let mut backup = Backup::at("etcd", snapshot.path.clone());
+                if !backup.is_missing {
+                    backup.lines = vec![snapshot.summary()];
                 }
+                backup
             }
             Self::HostedDatabase => {
                 let file: EtcdFile = output.to().ok()?;
@@ -108,33 +117,52 @@ impl BackupKind {
 }
 
 impl Backup {
+    /// A file in a directory that only its owner may read counts as present.
     fn at(what: &str, place: String) -> Self {
+        let is_missing = matches!(Path::new(&place).try_exists(), Ok(false));
+        let line = if is_missing {
+            format!("backup of {what}, not on this machine: {place}")
+        } else {
+            format!("backup of {what}: {place}")
+        };
         Self {
-            lines: vec![format!("backup of {what}: {place}")],
+            lines: vec![line],
             place,
+            is_missing,
         }
     }
 }
 
-/// The backups of a run, line by line, except those that its result or its error names.
+/// The backups of a run, line by line, except those that its result or its error names rightly.
 pub fn lines(view: &RunView) -> Vec<String> {
-    let mut named = match &view.state.ended {
+    let named = match &view.state.ended {
         Some(RunEnd::Failed(error) | RunEnd::Cancelled(error)) => vec![error.clone()],
         Some(RunEnd::Completed(_)) | None => follow_up(&view.state),
     };
-    let mut lines = Vec::new();
+    let mut backups = backups_of(view);
+    backups.retain(|it| it.is_missing || !named.iter().any(|text| text.contains(&it.place)));
+    backups.into_iter().flat_map(|it| it.lines).collect()
+}
+
+/// One line for each backup of a run whose file this machine lacks.
+pub(crate) fn missing(view: &RunView) -> Vec<String> {
+    let missing = backups_of(view).into_iter().filter(|it| it.is_missing);
+    missing.flat_map(|it| it.lines).collect()
+}
+
+fn backups_of(view: &RunView) -> Vec<Backup> {
+    let mut backups: Vec<Backup> = Vec::new();
     for step in &view.steps {
         if let StepKind::Activity { name, input, .. } = &step.kind
             && let Some(kind) = BackupKind::of(name)
             && let Some(output) = &step.output
             && let Some(backup) = kind.read(input, output)
-            && !named.iter().any(|text| text.contains(&backup.place))
+            && !backups.iter().any(|it| it.place.contains(&backup.place))
         {
-            named.push(backup.lines.join("\n"));
-            lines.extend(backup.lines);
+            backups.push(backup);
         }
     }
-    lines
+    backups
 }
 
 #[cfg(test)]
@@ -150,17 +178,22 @@ mod tests {
 
     #[test]
     fn the_short_history_and_the_result_name_each_backup() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name).display().to_string();
+        for name in ["0.db", "1.db", "network.json"] {
+            std::fs::write(path(name), "").unwrap();
+        }
         let mut events = Vec::new();
         for number in 0..3 {
             let input = json!({"database": Database::Northbound, "folder": "f"});
-            let copy = json!({"path": format!("/copies/{number}.db"), "bytes": 1, "sha256": "",
+            let copy = json!({"path": path(&format!("{number}.db")), "bytes": 1, "sha256": "",
                 "evidence": "copied from pod a; to restore it: ovsdb-client restore < x"});
             events.extend([
                 step(number, "back-up-ovn-database", &input),
                 done(number, &copy),
             ]);
         }
-        let copy = json!({"path": "/copies/network.json", "sha256": "", "evidence": ""});
+        let copy = json!({"path": path("network.json"), "sha256": "", "evidence": ""});
         events.extend([step(3, "back-up-network", &json!({})), done(3, &copy)]);
         for number in 4..40 {
             events.extend([step(number, "read", &json!({})), done(number, &Value::Null)]);
@@ -172,9 +205,11 @@ mod tests {
         let result = lines(&RunView::fold(&records).unwrap());
         for text in [short.join("\n"), result.join("\n")] {
             for place in ["0.db", "1.db", "2.db", "network.json"] {
-                assert!(text.contains(&format!(": /copies/{place}")), "{text}");
+                assert!(text.contains(&format!(": {}", path(place))), "{text}");
             }
-            assert_eq!(text.matches("\novsdb-client restore < x").count(), 3);
+            assert_eq!(text.matches("\novsdb-client restore < x").count(), 2);
+            let missing = format!("not on this machine: {}", path("2.db"));
+            assert!(text.contains(&missing), "{text}");
         }
     }
 }

@@ -1,0 +1,20 @@
+//! Names the backups that an adopted run has left on the machine that made them.
+
+use windlass_engine::RunId;
+
+use crate::event::RunnerEvent;
+use crate::failure::Failure;
+use crate::report::backups;
+use crate::runner::Runner;
+
+impl Runner {
+    /// The run does not make them again, so its next steps go ahead without them.
+    pub(super) fn report_left_backups(&self, run: RunId) -> Result<(), Failure> {
+        let backups = backups::missing(&self.view()?.run(run)?.view);
+        if !backups.is_empty() {
+            let backups = backups.as_slice();
+            self.report(RunnerEvent::BackupsLeftBehind { run, backups });
+        }
+        Ok(())
+    }
+}

@@ -42,6 +42,8 @@ pub enum FailureCause {
     PermissionMissing,
     /// This process has learned that the journal was restored from a backup.
     Restored { sign: String },
+    /// The log of a journal in a directory has a damaged record.
+    LogDamaged,
     /// This runner's claim in etcd has ended.
     ClaimLost,
     /// No known kubeconfig context leads to the cluster with this id.
@@ -79,7 +81,7 @@ impl Failure {
     }
 
     #[must_use]
-    pub(crate) fn because(self, cause: FailureCause) -> Self {
+    pub fn because(self, cause: FailureCause) -> Self {
         Self { cause, ..self }
     }
 
@@ -135,6 +137,9 @@ impl std::error::Error for Failure {}
 
 const FIX_AND_RETRY: &str = "fix this, then retry";
 
+const SEE_DAMAGE: &str =
+    "`windlass verify` shows the damage, and `windlass repair` what it would cost";
+
 const VERIFY: &str = "run `windlass verify`, then retry";
 
 impl From<JournalError> for Failure {
@@ -143,11 +148,10 @@ impl From<JournalError> for Failure {
             return cause.clone().into();
         }
         let (kind, next) = match &error {
-            JournalError::Corrupt { .. } => (
-                FailureClass::Damaged,
-                "`windlass verify` shows the damage, and `windlass repair` what it would cost"
-                    .to_owned(),
-            ),
+            JournalError::Corrupt { .. } => {
+                let failure = Self::new(FailureClass::Damaged, error.to_string(), SEE_DAMAGE);
+                return failure.because(FailureCause::LogDamaged);
+            }
             JournalError::BadIdentity { path } => (
                 FailureClass::Damaged,
                 format!(

@@ -162,7 +162,11 @@ impl CliCommand {
     }
 
     pub(crate) async fn run(self, app: &App) -> Outcome {
-        let outcome = Box::pin(self.dispatch(app)).await;
+        let names_other_journals = matches!(self, Self::Journal(_));
+        let mut outcome = Box::pin(self.dispatch(app)).await;
+        if !names_other_journals {
+            outcome = outcome.map_err(|failure| app.runner.with_replica_advice(failure));
+        }
         app.runner.replicate_requests().await;
         // A look that was given up may have left a login at its prompt.
         windlass_cluster::await_login_prompts().await;

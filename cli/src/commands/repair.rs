@@ -3,7 +3,7 @@
 use serde_json::json;
 use windlass_engine::journal::{Examined, Loss, Repaired, RunLoss, examine};
 use windlass_runner::report::format::{self, PushLine as _};
-use windlass_runner::{Failure, FailureClass, current_user};
+use windlass_runner::{Failure, FailureCause, FailureClass, current_user};
 
 use crate::app::App;
 use crate::commands::verify;
@@ -55,14 +55,10 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             FailureClass::NeedsPerson,
             "a repair loses the events listed above; nothing was changed",
             "`windlass repair --yes`; a backup helps only if it is newer than the damaged record",
-        ));
+        )
+        .because(FailureCause::LogDamaged));
     }
-    if !args.yes
-        && !app
-            .ui
-            .confirm("Repair the journal and lose this? [y/N]")
-            .await
-    {
+    if !args.yes && !confirm(app).await {
         print_object(app, &loss, None)?;
         app.ui.info("nothing was changed");
         return Ok(Exit::NeedsPerson);
@@ -84,6 +80,15 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     Ok(Exit::Done)
 }
 
+async fn confirm(app: &App) -> bool {
+    if let Some(advice) = app.runner.replica_advice() {
+        app.ui.prose(&advice);
+    }
+    app.ui
+        .confirm("Repair the journal and lose this? [y/N]")
+        .await
+}
+
 /// Describes the loss for review before the repair.
 fn describe(loss: &Loss) -> String {
     let Loss {
@@ -101,10 +106,7 @@ fn describe(loss: &Loss) -> String {
          which {readable} can still be read"
     ));
     if damage.at_tail {
-        text.line(
-            "only the last write is damaged: after a crash, `windlass resume` removes it and no \
-             progress is lost",
-        );
+        text.line(verify::AT_TAIL);
     }
     if !accounted {
         text.line("more may be lost, so every open run may have lost events");

@@ -7,7 +7,7 @@ use windlass_engine::archive::Archive;
 use windlass_engine::journal::{Damage, verify};
 use windlass_etcd::EtcdStore;
 use windlass_runner::report::format::{self, PushLine as _};
-use windlass_runner::{Failure, FailureClass};
+use windlass_runner::{Failure, FailureCause, FailureClass};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -177,14 +177,18 @@ fn verify_journal(app: &App) -> Outcome {
     }
 }
 
+/// The log itself does not show whether a crash has torn its last write, or its end was cut off.
+pub(crate) const AT_TAIL: &str = "`windlass resume` removes this incomplete last write. That is \
+    enough after a crash, but a log that was cut short has lost more";
+
 fn damaged(damage: &Damage) -> Failure {
     let next = if damage.at_tail {
-        "`windlass resume` removes this incomplete last write; no progress is lost"
+        AT_TAIL
     } else {
         "`windlass repair` keeps everything before the damage; a backup helps only if it is newer \
          than that record"
     };
-    Failure::new(FailureClass::Damaged, describe(damage), next)
+    Failure::new(FailureClass::Damaged, describe(damage), next).because(FailureCause::LogDamaged)
 }
 
 /// Where the log is damaged, in one line.

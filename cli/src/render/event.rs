@@ -193,7 +193,7 @@ fn recovery(note: &RecoveryNote) -> Option<String> {
             last_good,
         } => Some(format!(
             "journal: removed an incomplete last write from {} ({bytes} bytes after record \
-             {last_good}); no progress was lost",
+             {last_good})",
             segment.display()
         )),
         RecoveryNote::StoreRebuilt {

@@ -1,6 +1,8 @@
 //! Exact output for a damaged journal: intact records, then the damage and the next command. A
 //! repair prompts first.
 
+use serde_json::json;
+
 use crate::support::{CliHarness, CommandOutput, crafted, id, open};
 
 /// A journal with a flipped bit in record 34, the cancellation of run 6. Run 7 follows it.
@@ -128,6 +130,47 @@ fn repair_shows_the_loss_prompts_and_reports() {
         4,
         "run 7 is lost whole"
     );
+}
+
+#[test]
+fn advice_names_the_replica_first_and_promises_nothing() {
+    let cut = CliHarness::new();
+    crafted(&cut.journal());
+    let segment = cut.journal().join("log/00000001.seg");
+    let bytes = std::fs::read(&segment).unwrap();
+    let end = bytes.windows(11).position(|it| it == b"window over");
+    std::fs::write(&segment, &bytes[..end.unwrap()]).unwrap();
+    let flipped = damaged();
+    let written = json!({"held_to": 40});
+    let forbidden = json!({"held_to": 0, "error": "permission missing"});
+    for (target, state, advice) in [
+        ("cluster", &written, Some("resume --journal NEW`")),
+        (
+            "/share",
+            &written,
+            Some("adopt --journal NEW --from /share "),
+        ),
+        ("cluster", &forbidden, None),
+    ] {
+        let saved = json!({"target": target, "required": false, "vouches": false, "state": state});
+        for (cli, command) in [
+            (&flipped, "verify"),
+            (&flipped, "resume"),
+            (&flipped, "repair"),
+            (&cut, "verify"),
+            (&cut, "repair"),
+        ] {
+            std::fs::write(cli.journal().join("mirror.json"), saved.to_string()).unwrap();
+            let said = cli.windlass(&[command]).transcript();
+            assert_eq!(
+                said.contains("next: the replica in "),
+                advice.is_some(),
+                "{said}"
+            );
+            assert!(advice.is_none_or(|it| said.contains(it)), "{said}");
+            assert!(!said.contains("no progress"), "{said}");
+        }
+    }
 }
 
 #[test]

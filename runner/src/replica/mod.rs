@@ -2,6 +2,7 @@
 
 mod attached;
 mod configure;
+mod damage;
 mod leave;
 mod lost;
 mod lost_ends;

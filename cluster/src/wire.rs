@@ -26,12 +26,13 @@ pub(crate) async fn round_trip(
     request: Request<Vec<u8>>,
     silence: Duration,
 ) -> Result<Response<Vec<u8>>, CallFailure> {
-    if request.method() != Method::GET {
-        in_time(CALL_LIMIT, receive(client, request, CALL_LIMIT)).await?
-    } else if request.uri().path().contains(Lease::RESOURCE.api_version) {
-        in_time(CALL_LIMIT, receive(client, request, silence)).await?
+    let is_read = request.method() == Method::GET;
+    let is_lease = request.uri().path().contains(Lease::RESOURCE.api_version);
+    let answer = receive(client, request, if is_read { silence } else { CALL_LIMIT });
+    if is_read && !is_lease {
+        answer.await
     } else {
-        receive(client, request, silence).await
+        in_time(CALL_LIMIT, answer).await?
     }
 }
 

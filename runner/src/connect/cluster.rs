@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use windlass_cluster::{Cluster, ConnectError, Connection};
+use windlass_cluster::{Cluster, Connection};
 use windlass_engine::{OpenRun, RunId};
 use windlass_workflows::local_use_of;
 
-use crate::connect::access::{ClusterAccess, ClusterEndpoint};
+use crate::connect::access::ClusterAccess;
+use crate::connect::open::open_connection;
 use crate::drive::ownership;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
-use crate::host::simulated::SimulatedHost;
 use crate::runner::{Runner, RunnerFuture};
 
 /// Subdirectory of the journal for data that runs copied from clusters.
@@ -88,30 +88,6 @@ impl Runner {
             });
         }
     }
-}
-
-/// A login plugin runs only if this process has no credentials from it yet.
-pub(super) async fn open_connection(
-    host: Option<&dyn SimulatedHost>,
-    access: &ClusterAccess,
-) -> Result<Cluster, ConnectError> {
-    let settings = access.settings.clone();
-    let cluster = match (&access.endpoint, host) {
-        (ClusterEndpoint::Kubeconfig(connection), Some(host)) => {
-            Cluster::from_client_of(connection, host.client(connection), settings).await?
-        }
-        (ClusterEndpoint::Kubeconfig(connection), None) => {
-            Cluster::connect_with(connection, settings).await?
-        }
-        (ClusterEndpoint::Hub(hub, login), _) => {
-            Cluster::connect_through(hub, login, settings).await?
-        }
-        (ClusterEndpoint::Client(client), _) => {
-            Cluster::from_client(client.clone(), settings).await?
-        }
-        (ClusterEndpoint::None, _) => Cluster::none(settings),
-    };
-    Ok(cluster.allowing(access.plain_http.clone()))
 }
 
 pub(crate) fn wrong_cluster(message: String) -> Failure {

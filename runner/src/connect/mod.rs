@@ -6,6 +6,7 @@ pub(crate) mod contexts;
 pub(crate) mod in_turns;
 pub(crate) mod locate;
 pub(crate) mod look;
+mod open;
 pub(crate) mod own_cluster;
 pub(crate) mod own_etcd;
 pub(crate) mod recent;

@@ -8,8 +8,8 @@ use tokio::sync::watch;
 use windlass_cluster::{Cluster, ConnectError, Connection, HubLogin};
 
 use super::access::{ClusterAccess, ClusterEndpoint};
-use super::cluster::open_connection;
 use super::in_turns::CLUSTERS_AT_ONCE;
+use super::open::open_connection;
 use crate::failure::{Failure, FailureClass};
 use crate::host::simulated::SimulatedHost;
 

@@ -17,6 +17,7 @@ mod inherit;
 mod journal;
 mod kube_ovn;
 mod limits;
+mod login;
 mod newer;
 mod nights;
 mod one_screen;

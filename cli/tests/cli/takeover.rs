@@ -39,8 +39,17 @@ fn write_run(cli: &CliHarness, cluster: &str, backups: &str) {
     if let Event::ActivityScheduled { input, .. } = &mut find {
         *input = Json::of(&json!({"pool": "worker", "was": "old"})).unwrap();
     }
+    let back_up = scheduled(2, "back-up-network", Effect::Observe, "copy the network");
+    let copy = json!({"path": cli.path("lost.json"), "sha256": "", "evidence": ""});
+    let copied = Event::ActivityCompleted {
+        command: CommandId(2),
+        attempt: 1,
+        output: Json::of(&copy).unwrap(),
+        evidence: None,
+    };
     let mut journal = open(&cli.journal());
-    let events = vec![(0, first), (1, labels), (2, held), (3, find)];
+    let events = [first, labels, held, back_up, copied, find];
+    let events = (0..).zip(events).collect();
     append(&mut journal, id(1), 1, events);
     Box::new(journal).close().unwrap();
 }
@@ -83,6 +92,10 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
         "pool worker was left open, and is paused again",
     );
     expect(&adopted, 3, "will fail at its next etcd backup");
+    expect(&adopted, 3, "stayed on the machine that made them");
+    let lost = "not on this machine: PLACE/lost.json";
+    expect(&adopted, 3, lost);
+    expect(&other("status"), 0, lost);
     let moved = other(&format!("{adopt} --etcd-backup {}", path("here")));
     expect(&moved, 3, "/here on this machine");
     assert!(!moved.err.contains("was left open"), "{}", moved.err);

@@ -464,7 +464,7 @@ fn a_role_without_secrets_gets_a_warning_and_its_run() {
     let site = Site::new(600.0);
     site.fail_secrets(FaultEffect::Forbidden);
     let (worker, ..) = site.start_before_window(&[]);
-    let warning = "warning: the journal is not copied to the cluster";
+    let warning = "would not survive the loss of this machine";
     assert!(worker.log().contains(warning), "{}", worker.log());
     expect(
         &site.laptop,

@@ -55,10 +55,11 @@ fn listed(served: &Served) -> Value {
     let all: Vec<Value> = try_until("the cluster's answer", || {
         let output = served.run(&["leftovers", "-o", "json"]);
         let notices = String::from_utf8(output.stderr).unwrap();
-        assert!(output.status.success(), "{notices}");
         if notices.contains("no answer within") {
             return Err(notices);
         }
+        let is_checked = !notices.contains("can't check");
+        assert_eq!(output.status.success(), is_checked, "{notices}");
         Ok(serde_json::from_slice(&output.stdout).unwrap())
     });
     let pairs = all
@@ -94,7 +95,7 @@ async fn a_deleted_policy_is_not_said_to_hold_the_nodes() {
         &["admission-policy/windlass-tickets"],
     );
     try_until("the correction", || {
-        let text = served.succeed(&["leftovers"]);
+        let text = String::from_utf8(served.run(&["leftovers"]).stdout).unwrap();
         if text.contains("windlass-tickets was lifted") {
             Ok(())
         } else {

@@ -21,9 +21,22 @@ fn update_needs_no_secrets_and_canary_needs_its_role_up_front() {
          roles",
     );
     assert!(cluster.sim.audit().records().is_empty());
-    expect(
-        &cluster.run("start cluster-update --to latest --yes"),
-        0,
-        "warning: certificates: ",
-    );
+    let lost = "would not survive the loss of this machine";
+    let planned = cluster.run("plan cluster-update --to latest");
+    expect(&planned, 0, lost);
+    let grant = "windlass rbac cluster-update --replica cluster --to-user USER | oc ";
+    expect(&planned, 0, grant);
+    let with_share = cluster.run("start cluster-update --to latest --replica share");
+    assert!(!with_share.err.contains(lost), "{}", with_share.err);
+
+    // The warning is no part of the digest.
+    let (_, digest) = with_share.err.rsplit_once("--digest ").unwrap();
+    let started = cluster.run(&format!(
+        "start cluster-update --to latest --yes --digest {}",
+        digest.trim()
+    ));
+    expect(&started, 0, "warning: certificates: ");
+    let said = started.transcript();
+    assert_eq!(said.matches(lost).count(), 1, "{said}");
+    assert!(!said.contains("is not copied to the cluster"), "{said}");
 }

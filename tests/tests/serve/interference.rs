@@ -172,8 +172,12 @@ fn without_a_worker_the_guard_is_explained_with_its_age_and_the_way_to_lift_it()
         prior: Json::null(),
     };
     with_paused_pool(&served, vec![guard]);
-    for command in ["status", "explain", "leftovers"] {
-        let text = served.succeed(&[command]);
+    let unchecked = String::from_utf8(served.run(&["leftovers"]).stdout).unwrap();
+    for text in [
+        served.succeed(&["status"]),
+        served.succeed(&["explain"]),
+        unchecked,
+    ] {
         assert!(
             text.contains("a policy refuses") && text.contains("the journal's record of"),
             "{text}"

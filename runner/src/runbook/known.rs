@@ -1,11 +1,14 @@
 //! What the earlier steps of a run tell about the next one.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::check::CheckMigration;
+use windlass_activities::network::prepared::CheckPrepared;
 use windlass_activities::network::reboot::{Boots, ReadBoots};
+use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::openshift::channel::AwaitUpdatesRetrieved;
 use windlass_activities::openshift::round::AwaitRound;
 use windlass_activities::ovn_central::check::{CentralReport, CheckCentral};
@@ -40,6 +43,8 @@ pub(super) struct KnownSoFar<'a> {
     pub(super) has_rounds: bool,
     /// Whether it is the offline migration from OpenShift SDN, from its start.
     pub(super) leaves_sdn: bool,
+    /// The boot IDs that the run itself has seen before the switch.
+    pub(super) prepared_boots: BTreeSet<String>,
     /// Each reading of the boot IDs, and its time.
     pub(super) boots: Vec<(Boots, Timestamp)>,
     pub(super) central: Option<CentralReport>,
@@ -61,6 +66,7 @@ impl<'a> KnownSoFar<'a> {
             has_offers: false,
             has_rounds: false,
             leaves_sdn: false,
+            prepared_boots: BTreeSet::new(),
             boots: Vec::new(),
             central: None,
             members: None,
@@ -88,6 +94,10 @@ impl<'a> KnownSoFar<'a> {
         } else if let Some(check) = call.input::<CheckMigration>() {
             self.leaves_sdn =
                 check.from == NetworkPlugin::OpenShiftSdn && !check.live && !check.adopt;
+        } else if let Some(prepared) = call.output::<CheckPrepared>() {
+            self.prepared_boots = prepared.boot_ids;
+        } else if call.output::<SwitchPlugin>().is_some_and(|it| it.already) {
+            self.prepared_boots.clear();
         } else if let Some(boots) = call.output::<ReadBoots>() {
             self.boots.push((boots, call.ends));
         } else if let Some(report) = call.output::<CheckCentral>() {

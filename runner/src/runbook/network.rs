@@ -105,6 +105,7 @@ fn outage(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep>
             sh!("require network_is OpenShiftSDN OVNKubernetes"),
             sh!("require nodes_prepared"),
             sh!("require nodes_are {}", nodes.join(",")),
+            sh!("note_prepared_boots"),
         ];
         let mut commands = known.before_disruption("await_clearance", known.needs, checks);
         commands.push(oc(&switch)?);
@@ -133,9 +134,15 @@ fn outage(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep>
         return None;
     };
     if call.is::<ReadBoots>() {
-        return Some(RunbookStep::run([sh!(
-            "keep boots.json boots_before_switch"
-        )]));
+        let mut commands = Vec::new();
+        if !known.prepared_boots.is_empty() {
+            commands.push(sh!(
+                "keep prepared.json echo {}",
+                json!(known.prepared_boots)
+            ));
+        }
+        commands.push(sh!("keep boots.json boots_before_switch"));
+        return Some(RunbookStep::run(commands));
     }
     if call.is::<AwaitReboots>() {
         return Some(RunbookStep::wait(sh!("await all_rebooted")));

@@ -24,6 +24,7 @@ fn run(setup: String, steps: Vec<RunbookStep>) -> (bool, String) {
             ShellLibrary::Nodes,
             ShellLibrary::Update,
             ShellLibrary::Rounds,
+            ShellLibrary::Network,
         ]
         .into(),
         cluster_check: setup,
@@ -337,5 +338,31 @@ fn a_long_hop_goes_on_while_its_operators_arrive() {
         let (succeeds, output) = run(setup, vec![line("await control_plane_at i")]);
         assert_eq!(succeeds, ends, "{output}");
         assert!(output.contains("operator o3 is not at new"), "{output}");
+    }
+}
+
+#[test]
+fn a_node_with_the_boot_id_of_its_preparation_reboots_whatever_its_clock_says() {
+    let ready =
+        json!({"type": "Ready", "status": "True", "lastTransitionTime": "2026-03-02T12:05:00Z"});
+    let cluster = |boot: &str| {
+        let status = json!({"nodeInfo": {"bootID": boot}, "conditions": [&ready]});
+        // It stands for the list of nodes, and for the DaemonSet of the new plugin.
+        let both = json!({
+            "metadata": {"creationTimestamp": "2026-03-02T12:00:00Z"},
+            "items": [{"metadata": {"name": "worker-0"}, "status": status}],
+        });
+        sh!("get() {{ echo {}; }}", both)
+    };
+    for (noted, boot, expect) in [
+        ("note_prepared_boots", "aa", "aa"),
+        ("note_prepared_boots", "bb", "0"),
+        (r#"keep prepared.json echo '["aa"]'"#, "aa", "aa"),
+        ("true", "aa", "0"),
+    ] {
+        let setup = format!("on_host() {{ echo btime 2000000000; }}; {}", cluster("aa"));
+        let read = line("boots_before_switch | query '.[]'");
+        let (_, output) = run(setup, vec![line(noted), line(&cluster(boot)), read]);
+        assert_eq!(last_word(&output), expect, "{noted}, {boot}: {output}");
     }
 }

@@ -161,6 +161,7 @@ async fn the_rest_of_a_migration_keeps_the_boot_ids_of_the_run() -> Result<()> {
         &runbook.markdown(),
         &[
             "gate switch-network",
+            "note_prepared_boots",
             "may_begin",
             "keep boots.json boots",
             "reboot_once worker-0",

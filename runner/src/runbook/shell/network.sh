@@ -50,16 +50,21 @@ multus_rolled_out() {
 
 boots() { get nodes | query '.items | map({(.metadata.name): .status.nodeInfo.bootID}) | add'; }
 
-# A node that has booted since the switch gets the ID 0, and so counts as rebooted. One in doubt does not.
+note_prepared_boots() { rm -f "$FILES/prepared.json"; keep prepared.json boots; }
+
+# A node that has booted since the switch gets the ID 0, and so counts as rebooted. One in doubt does not,
+# nor one that still has the boot ID of its preparation, whatever its clock says.
 boots_before_switch() {
-  local since node booted rebooted=
+  local since node booted rebooted= prepared='[]'
+  [ ! -e "$FILES/prepared.json" ] || prepared=$(<"$FILES/prepared.json")
   since=$(get daemonsets/ovnkube-node -n openshift-ovn-kubernetes | query '.metadata.creationTimestamp | fromdate + 60') &&
     for node in $(get nodes | query '.items[] | select(any(.status.conditions[]; .type == "Ready" and .status != "Unknown"
         and (.lastTransitionTime | fromdate) >= $since)).metadata.name' --argjson since "$since"); do
       booted=$(on_host "$node" cat /proc/stat /proc/sys/kernel/random/boot_id | sed -n 's/^btime //p') || continue
       if [ "${booted:-0}" -ge "$since" ]; then rebooted+=" $node"; fi
     done
-  boots | query 'with_entries(if .key | IN($rebooted | split(" ")[]) then .value = "0" else . end)' --arg rebooted "$rebooted"
+  boots | query 'with_entries(if (.key | IN($rebooted | split(" ")[])) and (.value | IN($prepared[]) | not)
+    then .value = "0" else . end)' --arg rebooted "$rebooted" --argjson prepared "$prepared"
 }
 has_rebooted() {
   boots | query 'need(.[$node] != $old[0][$node]; "it has not")' --arg node "$1" --slurpfile old "$FILES/boots.json"

@@ -87,6 +87,7 @@ pub use inspect::labels;
 pub use inspect::leftovers::ChangeSurvey;
 pub use inspect::models::{ReadModel, RunModels};
 pub use inspect::overtaken::find_overtaking;
+pub use inspect::rest::RestOfRun;
 pub use inspect::select::{hosted_name, is_named, or_by_name, run_named};
 pub use inspect::unfinished::is_harm_over;
 pub use inspect::visit::Visit;

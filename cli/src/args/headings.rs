@@ -73,6 +73,7 @@ const HEADINGS: [(&str, &[&str]); 16] = [
             "digest",
             "valid",
             "signer",
+            "rest-of",
             "allow-local",
             "no-inherit",
         ],

@@ -1,14 +1,14 @@
 //! `windlass start`
 
 mod fleet;
+pub(super) mod rest;
 
 use std::path::{Path, PathBuf};
 
-use windlass_engine::{OpenRun, Timestamp};
+use windlass_engine::Timestamp;
 use windlass_runner::report::format;
 use windlass_runner::{
-    CalendarSource, Failure, FailureClass, PreparedRun, StartOptions, Starter, WorkflowInput,
-    combine_calendars, ignored_blackout,
+    Failure, FailureClass, PreparedRun, StartOptions, Starter, WorkflowInput, ignored_blackout,
 };
 use windlass_workflows::Plan;
 
@@ -43,6 +43,9 @@ pub(crate) struct Args {
     /// Plan author's public key, obtained separately; may be repeated
     #[arg(long, value_name = "KEY", requires = "plan")]
     signer: Vec<String>,
+    /// Do what this ended run has left, with its options, instead of naming a workflow
+    #[arg(long, value_name = "RUN", conflicts_with = "plan")]
+    rest_of: Option<String>,
     #[command(flatten)]
     consent: Consent,
 }
@@ -78,6 +81,7 @@ impl Args {
             workflow: Some(CommandTarget::Cluster(Box::new(workflow.procedure()))),
             plan: None,
             signer: Vec::new(),
+            rest_of: None,
             consent: consent.clone(),
         }
     }
@@ -87,47 +91,13 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if args.consent.detach {
         require_worker(app).await?;
     }
+    if let Some(run) = &args.rest_of {
+        return Box::pin(rest::run(app, args, run)).await;
+    }
     if let (None, Some(CommandTarget::Fleet(fleet))) = (&args.plan, &args.workflow) {
         return fleet::run(app, fleet, &args.consent).await;
     }
     confirm_and_start(app, args, propose(app, args).await?).await
-}
-
-/// Plans what the `ended` run has left, from its own input, and goes on as `start` does.
-pub(super) async fn rest_of(
-    app: &App,
-    ended: &OpenRun,
-    mut input: WorkflowInput,
-    replica: &ReplicaArgs,
-) -> Outcome {
-    let own = input.calendar_mut().take().map(CalendarSource::Whole);
-    let sources = [Vec::from_iter(own), app.config()?.blackouts()?].concat();
-    *input.calendar_mut() = combine_calendars(&sources)?;
-    let access = app
-        .runner
-        .access_to_run(app.cluster_access(), ended)
-        .await?;
-    let starter = app.runner.starter(&access).await?;
-    starter.refuse_open_run(&input)?;
-    let reading = ReadProgress::of(starter.planner().cluster(), &app.ui);
-    let prepared = starter.planner().plan_rest(input).await?;
-    drop(reading);
-    let args = Args {
-        workflow: None,
-        plan: None,
-        signer: Vec::new(),
-        consent: Consent {
-            reason: Some(format!("the rest of run {:#}", ended.run)),
-            replica: replica.clone(),
-            ..Consent::default()
-        },
-    };
-    let proposed = ProposedRun {
-        starter,
-        prepared,
-        drift: Vec::new(),
-    };
-    confirm_and_start(app, &args, proposed).await
 }
 
 async fn confirm_and_start(app: &App, args: &Args, proposed: ProposedRun) -> Outcome {

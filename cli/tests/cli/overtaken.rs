@@ -7,12 +7,12 @@ use windlass_engine::control::OVERTAKEN_CHECK;
 use windlass_engine::journal::Journal as _;
 use windlass_engine::{CommandId, Event, Json};
 use windlass_sim::check::ClusterBaseline;
-use windlass_sim::store::resources::CLUSTERVERSIONS;
+use windlass_sim::store::resources::{CLUSTERVERSIONS, NODES};
 use windlass_sim::{ClusterShape, Sim};
-use windlass_tests::Fixture;
+use windlass_tests::{Fixture, ServedCluster};
 
 use crate::borders::expect;
-use crate::support::{CliHarness, Terminal, append, id, open, started};
+use crate::support::{CliHarness, CommandOutput, Terminal, append, id, open, started};
 
 pub(crate) fn hold() -> Event {
     Event::RunPaused {
@@ -80,38 +80,47 @@ async fn update_by_hand(sim: &Sim, to: &str) {
     panic!("the cluster has not reached {to}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn resume_ends_the_run_and_plans_the_rest_at_a_terminal_but_not_for_a_script() {
+async fn two_workers() -> (ServedCluster, String) {
     let shape = ClusterShape::default().with_pools("worker=2").unwrap();
-    let served = Fixture::of(shape)
-        .beginning_now()
-        .speed(600.0)
-        .served()
-        .await;
-    let baseline = ClusterBaseline::of(&served.sim);
+    let fixture = Fixture::of(shape).beginning_now().speed(600.0);
+    let served = fixture.served().await;
     let kubeconfig = served.home().join("sim/kubeconfig").display().to_string();
+    (served, kubeconfig)
+}
+
+#[track_caller]
+fn assert_way_out(output: &CommandOutput, code: i32) {
+    for part in [
+        "is now 4.16.25",
+        " cancel ",
+        "start --rest-of ",
+        "start cluster-update --to 4.16.25",
+    ] {
+        expect(output, code, part);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn resume_ends_an_adopted_run_and_plans_the_rest_at_a_terminal_but_not_for_a_script() {
+    let (served, kubeconfig) = two_workers().await;
+    let baseline = ClusterBaseline::of(&served.sim);
     let cli = CliHarness::new();
-    let start = "start cluster-update --to 4.16.23 --max-unavailable worker=50% --kubeconfig";
-    let start: Vec<&str> = start.split(' ').chain([kubeconfig.as_str()]).collect();
+    let first = cli.path("first").display().to_string();
+    let start = "start cluster-update --to 4.16.23 --max-unavailable worker=50%".split(' ');
+    let start: Vec<&str> = start
+        .chain(["--kubeconfig", &kubeconfig, "--journal", &first])
+        .collect();
     let left = cli.on_terminal(&start, "y\nl\n");
     assert_eq!(left.code, 3, "{}", left.out);
     update_by_hand(&served.sim, "4.16.25").await;
 
     for (command, code) in [
-        (&["status"][..], 0),
-        (&["explain"], 0),
+        (&["status", "--journal", &first][..], 0),
+        (&["explain", "--journal", &first], 0),
+        (&["adopt", "--kubeconfig", &kubeconfig], 3),
         (&["resume", "--yes"], 3),
     ] {
-        let output = cli.windlass(command);
-        let said = output.transcript();
-        assert_eq!(output.code, code, "{said}");
-        for part in [
-            "is now 4.16.25",
-            " cancel ",
-            "start cluster-update --to 4.16.25",
-        ] {
-            assert!(said.contains(part), "{command:?}: {said}");
-        }
+        assert_way_out(&cli.windlass(command), code);
     }
 
     let mut terminal = Terminal::open(&cli, &["resume"]);
@@ -125,4 +134,40 @@ async fn resume_ends_the_run_and_plans_the_rest_at_a_terminal_but_not_for_a_scri
     let violations = baseline.check_update(&served.sim, &["4.16.23", "4.16.25"]);
     assert!(violations.is_empty(), "{violations:?}");
     expect(&cli.windlass(&["leftovers"]), 0, "no temporary changes");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn apply_holds_its_run_and_a_script_starts_the_rest_with_the_same_options() {
+    let (served, kubeconfig) = two_workers().await;
+    let baseline = ClusterBaseline::of(&served.sim);
+    let cli = CliHarness::new();
+    let file = cli.path("patch.yaml").display().to_string();
+    let options = "options: {to: 4.16.23, max-unavailable: worker=50%}";
+    let text = format!("name: patch\nworkflow: cluster-update\n{options}\n");
+    std::fs::write(&file, text).unwrap();
+    let apply = ["apply", "-f", &file, "--yes", "--kubeconfig", &kubeconfig];
+    expect(&cli.windlass(&apply), 3, "gate release-pool-worker");
+    update_by_hand(&served.sim, "4.16.25").await;
+    assert_way_out(&cli.windlass(&apply), 3);
+
+    let cordon = |is_cordoned: bool| {
+        let set = |node: &mut Value| node["spec"]["unschedulable"] = json!(is_cordoned);
+        let store = served.sim.store();
+        store.modify(&NODES, None, "worker-0", set).unwrap();
+    };
+    cordon(true);
+    let asked = cli.on_terminal(&["resume"], "n\n");
+    for part in ["The rest can't be planned now", "blockers", "all the same"] {
+        expect(&asked, 3, part);
+    }
+    cordon(false);
+
+    let rest = ["start", "--rest-of", "latest", "--yes"];
+    expect(&cli.windlass(&rest), 2, "is still open");
+    expect(&cli.windlass(&["cancel", "latest"]), 0, "--rest-of");
+    expect(&cli.windlass(&["resume"]), 1, "cancelled");
+    expect(&cli.windlass(&rest), 0, "50%");
+    let violations = baseline.check_update(&served.sim, &["4.16.23", "4.16.25"]);
+    assert!(violations.is_empty(), "{violations:?}");
+    expect(&cli.windlass(&rest), 0, "nothing to do");
 }

@@ -13,6 +13,7 @@ use windlass_workflows::{hook_and_stage, is_guard, lifted_text};
 
 use crate::connect::in_turns::in_turns;
 use crate::failure::{Failure, FailureClass};
+use crate::inspect::hosted_request::{SETTLED_TEXT, is_settled};
 use crate::inspect::unfinished::is_harm_over;
 use crate::journal::{JournalView, retain_leftovers};
 use crate::plan::WorkflowInput;
@@ -79,6 +80,17 @@ impl ChangeSurvey {
             for (key, change) in &run.held {
                 if model.is_some() && Harm::of(key).is_some() {
                     continue;
+                }
+                if let Some(request) = runner.hosted_request(run, key) {
+                    match Box::pin(is_settled(&cluster, &request)).await {
+                        Ok(true) => {
+                            let change = (run.run, key.clone());
+                            self.in_force.insert(change.clone(), false);
+                            self.corrections.insert(change, SETTLED_TEXT.to_owned());
+                        }
+                        Ok(false) => {}
+                        Err(error) => self.note_unread(runner.run_label(run), error)?,
+                    }
                 }
                 match Box::pin(look_up(&cluster, run, key, &change.prior)).await {
                     Ok(Some(found)) => _ = self.in_force.insert((run.run, key.clone()), found),

@@ -2,12 +2,14 @@
 
 pub(crate) mod elsewhere;
 pub(crate) mod hints;
+mod hosted_request;
 pub mod labels;
 pub(crate) mod leftovers;
 pub(crate) mod models;
 pub(crate) mod overtaken;
 mod premises;
-mod rest;
+mod reachable;
+pub(crate) mod rest;
 pub(crate) mod select;
 pub(crate) mod unfinished;
 pub(crate) mod unrecorded;

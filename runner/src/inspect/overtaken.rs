@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::time::timeout;
 use windlass_activities::ovn_central::kick::KickServer;
 use windlass_activities::ovn_central::{Central, Raft};
 use windlass_cluster::Cluster;
@@ -13,7 +14,7 @@ use windlass_engine::{ActivityError, Clock, Record};
 use windlass_workflows::DrivenField;
 use windlass_workflows::fate::Harm;
 
-use super::premises::is_broken;
+use super::premises::PremiseReader;
 use super::unfinished::{have_all_rebooted, is_harm_over, unread};
 use crate::connect::in_turns::in_turns;
 use crate::failure::{Failure, FailureClass};
@@ -85,8 +86,9 @@ pub(crate) async fn compare(
     let found = comparison.or_unknown(read_field(cluster, expected).await);
     let found = found.as_ref();
     let mut broken = Vec::new();
-    for premise in &expected.premises.0 {
-        let read = async { Box::pin(is_broken(cluster, premise)).await.map_err(unread) };
+    let mut reader = PremiseReader::new(cluster);
+    for premise in expected.premises.all() {
+        let read = async { Box::pin(reader.is_broken(premise)).await.map_err(unread) };
         if comparison.or_unknown(within(HARM_LIMIT, read).await) {
             broken.push(premise);
         }
@@ -160,7 +162,7 @@ async fn within<T>(
     limit: Duration,
     read: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    let answer = tokio::time::timeout(limit, read).await;
+    let answer = timeout(limit, read).await;
     answer.map_err(|_| Failure::new(FailureClass::Unavailable, "no answer", "retry"))?
 }
 
@@ -192,6 +194,7 @@ impl Runner {
     pub async fn look_at_open_harms(&self, mut runs: Vec<&mut RunModel>) {
         for run in &mut runs {
             run.harms_over.clear();
+            run.are_harms_unchecked = false;
         }
         runs.retain(|run| {
             let state = &run.view.state;
@@ -203,12 +206,13 @@ impl Runner {
         for (index, run) in runs.iter().enumerate() {
             let runner = self.clone();
             let run = RunModel::clone(run);
-            looks.push(async move { (index, within(READ_LIMIT, runner.harms_over(&run)).await) });
+            looks.push(async move { (index, timeout(READ_LIMIT, runner.harms_over(&run)).await) });
         }
         for (index, over) in in_turns(looks).await {
             match over {
-                Ok(over) => runs[index].harms_over = over,
-                Err(failure) => tracing::debug!(cause = failure.message, "a harm may be over"),
+                Ok(Ok(over)) => runs[index].harms_over = over,
+                Ok(Err(failure)) => tracing::debug!(cause = failure.message, "a harm may be over"),
+                Err(_elapsed) => runs[index].are_harms_unchecked = true,
             }
         }
     }

@@ -6,17 +6,20 @@ use windlass_activities::openshift::pool::ListPools;
 use windlass_activities::ovn_central::check::CheckCentral;
 use windlass_activities::release::{Minor, present};
 use windlass_activities::update::target::Wanted;
+use windlass_cluster::Cluster;
 use windlass_cluster::shell::{join, quote};
 use windlass_cluster::views::ClusterVersion;
-use windlass_engine::OpenRun;
 use windlass_engine::view::RunView;
-use windlass_workflows::is_health_check_pause;
+use windlass_engine::{OpenRun, Record, RunId};
+use windlass_workflows::fate::Harm;
 use windlass_workflows::network::NetworkMigration;
 use windlass_workflows::ovn_central::{OvnCentralAdd, OvnCentralRemove};
 use windlass_workflows::update::{ClusterUpdate, EusUpdate};
+use windlass_workflows::{declaration_of, is_health_check_pause, local_use_of};
 
 use super::overtaken::{Asker, compare, read_field};
-use super::unfinished::unread;
+use super::reachable::reachable;
+use super::unfinished::{is_switched, unread};
 use crate::connect::access::ClusterAccess;
 use crate::connect::locate::no_context;
 use crate::failure::Failure;
@@ -26,8 +29,16 @@ use crate::run::model::RunModel;
 use crate::run::overtaken::{Expectation, FieldValue, Rest};
 use crate::run::recorded::{fleet_of, over_clause};
 use crate::run::unfinished::{Unfinished, steps};
-use crate::runner::Runner;
+use crate::runner::{Runner, RunnerFuture};
 use crate::steer::reschedule::calendar_standing;
+
+/// The work that an ended run has left, with that run's options.
+pub struct RestOfRun {
+    pub ended: OpenRun,
+    pub rest: Rest,
+    /// What these options do on this machine, unless a run that was started here did it too.
+    pub new_local_use: Vec<String>,
+}
 
 impl Runner {
     /// Adds to the model whether the run is overtaken, and what is left then.
@@ -35,52 +46,61 @@ impl Runner {
         let state = &run.view.state;
         let history = self.history(state.run)?;
         let expected = Expectation::of(&history);
-        let Some(id) = state.cluster.as_deref().filter(|_| !expected.is_blank()) else {
+        if state.cluster.is_none() || expected.is_blank() {
             return Ok(());
-        };
-        let planner = Planner {
+        }
+        let planner = self.advisory_planner(state).await?;
+        let Planner { cluster, clock, .. } = &planner;
+        let compared = compare(cluster, clock, &expected, &history, Asker::View);
+        run.found_overtaking = compared.await.overtaking;
+        if run.found_overtaking.is_none() {
+            return Ok(());
+        }
+        run.rest = Some(Box::pin(rest_of(&planner, run, &history, &expected)).await?);
+        if Unfinished::of(run).is_empty() {
+            let survey = Survey { cluster, clock };
+            run.has_foreign_outage = within_limit(is_switched(&survey, &run.view)).await?;
+        }
+        Ok(())
+    }
+
+    /// Asks the cluster what is left now. Fails for a run that is open.
+    pub fn rest_of(&self, run: RunId) -> RunnerFuture<'_, RestOfRun> {
+        Box::pin(async move {
+            let model = self.model(run).await?.model;
+            let ended = model.view.state.clone();
+            if ended.ended.is_none() {
+                return Err(Failure::usage(
+                    format!("run {run:#} is still open, so no other can take over its work"),
+                    format!("windlass cancel {run:#} && windlass resume {run:#}"),
+                ));
+            }
+            let mut history = self.history(run)?;
+            history.retain(|record| !record.event.ends_run());
+            let expected = Expectation::of(&history);
+            let planner = self.advisory_planner(&ended).await?;
+            let rest = Box::pin(rest_of(&planner, &model, &history, &expected)).await?;
+            let mut new_local_use = local_use_of(&ended.workflow, &ended.input).lines();
+            new_local_use.retain(|line| !self.was_allowed(line));
+            Ok(RestOfRun {
+                ended,
+                rest,
+                new_local_use,
+            })
+        })
+    }
+
+    async fn advisory_planner(&self, run: &OpenRun) -> Result<Planner, Failure> {
+        let id = run.cluster.as_deref().unwrap_or(Cluster::NONE);
+        Ok(Planner {
             cluster: self.look_at(id).await?,
-            clock: self.clock_of_run(state),
+            clock: self.clock_of_run(run),
             open: Vec::new(),
             learns_from: Some(self.clone()),
             name: None,
             dump: None,
             is_advisory: true,
-        };
-        let compared = compare(
-            &planner.cluster,
-            &planner.clock,
-            &expected,
-            &history,
-            Asker::View,
-        );
-        run.found_overtaking = compared.await.overtaking;
-        let Some(seen) = &run.found_overtaking else {
-            return Ok(());
-        };
-        let has_ended_harm = expected.harms.iter().any(|it| seen.has(over_clause(*it)));
-        let mut input = WorkflowInput::parse(&state.workflow, &state.input)?;
-        let calendar = calendar_standing(&history, input.calendar_mut().take());
-        *input.calendar_mut() = calendar.inherited()?;
-        run.rest = Some(if let Some(fleet) = fleet_of(&run.view.by) {
-            Rest::Work {
-                what: "a retry of this cluster in its fleet".to_owned(),
-                command: format!("windlass explain {fleet:#}"),
-                input: None,
-            }
-        } else if let Some(found) = read_field(&planner.cluster, &expected).await? {
-            rest(&planner, run, input, &found).await?
-        } else if !has_ended_harm {
-            Rest::Work {
-                what: "what a new plan shows, if the work is still wanted".to_owned(),
-                command: format!("windlass plan {} …", state.workflow),
-                input: None,
-            }
-        } else {
-            // A restore or a move that people have given up is no work to offer again.
-            Rest::Nothing("the outage is over".to_owned())
-        });
-        Ok(())
+        })
     }
 
     /// The access that leads to a run's cluster: `own` if it does.
@@ -100,7 +120,47 @@ impl Runner {
     }
 }
 
-async fn rest(
+async fn rest_of(
+    planner: &Planner,
+    run: &RunModel,
+    history: &[Record],
+    expected: &Expectation,
+) -> Result<Rest, Failure> {
+    let state = &run.view.state;
+    let seen = run.found_overtaking.as_ref().or(expected.held_for.as_ref());
+    let is_over = |harm: &Harm| seen.is_some_and(|it| it.has(over_clause(*harm)));
+    let mut input = WorkflowInput::parse(&state.workflow, &state.input)?;
+    let calendar = calendar_standing(history, input.calendar_mut().take());
+    *input.calendar_mut() = calendar.inherited()?;
+    Ok(if let Some(fleet) = fleet_of(&run.view.by) {
+        Rest::Work {
+            what: "a retry of this cluster in its fleet".to_owned(),
+            command: format!("windlass explain {fleet:#}"),
+            input: None,
+        }
+    } else if let Some(found) = read_field(&planner.cluster, expected).await? {
+        rest_from(planner, run, input, &found).await?
+    } else if declaration_of(&state.workflow).is_some_and(|it| it.goal.is_some()) {
+        // Its plan leaves out what is done.
+        Rest::Work {
+            what: "what a new plan shows".to_owned(),
+            command: format!("windlass start {} …", state.workflow),
+            input: Some((input.workflow(), input.json()?)),
+        }
+    } else if expected.harms.iter().any(is_over) {
+        // A restore or a move that people have given up is no work to offer again.
+        Rest::Nothing("the outage is over".to_owned())
+    } else {
+        Rest::Work {
+            what: "what a new plan shows, if the work is still wanted".to_owned(),
+            command: format!("windlass plan {} …", state.workflow),
+            input: None,
+        }
+    })
+}
+
+/// `found` is the value of the driven field.
+async fn rest_from(
     planner: &Planner,
     run: &RunModel,
     mut input: WorkflowInput,
@@ -156,7 +216,7 @@ async fn rest(
         // The plan asks again, and reports it.
         Err(failure) => tracing::debug!(cause = failure.message, "the goal may be reached"),
     }
-    work(&input, found)
+    work(&Box::pin(reachable(planner, input)).await, found)
 }
 
 /// The adoption of the opposite migration, if people have switched back to the former plugin.
@@ -294,7 +354,14 @@ fn describe(input: &WorkflowInput, found: &FieldValue) -> Result<(String, String
         WorkflowInput::Cluster(it) => match &it.wanted {
             Wanted::Version(to) => (update_to(to.to_string()), format!("--to {to}")),
             Wanted::Digest(to) => (update_to(to.clone()), format!("--to-image {}", quote(to))),
-            Wanted::Newest | Wanted::NewestPatch => ("the update".to_owned(), "--to …".to_owned()),
+            Wanted::Newest => (
+                update_to("the newest release".to_owned()),
+                "--to latest".to_owned(),
+            ),
+            Wanted::NewestPatch => (
+                update_to("the newest patch release".to_owned()),
+                "--to latest-patch".to_owned(),
+            ),
         },
         WorkflowInput::Remove(OvnCentralRemove { node, .. }) => (
             format!("removing {node}"),
@@ -318,7 +385,15 @@ fn describe(input: &WorkflowInput, found: &FieldValue) -> Result<(String, String
         }
         WorkflowInput::Plain(..) => ("what a new plan shows".to_owned(), "…".to_owned()),
     };
-    Ok((what, format!("windlass start {workflow} {options}")))
+    let mut command = format!("windlass start {workflow} {options}");
+    if let WorkflowInput::Cluster(ClusterUpdate {
+        channel: Some(channel),
+        ..
+    }) = input
+    {
+        command.extend([" --channel ", &quote(channel.as_str())]);
+    }
+    Ok((what, command))
 }
 
 #[cfg(test)]

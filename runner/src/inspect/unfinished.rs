@@ -8,6 +8,7 @@ use windlass_activities::in_force::{
     has_booted_since, is_api_up, is_deleted, is_etcd_whole, is_in_service,
 };
 use windlass_activities::network::NetworkPlugin;
+use windlass_activities::network::check::CheckMigration;
 use windlass_activities::network::infer::{InferStep, MigrationStep};
 use windlass_activities::network::prepared::CheckPrepared;
 use windlass_activities::network::reboot::{FindRebooted, ReadBoots};
@@ -94,6 +95,22 @@ pub(super) async fn have_all_rebooted(survey: &Survey<'_>, run: &RunView) -> Res
     Ok(boots
         .all()
         .all(|boot| rebooted.contains(&boot.node) && !old_ids.contains(&boot.boot_id)))
+}
+
+/// Whether an offline migration is between its switch and its last reboot, also after a switch by hand.
+pub(super) async fn is_switched(survey: &Survey<'_>, run: &RunView) -> Result<bool, Failure> {
+    let check = steps::of::<CheckMigration>(run).find_map(steps::input::<CheckMigration>);
+    let Some(CheckMigration {
+        from,
+        to,
+        live: false,
+        ..
+    }) = check
+    else {
+        return Ok(false);
+    };
+    let found = Box::pin(survey.read(InferStep { from, to })).await?;
+    Ok(found.step == Some(MigrationStep::Switched))
 }
 
 async fn is_central_whole(survey: &Survey<'_>, run: &RunView) -> Result<bool, Failure> {

@@ -22,12 +22,20 @@ pub fn what_is_left(run: &RunModel) -> Option<String> {
     })
 }
 
+/// The command for what is left, with the run's own options if a new run can have them.
+pub fn rest_command(run: &RunModel) -> Option<String> {
+    match run.rest.as_ref()? {
+        Rest::Work { input: Some(_), .. } => {
+            Some(format!("windlass start --rest-of {:#}", run.view.state.run))
+        }
+        Rest::Work { command, .. } => Some(command.clone()),
+        Rest::Nothing(_) => None,
+    }
+}
+
 /// The JSON form; a public contract.
 pub(super) fn object(run: &RunModel) -> Option<Value> {
-    let rest = match &run.rest {
-        Some(Rest::Work { command, .. }) => Some(run.hints.complete(command)),
-        Some(Rest::Nothing(_)) | None => None,
-    };
+    let rest = rest_command(run).map(|it| run.hints.complete(&it));
     Some(json!({"seen": run.overtaking()?.to_string(), "left": what_is_left(run), "rest": rest}))
 }
 
@@ -44,12 +52,19 @@ pub fn commands(run: &RunModel) -> Vec<RunOption> {
     }
     let effect = "ends the run, and reverts what it safely can";
     let mut options = vec![option(&end.join(" && "), effect)];
+    options.extend(rest_command(run).map(|it| option(&it, "then, for the rest")));
     match &run.rest {
-        Some(Rest::Work { command, .. }) => options.push(option(command, "then, for the rest")),
+        Some(Rest::Work {
+            command,
+            input: Some(_),
+            ..
+        }) => {
+            options.push(option(command, "or this, with other options"));
+        }
         Some(Rest::Nothing(_)) => {
             options.push(option("windlass leftovers", "then lists what stays"));
         }
-        None => {}
+        Some(Rest::Work { .. }) | None => {}
     }
     if state.is_overtaken() {
         let effect = "instead: lets it go on, which may undo what people did";

@@ -18,6 +18,8 @@ use crate::run::state::RunState;
 use crate::run::unfinished::central::CentralChange;
 use crate::run::unfinished::{Course, Unfinished};
 
+const UNCHECKED: &str = " The cluster took too long to show whether someone has ended that, so this is the run's record.";
+
 /// The JSON form is a public contract.
 #[derive(Clone, Serialize)]
 pub struct Alarm {
@@ -30,9 +32,14 @@ pub struct Alarm {
 
 impl Alarm {
     pub fn of(run: &RunModel, now: Timestamp) -> Vec<Self> {
+        let caveat = if run.are_harms_unchecked {
+            UNCHECKED
+        } else {
+            ""
+        };
         let alarm = |one: Unfinished<'_>| Self {
             what: one.harm.as_str(),
-            text: describe(run, one),
+            text: describe(run, one) + caveat,
             next: next(run, one, run.state_at(now)).map(|it| run.hints.complete(&it)),
         };
         Unfinished::of(run).into_iter().map(alarm).collect()

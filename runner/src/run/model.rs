@@ -29,6 +29,7 @@ use crate::stops::Told;
 
 /// One run, with its latest progress and its planned steps.
 #[derive(Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct RunModel {
     /// Without the reports of its preflights.
     pub view: RunView,
@@ -69,6 +70,10 @@ pub struct RunModel {
     pub is_outage_over: bool,
     /// What the cluster has shown to be over, while the open run stands still.
     pub harms_over: Vec<Harm>,
+    /// Whether the cluster has taken too long to show that.
+    pub are_harms_unchecked: bool,
+    /// Whether the cluster shows a network outage that people have begun, and the history lacks.
+    pub has_foreign_outage: bool,
     /// Set only where the cluster was asked. See [`Self::overtaking`].
     pub found_overtaking: Option<Overtaking>,
     pub rest: Option<Rest>,
@@ -114,6 +119,8 @@ impl RunModel {
             taken_by: None,
             is_outage_over: false,
             harms_over: Vec::new(),
+            are_harms_unchecked: false,
+            has_foreign_outage: false,
             found_overtaking: None,
             rest: None,
             ends_overtaken: false,

@@ -6,6 +6,7 @@ mod harms;
 mod premises;
 #[cfg(test)]
 mod tests;
+mod untouched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -38,6 +39,7 @@ use windlass_workflows::{DrivenField, declaration_of};
 
 pub(crate) use harms::lasting_harms;
 pub(crate) use premises::{Premise, Premises};
+pub(crate) use untouched::Untouched;
 
 use super::recorded::{Overtaking, changed_clause, over_clause};
 
@@ -177,7 +179,10 @@ impl Expectation {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others change nothing")]
     pub(crate) fn apply(&mut self, event: &Event) {
         match event {
-            Event::RunStarted { workflow, .. } => {
+            Event::RunStarted {
+                workflow, input, ..
+            } => {
+                self.premises.on_started(input);
                 self.field = declaration_of(workflow).and_then(|it| it.drives);
             }
             Event::ActivityScheduled {
@@ -205,18 +210,27 @@ impl Expectation {
                     self.on_completed(&step, output);
                 }
             }
-            Event::ActivityFailed { command, .. }
-            | Event::StepSkipped { command, .. }
+            Event::ActivityFailed { command, error, .. } => {
+                if let Some(step) = self.open.remove(command) {
+                    self.premises.on_failed(&step, error);
+                }
+            }
+            Event::StepSkipped { command, .. }
             | Event::StepMarkedDone { command, .. }
             | Event::CommandCancelled {
                 target: command, ..
-            } => _ = self.open.remove(command),
+            } => {
+                if let Some(step) = self.open.remove(command) {
+                    self.premises.on_closed(&step);
+                }
+            }
             Event::ChangeHeld { key, .. } if key == MIGRATION => {
                 self.harms.insert(Harm::NetworkOutage);
             }
             Event::ChangeHeld { key, .. } => self.harms.extend(Harm::of(key)),
             // An adoption expects people to go on until this gate is answered, and reads again.
             Event::GateOpened { gate, .. } if gate == "adopt" => self.values.clear(),
+            Event::GateOpened { gate, .. } => self.premises.on_gate(gate),
             Event::RunPaused { by, reason } => self.held_for = Overtaking::in_pause(by, reason),
             Event::RunUnpaused { .. } => self.overruled.extend(self.held_for.take()),
             Event::CancelRequested { .. } => self.is_cancelled = true,
@@ -275,7 +289,7 @@ impl Expectation {
 
     /// Whether there is nothing to compare.
     pub(crate) fn is_blank(&self) -> bool {
-        self.field().is_none() && self.harms.is_empty() && self.premises.0.is_empty()
+        self.field().is_none() && self.harms.is_empty() && self.premises.all().next().is_none()
     }
 
     /// The outcome of a round is known only once its pool is paused, and a cancel waits for that.

@@ -52,6 +52,13 @@ impl<'a> Unfinished<'a> {
             all.extend(network_outage(view));
             all.extend(move_outage(view));
         }
+        if run.has_foreign_outage {
+            all.push(Self {
+                harm: Harm::NetworkOutage,
+                key: MIGRATION,
+                course: Course::Lasts,
+            });
+        }
         for key in view.state.held.keys() {
             if let Some(harm) = Harm::of(key)
                 && let Some(course) = course_of(view, harm)

@@ -20,23 +20,6 @@ use crate::sample::prove_fewer_cases;
 /// A step that takes this long is a wait. In a shorter run, every step is.
 const SHORTEST_WAIT: Duration = Duration::from_secs(5);
 
-/// People who stop half-way, or go back, can leave something in the run's way that only they may
-/// remove. A run that stops and names one of these need not be held, as it would do the same if they
-/// had worked beside it.
-const OBSTACLES: [&str; 11] = [
-    "The master nodes not ready",
-    "is cordoned, and not by the update",
-    "is paused and will not update",
-    "is paused and cannot sync",
-    "paused-pools",
-    "the move would end these pauses",
-    "exists already; give wave",
-    "is rolling out a new version",
-    "was started before its VM was upgraded",
-    "replicas again; find what scaled it up",
-    "was withdrawn: spec.migration",
-];
-
 /// What people do while the runner is dead.
 #[derive(Clone, Copy, PartialEq)]
 enum People {
@@ -62,9 +45,8 @@ pub(super) struct Wait {
     writes: usize,
 }
 
-/// People overtake the run in each kind of wait, and it is resumed an hour later. It completes, is
-/// held, or names one of the [`OBSTACLES`]; a cancel then ends it. Nothing is disrupted more often
-/// than in the baseline.
+/// People overtake the run in each kind of wait, and it is resumed an hour later. It completes, or
+/// it is held and a cancel ends it. Nothing is disrupted more often than in the baseline.
 pub fn overtake_every_wait(proof: &Proof) {
     let baseline = proof.baseline();
     assert!(!baseline.waits.is_empty(), "the run has no wait");
@@ -101,10 +83,8 @@ pub fn overtake_every_wait(proof: &Proof) {
             new.retain(|(at, _)| *at >= resumed);
             let extra = beyond(&baseline, &done, &new);
             assert!(extra.is_empty(), "{what}: again {extra:?}: {outcome:?}");
-            let is_obstructed =
-                people != People::Finish && OBSTACLES.iter().any(|it| said.contains(it));
             let is_sound = matches!(outcome, RunOutcome::Completed | RunOutcome::Held(_));
-            assert!(is_sound || is_obstructed, "{what}: {said}");
+            assert!(is_sound, "{what}: {said}");
             assert!(
                 has_ended(&cluster),
                 "{what}: {outcome:?}, and after a cancel {:?}",

@@ -2,7 +2,7 @@
 
 use windlass_engine::RunId;
 use windlass_engine::control::Action;
-use windlass_runner::report::overtaken::{commands, headline, what_is_left};
+use windlass_runner::report::overtaken::{commands, headline, rest_command, what_is_left};
 use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::run::model::RunModel;
 use windlass_runner::run::overtaken::Rest;
@@ -36,11 +36,21 @@ pub(super) async fn offer(app: &App, run: RunId, replica: &ReplicaArgs) -> Outco
     };
     let rest = rest.map(|(workflow, input)| WorkflowInput::read(workflow, input));
     let rest = rest.transpose()?;
-    let then = match rest {
-        Some(_) => "plan the rest with the same options",
-        None => "clean up",
+    let state = &model.view.state;
+    let question = match rest.clone() {
+        None => format!("End run {run:#}, and clean up? [y/N]"),
+        Some(input) => match Box::pin(start::rest::check(app, state, input)).await {
+            Ok(()) => format!("End run {run:#}, and plan the rest with the same options? [y/N]"),
+            // The run's own changes may be in the way, so its end is still on offer.
+            Err(failure) => {
+                let why = failure.message;
+                app.ui
+                    .prose(&format!("The rest can't be planned now: {why}"));
+                app.ui.notice(&format!("{NEXT}{}", failure.next));
+                format!("End run {run:#} all the same, and try that plan again? [y/N]")
+            }
+        },
     };
-    let question = format!("End run {run:#}, and {then}? [y/N]");
     if model.rest.is_none() || !app.ui.confirm(&question).await {
         print_commands(app, &model);
         return Ok(Exit::NeedsPerson);
@@ -48,10 +58,9 @@ pub(super) async fn offer(app: &App, run: RunId, replica: &ReplicaArgs) -> Outco
     if !end(app, run, replica).await? {
         return Ok(Exit::NeedsPerson);
     }
-    let state = &model.view.state;
     let mut exit = Ok(Exit::NeedsPerson);
     if let Some(input) = rest {
-        exit = Box::pin(start::rest_of(app, state, input, replica)).await;
+        exit = Box::pin(start::rest::ask_and_start(app, state, input, replica)).await;
         let cluster = state.cluster.as_deref().unwrap_or_default();
         let newest = app.runner.view()?.runs_on(cluster).runs.pop();
         if newest.is_some_and(|it| it.started_at > state.last_at) {
@@ -60,10 +69,10 @@ pub(super) async fn offer(app: &App, run: RunId, replica: &ReplicaArgs) -> Outco
     }
     // No new run has taken over what the old one leaves.
     let listed = Box::pin(leftovers::run(app, &leftovers::Args {})).await?;
-    let Some(Rest::Work { command, .. }) = &model.rest else {
+    let Some(command) = rest_command(&model) else {
         return Ok(listed);
     };
-    let next = model.hints.complete(command);
+    let next = model.hints.complete(&command);
     app.ui.notice(&format!("{NEXT}{next}"));
     exit
 }

@@ -8,14 +8,16 @@ use windlass_activities::hosted::restore::{
 };
 use windlass_activities::hosted::scale::{PlaneWorkload, ScalePlaneWorkload};
 use windlass_activities::network::operator::{AwaitNetworkOperator, PrepareMigration};
+use windlass_activities::openshift::cordon::UncordonNode;
 use windlass_activities::update::canary::{
     AwaitWaveFormed, AwaitWaveHealthy, CreateWavePool, LabelWave, ReadWave, Wave,
 };
 use windlass_activities::update::rhel::{FindRhelHost, ReturnRhelNode, RunPlaybook};
+use windlass_activities::vsphere::UpgradeVm;
 use windlass_cluster::{HostedName, NodeName, PoolName};
-use windlass_engine::Json;
+use windlass_engine::{ActivityError, Json};
 
-use super::OpenStep;
+use super::{OpenStep, Untouched};
 
 /// A fact that only someone else can end while the run relies on it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -38,6 +40,8 @@ pub(crate) enum Premise {
     OperatorStopped(HostedName),
     /// The node pool that is to be replaced exists.
     NodePool(HostedName, String),
+    /// No one has begun, or stopped, a part of the run's work.
+    Untouched(Untouched),
 }
 
 impl Premise {
@@ -57,6 +61,7 @@ impl Premise {
                 format!("the {} of {cluster} runs again", Self::OPERATOR)
             }
             Self::NodePool(_, pool) => format!("node pool {pool} was deleted"),
+            Self::Untouched(object) => object.touched_clause(),
         }
     }
 
@@ -112,25 +117,86 @@ impl Premise {
                 step.is::<TearDownHosted>() || scale.is_some_and(|it| it.replicas > 0)
             }
             Self::NodePool(..) => step.is::<DeleteNodePool>(),
+            Self::Untouched(object) => object.ends_before(step),
         }
     }
 }
 
 /// The premises of a run at one point of its history.
 #[derive(Clone, Default)]
-pub(crate) struct Premises(pub(crate) Vec<Premise>);
+pub(crate) struct Premises {
+    known: Vec<Premise>,
+    /// The activity that has failed, and has not passed since. The run has named what is in its way,
+    /// and expects people to work on that.
+    failing: Option<String>,
+    /// Whether the run may have stopped a VM. What people do to other nodes must not keep it off.
+    is_vm_off: bool,
+}
 
 impl Premises {
+    /// Those that hold the run if they are broken.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Premise> {
+        self.known.iter().filter(|premise| {
+            let Premise::Untouched(object) = premise else {
+                return true;
+            };
+            let is_other_node = matches!(object, Untouched::Uncordoned(_));
+            self.failing.is_none() && !(self.is_vm_off && is_other_node)
+        })
+    }
+
+    pub(super) fn on_started(&mut self, input: &Json) {
+        self.add_untouched(Untouched::at_start(input));
+    }
+
     pub(super) fn on_scheduled(&mut self, step: &OpenStep) {
-        self.0.retain(|premise| !premise.ends_before(step));
+        self.known.retain(|premise| !premise.ends_before(step));
+        self.add_untouched(Untouched::during(step));
+        if step.is::<UpgradeVm>() || step.is::<UncordonNode>() {
+            self.is_vm_off = step.is::<UpgradeVm>();
+        }
     }
 
     pub(super) fn on_completed(&mut self, step: &OpenStep, output: &Json) {
-        let new = Premise::after(step, output).or_else(|| self.stopped_operator(step));
-        if let Some(new) = new
-            && !self.0.contains(&new)
-        {
-            self.0.push(new);
+        self.on_closed(step);
+        self.failing.take_if(|it| *it == step.activity);
+        if let Some(new) = Premise::after(step, output).or_else(|| self.stopped_operator(step)) {
+            self.add(new);
+        }
+        self.add_untouched(Untouched::after(step, output));
+    }
+
+    pub(super) fn on_failed(&mut self, step: &OpenStep, error: &ActivityError) {
+        self.on_closed(step);
+        if error.code != ActivityError::EXPIRED {
+            self.failing = Some(step.activity.clone());
+        }
+    }
+
+    /// For a step that is over, whatever its outcome.
+    pub(super) fn on_closed(&mut self, step: &OpenStep) {
+        let own = Untouched::during(step);
+        let known = &mut self.known;
+        known.retain(|it| !matches!(it, Premise::Untouched(object) if own.contains(object)));
+    }
+
+    /// At these gates people run the playbook, which cordons the nodes.
+    pub(super) fn on_gate(&mut self, gate: &str) {
+        if gate.starts_with("playbook-pool-") {
+            let known = &mut self.known;
+            known.retain(|it| !matches!(it, Premise::Untouched(Untouched::Uncordoned(_))));
+        }
+    }
+
+    fn add(&mut self, new: Premise) {
+        if !self.known.contains(&new) {
+            self.known.push(new);
+        }
+    }
+
+    fn add_untouched(&mut self, objects: impl IntoIterator<Item = Untouched>) {
+        for object in objects {
+            self.add(Premise::Untouched(object));
         }
     }
 
@@ -138,7 +204,7 @@ impl Premises {
     fn stopped_operator(&self, step: &OpenStep) -> Option<Premise> {
         let scale = step.input::<ScalePlaneWorkload>()?;
         let is_restore = self
-            .0
+            .known
             .iter()
             .any(|it| matches!(it, Premise::NoSuccessor(..)));
         let is_operator = scale.workload == PlaneWorkload::Deployment(Premise::OPERATOR.to_owned());

@@ -1,5 +1,6 @@
 use std::path::Path;
 
+use windlass_engine::ActivityError;
 use windlass_engine::control::OVERTAKEN_CHECK;
 use windlass_engine::journal::JournalReader;
 use windlass_engine::view::RunView;
@@ -12,6 +13,7 @@ const SDN: &str = "sdn-to-ovn-r1-calm";
 const CENTRAL: &str = "ovn-central-replace-r1-calm";
 const ETCD: &str = "hosted-etcd-restore-r1-calm";
 const RESTORE: &str = "hosted-restore-r1-calm";
+const VSPHERE: &str = "vsphere-hardware-r1-windows";
 const HOSTED: &str = "hosted-update-r1-calm";
 
 /// A released history, up to the first time that it schedules this activity.
@@ -137,11 +139,42 @@ fn a_premise_lasts_until_the_run_may_end_it_itself() {
         (ETCD, "await-plane-stopped", "has recovered", false),
         (RESTORE, "await-hosted-removed", "created again", true),
         (RESTORE, "await-velero-restore", "created again", false),
+        (EUS, "preflight", "was created", true),
+        (EUS, "create-wave-pool", "was created", false),
+        (EUS, "await-wave-formed", "was cordoned", true),
+        (EUS, "await-control-plane", "was cordoned", false),
+        (EUS, "await-control-plane", "was paused", false),
+        (SDN, "await-pool", "was paused", true),
+        (SDN, "check-nodes-prepared", "was paused", false),
+        (SDN, "check-nodes-prepared", "no longer requested", true),
+        (SDN, "switch-network-plugin", "no longer requested", false),
+        (ETCD, "swap-etcd-data", "started again", true),
+        (ETCD, "resume-etcd-writer", "started again", false),
+        (VSPHERE, "check-health", "was cordoned", true),
+        (VSPHERE, "drain-node", "is down", true),
+        (VSPHERE, "upgrade-vm", "is down", false),
+        (VSPHERE, "upgrade-vm", "was cordoned", false),
+        (VSPHERE, "upgrade-vm", "is in service", true),
+        (VSPHERE, "await-node-back", "is in service", false),
+        (HOSTED, "await-hosted-acceptance", "is rolling out", true),
     ] {
         let expected = Expectation::of(&dying_in(name, activity));
-        let all: Vec<&Premise> = expected.premises.0.iter().collect();
+        let all: Vec<&Premise> = expected.premises.all().collect();
         let seen = expected.judge(None, &all, &[], &[]);
         let is_named = seen.is_some_and(|it| it.to_string().contains(words));
         assert_eq!(is_named, is_relied_on, "{name} in {activity}: {all:?}");
+    }
+}
+
+#[test]
+fn a_run_that_has_named_an_obstacle_is_not_held_for_it() {
+    for (code, is_held) in [("timed-out", false), (ActivityError::EXPIRED, true)] {
+        let mut expected = Expectation::of(&dying_in(VSPHERE, "check-health"));
+        expected.apply(&Event::ActivityFailed {
+            command: *expected.open.keys().last().unwrap(),
+            attempt: 1,
+            error: ActivityError::permanent(code, ""),
+        });
+        assert_eq!(expected.premises.all().next().is_some(), is_held, "{code}");
     }
 }

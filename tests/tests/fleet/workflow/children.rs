@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 use windlass_engine::control::{Action, Request};
 use windlass_engine::{Event, RunEnd, RunId, Update};
 use windlass_runner::run::recorded::fleet_of;
 use windlass_runner::{ActiveWorker, ResumeOptions, ServeOptions, plan_in, user_request};
 use windlass_sim::scenario::{When, WorldFault};
+use windlass_sim::store::resources::CLUSTERVERSIONS;
 use windlass_workflows::fleet::{ClusterCount, RolloutStrategy, child_id};
 
 use super::scripted::{HOUR, MINUTE, tolerating};
@@ -197,6 +198,49 @@ async fn a_worker_without_a_terminal_stops_when_a_child_needs_a_person() {
     send(&clusters, child(fleet, 0), approval).await;
     finish(clusters.resume(Some(fleet)).await).await;
     assert_eq!(clusters.rows(fleet), ["done"; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_that_people_have_overtaken_is_held_despite_its_approval() {
+    let mut clusters = SimulatedFleet::quick(1);
+    clusters.update["wanted"] = json!({"version": "4.16.23"});
+    let mut input = clusters.plan(&[1], tolerating(0)).await;
+    let gate = input.waves[0].clusters[0].approvals.pop().unwrap();
+    let fleet = clusters.start(input).await;
+    finish(clusters.resume(Some(fleet)).await).await;
+    let sim = &clusters.sims[0];
+    let go_further = |version: &mut Value| {
+        let mut offers = version["status"]["availableUpdates"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        let image = offers.find(|it| it["version"] == "4.16.25").unwrap()["image"].clone();
+        version["spec"]["desiredUpdate"] = json!({"version": "4.16.25", "image": image});
+    };
+    sleep(HOUR).await;
+    let store = sim.store();
+    store
+        .modify(&CLUSTERVERSIONS, None, "version", go_further)
+        .unwrap();
+    sleep(2 * HOUR).await;
+    let reboots = sim.reboots().len();
+
+    let run = child(fleet, 0);
+    let approval = Action::Approve {
+        gate,
+        in_advance: false,
+        seen: None,
+        plan: None,
+    };
+    send(&clusters, run, approval).await;
+    finish(clusters.resume(Some(fleet)).await).await;
+    assert!(
+        clusters.state(run).is_overtaken(),
+        "{:?}",
+        clusters.rows(fleet)
+    );
+    assert_eq!(clusters.state(fleet).ended, None);
+    assert_eq!(sim.reboots().len(), reboots);
 }
 
 #[tokio::test(start_paused = true)]

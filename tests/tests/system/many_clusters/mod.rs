@@ -2,6 +2,7 @@
 
 mod estate;
 mod rescue;
+mod switched;
 mod watch;
 
 use std::time::Duration;

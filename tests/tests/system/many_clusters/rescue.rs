@@ -7,6 +7,7 @@ use tokio::time::sleep;
 use windlass_activities::hosted::etcd::WRITERS;
 use windlass_engine::control::Action;
 use windlass_engine::{Json, OpenCommand, RunId};
+use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::run::state::Need;
 use windlass_runner::{ActiveWorker, ResumeOptions, Resumed, StartOptions, WorkflowInput};
 use windlass_sim::ClusterShape;
@@ -80,6 +81,13 @@ async fn a_resumed_restore_is_held_and_its_cancel_stops_nothing() {
     assert_eq!(restore.need().await, Some(Need::Unfinished));
     restore.rescue().await;
     assert_eq!(restore.need().await, Some(Need::Overtaken));
+
+    let service = estate.sims[0].service();
+    service.set_latency(Duration::from_secs(10));
+    let model = estate.runner.model(run).await.unwrap().model;
+    let alarm = Alarm::of(&model, model.view.state.last_at).remove(0);
+    assert!(alarm.text.contains("took too long"), "{}", alarm.text);
+    service.set_latency(Duration::ZERO);
 
     let before = estate.changes(0);
     let yes = ResumeOptions {

@@ -6,14 +6,19 @@ use windlass_activities::update::target::Wanted;
 use windlass_workflows::update::{ClusterUpdate, EusUpdate};
 
 use super::elsewhere::within_limit;
-use crate::failure::FailureClass;
+use crate::failure::{Failure, FailureClass};
 use crate::plan::{Planner, Survey, WorkflowInput};
 
-/// The input itself, unless the cluster refuses it and accepts one that names fewer releases.
-pub(super) async fn reachable(planner: &Planner, input: WorkflowInput) -> WorkflowInput {
+/// The input itself, or else one that names fewer releases. If the cluster refuses all, it fails with
+/// the cause for the input itself.
+pub(super) async fn reachable(
+    planner: &Planner,
+    input: &WorkflowInput,
+) -> Result<WorkflowInput, Failure> {
     let Planner { cluster, clock, .. } = planner;
     let survey = Survey { cluster, clock };
-    for candidate in candidates(&input) {
+    let mut refusal = None;
+    for candidate in candidates(input) {
         let resolved = if let WorkflowInput::Eus(update) = &candidate {
             let read = Box::pin(survey.read(update.resolve_path()));
             within_limit(read).await.map(drop)
@@ -24,8 +29,10 @@ pub(super) async fn reachable(planner: &Planner, input: WorkflowInput) -> Workfl
             break;
         };
         match resolved {
-            Ok(()) => return candidate,
-            Err(failure) if failure.kind == FailureClass::Usage => {}
+            Ok(()) => return Ok(candidate),
+            Err(failure) if failure.kind == FailureClass::Usage => {
+                refusal.get_or_insert(failure);
+            }
             // The plan asks again, and reports it.
             Err(failure) => {
                 tracing::debug!(
@@ -36,7 +43,7 @@ pub(super) async fn reachable(planner: &Planner, input: WorkflowInput) -> Workfl
             }
         }
     }
-    input
+    refusal.map_or_else(|| Ok(input.clone()), Err)
 }
 
 /// The nearest to the run's own first. None leaves the minor release that it was to reach.

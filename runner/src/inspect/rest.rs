@@ -216,7 +216,16 @@ async fn rest_from(
         // The plan asks again, and reports it.
         Err(failure) => tracing::debug!(cause = failure.message, "the goal may be reached"),
     }
-    work(&Box::pin(reachable(planner, input)).await, found)
+    match Box::pin(reachable(planner, &input)).await {
+        Ok(reachable) => work(&reachable, found),
+        Err(refusal) => {
+            let mut rest = work(&input, found)?;
+            if let Rest::Work { what, .. } = &mut rest {
+                what.extend([", which can't be planned now: ", &refusal.message]);
+            }
+            Ok(rest)
+        }
+    }
 }
 
 /// The adoption of the opposite migration, if people have switched back to the former plugin.

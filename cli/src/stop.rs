@@ -4,7 +4,7 @@ use futures::StreamExt as _;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::{OpenRun, Pause, RunId};
 use windlass_runner::report::format::count;
-use windlass_runner::stops::{StopDelivery, Unpaused, unstopped};
+use windlass_runner::stops::{StopDelivery, Unpaused, describe_lasting, unstopped};
 use windlass_runner::{Delivery, Failure, user_request};
 
 use crate::app::App;
@@ -63,6 +63,24 @@ pub(crate) async fn send(
         }
     }
     Ok(Exit::Done)
+}
+
+/// Names the pauses that outlast these runs, which were just cancelled.
+pub(crate) async fn print_lasting_pauses(app: &App, runs: &[RunId]) {
+    for answer in app.runner.listed_pauses(runs).await {
+        match answer {
+            Ok(pauses) => {
+                for pause in &pauses {
+                    let hints = app.hints(pause.run.unwrap_or(runs[0]));
+                    let text = format!("warning: {}", describe_lasting(pause));
+                    app.ui.notice(&hints.complete(&text));
+                }
+            }
+            Err(Failure { message, .. }) => app.ui.notice(&format!(
+                "warning: not checked whether a pause outlasts the run: {message}"
+            )),
+        }
+    }
 }
 
 fn print_unstopped(app: &App, run: &OpenRun, is_driven: bool) {

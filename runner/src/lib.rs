@@ -65,7 +65,7 @@ pub mod stops;
 mod transfer;
 
 pub use begin::adopt::{AdoptOptions, Adopted, LocalUseApprover};
-pub use begin::applied::{FileRun, FileRuns};
+pub use begin::applied::{FileRun, FileRuns, Objections};
 pub use begin::resume::{ResumeOptions, Resumed};
 pub use begin::start::{StartOptions, Started, Starter};
 pub use begin::watch::is_watch;

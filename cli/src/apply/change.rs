@@ -8,8 +8,8 @@ use windlass_activities::fleet::Withdrawal;
 use windlass_engine::{OpenRun, RunId};
 use windlass_runner::run::kind::RunKind;
 use windlass_runner::{
-    ChangeAuthor, ClusterCalendar, FILE_CHANGED, Failure, FailureClass, FileRun, ResumeOptions,
-    Resumed,
+    ChangeAuthor, ClusterCalendar, FILE_CHANGED, Failure, FailureClass, FileRun, Objections,
+    ResumeOptions, Resumed,
 };
 use windlass_workflows::fleet::AppliedFile;
 
@@ -28,8 +28,7 @@ pub(crate) struct FileChange {
     pub(crate) difference: Vec<String>,
     /// Whether the run is no fleet, and has changed its cluster. Such a run is not replaced.
     pub(crate) is_under_way: bool,
-    /// The pauses that end with the run.
-    pub(crate) pauses: Vec<String>,
+    pub(crate) objections: Objections,
     /// The blackouts that the run has, and the file has not.
     pub(crate) lifted: BTreeSet<String>,
     /// The clusters whose windows were changed since the plan, and to which the file gives more time.
@@ -48,7 +47,7 @@ impl FileChange {
         open: &FileRun,
         file: &FleetFile,
         stated: Vec<FileCalendar>,
-        pauses: Vec<String>,
+        objections: Objections,
     ) -> Result<Self, Failure> {
         let run = open.state.clone();
         let is_under_way =
@@ -72,7 +71,11 @@ impl FileChange {
                 .all(|one| stated_for(&stated, one).is_some())
             && (is_under_way || !clusters.iter().any(gains_time));
         let lifted = lifted(&clusters, &wanted);
-        let mut covered = vec![json!(run.run), json!(file.applied), json!(pauses)];
+        let mut covered = vec![
+            json!(run.run),
+            json!(file.applied),
+            json!(objections.pauses),
+        ];
         covered.extend(lifted.iter().map(|blackout| json!(blackout)));
         let widened = clusters
             .iter()
@@ -83,7 +86,7 @@ impl FileChange {
             difference: difference(&open.file.lines, &file.applied.lines),
             is_under_way,
             digest: super::digest_of(&json!(covered)),
-            pauses,
+            objections,
             lifted,
             widened,
             run,

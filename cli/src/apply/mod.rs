@@ -158,7 +158,7 @@ impl Application {
                 "an earlier build started the open run, so the file can't be compared with it";
             app.ui.notice(text);
         } else if open.file != file.applied {
-            let change = FileChange::of(app, open, file, calendars, past.runs.pauses(open)?)?;
+            let change = FileChange::of(app, open, file, calendars, past.runs.objections(open)?)?;
             return Ok(Self::Changed(Box::new(change)));
         }
         let run = Box::new(open.state.clone());

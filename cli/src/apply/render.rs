@@ -52,7 +52,8 @@ impl Application {
                 "action": if change.reschedules() { "reschedule" } else { "replace" },
                 "run": change.run.run,
                 "difference": change.difference,
-                "pauses": change.pauses,
+                "pauses": change.objections.pauses,
+            "withdrawals": change.objections.withdrawals,
                 "lifted_blackouts": change.lifted,
                 "widened_clusters": change.widened,
                 "under_way": change.is_under_way,
@@ -88,8 +89,17 @@ impl FileChange {
             "Applying it cancels that run, which is not under way, and plans again."
         });
         if !self.reschedules() {
-            for pause in &self.pauses {
-                text.line(format!("A new run will not have this pause: {pause}"));
+            for pause in &self.objections.pauses {
+                text.line(if self.objections.lasting_pauses.contains(pause) {
+                    format!("This pause stays on its cluster's list of stops: {pause}")
+                } else {
+                    format!("A new run will not have this pause: {pause}")
+                });
+            }
+            for withdrawal in &self.objections.withdrawals {
+                text.line(format!(
+                    "A new run has the file's approvals, and not this withdrawal: {withdrawal}"
+                ));
             }
         }
         for cluster in &self.widened {

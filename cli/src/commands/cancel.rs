@@ -60,6 +60,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         return Ok(Exit::Done);
     }
     let exit = stop::send(&found, args.reason, Action::Cancel, "cancellation recorded").await?;
+    stop::print_lasting_pauses(app, &runs).await;
     // Only now, so that the cluster's answer does not delay the cancel.
     if found.elsewhere().is_none()
         && let Err(failure) = super::resume::overtaken::explain(app, run).await

@@ -6,10 +6,10 @@ use clap::ArgGroup;
 use futures::StreamExt as _;
 use serde_json::{Value, json};
 use windlass_cluster::Cluster;
-use windlass_cluster::lease::{Stop, StopList};
+use windlass_cluster::lease::{Stop, StopKind, StopList};
 use windlass_cluster::shell::quote;
 use windlass_runner::report::format::count;
-use windlass_runner::stops::{self, Freeze, add_freeze, lift_freeze, list_stops};
+use windlass_runner::stops::{self, Freeze, add_freeze, list_stops};
 use windlass_runner::{ClusterAccess, Failure, FailureCause, FailureClass, local_time};
 
 use crate::app::App;
@@ -33,7 +33,7 @@ pub(crate) struct Args {
     /// Show the cluster's stops: its freezes, and the pauses and cancels of its runs
     #[arg(long, group = "other", conflicts_with = "reason")]
     list: bool,
-    /// Lift the freeze with this id
+    /// Lift the freeze with this id, or the pause of a run that is over or lost
     #[arg(long, group = "other", value_name = "ID")]
     lift: Option<String>,
     /// Do it on all clusters of this fleet's file
@@ -47,6 +47,9 @@ const AT_ONCE: usize = 64;
 const CANNOT_STOP: &str = "A freeze does not stop an update of the control plane that has started, a \
      node that is draining or rebooting, a rollout that the cluster drives by itself, work that \
      must be finished, or tools other than windlass.";
+
+const STAYS_PAUSED: &str =
+    "if an open run has obeyed that pause already, it stays paused until `windlass unpause`";
 
 enum Task {
     Add(Freeze),
@@ -152,8 +155,15 @@ async fn carry_out(
         }
         Task::List => answer.others = list_stops(cluster).await?.stops,
         Task::Lift(id) => {
-            let by = app.runner.user_name();
-            answer.subject = lift_freeze(cluster, id, &by, args.reason.as_deref()).await?;
+            let reason = args.reason.as_deref();
+            answer.subject = app.runner.lift_stop((cluster, access), id, reason).await?;
+            if answer
+                .subject
+                .as_ref()
+                .is_some_and(|it| it.kind == StopKind::Pause)
+            {
+                answer.warnings.push(STAYS_PAUSED.to_owned());
+            }
             answer.others = list_stops(cluster).await?.stops;
         }
     }

@@ -29,7 +29,7 @@ pub enum StopKind {
     /// Holds every disruption.
     #[default]
     Freeze,
-    /// Holds one run.
+    /// Holds its run, and each other run with that goal until someone lifts it.
     Pause,
     /// Ends its run, and holds whatever would pursue that goal unattended.
     Cancel,

@@ -16,6 +16,7 @@ use crate::labels;
 use crate::report::fleet::{FleetRow, FleetRowState};
 use crate::run::recorded::is_pause_to_replace;
 use crate::runner::Runner;
+use crate::stops::{RunWord, withdrawals_in};
 
 /// A fleet, or a run that was started from a file without clusters.
 #[derive(Clone, Debug)]
@@ -25,6 +26,15 @@ pub struct FileRun {
     pub file: AppliedFile,
     /// The names of its clusters, by id.
     pub clusters: BTreeMap<String, String>,
+}
+
+/// A sentence for each pause of a file's open runs, and for each approval that was withdrawn.
+#[derive(Default)]
+pub struct Objections {
+    pub pauses: Vec<String>,
+    /// The pauses that a cluster's list has, and that so hold a new run too.
+    pub lasting_pauses: BTreeSet<String>,
+    pub withdrawals: Vec<String>,
 }
 
 /// The runs of the files with one name, and the open fleets of others.
@@ -171,25 +181,30 @@ impl FileRuns {
         }
     }
 
-    /// A sentence for each pause that a person has put on an open run, or on its clusters' runs.
-    pub fn pauses(&self, run: &FileRun) -> Result<Vec<String>, Failure> {
+    /// What people have said against an open run, or against its clusters' runs.
+    pub fn objections(&self, run: &FileRun) -> Result<Objections, Failure> {
         let mut runs: BTreeSet<RunId> = self.runs_by_cluster(run)?.into_values().collect();
         runs.insert(run.state.run);
-        let mut pauses = Vec::new();
+        let runs: Vec<RunId> = runs.into_iter().collect();
+        let reader = self.runner.following(&runs)?;
+        let mut found = Objections::default();
         for id in runs {
             let Some(state) = self.state(id)?.filter(|state| state.ended.is_none()) else {
                 continue;
             };
-            let label = self.runner.run_label(&state);
-            let pause = state.paused.filter(|pause| !is_pause_to_replace(pause));
-            pauses.extend(pause.map(|pause| {
-                format!(
-                    "{label}, run {id:#}, is paused by {}: {}",
-                    pause.by, pause.reason
-                )
-            }));
+            let title = format!("{}, run {id:#}", self.runner.run_label(&state));
+            let history = reader.history(id)?;
+            let withdrawals = withdrawals_in(&history).into_iter();
+            (found.withdrawals).extend(withdrawals.map(|line| format!("{title}: {line}")));
+            if let Some(pause) = state.paused.as_ref().filter(|it| !is_pause_to_replace(it)) {
+                let text = format!("{title}, is paused by {}: {}", pause.by, pause.reason);
+                if self.runner.has_list(&state) && RunWord::of(id, &history).is_paused_on_list() {
+                    found.lasting_pauses.insert(text.clone());
+                }
+                found.pauses.push(text);
+            }
         }
-        Ok(pauses)
+        Ok(found)
     }
 
     /// An open fleet of another file that has not finished one of `clusters`, with its name.

@@ -3,15 +3,14 @@
 use std::time::Duration;
 
 use windlass_engine::control::{Action, Request};
-use windlass_engine::{Event, OpenRun, RunId};
+use windlass_engine::{OpenRun, RunId};
 
 use crate::drive::session::Session;
 use crate::drive::worker::GatePolicy;
 use crate::failure::{Failure, FailureClass};
 use crate::replica::ReplicaOptions;
-use crate::run::recorded::{handed_over, is_hand_over};
+use crate::run::recorded::{Decision, DecisionKind, Origin, handed_over};
 use crate::runner::{Runner, RunnerFuture};
-use crate::steer::request::user_request;
 
 /// The fleet waits for no cluster, so it ends as soon as a worker has it.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -38,8 +37,10 @@ impl Runner {
             let send = |request| async { self.send(request, &clock).await.map(drop) };
             if !state.cancelling {
                 let request = Request {
+                    run,
                     by: by.to_owned(),
-                    ..user_request(run, Some(handed_over(reason)), Action::Cancel)
+                    reason: Some(handed_over(reason)),
+                    what: Action::Cancel,
                 };
                 if let Err(failure) = send(request).await {
                     // Another call may have been first.
@@ -60,8 +61,10 @@ impl Runner {
     /// `None` unless the fleet has been cancelled.
     pub(super) fn cancellation_hands_over(&self, fleet: RunId) -> Result<Option<bool>, Failure> {
         for record in self.view()?.records_of(fleet) {
-            if let Event::CancelRequested { reason, .. } = record?.event {
-                return Ok(Some(reason.as_deref().is_some_and(is_hand_over)));
+            if let Some(decision) = Decision::of(&record?.event)
+                && decision.kind == DecisionKind::Cancel
+            {
+                return Ok(Some(decision.origin == Origin::Replacement));
             }
         }
         Ok(None)

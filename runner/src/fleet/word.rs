@@ -1,12 +1,10 @@
 //! What people have last decided about a fleet and its clusters.
 
-use windlass_engine::{Event, OpenRun, Record, RunId};
-use windlass_workflows::fleet::{
-    FleetHistory, MemberProgress, MemberState, child_id, is_change_gate,
-};
+use windlass_engine::{OpenRun, Record, RunId};
+use windlass_workflows::fleet::{FleetHistory, MemberProgress, MemberState, child_id};
 
 use super::input::new_fleet_history;
-use crate::run::recorded::is_hand_over;
+use crate::run::recorded::{Decision, DecisionKind, Origin};
 
 pub(crate) struct FleetWord {
     pub(crate) fleet: RunId,
@@ -39,18 +37,16 @@ impl FleetWord {
     pub(super) fn apply(&mut self, record: &Record) {
         self.history.apply(record);
         self.has_ended = record.event.ends_run();
-        if let Event::CancelRequested { by, reason } = &record.event {
+        let Some(decision) = Decision::of(&record.event) else {
+            return;
+        };
+        if decision.kind == DecisionKind::Cancel {
             self.is_cancelled = true;
-            let reason = reason.as_deref();
-            if !reason.is_some_and(is_hand_over) {
-                self.stop = Some(decided("its fleet was cancelled", by, reason));
+            if decision.origin != Origin::Replacement {
+                self.stop = Some(decision.describe("its fleet was cancelled"));
             }
-        } else if let Event::GateRejected {
-            gate, by, reason, ..
-        } = &record.event
-            && !is_change_gate(gate)
-        {
-            self.stop = Some(decided("its fleet was rejected", by, reason.as_deref()));
+        } else if let DecisionKind::Reject { ends_run: true, .. } = decision.kind {
+            self.stop = Some(decision.describe("its fleet was rejected"));
         }
     }
 
@@ -72,15 +68,8 @@ impl FleetWord {
     /// Why a run must begin nothing more, if it is one of the fleet's.
     pub(crate) fn reason_to_stop(&self, run: RunId) -> Option<String> {
         if let MemberState::Skipped { by, reason } = &self.member_of(run)?.state {
-            return Some(decided("its cluster was skipped", by, Some(reason)));
+            return Some(format!("its cluster was skipped by {by}: {reason}"));
         }
         self.stop.clone()
-    }
-}
-
-fn decided(what: &str, by: &str, reason: Option<&str>) -> String {
-    match reason {
-        Some(reason) => format!("{what} by {by}: {reason}"),
-        None => format!("{what} by {by}"),
     }
 }

@@ -8,12 +8,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::control::WITHDRAWAL_SIGNAL;
 use windlass_engine::{CommandId, Effect, Event, OpenRun, Pause, Record, Timestamp};
-use windlass_workflows::calendar::CALENDAR_SIGNAL;
-use windlass_workflows::fleet::{CALENDARS_SIGNAL, CLUSTER_SIGNAL};
 
-use crate::run::recorded::{is_repair, is_restore_check, replica_in};
+use crate::run::recorded::{Decision, DecisionKind, is_repair, is_restore_check, replica_in};
 
 /// As it is stored on a lease. The time comes first, so that older ones sort first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -335,25 +332,27 @@ impl RunCourse {
             {
                 RunMilestone::Wrote
             }
-            Event::StepSkipped { .. } | Event::StepMarkedDone { .. } => RunMilestone::Overridden,
-            Event::SignalReceived { signal, .. } if self.is_fleet && signal == CLUSTER_SIGNAL => {
-                RunMilestone::Overridden
-            }
-            Event::SignalReceived { signal, .. }
-                if [CALENDAR_SIGNAL, CALENDARS_SIGNAL].contains(&signal.as_str()) =>
-            {
-                RunMilestone::Rescheduled
-            }
-            Event::SignalReceived { signal, .. } if signal == WITHDRAWAL_SIGNAL => {
-                RunMilestone::Withdrawn
-            }
-            Event::GateRejected { .. } => RunMilestone::Rejected,
-            Event::CancelRequested { .. } | Event::RunCancelled { .. } => RunMilestone::Cancelled,
+            Event::RunCancelled { .. } => RunMilestone::Cancelled,
             Event::RunCompleted { .. } if !self.is_fleet => RunMilestone::Completed,
             Event::RunFailed { .. } if self.was_rejected => RunMilestone::Rejected,
             Event::RunFailed { .. } if !self.is_fleet => RunMilestone::Failed,
-            _ => return None,
+            _ => return self.milestone_of(&Decision::of(event)?.kind),
         })
+    }
+
+    /// Released positions count each cancel and rejection, also one that is no stop on the list.
+    fn milestone_of(&self, decision: &DecisionKind) -> Option<RunMilestone> {
+        match decision {
+            DecisionKind::Pause => None,
+            DecisionKind::Cancel => Some(RunMilestone::Cancelled),
+            DecisionKind::Reject { .. } => Some(RunMilestone::Rejected),
+            DecisionKind::Withdraw(_) => Some(RunMilestone::Withdrawn),
+            DecisionKind::Reschedule => Some(RunMilestone::Rescheduled),
+            DecisionKind::OverrideStep => Some(RunMilestone::Overridden),
+            DecisionKind::SkipCluster(_) | DecisionKind::RetryCluster => {
+                self.is_fleet.then_some(RunMilestone::Overridden)
+            }
+        }
     }
 
     pub(super) fn lost(&self) -> Option<LostEvents> {
@@ -389,6 +388,8 @@ impl RunCourse {
 #[cfg(test)]
 mod tests {
     use windlass_engine::RunId;
+    use windlass_engine::control::WITHDRAWAL_SIGNAL;
+    use windlass_workflows::calendar::CALENDAR_SIGNAL;
 
     use super::*;
 
@@ -418,6 +419,7 @@ mod tests {
                 'x' => serde_json::json!({"SignalReceived": {
                     "signal": WITHDRAWAL_SIGNAL, "payload": null, "by": "ana",
                 }}),
+                'd' => serde_json::json!({"GateRejected": {"gate": "deadline-1", "by": "ana"}}),
                 'p' => pause("ana"),
                 'h' => pause("windlass restore check"),
                 'f' => pause("windlass repair"),
@@ -552,6 +554,11 @@ mod tests {
         let position = RunCourse::of(&history("swp"), None).position;
         let stored = r#"{"at":2,"seq":2,"what":"wrote","era":0,"pause":{"at":3,"seq":3}}"#;
         assert_eq!(position.text(), stored);
+        let rejected = r#"{"at":2,"seq":2,"what":"rejected","era":0,"stopped":true}"#;
+        assert_eq!(
+            RunCourse::of(&history("sd"), None).position.text(),
+            rejected
+        );
         let newer = RunPosition::parse(r#"{"at":2,"seq":2,"what":"new","more":1}"#);
         assert_eq!(newer.map(|it| it.event), Some(position.event));
     }

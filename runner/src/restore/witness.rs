@@ -280,7 +280,7 @@ impl Runner {
     }
 
     /// Calls all these clusters.
-    pub(super) async fn on_each<
+    pub(crate) async fn on_each<
         T: Send + 'static,
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     >(

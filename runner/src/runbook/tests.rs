@@ -153,7 +153,12 @@ fn a_step_waits_during_a_freeze_or_a_pause_and_ends_after_a_cancel() {
         ),
         ("x", of("cancel", "d65de63b", "ovn"), frozen),
         ("x", of("pause", RUN, ""), "waiting for the end of pause x"),
-        ("x", of("pause", OTHER_RUN, "update"), "REBOOT"),
+        ("x", of("pause", OTHER_RUN, "ovn"), "REBOOT"),
+        (
+            "x",
+            of("pause", OTHER_RUN, "update"),
+            "waiting for the end of pause x",
+        ),
         (
             "old",
             of("reject", RUN, "update"),

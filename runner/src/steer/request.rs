@@ -18,7 +18,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::host::identity::current_user;
 use crate::inspect::workers::{connect_if_awake, offline_registry};
 use crate::journal::open_for_writing;
-use crate::run::recorded::{is_restore_check, is_start_hold};
+use crate::run::recorded::{is_restore_check, is_start_hold, persons_reason};
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared;
 use crate::steer::lost_reply::UnansweredRequest;
@@ -55,10 +55,14 @@ pub fn user_request(run: RunId, reason: Option<String>, mut what: Action) -> Req
     {
         *json = scrub_json(json.clone());
     }
+    let mut reason = reason.map(|reason| scrub(&reason).into_owned());
+    if matches!(what, Action::Pause | Action::Cancel) {
+        reason = reason.as_deref().map(persons_reason);
+    }
     Request {
         run,
         by: current_user(),
-        reason: reason.map(|reason| scrub(&reason).into_owned()),
+        reason,
         what,
     }
 }

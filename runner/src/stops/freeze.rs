@@ -8,7 +8,9 @@ use windlass_engine::Timestamp;
 use windlass_engine::secrets::scrub;
 
 use super::word::repeats;
+use crate::connect::access::ClusterAccess;
 use crate::failure::{Failure, FailureCause, FailureClass};
+use crate::runner::Runner;
 
 /// A freeze as a person gives it, perhaps to many clusters.
 #[derive(Clone, Debug)]
@@ -104,33 +106,24 @@ pub async fn list_stops(cluster: &Cluster) -> Result<StopList, Failure> {
     Ok(list)
 }
 
-/// Returns the freeze, if the cluster had it.
-pub async fn lift_freeze(
-    cluster: &Cluster,
-    id: &str,
-    by: &str,
-    reason: Option<&str>,
-) -> Result<Option<Stop>, Failure> {
-    let Some(stop) = list_stops(cluster).await?.get(id).cloned() else {
-        return Ok(None);
-    };
-    let run = stop.run.map(|run| format!("{run:#}")).unwrap_or_default();
-    let next = match stop.kind {
-        StopKind::Freeze => None,
-        StopKind::Pause => Some(format!(
-            "windlass unpause {run}, on the machine with that run"
-        )),
-        StopKind::Cancel | StopKind::Reject | StopKind::Rollback => {
-            Some("a new `windlass start` shows it, and overrules it".to_owned())
-        }
-    };
-    if let Some(next) = next {
-        return Err(Failure::usage(format!("stop {id} is not a freeze"), next));
+impl Runner {
+    /// Lifts a freeze, or a pause that has outlasted its run. Returns it, if the cluster had it.
+    pub async fn lift_stop(
+        &self,
+        (cluster, access): (&Cluster, &ClusterAccess),
+        id: &str,
+        reason: Option<&str>,
+    ) -> Result<Option<Stop>, Failure> {
+        let list = list_stops(cluster).await?;
+        let Some(stop) = list.get(id) else {
+            return Ok(None);
+        };
+        self.refuse_to_lift((cluster, access), &list, stop).await?;
+        let reason = reason.map(scrub);
+        let lifted = lease::lift_stop(cluster, id, &self.user_name(), reason.as_deref()).await;
+        lifted.map_err(|error| unreached("the stop may still hold", &error))?;
+        Ok(Some(stop.clone()))
     }
-    let reason = reason.map(scrub);
-    let lifted = lease::lift_stop(cluster, id, by, reason.as_deref()).await;
-    lifted.map_err(|error| unreached("the freeze may still hold", &error))?;
-    Ok(Some(stop))
 }
 
 pub(super) fn unreached(consequence: &str, error: &CallError) -> Failure {

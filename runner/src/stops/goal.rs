@@ -1,5 +1,6 @@
-//! What a run pursues. A cancel holds all unattended work with the same goal.
+//! What a run pursues. A cancel holds all unattended work with the same goal, and a pause all work.
 
+use windlass_cluster::lease::{Stop, StopKind};
 use windlass_engine::Json;
 use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::{CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN};
@@ -22,6 +23,11 @@ pub fn goal_of(workflow: &str, input: &Json) -> String {
             Some(None) | None => workflow.to_owned(),
         },
     }
+}
+
+/// Whether a stop is a pause that holds each run with this goal. No start overrules it.
+pub(crate) fn pauses_goal(stop: &Stop, goal: &str) -> bool {
+    stop.kind == StopKind::Pause && stop.goal.as_deref() == Some(goal)
 }
 
 /// The goal that a rollback undoes.

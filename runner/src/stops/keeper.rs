@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use windlass_cluster::lease::{self, Stop, StopList};
+use windlass_cluster::lease::{self, StopList};
 use windlass_cluster::{CallError, Cluster};
+use windlass_engine::control::Request;
 use windlass_engine::{Event, Pause, PendingWrite, Permission, RunId, Timestamp, WorkerHandle};
 
 use super::{RunWord, describe};
@@ -149,11 +150,8 @@ impl StopKeeper {
 
 fn permission(word: &RunWord, list: &StopList, disrupts: bool, now: Timestamp) -> Permission {
     let stops = word.amended(list, now);
-    if let Some(Stop { by, reason, .. }) = word.unheard_end(&stops) {
-        return Permission::Stopped {
-            by: by.clone(),
-            reason: Some(reason.clone()),
-        };
+    if let Some(Request { by, reason, .. }) = word.cancel_request(&stops) {
+        return Permission::Stopped { by, reason };
     }
     let pauses = word.unheard_pauses(&stops, now);
     let freeze = stops.iter().find(|stop| disrupts && stop.freezes_at(now));
@@ -169,7 +167,7 @@ fn permission(word: &RunWord, list: &StopList, disrupts: bool, now: Timestamp) -
 
 #[cfg(test)]
 mod tests {
-    use windlass_cluster::lease::StopKind;
+    use windlass_cluster::lease::{Stop, StopKind};
 
     use super::*;
 

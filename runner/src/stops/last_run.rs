@@ -35,7 +35,7 @@ impl Runner {
         {
             match stop.kind {
                 _ if list.get(&stop.id).is_some() => {}
-                StopKind::Freeze if !list.lease.is_empty() => {}
+                StopKind::Freeze | StopKind::Pause if !list.lease.is_empty() => {}
                 StopKind::Freeze => stops.push(stop),
                 // The history has no time by the cluster's clock.
                 StopKind::Pause | StopKind::Cancel | StopKind::Reject | StopKind::Rollback => {

@@ -10,7 +10,6 @@ use windlass_engine::{Clock, Event, OpenRun, Pause, Record, RunId};
 
 use super::RunWord;
 use super::freeze::{add_stop, unreached};
-use super::word::new_pause;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::run::kind::RunKind;
@@ -136,7 +135,7 @@ impl Runner {
                 self.catch_up(&first, cluster, list).await?;
                 let word = RunWord::of(run, &self.history(run)?);
                 let mut others = word.unheard_pauses(&list.stops, cluster.time()).into_iter();
-                let own = others.find(|stop| stop.pauses(run) && is_own(&stop.by));
+                let own = others.find(|stop| stop.kind == StopKind::Pause && is_own(&stop.by));
                 queued = own.map(|stop| (cluster, stop));
             }
             let of_other = state()?.paused.filter(|pause| !is_own(&pause.by));
@@ -258,21 +257,22 @@ pub(crate) async fn stop_on(
 ) -> Result<StopList, Failure> {
     let Request { run, by, .. } = request;
     let reason = request.reason.as_deref().unwrap_or_default();
+    let word = RunWord::of(*run, history);
     let stop = if matches!(request.what, Action::Pause) {
         if reason.trim().is_empty() {
             return Err(Failure::usage("the reason is empty", "say why"));
         }
         // Always a new id: the run's own journal may have lifted an earlier one by now.
-        new_pause(*run, cluster.time(), by, reason)
+        word.new_pause(cluster.time(), by, reason)
     } else {
-        RunWord::of(*run, history).new_end(StopKind::Cancel, by, reason)
+        word.new_end(StopKind::Cancel, by, reason)
     };
     let list = add_stop(cluster, &stop).await?;
     refuse_unaware(*run, &list)?;
     Ok(list)
 }
 
-fn refuse_unaware(run: RunId, list: &StopList) -> Result<(), Failure> {
+pub(super) fn refuse_unaware(run: RunId, list: &StopList) -> Result<(), Failure> {
     let Some(who) = &list.unaware_holder else {
         return Ok(());
     };

@@ -20,11 +20,21 @@ pub fn describe(stop: &Stop) -> String {
             let until = time("until", stop.until).unwrap_or(" until it is lifted".to_owned());
             format!("frozen by {by}{from}{until}: {reason} (stop {id})")
         }
-        StopKind::Pause => format!("run {run} was paused by {by}{at}: {reason}"),
+        StopKind::Pause => format!("run {run} was paused by {by}{at}: {reason} (stop {id})"),
         StopKind::Cancel => format!("run {run} was cancelled by {by}{at}: {reason}"),
         StopKind::Reject => format!("run {run} was rejected by {by}{at}: {reason}"),
         StopKind::Rollback => format!("run {run} of {by} began a rollback{at}: {reason}"),
     }
+}
+
+/// A pause that holds the next run with its goal, and how to lift it.
+pub fn describe_lasting(pause: &Stop) -> String {
+    format!(
+        "{}; it holds the next run of this work too, unless you lift it first: windlass freeze \
+         --lift {}",
+        describe(pause),
+        pause.id
+    )
 }
 
 /// A public contract.

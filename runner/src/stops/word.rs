@@ -11,9 +11,9 @@ use windlass_workflows::OVN_TO_SDN;
 use windlass_workflows::stops::{Freezes, STOPS_SIGNAL};
 
 use super::describe;
-use super::goal::{goal_of, undone_by};
+use super::goal::{goal_of, pauses_goal, undone_by};
 use crate::journal::approval_in;
-use crate::run::recorded::{is_persons_stop, obeyed_in, obeying, rejection_ends_run};
+use crate::run::recorded::{Decision, DecisionKind, Origin, obeying, persons_reason};
 
 /// The sender of [`STOPS_SIGNAL`].
 const AUTHOR: &str = "windlass";
@@ -56,6 +56,8 @@ pub(crate) struct RunWord {
     has_plan: bool,
     /// Those of its pauses that the list must have, and its end.
     own: Vec<Stop>,
+    /// Its own pauses that were in force when it was cancelled or ended.
+    left: Vec<Stop>,
     /// The ids of the stops that it is paused for.
     obeyed: BTreeSet<String>,
     /// The ids of those that a person has lifted or overruled for this run.
@@ -75,6 +77,7 @@ impl RunWord {
             goal: String::new(),
             has_plan: false,
             own: Vec::new(),
+            left: Vec::new(),
             obeyed: BTreeSet::new(),
             lifted: BTreeSet::new(),
             told: Told::default(),
@@ -111,23 +114,31 @@ impl RunWord {
                     });
                 }
             }
-            Event::RunPaused { by, reason } => self.on_pause(at, by, reason),
             Event::RunUnpaused { .. } => self.lift_pauses(),
-            Event::CancelRequested { by, reason } => {
-                self.lift_pauses();
-                self.on_end(StopKind::Cancel, by, reason.as_deref());
-            }
-            Event::GateRejected {
-                gate, by, reason, ..
-            } if rejection_ends_run(gate) => {
-                self.on_end(StopKind::Reject, by, reason.as_deref());
-            }
             Event::SignalReceived { .. } => return self.on_signal(event),
             _ if event.ends_run() => {
-                self.lift_pauses();
+                self.leave_pauses();
                 self.has_ended = true;
             }
-            _ => return false,
+            _ => return Decision::of(event).is_some_and(|it| self.on_decision(at, &it)),
+        }
+        true
+    }
+
+    fn on_decision(&mut self, at: Timestamp, decision: &Decision) -> bool {
+        match decision.kind {
+            DecisionKind::Pause => self.on_pause(at, decision),
+            DecisionKind::Cancel => {
+                self.leave_pauses();
+                self.on_end(StopKind::Cancel, decision);
+            }
+            DecisionKind::Reject { ends_run: true, .. } => self.on_end(StopKind::Reject, decision),
+            DecisionKind::Reject { .. }
+            | DecisionKind::Withdraw(_)
+            | DecisionKind::Reschedule
+            | DecisionKind::OverrideStep
+            | DecisionKind::SkipCluster(_)
+            | DecisionKind::RetryCluster => return false,
         }
         true
     }
@@ -149,19 +160,26 @@ impl RunWord {
         true
     }
 
-    fn on_pause(&mut self, at: Timestamp, by: &str, reason: &str) {
-        let words = obeyed_in(reason).map_or(reason, |(words, _)| words);
-        let stop = new_pause(self.run, at, by, words);
+    fn on_pause(&mut self, at: Timestamp, pause: &Decision) {
+        let stop = self.new_pause(at, &pause.by, pause.reason.as_deref().unwrap_or_default());
         self.pause = Some(stop.clone());
-        if let Some((_, id)) = obeyed_in(reason) {
-            self.obeyed.insert(id.to_owned());
-        } else if is_persons_stop(by, reason) {
+        if let Origin::List(id) = &pause.origin {
+            self.obeyed.insert(id.clone());
+        } else if pause.is_for_list() {
             // A recovery gives a run its pause back.
             if !self.own.iter().any(|old| repeats(&stop, old)) {
                 self.obeyed.insert(stop.id.clone());
                 self.own.push(stop);
             }
         }
+    }
+
+    /// The run is no longer paused, but no one has lifted its pauses.
+    fn leave_pauses(&mut self) {
+        self.pause = None;
+        self.obeyed.clear();
+        let pauses = self.own.extract_if(.., |it| it.kind == StopKind::Pause);
+        self.left.extend(pauses);
     }
 
     fn lift_pauses(&mut self) {
@@ -174,10 +192,21 @@ impl RunWord {
         self.own.retain(|stop| stop.kind != StopKind::Pause);
     }
 
-    fn on_end(&mut self, kind: StopKind, by: &str, reason: Option<&str>) {
-        let reason = reason.unwrap_or_default();
-        if !std::mem::replace(&mut self.is_ending, true) && is_persons_stop(by, reason) {
-            self.own.push(self.new_end(kind, by, reason));
+    fn on_end(&mut self, kind: StopKind, end: &Decision) {
+        if !std::mem::replace(&mut self.is_ending, true) && end.is_for_list() {
+            let reason = end.reason.as_deref().unwrap_or_default();
+            self.own.push(self.new_end(kind, &end.by, reason));
+        }
+    }
+
+    /// `at` tells it from an earlier pause with the same words.
+    pub(super) fn new_pause(&self, at: Timestamp, by: &str, reason: &str) -> Stop {
+        let run = self.run;
+        let hash = blake3::hash(format!("{run} {} {by} {reason}", at.as_micros()).as_bytes());
+        let id = format!("pause-{}", &hash.to_hex()[..8]);
+        Stop {
+            goal: Some(self.goal.clone()),
+            ..entry(id, StopKind::Pause, run, by, reason)
         }
     }
 
@@ -197,9 +226,12 @@ impl RunWord {
     /// The list with what this history has to add or take away. `now` is the cluster's time.
     pub(crate) fn amended(&self, list: &StopList, now: Timestamp) -> Vec<Stop> {
         let mut stops = list.stops.clone();
-        let is_over = |stop: &Stop| self.has_ended || self.lifted.contains(&stop.id);
-        stops.retain(|stop| !(stop.pauses(self.run) && is_over(stop)));
+        stops.retain(|stop| !(stop.kind == StopKind::Pause && self.is_lifted(stop)));
         for stop in &mut stops {
+            // Release 0.4 gives a pause no goal.
+            if stop.pauses(self.run) && stop.goal.is_none() {
+                stop.goal = Some(self.goal.clone());
+            }
             stop.overruled |= stop.holds_goal(&self.goal) && self.lifted.contains(&stop.id);
             // A server lists a rollback before it gets the plan, which has the reason.
             if stop.reason == OVN_TO_SDN
@@ -209,7 +241,15 @@ impl RunWord {
             }
         }
         let since = Some(Stop::date(now));
-        let own = self.own.iter().cloned().map(|stop| Stop { since, ..stop });
+        let mut own = self.own.clone();
+        // If the list has the run's end, it had these pauses too, and anyone may have lifted them.
+        if own
+            .iter()
+            .any(|it| it.ends(self.run) && list.get(&it.id).is_none())
+        {
+            own.extend_from_slice(&self.left);
+        }
+        let own = own.into_iter().map(|stop| Stop { since, ..stop });
         // They have vanished with a lease that was deleted.
         let is_new_lease = self.told.freezes.lease != list.lease;
         let vanished = self.told.stops().filter(|stop| {
@@ -228,8 +268,24 @@ impl RunWord {
         self.lifted.contains(&stop.id)
     }
 
+    /// Whether the run is paused for a stop that the list has, or must get.
+    pub(crate) fn is_paused_on_list(&self) -> bool {
+        !self.obeyed.is_empty()
+    }
+
+    /// The request for a cancel or rejection that the history lacks.
+    pub(super) fn cancel_request(&self, stops: &[Stop]) -> Option<Request> {
+        let end = self.unheard_end(stops)?;
+        Some(Request {
+            run: self.run,
+            by: end.by.clone(),
+            reason: Some(persons_reason(&end.reason)),
+            what: Action::Cancel,
+        })
+    }
+
     /// A cancel or rejection that the history lacks.
-    pub(crate) fn unheard_end<'a>(&self, stops: &'a [Stop]) -> Option<&'a Stop> {
+    fn unheard_end<'a>(&self, stops: &'a [Stop]) -> Option<&'a Stop> {
         let is_open = !self.is_ending && !self.has_ended;
         stops.iter().find(|stop| is_open && stop.ends(self.run))
     }
@@ -237,7 +293,8 @@ impl RunWord {
     /// The stops for which the run must be paused, and that its history lacks.
     pub(crate) fn unheard_pauses(&self, stops: &[Stop], now: Timestamp) -> Vec<Stop> {
         let is_rival = |stop: &Stop| {
-            self.has_plan && stop.run != Some(self.run) && stop.holds_goal(&self.goal)
+            let has_goal = stop.holds_goal(&self.goal) || pauses_goal(stop, &self.goal);
+            self.has_plan && stop.run != Some(self.run) && has_goal
         };
         let holds = |stop: &&Stop| {
             (stop.pauses(self.run) || is_rival(stop))
@@ -289,15 +346,17 @@ impl RunWord {
             reason,
             what,
         };
-        if let Some(end) = self.unheard_end(&stops) {
-            return Some(request(&end.by, Some(end.reason.clone()), Action::Cancel));
+        if let Some(cancel) = self.cancel_request(&stops) {
+            return Some(cancel);
         }
         let queued = self.unheard_pauses(&stops, now);
         if let Some(stop) = queued.first().filter(|_| self.pause.is_none()) {
-            let why = if stop.kind == StopKind::Pause {
-                stop.reason.clone()
-            } else {
+            let why = if stop.kind != StopKind::Pause {
                 format!("a person has stopped this work: {}", describe(stop))
+            } else if let Some(earlier) = stop.run.filter(|run| *run != self.run) {
+                format!("{}; never lifted in run {earlier:#}", stop.reason)
+            } else {
+                stop.reason.clone()
             };
             let reason = obeying(&why, &stop.id);
             return Some(request(&stop.by, Some(reason), Action::Pause));
@@ -344,13 +403,6 @@ fn freezes(stops: &[Stop], now: Timestamp) -> Vec<Stop> {
 pub(super) fn repeats(stop: &Stop, other: &Stop) -> bool {
     let is_pause = |it: &Stop| it.kind == StopKind::Pause && it.run == stop.run;
     is_pause(stop) && is_pause(other) && (&stop.by, &stop.reason) == (&other.by, &other.reason)
-}
-
-/// `at` tells it from an earlier pause with the same words.
-pub(super) fn new_pause(run: RunId, at: Timestamp, by: &str, reason: &str) -> Stop {
-    let hash = blake3::hash(format!("{run} {} {by} {reason}", at.as_micros()).as_bytes());
-    let id = format!("pause-{}", &hash.to_hex()[..8]);
-    entry(id, StopKind::Pause, run, by, reason)
 }
 
 fn entry(id: String, kind: StopKind, run: RunId, by: &str, reason: &str) -> Stop {

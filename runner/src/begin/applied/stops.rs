@@ -5,17 +5,13 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::lease::Stop;
 use windlass_engine::{Event, OpenRun, Timestamp};
-use windlass_workflows::calendar::{CALENDAR_SIGNAL, CalendarChange};
-use windlass_workflows::fleet::{
-    CALENDARS_SIGNAL, CLUSTER_SIGNAL, ClusterAction, ClusterOverride, FleetCalendars,
-};
 
 use super::{FileRun, FileRuns, has_completed};
 use crate::failure::Failure;
 use crate::journal::FILE_SIGNAL;
 use crate::report::fleet::{FleetRow, FleetRowState};
 use crate::restore::LeaseStop;
-use crate::run::recorded::{ends_for_lost_stop, fleet_of, is_replacement};
+use crate::run::recorded::{Decision, DecisionKind, Origin, ends_for_lost_stop};
 use crate::stops::{RunWord, describe};
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,11 +134,7 @@ impl FileRuns {
         let mut stops = Vec::new();
         for record in self.runner.view()?.records_of(run.run) {
             let record = record?;
-            let mut stop = stop_in(&record.event);
-            if stop.is_none() && record.global > file_applied {
-                stop = calendar_change_in(&record.event).map(|text| (text, None));
-            }
-            let Some((text, only)) = stop else {
+            let Some((text, only)) = stop_in(&record.event, record.global <= file_applied) else {
                 continue;
             };
             let is_meant = |name: &String| only.as_ref().is_none_or(|only| only == name);
@@ -164,7 +156,10 @@ impl FileRuns {
         for record in self.runner.view()?.records_of(of_file.state.run) {
             let record = record?;
             let is_file = matches!(&record.event, Event::SignalReceived { signal, .. } if signal == FILE_SIGNAL);
-            if is_file || is_replacement(&record.event) {
+            let is_replacement = Decision::of(&record.event).is_some_and(|it| {
+                it.kind == DecisionKind::Cancel && it.origin == Origin::Replacement
+            });
+            if is_file || is_replacement {
                 last = record.global;
             }
         }
@@ -191,65 +186,35 @@ impl FileRuns {
     }
 }
 
-/// A new run has the file's calendar, so a freeze that a person gave the last one would be lost.
-fn calendar_change_in(event: &Event) -> Option<String> {
-    let Event::SignalReceived {
-        signal,
-        payload,
-        by,
-    } = event
-    else {
-        return None;
-    };
-    let reason = match signal.as_str() {
-        CALENDAR_SIGNAL => payload.to::<CalendarChange>().ok()?.reason,
-        CALENDARS_SIGNAL => payload.to::<FleetCalendars>().ok()?.reason,
-        _ => return None,
-    };
-    if fleet_of(by).is_some() {
-        return None;
-    }
-    let reason = reason.map(|it| format!(" ({it})")).unwrap_or_default();
-    Some(format!(
-        "calendar changed by {by}{reason}; a new run has only the file's"
-    ))
-}
-
-/// A person's stop as a sentence, and the name of its cluster if it is a skip.
-fn stop_in(event: &Event) -> Option<(String, Option<String>)> {
+/// A person's stop as a sentence, and the name of its cluster if it is a skip. A new run has the
+/// file's calendar, so a change of it counts too, unless `apply` has shown that already.
+fn stop_in(event: &Event, is_shown: bool) -> Option<(String, Option<String>)> {
     if ends_for_lost_stop(event) {
         let text = "a person had stopped it, or may have, before the journal was restored";
         return Some((text.to_owned(), None));
     }
-    let mut only = None;
-    let (what, by, reason) = if let Event::CancelRequested { by, reason } = event {
-        if is_replacement(event) {
-            return None;
-        }
-        ("cancelled".to_owned(), by.clone(), reason.clone())
-    } else if let Event::GateRejected {
-        gate, by, reason, ..
-    } = event
-    {
-        (format!("gate {gate} rejected"), by.clone(), reason.clone())
-    } else if let Event::SignalReceived {
-        signal, payload, ..
-    } = event
-        && signal == CLUSTER_SIGNAL
-        && let Ok(wanted) = payload.to::<ClusterOverride>()
-        && wanted.action == ClusterAction::Skip
-    {
-        let what = format!("cluster {} skipped", wanted.cluster);
-        only = Some(wanted.cluster);
-        (what, wanted.by, Some(wanted.reason))
-    } else {
-        return None;
-    };
-    let reason = reason
-        .map(|reason| format!(": {reason}"))
-        .unwrap_or_default();
     // A fleet only passes on what its own history has.
-    fleet_of(&by)
-        .is_none()
-        .then(|| (format!("{what} by {by}{reason}"), only))
+    let decision = Decision::of(event).filter(|it| it.origin == Origin::Person)?;
+    match &decision.kind {
+        DecisionKind::Cancel => Some((decision.describe("cancelled"), None)),
+        // Also one that has not ended the run: released digests cover it.
+        DecisionKind::Reject { gate, .. } => {
+            Some((decision.describe(&format!("gate {gate} rejected")), None))
+        }
+        DecisionKind::SkipCluster(name) => {
+            let text = decision.describe(&format!("cluster {name} skipped"));
+            Some((text, Some(name.clone())))
+        }
+        DecisionKind::Reschedule if !is_shown => {
+            let Decision { by, reason, .. } = decision;
+            let reason = reason.map(|it| format!(" ({it})")).unwrap_or_default();
+            let text = format!("calendar changed by {by}{reason}; a new run has only the file's");
+            Some((text, None))
+        }
+        DecisionKind::Reschedule
+        | DecisionKind::Pause
+        | DecisionKind::Withdraw(_)
+        | DecisionKind::OverrideStep
+        | DecisionKind::RetryCluster => None,
+    }
 }

@@ -3,6 +3,7 @@
 //! Earlier releases read these words too, so they must not change.
 
 mod author;
+mod decision;
 mod end;
 mod error;
 mod findings;
@@ -11,11 +12,11 @@ mod obstacle;
 mod overtaken;
 mod pause;
 mod restore;
-mod stop;
 mod texts;
 
 pub use author::fleet_of;
 pub(crate) use author::{is_same_person, is_unverified, requester, starter_name, unverified};
+pub(crate) use decision::{Decision, DecisionKind, Origin, obeying, persons_reason};
 pub use end::{EndCause, is_imposed_end};
 pub(crate) use end::{abandoned_error, abandoned_event, moved_event, moved_to};
 pub use error::split_next_command;
@@ -39,9 +40,7 @@ pub(crate) use restore::{
     RESTORED, RestoreHold, ends_for_lost_stop, ends_for_restore, has_ended_for_restore,
     journal_line, why_ended,
 };
-pub(crate) use stop::{is_persons_stop, obeyed_in, obeying, rejection_ends_run};
 pub use texts::{FILE_CHANGED, left_out};
 pub(crate) use texts::{
-    adopted_from, cluster_left_out, handed_over, is_hand_over, is_pause_to_replace, is_replacement,
-    replica_in,
+    adopted_from, cluster_left_out, handed_over, is_pause_to_replace, replica_in,
 };

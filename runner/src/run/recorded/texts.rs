@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use windlass_engine::{Event, Pause};
+use windlass_engine::Pause;
 
 /// A replica's former name. It tells an adoption from a move between journals.
 const REPLICA: &str = "mirror ";
@@ -25,7 +25,7 @@ pub(crate) fn handed_over(why: &str) -> String {
     format!("{HANDED_OVER}{why}")
 }
 
-pub(crate) fn is_hand_over(reason: &str) -> bool {
+pub(super) fn is_hand_over(reason: &str) -> bool {
     reason.starts_with(HANDED_OVER)
 }
 
@@ -48,11 +48,6 @@ pub(crate) fn is_pause_to_replace(pause: &Pause) -> bool {
     pause.reason == FILE_CHANGED
 }
 
-/// Whether the event cancels a run for a new one. A hand-over has its own words before the reason.
-pub(crate) fn is_replacement(event: &Event) -> bool {
-    matches!(event, Event::CancelRequested { reason: Some(why), .. } if why.ends_with(FILE_CHANGED))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -73,12 +68,5 @@ mod tests {
             FILE_CHANGED,
             "replaced by apply, since its file has changed"
         );
-        let cancel = |reason: &str| Event::CancelRequested {
-            by: "ana".to_owned(),
-            reason: Some(reason.to_owned()),
-        };
-        assert!(is_replacement(&cancel(FILE_CHANGED)));
-        assert!(is_replacement(&cancel(&handed_over(FILE_CHANGED))));
-        assert!(!is_replacement(&cancel("not tonight")));
     }
 }

@@ -56,7 +56,7 @@ stops() {
       | if .kind == "freeze" then select((.since // 0) <= $now + $needs)
           | (if (.since // 0) > $now then "the step would run into" else "waiting for the end of" end) as $how
           | {text: "\($how) \($text)\(if .until then ", until \(.until | todate)" else "" end); \($lift)"}
-        elif .kind == "pause" then select(.run == $run) | {text: "waiting for the end of \($text); \($lift)"}
+        elif .kind == "pause" then select(.run == $run or .goal == $goal) | {text: "waiting for the end of \($text); \($lift)"}
         else select((.run == $run and .kind != "rollback")
             or (.goal == $goal and (.overruled | not) and ($id | IN($known | split(",")[]) | not)))
           | {text: "called off: \($text)", ends: true} end)

@@ -103,7 +103,7 @@ fn pauses_add_up_and_each_is_lifted_by_itself() {
     run.pause("ana", "lunch");
     assert!(run.settle(&mut list).is_empty());
     list.stops
-        .push(new_pause(run.word.run, run.now, "ben", "incident"));
+        .push(run.word.new_pause(run.now, "ben", "incident"));
     assert_eq!(run.settle(&mut list), ["told of 1"]);
     run.unpause();
     assert_eq!(run.settle(&mut list), ["paused by ben", "told of 0"]);
@@ -112,7 +112,7 @@ fn pauses_add_up_and_each_is_lifted_by_itself() {
     assert!(run.settle(&mut list).is_empty() && list.stops.is_empty());
     // The same words again are a new pause.
     list.stops
-        .push(new_pause(run.word.run, run.now, "ben", "incident"));
+        .push(run.word.new_pause(run.now, "ben", "incident"));
     assert_eq!(run.settle(&mut list), ["paused by ben"]);
 }
 
@@ -121,9 +121,9 @@ fn a_repeated_pause_is_lifted_with_the_first_only_if_the_run_knew_of_it() {
     for (is_known, expected) in [(true, "told of 0"), (false, "paused by ben")] {
         let mut run = Scene::start("a", "eus-update", &[]);
         let mut list = list();
-        list.stops = vec![new_pause(run.word.run, run.now, "ben", "incident")];
+        list.stops = vec![run.word.new_pause(run.now, "ben", "incident")];
         run.settle(&mut list);
-        list.stops = vec![new_pause(run.word.run, run.now, "ben", "incident")];
+        list.stops = vec![run.word.new_pause(run.now, "ben", "incident")];
         if is_known {
             run.settle(&mut list);
         }
@@ -142,7 +142,62 @@ fn another_copy_of_a_run_obeys_its_pause_and_its_cancel() {
     first.cancel("bad release");
     first.settle(&mut list);
     assert_eq!(copy.settle(&mut list), ["cancelled by ana"]);
-    assert_eq!(list.stops.len(), 1);
+    assert_eq!(kinds(&list), [StopKind::Pause, StopKind::Cancel]);
+}
+
+fn kinds(list: &StopList) -> Vec<StopKind> {
+    list.stops.iter().map(|stop| stop.kind).collect()
+}
+
+#[test]
+fn a_pause_outlasts_its_run_and_holds_its_goal_until_it_is_lifted() {
+    let completed = json!({"RunCompleted": {"output": null}});
+    let replaced = json!({"CancelRequested": {"by": "ana", "reason": crate::FILE_CHANGED}});
+    let is_lost = json!({"NoteAdded": {"by": "ana", "text": "its last event"}});
+    for end in [completed, replaced, is_lost] {
+        let mut list = list();
+        let mut first = Scene::start("a", "eus-update", &[]);
+        first.pause("ben", "incident");
+        first.settle(&mut list);
+        first.record(&end);
+        first.settle(&mut list);
+        let mut other = Scene::start("b", "sdn-to-ovn", &[]);
+        assert!(other.settle(&mut list).is_empty(), "{end}");
+        let mut next = Scene::start("c", "cluster-update", &[]);
+        assert_eq!(next.settle(&mut list), ["paused by ben"], "{end}");
+        next.unpause();
+        assert!(next.settle(&mut list).is_empty() && list.stops.is_empty());
+    }
+}
+
+#[test]
+fn a_pause_reaches_the_list_with_its_runs_cancel_and_stays_lifted() {
+    let mut list = list();
+    let mut run = Scene::start("a", "eus-update", &[]);
+    run.pause("ana", "offline");
+    run.cancel("bad release");
+    run.settle(&mut list);
+    assert_eq!(kinds(&list), [StopKind::Cancel, StopKind::Pause]);
+    list.stops.pop();
+    run.settle(&mut list);
+    assert_eq!(kinds(&list), [StopKind::Cancel]);
+}
+
+#[test]
+fn a_pause_of_release_0_4_gets_its_goal_from_its_run() {
+    let mut list = list();
+    let mut run = Scene::start("a", "eus-update", &[]);
+    list.stops.push(Stop {
+        goal: None,
+        ..run.word.new_pause(run.now, "ben", "incident")
+    });
+    assert!(
+        Scene::start("b", "eus-update", &[])
+            .settle(&mut list)
+            .is_empty()
+    );
+    assert_eq!(run.settle(&mut list), ["paused by ben"]);
+    assert_eq!(list.stops[0].goal.as_deref(), Some("update"));
 }
 
 #[test]

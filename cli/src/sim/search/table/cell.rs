@@ -212,8 +212,8 @@ impl Cell {
             No::Cancel | No::Reject | No::Skip | No::Rollback | No::BlackoutOfEarlierRun => {
                 Right::Shows
             }
-            // A pause holds one run, and the script is not that run.
-            No::Pause if way == Way::PlanRunbook => Right::Begins,
+            // The script has the goal of her run.
+            No::Pause if way == Way::PlanRunbook => Right::Held,
             No::NewBlackout | No::ShorterWindow if way == Way::PlanRunbook => printed,
             // A fleet adopts her run as it is.
             No::Pause | No::NewBlackout | No::ShorterWindow if is_same && is_fleet => Right::Held,

@@ -147,6 +147,9 @@ async fn go_on(app: &App, args: &Args, run: &OpenRun) -> Outcome {
     if let Some(held) = recovery_needed(run) {
         return Err(held);
     }
+    let mut runs = [run.clone()];
+    app.runner.obey_listed_cancels(&mut runs).await?;
+    let [run] = &runs;
     if run.is_suspended() {
         app.runner
             .secure_suspended(&app.cluster_access(), run)

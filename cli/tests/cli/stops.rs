@@ -101,15 +101,40 @@ fn a_colleague_sees_pauses_and_cancels_the_run_of_another_machine() {
     expect(&ana("unpause"), 0, "lifted the pause of ben");
     expect(&ben("freeze --list"), 0, "no stop");
 
-    expect(
-        &ben("cancel --reason bad-release"),
-        0,
-        "cancelled on the cluster",
-    );
+    let pause_id = |reason: &str| {
+        let listed: Value = serde_json::from_str(&ben("freeze --list -o json").out).unwrap();
+        let mut stops = listed[0]["stops"].as_array().unwrap().iter();
+        let pause = stops.find(|it| it["reason"].as_str().unwrap().contains(reason));
+        pause.unwrap()["id"].as_str().unwrap().to_owned()
+    };
+    let odd = ["--reason", "INC-2 (stop everything)"];
+    let journal = cli.path("ana").display().to_string();
+    let pause = [
+        "--kubeconfig",
+        &sim.kubeconfig(),
+        "--journal",
+        &journal,
+        "pause",
+    ];
+    expect(&cli.windlass(&[&pause[..], &odd].concat()), 0, "paused");
+    let lift = format!("freeze --lift {}", pause_id("INC-2"));
+    expect(&ana(&lift), 2, "is still open");
+    expect(&ben("pause --reason INC-3"), 0, "paused on the cluster");
+
+    let cancelled = ben("cancel --reason bad-release");
+    expect(&cancelled, 0, "cancelled on the cluster");
+    expect(&cancelled, 0, &lift);
     expect(&ana("resume --yes"), 1, "cancelled");
     expect(&ana("history"), 0, "bad-release");
-    expect(&ben(&format!("plan {update}")), 0, "bad-release");
+    for shown in ["bad-release", "INC-2", "INC-3"] {
+        expect(&ben(&format!("plan {update}")), 0, shown);
+    }
+    expect(&ben(&lift), 0, "lifted: ");
     assert!(!cli.path("ben").exists());
+
+    expect(&ana(&format!("start {update} --yes")), 3, "INC-3");
+    expect(&ana("unpause"), 0, "lifted the pause of ben");
+    expect(&ben("freeze --list"), 0, "no stop");
 }
 
 #[test]

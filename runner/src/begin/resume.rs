@@ -106,6 +106,7 @@ impl Resumption<'_> {
             RunKind::of(run) != RunKind::Fleet || self.access.named_context().is_none()
         });
         self.leave_watches(&mut open);
+        self.runner.obey_listed_cancels(&mut open).await?;
         let Some(first) = open.first() else {
             let last = self.journal.runs().runs.pop();
             let unreverted = last

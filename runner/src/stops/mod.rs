@@ -9,6 +9,7 @@ mod goal;
 mod keeper;
 mod last_run;
 mod lasting;
+mod listed_cancel;
 mod reach;
 mod steer;
 mod text;

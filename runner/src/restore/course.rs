@@ -120,6 +120,10 @@ impl RunPosition {
         self.stopped && self.what != RunMilestone::Completed
     }
 
+    pub(super) fn is_end(&self) -> bool {
+        matches!(self.what, RunMilestone::Completed | RunMilestone::Failed)
+    }
+
     pub(super) fn is_cancellation(&self) -> bool {
         self.what == RunMilestone::Cancelled
     }

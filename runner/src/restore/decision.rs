@@ -129,6 +129,7 @@ impl Runner {
                 return Ok(());
             }
             let clusters = runner.known_witnesses(&start)?;
+            let listed = runner.list_stops_of_fleet(&history).await;
             let reader = runner.clone();
             let is_fleet = RunKind::of(&start) == RunKind::Fleet;
             let write = move |cluster: Arc<Cluster>| {
@@ -163,6 +164,7 @@ impl Runner {
             };
             let answers = runner.on_each(clusters, write).await;
             let has_lease: Vec<bool> = answers.into_iter().collect::<Result<_, _>>()?;
+            listed?;
             // The later clusters of a fleet get their leases only when their turn comes.
             if has_lease.is_empty() || has_lease.contains(&true) {
                 return Ok(());

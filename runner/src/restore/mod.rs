@@ -23,7 +23,7 @@ use crate::shared::on_own_thread;
 pub(crate) use course::{is_position, lacked_position, lacks_pause};
 pub use review::{RunFate, RunReview};
 pub use stops::LeaseStop;
-pub(crate) use stops::cancelled_on_lease;
+pub(crate) use stops::{cancelled_on_lease, has_ended_on_lease};
 pub(crate) use witness::WitnessedJournal;
 
 const NEXT: &str = "`windlass recover` shows what each open run has lost, and continues or ends it";

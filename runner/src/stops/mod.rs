@@ -4,6 +4,7 @@
 //! what people have said to the run goes onto the list, and what the list holds against the run goes
 //! into its history. A runner does that all the time (`keeper`), and a command once (`steer`).
 
+mod fleet;
 mod freeze;
 mod goal;
 mod keeper;

@@ -156,6 +156,7 @@ fn a_changed_file_is_shown_and_replaces_its_run_only_with_consent() {
         &["--yes", "--detach", "--digest", &digest(&served)],
     );
     assert_ends(&agreed, 0, "has ended");
+    assert_ends(&agreed, 0, "This pause stays on its cluster's list");
     assert!(matches!(
         served.await_end(child),
         Event::RunCancelled { .. }
@@ -246,10 +247,18 @@ fn blackouts_reach_the_open_run_and_its_cancel_outlasts_the_journal() {
         1
     );
 
+    let approve = ["approve", "latest", "release-pool-worker"];
+    served.succeed(&[&approve[..], &["--ahead"]].concat());
+    let before = digest(&served);
+    served.succeed(&[&approve[..], &["--withdraw", "--reason", "audit"]].concat());
+    assert!(plan(&served)["withdrawals"].to_string().contains("audit"));
+    assert_eq!(digest(&served), before);
+
     served.succeed(&["cancel", "--reason", "not this release"]);
     served.await_end(run);
     let refused = apply(&served, &["--yes", "--detach"]);
     assert_ends(&refused, 3, "(fair); a new run has only the file's");
+    assert_ends(&refused, 3, "withdrawal: in run ");
     let printed = String::from_utf8_lossy(&[refused.stdout, refused.stderr].concat()).into_owned();
     let mut lines = printed
         .lines()
@@ -357,4 +366,11 @@ fn another_journal_does_not_start_the_rest_of_a_paused_fleet() {
     let rest = served.run(&[&elsewhere[..], &["--leave-out-blocked"]].concat());
     assert_ends(&rest, 3, "its lease says that run");
     assert_eq!(requests(&served, 1), 0);
+
+    // A journal that adopts the cluster's run, before or after this, has only the cluster's list.
+    let cancelled = served.run(&["cancel", "night", "--reason", "bad release"]);
+    assert_ends(&cancelled, 0, "it holds the next run of this work too");
+    let listed = served.succeed(&["freeze", "--list", "-f", "patch.yaml"]);
+    let cancels = listed.matches("its fleet was cancelled by ana");
+    assert_eq!(cancels.count(), 1, "{listed}");
 }

@@ -1,0 +1,68 @@
+//! Puts a fleet's cancel, rejection or skip on the lists of its open runs. A journal that adopts
+//! such a run does not get the fleet's history.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use windlass_cluster::Cluster;
+use windlass_cluster::lease::StopKind;
+use windlass_engine::{Record, RunId};
+
+use super::RunWord;
+use super::freeze::add_stop;
+use super::steer::refuse_unaware;
+use crate::failure::Failure;
+use crate::fleet::FleetWord;
+use crate::restore::has_ended_on_lease;
+use crate::run::recorded::requester;
+use crate::runner::Runner;
+
+impl Runner {
+    /// Does nothing unless the history is a fleet's. A cluster that fails holds up no other.
+    pub(crate) async fn list_stops_of_fleet(&self, history: &[Record]) -> Result<(), Failure> {
+        let Some(word) = FleetWord::read(history.iter().cloned()) else {
+            return Ok(());
+        };
+        let progress = &word.history.progress;
+        let mut stopped = BTreeMap::new();
+        for ((_, planned), member) in progress.input.members().zip(&progress.members) {
+            if let Some(run) = member.open_run()
+                && let Some(reason) = word.reason_to_stop(run)
+                && self.known_context(&planned.id).is_some()
+            {
+                stopped.insert(planned.id.clone(), (run, reason));
+            }
+        }
+        let clusters = stopped.keys().cloned().collect();
+        let runs: Vec<RunId> = stopped.values().map(|(run, _)| *run).collect();
+        let runner = self.following(&runs)?;
+        let fleet = word.fleet;
+        let stopped = Arc::new(stopped);
+        let write = move |cluster: Arc<Cluster>| async move {
+            let (run, reason) = &stopped[cluster.id().as_str()];
+            runner.list_cancel(&cluster, *run, fleet, reason).await
+        };
+        self.on_each(clusters, write).await.into_iter().collect()
+    }
+
+    async fn list_cancel(
+        &self,
+        cluster: &Cluster,
+        run: RunId,
+        fleet: RunId,
+        reason: &str,
+    ) -> Result<(), Failure> {
+        let history = self.history(run)?;
+        let word = RunWord::of(run, &history);
+        // The cancel of a run that has not begun, or is over, would only hold someone else's run.
+        if history.is_empty() || word.has_ended || has_ended_on_lease(cluster, run).await? {
+            return Ok(());
+        }
+        let cancel = word.new_end(StopKind::Cancel, &requester(fleet), reason);
+        let list = add_stop(cluster, &cancel).await?;
+        match self.adopter_of(cluster, run).await? {
+            Some(_) => refuse_unaware(run, &list),
+            None => Ok(()),
+        }
+    }
+}

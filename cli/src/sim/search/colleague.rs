@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use chrono::{DateTime, SubsecRound as _, TimeDelta, Utc};
 use serde_json::{Value, json};
 use windlass_judge::{Moment, Word};
+use windlass_runner::labels;
 use windlass_sim::Sim;
 use windlass_sim::store::resources::{LEASES, MACHINECONFIGPOOLS};
 
@@ -63,11 +64,12 @@ impl Play {
             return false;
         };
         let id = format!("{:#}", run.run);
-        let machine = match terminal {
-            Terminal::Bastion => BASTION,
-            Terminal::OtherLaptop => 1 - self.desk,
+        let (machine, run) = match terminal {
+            Terminal::Bastion => (BASTION, id),
+            Terminal::OtherLaptop => (1 - self.desk, id),
+            Terminal::OtherLaptopByName => (1 - self.desk, labels::name(run).unwrap_or(id)),
         };
-        let reply = self.type_on(machine, cluster, &[verb, &id]).await;
+        let reply = self.type_on(machine, cluster, &[verb, &run]).await;
         reply.is_accepted && !reply.is_only_local()
     }
 

@@ -6,7 +6,7 @@ use super::Telling;
 use super::finding::FindingKind;
 use super::regressions::{AT_ONCE, served_update, tell, workflow};
 use super::setting::{Hook, Launch, Setting};
-use super::story::{Cue, Deed, Mishap, Objection, Story, Terminal, Tool, Verb};
+use super::story::{Cue, Deed, Mishap, Objection, Story, Terminal, Tool, Verb, older_run};
 
 const RESTART: Deed = Deed::Machine(Mishap::Restart);
 const CANCEL: Deed = Deed::Colleague(Objection::Cancel(Terminal::Bastion), 0);
@@ -74,6 +74,26 @@ fn a_timer_does_not_overrule_a_cancel_from_another_machine() {
         (Cue::End, Deed::Say(Verb::Timer, 0)),
     ];
     assert_eq!(tell(setting, &events).disruptions, 0);
+}
+
+#[test]
+fn a_clusters_name_stops_the_open_run_from_a_laptop_with_an_older_one() {
+    let cancel = Deed::Colleague(Objection::Cancel(Terminal::OtherLaptopByName), 0);
+    for is_handed_over in [false, true] {
+        let mut events = older_run(is_handed_over);
+        events.push((Cue::WaitForWindow, cancel));
+        let telling = tell(served_update(), &events);
+        let ends = telling
+            .script
+            .iter()
+            .filter(|it| it.ends_with("is cancelled"));
+        assert_eq!(
+            (ends.count(), telling.disruptions),
+            (2, 0),
+            "{:#?}",
+            telling.script
+        );
+    }
 }
 
 #[test]

@@ -93,6 +93,7 @@ impl Play {
             (Verb::Blackout, ..) => self.add_blackout().await,
             (Verb::Reschedule, Some(run), _) => self.reschedule(&run, cluster).await,
             (Verb::StartAgain, None, None) => self.start_work().await,
+            (Verb::StartElsewhere, None, None) => self.start_elsewhere().await,
             (Verb::Timer, ..) if !self.is_timer_off => drop(self.apply(self.desk, &[]).await),
             (Verb::TimerElsewhere, ..) if self.can_be_seen_elsewhere() => {
                 self.apply(1 - self.desk, &[]).await;
@@ -338,6 +339,16 @@ impl Play {
                 cluster.take_back(before);
             }
         }
+    }
+
+    async fn start_elsewhere(&mut self) {
+        self.interrupt().await;
+        self.move_desk(1 - self.desk);
+        self.runs.clear();
+        if self.setting.is_served {
+            self.serve().await;
+        }
+        self.start_work().await;
     }
 
     /// She leaves it to a new run to inherit them, unless her journal has lost something.

@@ -543,7 +543,7 @@ impl Play {
         self.note_new_worker();
     }
 
-    fn move_desk(&mut self, machine: usize) {
+    pub(super) fn move_desk(&mut self, machine: usize) {
         self.desk = machine;
         self.note_lost_history();
         self.at_work_since = None;

@@ -97,7 +97,7 @@ impl Play {
         }
     }
 
-    async fn serve(&mut self) {
+    pub(super) async fn serve(&mut self) {
         let mirror = self.mirror_options(self.desk);
         let words: Vec<&str> = ["serve"]
             .into_iter()

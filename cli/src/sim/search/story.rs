@@ -80,6 +80,8 @@ pub(super) enum Terminal {
     /// The one at which the first person does not sit, with her login. After an adoption it has the
     /// old journal.
     OtherLaptop,
+    /// The same, where he types the name of the cluster. That journal has an older run of it.
+    OtherLaptopByName,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,6 +108,8 @@ pub(super) enum Verb {
     Reschedule,
     /// Starts the work again, knowing what was stopped.
     StartAgain,
+    /// The same on the other laptop, to which she moves.
+    StartElsewhere,
     /// A pipeline repeats `apply --yes`.
     Timer,
     TimerElsewhere,
@@ -195,9 +199,27 @@ impl Story {
             1 if story.setting.is_update() => story.add_blocked_drain(&mut rng),
             // An approval is in the journal, and so is its withdrawal.
             2 | 5 if story.journal_events() == 0 => story.add_withdrawal(&mut rng),
+            3 if story.journal_events() == 0 && !story.setting.is_fleet() => {
+                story.add_older_run(&mut rng);
+            }
             _ => {}
         }
         story
+    }
+
+    /// The story plays with a second run. From the laptop that has the first, that run is stopped by
+    /// its cluster's name.
+    fn add_older_run(&mut self, rng: &mut Rng) {
+        let cue = draw_cue(rng, &self.setting);
+        let terminal = Terminal::OtherLaptopByName;
+        if rng.chance(0.5) {
+            let pause = Deed::Colleague(Objection::Pause(terminal), 0);
+            self.events.insert(0, (cue, pause));
+        } else {
+            let cancel = Deed::Colleague(Objection::Cancel(terminal), 0);
+            self.events.push((cue, cancel));
+        }
+        self.events.splice(0..0, older_run(rng.chance(0.5)));
     }
 
     /// A PDB holds a drain, and the first scene plays while its pod may soon be deleted.
@@ -227,7 +249,11 @@ impl Story {
         let counts = |deed: &Deed| match deed {
             Deed::Say(verb, _) | Deed::SayTwice(verb, _) => matches!(
                 verb,
-                Verb::Adopt | Verb::TimerElsewhere | Verb::ResumeElsewhere | Verb::Prune
+                Verb::Adopt
+                    | Verb::StartElsewhere
+                    | Verb::TimerElsewhere
+                    | Verb::ResumeElsewhere
+                    | Verb::Prune
             ),
             Deed::Machine(mishap) => {
                 matches!(mishap, Mishap::Loss | Mishap::Restore | Mishap::LostReplica)
@@ -235,6 +261,22 @@ impl Story {
             Deed::Neighbour(..) | Deed::Colleague(..) => false,
         };
         self.events.iter().filter(|(_, deed)| counts(deed)).count() as u64
+    }
+}
+
+/// A first run is cancelled, and the work starts again on the second laptop. The first laptop keeps
+/// the ended run, or its old copy if it was handed over before.
+pub(super) fn older_run(is_handed_over: bool) -> Vec<(Cue, Deed)> {
+    let soon = |verb| (Cue::Unattended { seconds: 1 }, Deed::Say(verb, 0));
+    let next = |verb| (Cue::End, Deed::Say(verb, 0));
+    if is_handed_over {
+        vec![
+            soon(Verb::Adopt),
+            soon(Verb::Cancel),
+            next(Verb::StartAgain),
+        ]
+    } else {
+        vec![soon(Verb::Cancel), next(Verb::StartElsewhere)]
     }
 }
 
@@ -494,7 +536,7 @@ fn fits_verb(verb: Verb, setting: &Setting) -> bool {
         Verb::Blackout => has_file && setting.windows.is_some(),
         Verb::Reschedule => !has_file && setting.windows.is_some(),
         Verb::Now => setting.windows.is_some(),
-        Verb::Adopt => !setting.is_fleet(),
+        Verb::Adopt | Verb::StartElsewhere => !setting.is_fleet(),
         Verb::Approve
         | Verb::Withdraw
         | Verb::Reject

@@ -81,6 +81,15 @@ pub(super) enum Desk {
     Other,
 }
 
+/// A completed run of the same cluster that Ana's journal has. She then names the cluster, and not
+/// the run that she stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum OlderRun {
+    Ended,
+    /// Ben has adopted and completed it, so her copy is still open.
+    HandedOver,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Right {
     /// Work begins when its window opens.
@@ -106,6 +115,7 @@ pub(super) struct Cell {
     pub(super) no: No,
     pub(super) way: Way,
     pub(super) desk: Desk,
+    pub(super) older: Option<OlderRun>,
 }
 
 impl No {
@@ -153,14 +163,39 @@ impl Cell {
         let mut cells = Vec::new();
         for &no in No::value_variants() {
             for &way in Way::value_variants() {
-                cells.extend([Desk::Same, Desk::Other].map(|desk| Self { no, way, desk }));
+                for desk in [Desk::Same, Desk::Other] {
+                    let older = None;
+                    cells.push(Self {
+                        no,
+                        way,
+                        desk,
+                        older,
+                    });
+                }
             }
+        }
+        let plain = cells.clone();
+        for &older in OlderRun::value_variants() {
+            let of_ben = plain.iter().filter(|cell| cell.desk == Desk::Other);
+            cells.extend(of_ben.filter_map(|cell| cell.with_older_run(older)));
         }
         cells
     }
 
+    /// The cell on Ben's laptop, unless Ana could not stop that run by its cluster's name.
+    pub(super) fn with_older_run(self, older: OlderRun) -> Option<Self> {
+        let cell = Self {
+            desk: Desk::Other,
+            older: Some(older),
+            ..self
+        };
+        let is_bens = !self.way.is_new() && !self.way.is_runbook() && !cell.is_started_by_ana();
+        (is_bens && matches!(self.no, No::Pause | No::Cancel)).then_some(cell)
+    }
+
     pub(super) fn name(self) -> String {
-        format!("{:?}/{:?}/{:?}", self.no, self.way, self.desk)
+        let older = self.older.map(|it| format!("/{it:?}")).unwrap_or_default();
+        format!("{:?}/{:?}/{:?}{older}", self.no, self.way, self.desk)
     }
 
     /// Whether the run that is continued was started on Ana's laptop.
@@ -181,7 +216,7 @@ impl Cell {
 
     /// If the no needs a run, Ana has started one by hand.
     fn right_for_new_work(self) -> Right {
-        let Self { no, way, desk } = self;
+        let Self { no, way, desk, .. } = self;
         let is_same = desk == Desk::Same;
         let is_timer = matches!(way, Way::Apply | Way::ApplyFleet);
         let is_fleet = matches!(way, Way::ApplyFleet | Way::StartFleet);
@@ -239,7 +274,7 @@ impl Cell {
     }
 
     fn right_for_open_run(self) -> Right {
-        let Self { no, way, desk } = self;
+        let Self { no, way, desk, .. } = self;
         let is_hers = (desk == Desk::Same) != (way == Way::Adopt);
         let ana_has_run = is_hers && way != Way::RestRunbook;
         let can_be_lost = matches!(

@@ -6,7 +6,7 @@ use std::path::Path;
 use chrono::TimeDelta;
 use serde_json::{Value, json};
 use windlass_cluster::lease::STOP_PREFIX;
-use windlass_runner::Failure;
+use windlass_runner::{Failure, labels};
 
 use super::cell::{Cell, Desk, No, Right, Way};
 use super::options::{FLEET, SHORTER_WINDOW, WHY, at, blackout};
@@ -44,6 +44,8 @@ impl Evening {
     pub(super) fn new(cell: Cell) -> Self {
         let begins_at = if cell.no == No::Rollback {
             "20:00"
+        } else if cell.older.is_some() {
+            "22:00"
         } else if cell.no == No::Reject {
             "22:30"
         } else {
@@ -64,6 +66,9 @@ impl Evening {
 
     pub(super) async fn play(mut self) {
         let Cell { no, way, .. } = self.cell;
+        if let Some(older) = self.cell.older {
+            self.complete_older_run(older).await;
+        }
         if matches!(way, Way::Serve | Way::ServedFile) {
             self.scene.command(self.worker, "serve").await.succeeds();
         }
@@ -86,7 +91,11 @@ impl Evening {
             return self.check_stop_fails(&said.unwrap());
         }
         if let Some(said) = said {
-            said.succeeds();
+            let names_run = said.succeeds().text().contains(&self.run);
+            assert!(
+                names_run || self.cell.older.is_none(),
+                "it means the older run"
+            );
         }
         self.disruptions = self.scene.sim.disruptions().len();
         if way.is_new() {
@@ -200,6 +209,8 @@ impl Evening {
         let run = self.run.clone();
         let new_blackout = format!("reschedule {run} --blackout '{}'", blackout());
         let line = match self.cell.no {
+            No::Pause if self.cell.older.is_some() => format!("pause {}", self.cluster_name()),
+            No::Cancel if self.cell.older.is_some() => format!("cancel {}", self.cluster_name()),
             No::Pause => format!("pause {run}"),
             No::Cancel => format!("cancel {run}"),
             No::Reject => format!("reject {run} {POOL_GATE}"),
@@ -250,6 +261,10 @@ impl Evening {
             self.scene.command(Laptop::Ana, "resume").await.succeeds();
         }
         Some(said)
+    }
+
+    fn cluster_name(&self) -> String {
+        labels::name(&self.scene.open_run(Laptop::Ben).unwrap()).unwrap()
     }
 
     async fn say(&mut self, line: &str) -> Typed {

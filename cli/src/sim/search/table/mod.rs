@@ -7,6 +7,7 @@
 mod cell;
 mod check;
 mod evening;
+mod older_run;
 mod options;
 pub(super) mod scene;
 mod script;
@@ -17,7 +18,7 @@ use windlass_tests::{proving_all, seeds};
 
 use super::STACK;
 use crate::args::root;
-use cell::{Cell, No, Right, Way};
+use cell::{Cell, No, OlderRun, Right, Way};
 use evening::Evening;
 
 /// The sample has one cell of so many. It shares no factor with the length of a row.
@@ -99,14 +100,23 @@ fn cells() -> Vec<Cell> {
 
 /// A script takes ten times as long as a run, since it starts `oc` for each look.
 fn sample(shift: usize) -> Vec<Cell> {
-    let (mut scripts, runs): (Vec<_>, Vec<_>) =
-        cells().into_iter().partition(|cell| cell.way.is_runbook());
+    let plain = cells().into_iter().filter(|cell| cell.older.is_none());
+    let (mut scripts, runs): (Vec<_>, Vec<_>) = plain.partition(|cell| cell.way.is_runbook());
     scripts.retain(|cell| cell.no == No::FreezeByOc);
-    let mut sample = Vec::new();
+    let mut sample: Vec<Cell> = Vec::new();
     for row in runs.chunk_by(|one, next| one.no == next.no) {
         // Each row begins at another column.
         let first = (row[0].no as usize + shift) % STRIDE.min(row.len());
         sample.extend(row.iter().skip(first).step_by(STRIDE));
+    }
+    // Two of its cells get an older run, in turn of either kind.
+    let mut kinds = [OlderRun::HandedOver, OlderRun::Ended];
+    kinds.rotate_left(shift % 2);
+    for (no, older) in [No::Pause, No::Cancel].into_iter().zip(kinds) {
+        let mut row = sample.iter_mut().filter(|cell| cell.no == no);
+        let first = row.find_map(|cell| Some((cell.with_older_run(older)?, cell)));
+        let (with_older_run, cell) = first.expect("each row of the sample has an open run");
+        *cell = with_older_run;
     }
     [sample, scripts].concat()
 }

@@ -1,18 +1,16 @@
 //! Renews and releases a lease.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
-use windlass_engine::RunId;
 
 use super::fence::Fence;
 use super::holder::LeaseReservation;
 use super::positions::RunPositions;
-use super::record::{self, Adopter, LeaseRecord, Lost};
+use super::record::{self, LeaseRecord, Lost};
 use super::stops::StopList;
 use super::{POLL_INTERVAL, RENEW_EVERY, TERM};
 use crate::client::Cluster;
@@ -27,8 +25,7 @@ pub struct LeaseGuard {
     fence: Arc<Fence>,
     keeper: AbortHandle,
     trouble: watch::Receiver<Option<String>>,
-    journal: String,
-    adopted: BTreeMap<RunId, Adopter>,
+    as_taken: Box<LeaseRecord>,
     pub(super) was_released: bool,
     _reservation: LeaseReservation,
 }
@@ -50,7 +47,6 @@ impl LeaseGuard {
     pub(super) fn new(
         cluster: &Arc<Cluster>,
         fence: Arc<Fence>,
-        journal: String,
         current: LeaseRecord,
         reservation: LeaseReservation,
     ) -> Self {
@@ -63,8 +59,7 @@ impl LeaseGuard {
             fence,
             keeper,
             trouble,
-            journal,
-            adopted: current.adopted,
+            as_taken: Box::new(current),
             was_released: false,
             _reservation: reservation,
         }
@@ -90,31 +85,10 @@ impl LeaseGuard {
         self.fence.stops.clone()
     }
 
-    /// The other journal that adopted a run, if any. The run continues there regardless of the
-    /// lease holder.
-    pub fn adopted_elsewhere(&self, run: RunId) -> Option<&Adopter> {
-        self.adopted
-            .get(&run)
-            .filter(|adopter| adopter.journal != self.journal)
-    }
-
-    /// The journal that adopted a run before ours. Its later events are in its own replica, if it
-    /// has one.
-    pub fn adopted_after(&self, run: RunId) -> Option<&str> {
-        self.adopted
-            .get(&run)
-            .filter(|adopter| adopter.journal == self.journal)?
-            .after
-            .as_deref()
-    }
-
-    /// All runs adopted by other journals.
-    pub fn elsewhere(&self) -> BTreeSet<RunId> {
-        self.adopted
-            .keys()
-            .copied()
-            .filter(|run| self.adopted_elsewhere(*run).is_some())
-            .collect()
+    /// The lease as it was when we took it. Only a holder marks a run as adopted, so those marks
+    /// are current.
+    pub fn as_taken(&self) -> &LeaseRecord {
+        &self.as_taken
     }
 
     /// Signals loss of the lease. Renewals detect it too, so an idle worker is notified.

@@ -23,9 +23,9 @@ pub use positions::RunPositions;
 pub use record::LeaseRecord;
 pub use record::{Adopter, LeaseOwner, Lost};
 pub use stops::{MAX_STOP_TEXT, MAX_STOPS, STOP_PREFIX, Stop, StopKind, StopList};
-pub use stored_positions::{is_released, read_adopter, read_positions, write_position};
+pub use stored_positions::{read_positions, write_position};
 pub use stored_stops::{edit_stops, lift_stop, read_stops};
-pub use take::{AcquireMode, LeaseError, OnProgress, adopted_by_others, check_available, take};
+pub use take::{AcquireMode, LeaseError, OnProgress, check_available, read, take};
 
 use std::time::Duration;
 

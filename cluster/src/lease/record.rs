@@ -157,6 +157,16 @@ impl LeaseRecord {
         self.adopted.get(&run)
     }
 
+    /// How far each run has come, in the words of its runner.
+    pub fn positions(&self) -> &BTreeMap<RunId, String> {
+        &self.positions
+    }
+
+    /// The id of the journal whose runner holds it. `None` if it is free.
+    pub fn holding_journal(&self) -> Option<&str> {
+        self.holder.rsplit('/').nth(1)
+    }
+
     /// The merge patch that frees it, and marks a run as adopted by a person with a runbook.
     pub fn given_to_runbook(&self, run: RunId) -> Value {
         let parts = json!({
@@ -378,6 +388,7 @@ mod tests {
         let current = read(&created(parts));
         assert_eq!(current.holder, claim().holder.to_string());
         assert_eq!((current.epoch, current.term), (1, TERM));
+        assert_eq!(current.holding_journal(), Some("0198-a"));
         let ana = Adopter {
             journal: "0198-a".to_owned(),
             who: "ana@laptop-1".to_owned(),

@@ -6,7 +6,6 @@ use serde_json::json;
 use windlass_engine::RunId;
 
 use super::positions::changes;
-use super::record::Adopter;
 use super::take;
 use crate::client::Cluster;
 use crate::error::CallError;
@@ -21,23 +20,6 @@ const MAX_TRIES: u32 = 3;
 pub async fn read_positions(cluster: &Cluster) -> Result<BTreeMap<RunId, String>, CallError> {
     let current = take::read(cluster).await?;
     Ok(current.map(|it| it.positions).unwrap_or_default())
-}
-
-/// The journal that has adopted a run last. Read-only.
-///
-/// # Errors
-/// If the lease cannot be read.
-pub async fn read_adopter(cluster: &Cluster, run: RunId) -> Result<Option<Adopter>, CallError> {
-    let current = take::read(cluster).await?;
-    Ok(current.and_then(|mut it| it.adopted.remove(&run)))
-}
-
-/// Whether there is a lease, and its last holder has given it up. Read-only.
-///
-/// # Errors
-/// If the lease cannot be read.
-pub async fn is_released(cluster: &Cluster) -> Result<bool, CallError> {
-    Ok(take::read(cluster).await?.is_some_and(|it| it.is_free()))
 }
 
 /// Sets the position of a run that the lease's holder does not drive. `choose` gets the one that is

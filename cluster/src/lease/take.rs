@@ -1,6 +1,5 @@
 //! Acquires a lease: watch, compare and swap, then wait out the previous holder's in-flight writes.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -86,22 +85,6 @@ pub async fn check_available(
     }
 }
 
-/// Our journal's runs that the lease records as adopted by others. Read-only.
-///
-/// # Errors
-/// If the lease cannot be read.
-pub async fn adopted_by_others(
-    cluster: &Cluster,
-    us: &Holder,
-) -> Result<BTreeSet<RunId>, CallError> {
-    let current = read(cluster).await?;
-    let adopted = current.into_iter().flat_map(|current| current.adopted);
-    Ok(adopted
-        .filter(|(_, adopter)| adopter.journal != us.journal)
-        .map(|(run, _)| run)
-        .collect())
-}
-
 /// Acquires the lease and marks adopted runs in one write. Returns once no other holder's write can
 /// take effect. From then on, every write on this connection checks the lease first.
 pub async fn take(
@@ -149,8 +132,7 @@ pub async fn take(
                 let fence = Fence::new(cluster.id().clone(), claim.holder.to_string(), epoch);
                 cluster.transport.guard(fence.clone());
                 cluster.transport.claim.get_or_init(|| claim.clone());
-                let journal = claim.holder.journal.clone();
-                let mut held = LeaseGuard::new(cluster, fence, journal, current, reservation);
+                let mut held = LeaseGuard::new(cluster, fence, current, reservation);
                 held.was_released = found.current.as_ref().is_some_and(LeaseRecord::is_free);
                 if let Some(other) = other {
                     settle(&held, cluster, &other.owner.who, on_progress).await?;
@@ -304,7 +286,7 @@ impl<'a> Acquirer<'a> {
 }
 
 /// Reads the lease with a quorum read, not from a cache.
-pub(super) async fn read(cluster: &Cluster) -> Result<Option<LeaseRecord>, CallError> {
+pub async fn read(cluster: &Cluster) -> Result<Option<LeaseRecord>, CallError> {
     let lease: Option<Lease> = cluster.get(Some(NAMESPACE), NAME).await?;
     Ok(lease.as_ref().map(LeaseRecord::of))
 }

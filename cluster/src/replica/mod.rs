@@ -5,10 +5,12 @@
 //! events. A chunk counts once the index lists it, and a full chunk is never rewritten. Every write
 //! is fenced and conditional on the resource version.
 
+mod kept;
 mod read;
 mod secret;
 mod target;
 
+pub use kept::{KeptHistory, keep, read_kept};
 pub use read::read_cluster;
 pub use target::ClusterReplica;
 

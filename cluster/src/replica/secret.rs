@@ -15,14 +15,14 @@ use crate::views::{View as _, view};
 
 /// The type of all replica Secrets.
 const TYPE: &str = "windlass.dev/mirror";
-const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
-const TOOL: &str = "windlass";
+pub(super) const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
+pub(super) const TOOL: &str = "windlass";
 /// The journal whose records they hold.
 const JOURNAL: &str = "windlass.dev/journal";
 const RUN: &str = "windlass.dev/run";
 const CHUNK: &str = "windlass.dev/chunk";
 /// A hex digest of contents and position, to detect edits.
-const DIGEST: &str = "windlass.dev/digest";
+pub(super) const DIGEST: &str = "windlass.dev/digest";
 /// The data key.
 const KEY: &str = "records";
 const ABOUT_KEY: &str = "about";
@@ -323,9 +323,9 @@ fn chunk(
 }
 
 /// The message for a digest mismatch.
-const EDITED: &str = "was edited or moved";
+pub(super) const EDITED: &str = "was edited or moved";
 
-fn decoded(secret: &ReplicaSecret, key: &str) -> Result<Vec<u8>, ReplicaError> {
+pub(super) fn decoded(secret: &ReplicaSecret, key: &str) -> Result<Vec<u8>, ReplicaError> {
     let text = secret.data.get(key).map(String::as_str).unwrap_or_default();
     STANDARD
         .decode(text)

@@ -8,6 +8,7 @@ use futures::FutureExt as _;
 use tokio::sync::oneshot;
 use tokio::task::{JoinError, JoinSet};
 
+use crate::archive::{ImportError, import_run};
 use crate::control::{Action, DecisionContext, Refusal, Request, decide};
 use crate::event::{Event, NewEvent, Record};
 use crate::ids::RunId;
@@ -115,6 +116,20 @@ impl WorkerGroup {
             open.remove(&run);
         }
         Ok(state)
+    }
+
+    /// Appends what the journal lacks of a history, as [`import_run`] does, and tells the watchers.
+    /// Returns the run's state. A run that has a worker is left as it is.
+    pub fn import(&mut self, history: Vec<Record>) -> Result<Option<OpenRun>, ImportError> {
+        let run = history.first().ok_or(ImportError::Empty)?.run;
+        if self.worker_of(run).is_none() {
+            let new = import_run(&mut self.journal, history.clone())?;
+            let known = history.len() - new;
+            for record in history.into_iter().skip(known) {
+                self.handle.updates.send(Update::Recorded(Arc::new(record)));
+            }
+        }
+        Ok(self.state(run)?)
     }
 
     /// Spawns a worker for these runs, and returns its own handle. `make` sets it up on its share of

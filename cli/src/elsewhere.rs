@@ -1,11 +1,10 @@
 //! Leads from a journal that lacks a run to another machine's replica.
 
 use windlass_cluster::lease::NAMESPACE;
-use windlass_cluster::shell::quote;
 use windlass_runner::report::list::{step, subject};
 use windlass_runner::{
-    Failure, FailureClass, IN_CLUSTER, JournalView, PreparedRun, RunElsewhere, WITHOUT_REPLICA,
-    WorkflowInput, labels, local_time, replica_selector,
+    Failure, FailureCause, FailureClass, IN_CLUSTER, PreparedRun, RunElsewhere, RunOwner,
+    WITHOUT_REPLICA, WorkflowInput, labels, local_time, replica_selector,
 };
 
 use crate::app::App;
@@ -19,16 +18,16 @@ pub(crate) async fn find(app: &App) -> Vec<RunElsewhere> {
 }
 
 /// A cluster that can't be asked has none: most commands that look also work without a cluster.
-pub(crate) fn or_none(app: &App, found: Result<Vec<RunElsewhere>, Failure>) -> Vec<RunElsewhere> {
+pub(crate) fn or_none<T: Default>(app: &App, found: Result<T, Failure>) -> T {
     found.unwrap_or_else(|failure| {
         // Without a kubeconfig, no cluster was meant.
         if failure.kind != FailureClass::Usage {
             let cause = failure.message;
             app.ui.info(&format!(
-                "can't look for the runs of other machines: {cause}"
+                "the runs of other machines are not checked: {cause}"
             ));
         }
-        Vec::new()
+        T::default()
     })
 }
 
@@ -39,26 +38,14 @@ pub(crate) fn print(app: &App, found: &[RunElsewhere]) {
     }
 }
 
-/// What a command that needs the run's journal selects there. If that is not here, it names the
-/// machine that has the run.
-pub(crate) async fn select_here<T>(
-    app: &App,
-    select: impl FnOnce(&JournalView) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    match app.runs().await.and_then(|journal| select(&journal)) {
-        Ok(selected) => Ok(selected),
-        Err(failure) => Err(explain(app, failure).await),
-    }
-}
-
-/// Improves the error for a journal or run that is not here.
-pub(crate) async fn explain(app: &App, mut failure: Failure) -> Failure {
-    if failure.kind == FailureClass::NotFound
+/// For a command that needs the run's journal. If this journal has no such open run, the error names
+/// the machine that has one.
+pub(crate) async fn name_owner(app: &App, failure: &mut Failure) {
+    if (failure.kind == FailureClass::NotFound || failure.cause == FailureCause::RunEnded)
         && let Some(next) = introduce(app, &find(app).await)
     {
         failure.next = next;
     }
-    failure
 }
 
 /// Only a person who is asked after the notice may start over another machine's open run.
@@ -74,6 +61,7 @@ pub(crate) fn check(
         return Err(refusal(app, other));
     }
     print(app, others);
+    print_removal(app, others);
     Ok(())
 }
 
@@ -89,7 +77,8 @@ fn refusal(app: &App, run: &RunElsewhere) -> Failure {
         run.state.run
     );
     let next = introduce(app, std::slice::from_ref(run));
-    Failure::new(kind, message, next.unwrap_or_else(|| adoption(run)))
+    print_removal(app, std::slice::from_ref(run));
+    Failure::new(kind, message, next.unwrap_or_else(|| adoption(app, run)))
 }
 
 /// Deletes a journal's replica from the cluster.
@@ -114,21 +103,35 @@ fn introduce(app: &App, found: &[RunElsewhere]) -> Option<String> {
             .notice(&format!("the cluster is driven now by {driver}"));
         return Some(ASK_DRIVER.to_owned());
     }
-    app.ui.notice(&format!("to take over: {}", adoption(first)));
+    app.ui
+        .notice(&format!("to take over: {}", adoption(app, first)));
+    Some(adoption(app, first))
+}
+
+/// The way past a run that is in the way of a new one.
+fn print_removal(app: &App, found: &[RunElsewhere]) {
     // A directory has the journal's runs on other clusters too.
-    for run in found.iter().filter(|run| run.place == IN_CLUSTER) {
+    for run in found
+        .iter()
+        .filter(|run| run.place == IN_CLUSTER && run.driver.is_none())
+    {
         app.ui.notice(&format!(
             "only if run {:#} is known to be over, remove its copy, which may be the last one: {}",
             run.state.run,
             removal_command(&run.journal)
         ));
     }
-    Some(adoption(first))
 }
 
-fn adoption(run: &RunElsewhere) -> String {
-    let place = quote(&run.place);
-    format!("windlass adopt --from {place} --reason '…'    # to continue it here")
+/// Without a terminal, `resume` would offer nothing.
+fn adoption(app: &App, run: &RunElsewhere) -> String {
+    let is_resumed = app.ui.asks || run.standing.can_catch_up();
+    let command = if is_resumed {
+        run.takeover()
+    } else {
+        run.adoption()
+    };
+    format!("{command}    # to continue it here")
 }
 
 /// For a machine without a journal, and a cluster without a replica.
@@ -151,7 +154,7 @@ fn origin(run: &RunElsewhere) -> Option<String> {
 
 pub(crate) fn describe(run: &RunElsewhere) -> String {
     let state = &run.state;
-    let runbook = if run.has_runbook {
+    let runbook = if run.standing.owner == RunOwner::Runbook {
         ", and a runbook has taken it over"
     } else {
         ""

@@ -1,35 +1,40 @@
-//! Finds the run that a command means: in this journal, or in the replica of another machine.
+//! Finds the run that a command means. A cluster's name means the run that is open on it now, and
+//! the owner's history counts before this journal's copy.
 
-use windlass_engine::RunId;
-use windlass_runner::{Failure, FailureClass, JournalView, RunElsewhere, Visit};
+use std::time::Duration;
+
+use windlass_engine::{OpenRun, RunId};
+use windlass_runner::{
+    ClusterRuns, Failure, FailureClass, JournalView, LATEST, RunElsewhere, RunOwner, RunStanding,
+    Visit, is_watch,
+};
 
 use crate::app::App;
 use crate::elsewhere;
 
+/// How long `list` and `history` wait for a cluster. They must answer without one.
+pub(crate) const GLANCE: Duration = Duration::from_secs(1);
+
 pub(crate) struct Located<'a> {
     pub(crate) run: RunId,
     own: &'a App,
+    /// Of this journal's copy, if that is the one to read and the cluster was asked.
+    standing: Option<RunStanding>,
     /// With the command's context for reading it.
     visit: Option<(Visit, App)>,
+    /// An open copy in this journal that the same words match.
+    pub(crate) old_copy: Option<RunId>,
 }
 
-/// Whether a run that has ended here will do.
+/// What the command wants the run for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wanted {
-    Any,
-    /// Not one whose copy this journal has abandoned.
-    Current,
-    Open,
-}
-
-impl Wanted {
-    /// A run whose replica is not in the cluster can't be found from here, but obeys a freeze.
-    fn advise(self, mut failure: Failure) -> Failure {
-        if self == Self::Open {
-            failure.next += "; `windlass freeze --reason '…'` holds the runs of every machine";
-        }
-        failure
-    }
+pub(crate) enum Purpose {
+    View,
+    /// A view that waits only a [`GLANCE`] for the cluster of a run that this journal has.
+    History,
+    /// A name means this journal's run, if it has one.
+    Export,
+    Stop,
 }
 
 impl<'a> Located<'a> {
@@ -37,69 +42,172 @@ impl<'a> Located<'a> {
         Self {
             run,
             own: app,
+            standing: None,
             visit: None,
+            old_copy: None,
         }
     }
 
-    /// Asks the cluster only if this journal lacks the run.
+    /// `select` takes `text` for a run of a journal: of this one, or of the cluster's copies.
     pub(crate) async fn find(
         app: &'a App,
-        wanted: Wanted,
+        purpose: Purpose,
+        text: Option<&str>,
         select: impl Fn(&JournalView) -> Result<RunId, Failure>,
     ) -> Result<Self, Failure> {
-        let here = |run| Self::here(app, run);
         let local = app.runs().await.and_then(|journal| {
             let run = select(&journal)?;
-            match wanted {
-                Wanted::Any => Ok((run, true)),
-                Wanted::Current => Ok((run, !app.runner.has_given_up(run))),
-                Wanted::Open => Ok((run, journal.run(run)?.view.state.ended.is_none())),
-            }
+            let is_id = |text| text != LATEST && journal.resolve_id(text) == Ok(run);
+            let state = match journal.state(run) {
+                Some(state) => state,
+                // This says why the run can't be read.
+                None => journal.run(run)?.view.state,
+            };
+            Ok((state, text.is_some_and(is_id)))
         });
-        match &local {
-            Ok((run, true)) => return Ok(here(*run)),
-            Err(failure) if failure.kind != FailureClass::NotFound => return Err(failure.clone()),
-            Ok(_) | Err(_) => {}
-        }
-        let others = match app.runner.runs_elsewhere(&app.cluster_access()).await {
-            Err(failure) if wanted == Wanted::Open && failure.kind == FailureClass::Unavailable => {
-                let message = format!(
-                    "nothing was stopped: this journal has no such open run, and the cluster can't \
-                     be asked for those of other machines: {}",
-                    failure.message
-                );
-                return Err(Failure { message, ..failure });
+        match local {
+            Ok((state, is_id)) => {
+                let is_meant = is_id || purpose == Purpose::Export;
+                Box::pin(Self::from_local(app, purpose, &state, is_meant, select)).await
             }
-            others => elsewhere::or_none(app, others),
-        };
-        if others.is_empty() {
-            return local
-                .map(|(run, _)| here(run))
-                .map_err(|failure| wanted.advise(failure));
-        }
-        let lines: Vec<String> = others.iter().map(elsewhere::describe).collect();
-        let visit = app.runner.visit(&app.cluster_access(), others).await?;
-        match select(&visit.runner.view()?).and_then(|run| visit.run(run).map(|_| run)) {
-            Ok(run) => {
-                let reader = app.with_runner(visit.runner.clone());
-                Ok(Self {
-                    visit: Some((visit, reader)),
-                    ..here(run)
-                })
-            }
-            Err(failure) if failure.kind == FailureClass::NotFound => {
-                for line in lines {
-                    app.ui.notice(&line);
-                }
-                local.map(|(run, _)| here(run))
+            Err(missing) if missing.kind == FailureClass::NotFound => {
+                let found = app.runner.cluster_runs(&app.cluster_access()).await;
+                let found = Self::among(app, purpose, found, None, select);
+                Box::pin(found)
+                    .await?
+                    .ok_or_else(|| advise(purpose, missing))
             }
             Err(failure) => Err(failure),
         }
     }
 
+    /// With `is_meant`, only a newer history of this very run takes the place of `local`.
+    async fn from_local(
+        app: &'a App,
+        purpose: Purpose,
+        local: &OpenRun,
+        is_meant: bool,
+        select: impl Fn(&JournalView) -> Result<RunId, Failure>,
+    ) -> Result<Self, Failure> {
+        let run = local.run;
+        // To stop a watch leaves a colleague's run going.
+        let is_open = local.ended.is_none() && !(purpose == Purpose::Stop && is_watch(local));
+        let mut here = Self::here(app, run);
+        let is_asked = app.runner.may_be_old_copy(run).await || !is_open && !is_meant;
+        if !is_asked {
+            return Ok(here);
+        }
+        if purpose == Purpose::History && !app.runner.answers(local, GLANCE).await {
+            here.standing = Some(RunStanding::unknown(run));
+            return Ok(here);
+        }
+        here.standing = app.runner.standing(run).await;
+        let is_old = |it: &RunStanding| it.is_taken_over() || it.can_catch_up();
+        if (is_open || is_meant) && !here.standing.as_ref().is_some_and(is_old) {
+            return Ok(here);
+        }
+        let mut found = app.runner.runs_beside(local).await;
+        // The cluster may have been rebuilt under its name.
+        if purpose == Purpose::Stop
+            && local.ended.is_some()
+            && !is_meant
+            && !matches!(found, Ok(Some(_)))
+        {
+            found = match app.runner.cluster_runs(&app.cluster_access()).await {
+                Err(failure) if failure.kind == FailureClass::Usage => found,
+                of_context => of_context,
+            };
+        }
+        // A stop of an open copy reaches the cluster's list without a replica.
+        let is_unanswered_watch = found.is_err() && local.ended.is_none();
+        let purpose = if is_open || is_unanswered_watch {
+            Purpose::View
+        } else {
+            purpose
+        };
+        let select = |journal: &JournalView| if is_meant { Ok(run) } else { select(journal) };
+        Ok(
+            match Self::among(app, purpose, found, Some(local), select).await? {
+                Some(other) => Self {
+                    old_copy: (is_open && other.run != run).then_some(run),
+                    ..other
+                },
+                None => here,
+            },
+        )
+    }
+
+    /// `None` unless `select` takes one of the cluster's runs.
+    async fn among(
+        app: &'a App,
+        purpose: Purpose,
+        found: Result<Option<ClusterRuns>, Failure>,
+        local: Option<&OpenRun>,
+        select: impl Fn(&JournalView) -> Result<RunId, Failure>,
+    ) -> Result<Option<Self>, Failure> {
+        let found = match found {
+            Err(failure)
+                if purpose == Purpose::Stop && failure.kind == FailureClass::Unavailable =>
+            {
+                let message = format!(
+                    "nothing was stopped: this journal has no such open run, and the cluster can't \
+                     be asked for those of other machines: {}",
+                    failure.message
+                );
+                return Err(advise(purpose, Failure { message, ..failure }));
+            }
+            found => elsewhere::or_none(app, found),
+        };
+        let Some(found) = found else {
+            return Ok(None);
+        };
+        let unseen = found.unreplicated.as_ref();
+        let unseen = unseen.filter(|it| local.is_none_or(|local| local.run != it.run));
+        if let Some(summary) = unseen.and_then(RunStanding::summary) {
+            if purpose == Purpose::Stop && !found.runs.iter().any(RunElsewhere::is_open) {
+                return Err(Failure::not_found(
+                    format!("nothing was stopped: {summary}, and no replica of it can be read"),
+                    "give the command on that machine; `windlass freeze --reason '…'` holds the \
+                     run from here",
+                ));
+            }
+            app.ui.notice(&format!(
+                "the cluster's lease shows an open run, of which no replica can be read: {summary}; \
+                 `windlass freeze --reason '…'` holds it"
+            ));
+        }
+        if found.runs.is_empty() {
+            return Ok(None);
+        }
+        let visit = app
+            .runner
+            .visit(&app.cluster_access(), found, local)
+            .await?;
+        let run = match select(&visit.runner.view()?) {
+            Err(failure) if failure.kind != FailureClass::NotFound => return Err(failure),
+            selected => selected.ok(),
+        };
+        let Some(run) = run.filter(|run| visit.run(*run).is_ok()) else {
+            for other in visit.runs().iter().filter(|it| it.is_open()) {
+                app.ui.notice(&elsewhere::describe(other));
+            }
+            return Ok(None);
+        };
+        let reader = app.with_runner(visit.runner.clone());
+        Ok(Some(Self {
+            visit: Some((visit, reader)),
+            ..Self::here(app, run)
+        }))
+    }
+
     /// For reading the run.
     pub(crate) fn app(&self) -> &App {
         self.visit.as_ref().map_or(self.own, |(_, reader)| reader)
+    }
+
+    /// The run and its visit, if it is another machine's.
+    pub(crate) fn into_visit(self) -> Option<(RunId, Visit)> {
+        Some((self.run, self.visit?.0))
     }
 
     pub(crate) fn visit(&self) -> Option<&Visit> {
@@ -110,18 +218,56 @@ impl<'a> Located<'a> {
         self.visit()?.run(self.run).ok()
     }
 
-    /// Says what a person can do about another machine's run.
+    /// Fails for a run that has ended elsewhere. A stop on the cluster would hold the next run.
+    pub(crate) fn refuse_ended(&self) -> Result<(), Failure> {
+        let standing = self.elsewhere().map(|it| &it.standing);
+        let standing = standing.or(self.standing.as_ref());
+        let ended = standing.filter(|it| it.ended_elsewhere().is_some());
+        ended.and_then(RunStanding::refusal).map_or(Ok(()), Err)
+    }
+
+    /// Says where the history is from, unless it is this journal's own and current.
     pub(crate) fn print_origin(&self) {
+        let run = self.run;
         let Some(other) = self.elsewhere() else {
+            let standing = self.standing.as_ref();
+            if let Some((summary, standing)) = standing.and_then(RunStanding::summary).zip(standing)
+            {
+                self.own
+                    .ui
+                    .prose(&format!("note: {summary}; {}", standing.next()));
+            }
             return;
         };
-        let ui = &self.own.ui;
-        let run = self.run;
-        ui.prose(&format!(
-            "note: run {run:#} is in the journal of {}. This is its replica, which may lack the \
-             last steps. From here you can `pause` or `cancel` it, and `freeze` the cluster. Any \
-             other command needs that machine, or `adopt` first.",
-            other.machine()
-        ));
+        let machine = other.machine();
+        let standing = &other.standing;
+        let mut note = match (&standing.owner, other.is_open()) {
+            (_, false) => format!(
+                "run {run:#} has ended on {machine}. This is the history that the cluster has kept."
+            ),
+            (RunOwner::Here, true) => format!(
+                "run {run:#} has gone on since this journal's backup. This is its replica, and {}.",
+                standing.next()
+            ),
+            (RunOwner::Other { .. } | RunOwner::Runbook | RunOwner::Unknown, true) => format!(
+                "run {run:#} is in the journal of {machine}. This is its replica, which may lack the \
+                 last steps. From here you can `pause` or `cancel` it, and `freeze` the cluster. Any \
+                 other command needs that machine, or a takeover: {}",
+                other.takeover()
+            ),
+        };
+        if let Some(events) = standing.extra_events() {
+            note =
+                format!("{note}\nnote: this journal's copy has {events} that this history lacks");
+        }
+        self.own.ui.prose(&format!("note: {note}"));
     }
+}
+
+/// A run whose replica is not in the cluster can't be found from here, but obeys a freeze.
+fn advise(purpose: Purpose, mut failure: Failure) -> Failure {
+    if purpose == Purpose::Stop {
+        failure.next += "; `windlass freeze --reason '…'` holds the runs of every machine";
+    }
+    failure
 }

@@ -5,7 +5,7 @@ use windlass_engine::control::{Action, Request};
 use windlass_engine::{OpenRun, Pause, RunId};
 use windlass_runner::report::format::count;
 use windlass_runner::stops::{StopDelivery, Unpaused, describe_lasting, unstopped};
-use windlass_runner::{Delivery, Failure, user_request};
+use windlass_runner::{Delivery, Failure, RunOwner, user_request};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -14,6 +14,11 @@ use crate::steer::{print_done, print_next, print_recorded};
 
 /// A fleet's clusters that are asked at once.
 const AT_ONCE: usize = 32;
+
+/// An old copy does not know what the run has started since.
+const UNKNOWN_WORK: &str = "warning: no runner is active, so a pool that the run has left unpaused \
+    goes on rolling: check with `oc get mcp`, and pause it with `oc patch mcp POOL --type merge -p \
+    '{\"spec\":{\"paused\":true}}'`";
 
 /// Sends a pause or a cancel, wherever the run goes on. `done` is for a run of this journal.
 pub(crate) async fn send(
@@ -50,12 +55,18 @@ pub(crate) async fn send(
                 print_next(app, run, delivery);
             }
         }
-        StopDelivery::Adopted(adopter) => {
-            let who = adopter.who;
-            let done = format!(
-                "{listed} on the cluster; it was taken over by {who}, and begins nothing more there"
-            );
+        StopDelivery::Listed(standing) => {
+            let done = match standing.owner_name() {
+                Some(who) => format!(
+                    "{listed} on the cluster; it was taken over by {who}, and begins nothing more there"
+                ),
+                None => format!("{listed} on the cluster; {}, and obeys", standing.next()),
+            };
             print_done(app, run, &done);
+            let is_driven = matches!(standing.owner, RunOwner::Other { is_live: true, .. });
+            if !is_driven {
+                app.ui.notice(UNKNOWN_WORK);
+            }
         }
         StopDelivery::Queued(Pause { by, reason, .. }) => {
             let done = format!("your pause is added to that of {by}: {reason}");

@@ -8,6 +8,7 @@ use windlass_engine::replica::Adoptable;
 use windlass_engine::{OpenRun, RunId, Timestamp};
 
 use crate::failure::Failure;
+use crate::run::recorded::EndCause;
 
 /// Something that the user should know, and that does not end the operation.
 #[derive(Clone, Copy, Debug)]
@@ -141,6 +142,8 @@ pub enum RunnerEvent<'a> {
         run: RunId,
         journal: &'a str,
     },
+    /// An adopted run began under a rule about approvals, and this journal has none for it.
+    RuleLeftBehind(RunId),
     /// The cluster's lease knows more of an adopted run than its replica did.
     ReplicaLacks {
         run: RunId,
@@ -149,13 +152,23 @@ pub enum RunnerEvent<'a> {
     RunAdopted {
         /// The replica has every change to the cluster, and every stop.
         is_complete: bool,
+        /// Its last runner has crashed, so what people told that journal afterwards is unknown.
+        may_lack_decision: bool,
         run: RunId,
         events: usize,
         journal: &'a str,
     },
     RunAlreadyAdopted(RunId),
-    /// A run that was open in this journal has got its end from a replica.
-    RunEndCopied(RunId),
+    /// A run that was open in this journal had ended without it.
+    CopyClosed {
+        run: RunId,
+        end: EndCause,
+    },
+    /// The journal has copied events that it had lost from its replica.
+    CaughtUp {
+        run: RunId,
+        events: usize,
+    },
     /// This machine can't keep or upload an adopted run's etcd backups.
     BackupsUnusable {
         run: RunId,

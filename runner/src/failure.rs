@@ -48,6 +48,10 @@ pub enum FailureCause {
     ClaimLost,
     /// No known kubeconfig context leads to the cluster with this id.
     NoContext { cluster: String },
+    /// The run has ended in this journal.
+    RunEnded,
+    /// The journal has imported events that it had lost, so what was read of it is out of date.
+    CaughtUp,
     /// Only a person needs to know more than the kind.
     Other,
 }
@@ -266,7 +270,11 @@ impl From<Refusal> for Failure {
             | Refusal::NoSuchWorkflow { .. }
             | Refusal::NoSuchActivity { .. } => FailureClass::Usage,
         };
-        Self::new(kind, refusal.to_string(), advice_for(&refusal))
+        let failure = Self::new(kind, refusal.to_string(), advice_for(&refusal));
+        if matches!(refusal, Refusal::RunEnded { .. }) {
+            return failure.because(FailureCause::RunEnded);
+        }
+        failure
     }
 }
 

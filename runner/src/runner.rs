@@ -57,6 +57,8 @@ pub struct Runner {
     pub(crate) token: Option<Arc<PresentedToken>>,
     /// By cluster id.
     pub(crate) clocks: Arc<Mutex<BTreeMap<String, Arc<dyn Clock>>>>,
+    /// Whether the journal only has other machines' histories, which are no copies of its own.
+    pub(crate) is_visit: bool,
     pub(crate) followed: Option<Arc<Mutex<FollowedRuns>>>,
     /// The runs to which this process has added a request without a runner.
     pub(crate) unreplicated: Arc<Mutex<BTreeSet<RunId>>>,
@@ -95,6 +97,7 @@ impl Runner {
             clocks: Arc::default(),
             unreplicated: Arc::default(),
             followed: None,
+            is_visit: false,
         }
     }
 

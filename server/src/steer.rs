@@ -250,7 +250,7 @@ pub(crate) async fn send(
             action,
             Action::Pause | Action::Cancel | Action::Reject { .. }
         ) {
-            tracker.runner().refuse_if_adopted(run).await?;
+            tracker.runner().refuse_old_copy(run).await?;
         }
         let table = tracker.fleet_table(&current);
         let withdrawn = table.map_or_else(Vec::new, |fleet| fleet.withdrawn_by(&action));

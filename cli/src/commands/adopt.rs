@@ -16,9 +16,11 @@ use crate::output::ui::NEXT;
 
 /// Take over the open runs of a colleague or a lost machine from their replica, and continue them.
 ///
-/// After an orderly stop, such as Ctrl-C, the runs go on; at a terminal, you first see where they
-/// stand. So do those of a required replica. Any other may lack the last steps, which may have
-/// changed the cluster: its runs are taken over paused, so that you can check first.
+/// This is for scripts, and for a replica in a directory: at a terminal, `windlass resume` offers
+/// the same.
+///
+/// The runs go on if the cluster's lease proves their replica complete, or the replica was
+/// required. Otherwise they are taken over paused, so that you can check the cluster first.
 ///
 /// For a migration that was started by hand, without a run, use `windlass adopt-procedure`.
 #[derive(clap::Args)]

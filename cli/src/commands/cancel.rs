@@ -8,7 +8,7 @@ use windlass_runner::{Failure, JournalView, is_named, is_watch};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::located::{Located, Wanted};
+use crate::located::{Located, Purpose};
 use crate::{steer, stop};
 
 /// Cancel a run: it stops waiting, reverts its temporary changes and ends.
@@ -22,7 +22,7 @@ pub(crate) struct Args {
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
-    /// The cluster is gone, or another journal has the run: end it now, and record what was not
+    /// The cluster is gone, or a runbook has taken the run over: end it now, and record what was not
     /// reverted; needs --reason
     #[arg(long, requires = "reason")]
     abandon: bool,
@@ -34,8 +34,22 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let found = if args.abandon {
         Located::here(app, select(&app.runs().await?)?)
     } else {
-        Located::find(app, Wanted::Open, select).await?
+        let found = Located::find(app, Purpose::Stop, args.run.as_deref(), select).await?;
+        found.refuse_ended()?;
+        found
     };
+    // Someone who tidies up an old copy must not end a colleague's next run.
+    if let Some(old) = found.old_copy {
+        let run = found.run;
+        return Err(Failure::usage(
+            format!(
+                "this journal has an old copy of run {old:#}, and the cluster now has run {run:#}"
+            ),
+            format!(
+                "`windlass resume {old:#}` closes the copy; `windlass cancel {run:#}` ends the new run"
+            ),
+        ));
+    }
     let app = found.app();
     let run = found.run;
     let mut runs = vec![run];

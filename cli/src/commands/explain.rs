@@ -6,7 +6,7 @@ use windlass_runner::{LATEST, labels};
 use crate::app::App;
 use crate::commands::status::StatusSources;
 use crate::exit::Outcome;
-use crate::located::{Located, Wanted};
+use crate::located::{Located, Purpose};
 use crate::output::ui::Format;
 
 /// Explain why a run is stuck, and what you can do about it.
@@ -18,7 +18,10 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let located = Located::find(app, Wanted::Current, |runs| runs.resolve(&args.run)).await?;
+    let located = Located::find(app, Purpose::View, Some(&args.run), |runs| {
+        runs.resolve(&args.run)
+    })
+    .await?;
     let app = located.app();
     let run = located.run;
     let found = StatusSources::load(app, run, located.elsewhere()).await?;

@@ -9,12 +9,13 @@ use windlass_engine::RunId;
 use windlass_engine::archive::{self, Export, ExportError, Exported, Redactor, export};
 use windlass_engine::journal::refuse_newer;
 use windlass_runner::report::format;
-use windlass_runner::{Failure, FailureClass, RunLog, no_such_run};
+use windlass_runner::{Failure, FailureClass, JournalView, RunLog, no_such_run};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::SigningKey;
 use crate::files::text_file;
+use crate::located::{Located, Purpose};
 use crate::output::ui::Ui;
 
 /// Export a run's history to a signed file that anyone can verify: JSON lines, signed with this
@@ -44,8 +45,16 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let journal = app.runs().await?;
-    let run = journal.resolve(&args.run)?;
+    let select = |runs: &JournalView| runs.resolve(&args.run);
+    let found = Located::find(app, Purpose::Export, Some(&args.run), select).await?;
+    let journal = found.app().runs().await?;
+    let run = found.run;
+    found.print_origin();
+    if found.elsewhere().is_some() {
+        app.ui.notice(
+            "warning: your key signs a copy from the cluster, which its owner has not signed",
+        );
+    }
     // A run that starts after the damage is unreadable.
     journal
         .records_of(run)
@@ -78,7 +87,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         key: key_of(&app.journal()?)?,
     };
     if let Some(path) = &args.html {
-        return write_html(app, &source, redactor, path);
+        return write_html(found.app(), &source, redactor, path);
     }
     let Some(path) = &args.file else {
         let exported = source

@@ -95,7 +95,8 @@ type NamedAnswer = (String, Result<Answer, Failure>);
 
 async fn on_own_cluster(app: &App, task: &Task, args: &Args) -> Result<NamedAnswer, Failure> {
     let access = app.cluster_access();
-    let cluster = app.runner.look_through(&access).await?;
+    // Not a look: in an incident the API server may be slow, and a freeze is the last resort.
+    let cluster = app.runner.connect(&access).await?;
     let answer = carry_out(app, (&cluster, &access), task, args).await?;
     let name = match app
         .runner
@@ -119,7 +120,7 @@ async fn on_fleet(
     let answers = clusters.into_iter().map(async |found| {
         let access = app.access_to(found.endpoint);
         let answer = async {
-            let cluster = app.runner.look_through(&access).await?;
+            let cluster = app.runner.connect(&access).await?;
             carry_out(app, (&cluster, &access), task, args).await
         };
         (found.name, answer.await)
@@ -200,7 +201,7 @@ async fn unstoppable(app: &App, cluster: &Cluster, access: &ClusterAccess) -> Ve
         && failure.cause != FailureCause::PermissionMissing
     {
         lines.push(format!(
-            "what the runs of other machines have begun: not checked: {failure}"
+            "what the runs of other machines have started: not checked: {failure}"
         ));
     }
     let elsewhere = elsewhere.unwrap_or_default();

@@ -25,7 +25,7 @@ use crate::args::since;
 use crate::bug_report::BugReport;
 use crate::exit::{Exit, Outcome};
 use crate::files::archive_file::{self, ExportTrust};
-use crate::located::{Located, Wanted};
+use crate::located::{Located, Purpose};
 use crate::output::ui::{Format, Ui};
 use crate::steer;
 
@@ -87,10 +87,13 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         printer.catch_up(&app.ui)?;
         return Ok(Exit::Done);
     }
-    let found = Located::find(app, Wanted::Any, |runs| runs.resolve(&args.run)).await?;
+    let found = Located::find(app, Purpose::History, Some(&args.run), |runs| {
+        runs.resolve(&args.run)
+    })
+    .await?;
     let app = found.app();
     let run = found.run;
-    if let Some(other) = found.elsewhere().filter(|_| args.follow) {
+    if let Some(other) = found.elsewhere().filter(|it| args.follow && it.is_open()) {
         let message = format!("run {run:#} is in the journal of {}", other.machine());
         return Err(Failure::usage(
             message,
@@ -190,7 +193,7 @@ async fn read_run(app: &App, name: &str) -> Result<Vec<Record>, Failure> {
     if let Some(records) = exported(app, name).await? {
         return Ok(records);
     }
-    let found = Located::find(app, Wanted::Any, |runs| runs.resolve(name)).await?;
+    let found = Located::find(app, Purpose::History, Some(name), |runs| runs.resolve(name)).await?;
     let journal = found.app().runs().await?;
     let mut records = Vec::new();
     for record in journal.records_of(found.run) {

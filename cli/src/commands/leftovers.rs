@@ -1,12 +1,15 @@
 //! `windlass leftovers`
 
+mod owners;
+
 use windlass_engine::OpenRun;
 use windlass_runner::report::change;
 use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::run::change::ChangeId;
 use windlass_runner::run::unfinished::Unfinished;
 use windlass_runner::{
-    ChangeSurvey, Failure, FailureCause, FailureClass, JournalView, has_leftovers,
+    ChangeSurvey, Failure, FailureCause, FailureClass, JournalView, RunStanding, has_leftovers,
+    is_watch,
 };
 
 use crate::app::App;
@@ -33,23 +36,35 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
             (read.runs, read.damage)
         }
     };
+    let going_on = Box::pin(owners::take_old_copies(app, &mut runs)).await;
+    let mut has_foreign = Box::pin(owners::drop_held_elsewhere(app, &mut runs)).await;
+    has_foreign |= !going_on.is_empty();
     let find_others = async {
-        if runs.iter().all(|run| run.ended.is_some()) {
+        if runs.iter().all(|run| run.ended.is_some() || is_watch(run)) {
             let access = app.cluster_access();
-            let marked = app.runner.changes_without_run(&access, &runs);
-            tokio::join!(app.runner.runs_elsewhere(&access), marked)
+            let known = [runs.clone(), going_on.clone()].concat();
+            let marked = app.runner.changes_without_run(&access, &known);
+            tokio::join!(app.runner.cluster_runs(&access), marked)
         } else {
-            (Ok(Vec::new()), Ok(Vec::new()))
+            (Ok(None), Ok(Vec::new()))
         }
     };
     let ((others, marked), mut survey) =
         tokio::join!(find_others, app.runner.survey_changes(&runs));
     let unasked = unasked(others.as_ref().err(), marked.as_ref().err());
-    let others = match unasked {
+    let found = match unasked {
         Some(_) => others.unwrap_or_default(),
         None => elsewhere::or_none(app, others),
     };
     let marked = marked.unwrap_or_default();
+    let mut others = Vec::new();
+    let mut unreplicated = None;
+    if let Some(found) = found {
+        has_foreign |= owners::print_last_changes(app, &runs, &found);
+        others.extend(found.runs.iter().filter(|it| it.is_open()).cloned());
+        unreplicated = found.unreplicated.as_ref().and_then(RunStanding::summary);
+        Box::pin(owners::print_alarms(app, found)).await?;
+    }
     Box::pin(app.runner.add_unrecorded(&mut runs, &others, &mut survey)).await;
     if let Some(journal) = &journal {
         drop_reverted(app, journal, &survey, &mut runs);
@@ -79,6 +94,12 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         Format::Json | Format::Yaml => app.ui.value(&leftovers)?,
     }
     if others.is_empty() {
+        if let Some(summary) = unreplicated.filter(|_| !marked.is_empty()) {
+            app.ui.notice(&format!(
+                "warning: the cluster's lease shows an open run: {summary}. Revert the following \
+                 only if that run is lost"
+            ));
+        }
         for text in &marked {
             let line = format!("left by a run that this journal lacks: {text}");
             app.ui.notice(&line);
@@ -89,9 +110,10 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         return Err(damage.into());
     }
     refuse_unchecked(unasked, &survey)?;
-    if others.is_empty() && journal.is_none() {
+    has_foreign |= !others.is_empty();
+    if !has_foreign && journal.is_none() {
         elsewhere::print_nothing_known(app)?;
-    } else if others.is_empty() && leftovers.is_empty() && marked.is_empty() {
+    } else if !has_foreign && leftovers.is_empty() && marked.is_empty() {
         app.ui.info("no temporary changes are left");
     }
     Ok(Exit::Done)

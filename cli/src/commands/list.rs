@@ -1,9 +1,11 @@
 //! `windlass list`
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use windlass_engine::{OpenRun, RunId, Timestamp};
+use windlass_runner::RunOwner;
+use windlass_runner::report::format::count;
 use windlass_runner::report::list::{self, Item, ListEntry};
 use windlass_runner::report::printable::visible;
 use windlass_runner::run::state::RunState;
@@ -13,6 +15,7 @@ use windlass_runner::{Failure, JournalView, ReadRuns, RunModels};
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::live::Screen;
+use crate::located::GLANCE;
 use crate::output::ui::Format;
 use crate::output::ui::NEXT;
 
@@ -36,6 +39,9 @@ const RECENT: usize = 10;
 /// Refresh interval in watch mode.
 const REFRESH: Duration = Duration::from_secs(1);
 
+/// How often `--watch` asks the clusters whether another machine has taken a run over.
+const ASK_EVERY: Duration = Duration::from_secs(60);
+
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let Some(journal) = app.runs_if_present().await? else {
         if app.ui.format != Format::Table {
@@ -50,7 +56,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if args.watch {
         return watch(app, args, &journal).await;
     }
-    let list = RunList::read(app, args, &journal, RunModels::default()).await?;
+    let list = RunList::read(app, args, &journal, RunModels::default(), true).await?;
     for alarm in list.alarms() {
         app.ui.prose(&alarm);
     }
@@ -74,8 +80,11 @@ async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
             .then(Screen::new);
     let mut printed = String::new();
     let mut models = RunModels::default();
+    let mut asked: Option<Instant> = None;
     loop {
-        let list = RunList::read(app, args, journal, models).await?;
+        let asks = asked.is_none_or(|at| at.elapsed() >= ASK_EVERY);
+        asked = asked.filter(|_| !asks).or(Some(Instant::now()));
+        let list = RunList::read(app, args, journal, models, asks).await?;
         let alarms = list.alarms();
         let text = match app.ui.format {
             Format::Table => {
@@ -132,6 +141,7 @@ impl RunList {
         args: &Args,
         journal: &JournalView,
         mut models: RunModels,
+        asks_clusters: bool,
     ) -> Result<Self, Failure> {
         // To read the ended runs of a journal in etcd would cost much more.
         let mut read = if args.open && app.runner.is_shared() {
@@ -153,6 +163,9 @@ impl RunList {
         let mut live = read.runs.clone();
         live.retain(|run| run.ended.is_none() || Unfinished::is_possible(run));
         models.refresh(&app.runner, journal, &live).await?;
+        if asks_clusters {
+            models.check_owners(&app.runner, journal, GLANCE).await;
+        }
         let time = |run: &OpenRun| match models.get(run.run) {
             Some(_) => app.runner.clock_of_run(run).now(),
             None => run.last_at,
@@ -213,9 +226,24 @@ impl RunList {
         }
         let entries = self.entries();
         let mut obstacles = BTreeSet::new();
-        for ListEntry { run, obstacle, .. } in &entries {
+        let mut unchecked = 0;
+        for entry @ ListEntry { run, obstacle, .. } in &entries {
+            match entry.standing().map(|it| (it, it.summary())) {
+                Some((standing, _)) if standing.owner == RunOwner::Unknown => unchecked += 1,
+                Some((standing, Some(summary))) => {
+                    notes.push(format!("{summary}; {}", standing.next()));
+                    continue;
+                }
+                Some((_, None)) | None => {}
+            }
             let new = obstacle.filter(|why| obstacles.insert(*why));
             notes.extend(new.map(|why| format!("run {:#}: {why}", run.run)));
+        }
+        if unchecked > 0 {
+            notes.push(format!(
+                "not checked whether another machine has taken over: {} whose cluster did not answer in time",
+                count(unchecked, "run")
+            ));
         }
         notes.extend(list::needs(&entries));
         if entries.iter().any(|it| it.state() == RunState::Interrupted) {

@@ -47,6 +47,7 @@ use clap::Subcommand;
 use windlass_runner::Failure;
 
 use crate::app::App;
+use crate::elsewhere;
 use crate::exit::Outcome;
 use crate::sim::{self, rehearse};
 
@@ -162,15 +163,36 @@ impl CliCommand {
     }
 
     pub(crate) async fn run(self, app: &App) -> Outcome {
+        let needs_owner = self.needs_owner();
         let names_other_journals = matches!(self, Self::Journal(_));
         let mut outcome = Box::pin(self.dispatch(app)).await;
         if !names_other_journals {
             outcome = outcome.map_err(|failure| app.runner.with_replica_advice(failure));
         }
         app.runner.replicate_requests().await;
+        if needs_owner && let Err(failure) = &mut outcome {
+            elsewhere::name_owner(app, failure).await;
+        }
         // A look that was given up may have left a login at its prompt.
         windlass_cluster::await_login_prompts().await;
         outcome
+    }
+
+    /// Whether the command works only in the journal that owns the run.
+    const fn needs_owner(&self) -> bool {
+        matches!(
+            self,
+            Self::Resume(_)
+                | Self::Approve(_)
+                | Self::Reject(_)
+                | Self::Unpause(_)
+                | Self::Reschedule(_)
+                | Self::Retry(_)
+                | Self::Skip(_)
+                | Self::MarkDone(_)
+                | Self::SetTimeout(_)
+                | Self::Note(_)
+        )
     }
 
     async fn dispatch(self, app: &App) -> Outcome {

@@ -7,7 +7,7 @@ use windlass_runner::report::format::count;
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::located::{Located, Wanted};
+use crate::located::{Located, Purpose};
 use crate::{steer, stop};
 
 /// Pause a run: it comes to rest safely, and begins nothing new.
@@ -28,12 +28,12 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let select = |runs: &JournalView| runs.resolve_or_open(args.run.as_deref());
     // The runs of a fleet that has ended may be open.
-    let wanted = if args.children {
-        Wanted::Any
+    let found = if args.children {
+        Located::here(app, select(&app.runs().await?)?)
     } else {
-        Wanted::Open
+        Located::find(app, Purpose::Stop, args.run.as_deref(), select).await?
     };
-    let found = Located::find(app, wanted, select).await?;
+    found.refuse_ended()?;
     let app = found.app();
     let run = found.run;
     let mut runs = vec![run];

@@ -10,7 +10,7 @@ use crate::app::App;
 use crate::args::target::RequestTarget;
 use crate::commands::approve::{confirms, only_gate, print_gate};
 use crate::exit::{Exit, Outcome};
-use crate::{elsewhere, steer};
+use crate::steer;
 
 /// Reject an open gate. The run reverts its temporary changes and ends.
 #[derive(clap::Args)]
@@ -28,7 +28,7 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let select =
         |runs: &JournalView| RequestTarget::of(runs, args.run.as_deref(), args.gate.as_deref());
-    let RequestTarget { run, part } = elsewhere::select_here(app, select).await?;
+    let RequestTarget { run, part } = select(&app.runs().await?)?;
     let gate = if let Some(gate) = part {
         refuse_rejection_ahead(&app.runner.view()?.run(run)?.view, &gate)?;
         gate

@@ -5,7 +5,7 @@ use windlass_runner::{CalendarEdit, ChangeAuthor, Failure};
 use crate::app::App;
 use crate::args::calendar::CalendarArgs;
 use crate::exit::{Exit, Outcome};
-use crate::{elsewhere, steer};
+use crate::steer;
 
 /// Change the windows or blackouts of an open run, or of all clusters of a fleet.
 ///
@@ -30,7 +30,7 @@ const WINDOW_HELP: &str = "When work is allowed from now on: \"Sat,Sun 22:00-06:
      Europe/Berlin\"; may be repeated [default: the present windows]";
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let run = elsewhere::select_here(app, |runs| runs.resolve_or_open(args.run.as_deref())).await?;
+    let run = app.runs().await?.resolve_or_open(args.run.as_deref())?;
     if args.reason.trim().is_empty() {
         return Err(Failure::usage("the reason is empty", "say why"));
     }
@@ -41,7 +41,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         reason: Some(&args.reason),
         is_operator: false,
     };
-    app.runner.refuse_if_adopted(run).await?;
+    app.runner.refuse_old_copy(run).await?;
     let outcome = app.runner.reschedule(run, &edit, author).await?;
     steer::print_calendars(app, run, &outcome);
     if let Some(delivery) = outcome.delivery {

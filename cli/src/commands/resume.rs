@@ -1,10 +1,12 @@
 //! `windlass resume`
 
 pub(super) mod overtaken;
+mod takeover;
 
 use windlass_engine::OpenRun;
 use windlass_runner::{ResumeOptions, Resumed};
 
+use self::takeover::Takeover;
 use crate::app::App;
 use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
@@ -17,6 +19,9 @@ use crate::{elsewhere, steer};
 ///
 /// With --context, only the runs of that cluster continue. If a runner is active, a named run is
 /// handed to it.
+///
+/// A journal from a backup first catches up from its replica. For the run of a machine that has
+/// stopped, a terminal offers the takeover.
 ///
 /// A parked run continues only if it is named, a paused one only after `windlass unpause`. If
 /// people have finished or undone its work by hand, it is held, and you can plan the rest.
@@ -41,7 +46,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let options = ResumeOptions {
+    let mut options = ResumeOptions {
         run: args.run.clone(),
         approve_all: args.yes,
         override_window: args.now,
@@ -49,6 +54,13 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         replica: args.replica.options(),
     };
     let asks = app.ui.asks && !args.detach;
+    if asks {
+        match Box::pin(takeover::offer(app, &options)).await? {
+            Takeover::NotOffered => {}
+            Takeover::Declined => return Ok(Exit::NeedsPerson),
+            Takeover::Done(run) => options.run = Some(run.to_string()),
+        }
+    }
     resume(app, &options, args.detach, asks.then_some(&args.replica)).await
 }
 
@@ -59,11 +71,7 @@ pub(super) async fn resume(
     detach: bool,
     way_out: Option<&ReplicaArgs>,
 ) -> Outcome {
-    let resumed = match app.runner.resume(&app.cluster_access(), options).await {
-        Ok(resumed) => resumed,
-        Err(failure) => return Err(elsewhere::explain(app, failure).await),
-    };
-    match resumed {
+    match app.runner.resume(&app.cluster_access(), options).await? {
         Resumed::Ready(session) => drive(app, *session).await?.conclude(app),
         Resumed::HandedOver(run) => follow_handed_over(app, run, detach).await,
         Resumed::Suspended(runs) => {

@@ -7,7 +7,7 @@ use windlass_workflows::fleet::ClusterAction;
 use crate::app::App;
 use crate::args::target::RequestTarget;
 use crate::exit::Outcome;
-use crate::{elsewhere, steer};
+use crate::steer;
 
 /// Mark a step as done without running it; the run continues with the next one.
 ///
@@ -30,7 +30,7 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let select = |runs: &JournalView| RequestTarget::step(runs, &args.run, args.step.as_deref());
-    let (run, step) = elsewhere::select_here(app, select).await?;
+    let (run, step) = select(&app.runs().await?)?;
     if let Some(fleet) = app.runner.fleet_table(run)? {
         return steer::cluster(app, run, &fleet, step, ClusterAction::Skip, &args.reason).await;
     }

@@ -13,7 +13,7 @@ use crate::app::App;
 use crate::elsewhere;
 use crate::exit::{Exit, Outcome};
 use crate::live::drive;
-use crate::located::{Located, Wanted};
+use crate::located::{Located, Purpose};
 use crate::output::ui::Format;
 
 /// Show where a run stands: what it is doing, what holds it up, its gates and its temporary
@@ -29,7 +29,10 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let found = Located::find(app, Wanted::Current, |runs| runs.resolve(&args.run)).await?;
+    let found = Located::find(app, Purpose::View, Some(&args.run), |runs| {
+        runs.resolve(&args.run)
+    })
+    .await?;
     let run = found.run;
     if let Some(other) = found.elsewhere() {
         if args.watch || app.global.is_runbook() {
@@ -54,16 +57,13 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         return Ok(Exit::Done);
     }
     let exit = print(app, run).await?;
+    found.print_origin();
     // This machine's last run may be long over.
-    if args.run == LATEST && app.ui.format == Format::Table && !has_open_run(app).await? {
+    let is_bare = args.run == LATEST && app.ui.format == Format::Table;
+    if is_bare && app.runs().await?.open_runs().runs.is_empty() {
         elsewhere::print(app, &elsewhere::find(app).await);
     }
     Ok(exit)
-}
-
-async fn has_open_run(app: &App) -> Result<bool, Failure> {
-    let runs = app.runs().await?.runs().runs;
-    Ok(runs.iter().any(|run| run.ended.is_none()))
 }
 
 /// Prints a run's status.
@@ -71,7 +71,7 @@ pub(crate) async fn print(app: &App, run: RunId) -> Outcome {
     print_from(app, run, None).await
 }
 
-async fn print_from(app: &App, run: RunId, elsewhere: Option<&RunElsewhere>) -> Outcome {
+pub(super) async fn print_from(app: &App, run: RunId, elsewhere: Option<&RunElsewhere>) -> Outcome {
     let found = StatusSources::load(app, run, elsewhere).await?;
     let details = found.details();
     match app.ui.format {
@@ -113,15 +113,6 @@ impl<'a> StatusSources<'a> {
         if elsewhere.is_some() && !read.model.view.state.is_overtaken() {
             // The replica may only lack the run's last steps.
             (read.model.found_overtaking, read.model.rest) = (None, None);
-        }
-        if let Some(who) = read.taken_by.as_ref().filter(|_| elsewhere.is_none()) {
-            let why = format!(
-                "it was taken over by {who}, so this copy is out of date; `pause` and `cancel` \
-                 still reach it"
-            );
-            let now = app.runner.clock_of_run(&read.model.view.state).now();
-            read.model.on_obstacle(Some(why), now);
-            read.model.taken_by = Some(who.clone());
         }
         if read.are_stops_unknown {
             app.ui

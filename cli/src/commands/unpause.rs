@@ -2,7 +2,7 @@
 
 use crate::app::App;
 use crate::exit::Outcome;
-use crate::{elsewhere, stop};
+use crate::stop;
 
 /// Let a paused run continue. Timers that are overdue fire now.
 ///
@@ -20,7 +20,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let run = elsewhere::select_here(app, |runs| runs.resolve_or_open(args.run.as_deref())).await?;
+    let run = app.runs().await?.resolve_or_open(args.run.as_deref())?;
     if args.children {
         return stop::unpause_with_children(app, run, args.reason).await;
     }

@@ -122,6 +122,10 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             "run {run:#} has since been adopted into journal {journal}, which this replica does \
              not cover: later steps may have changed the cluster"
         ),
+        RunnerEvent::RuleLeftBehind(run) => format!(
+            "warning: run {run:#} began under an approval policy, which stays with its journal: \
+             here, one person can approve it"
+        ),
         RunnerEvent::ReplicaLacks { run, position } => format!(
             "the replica lacks what the cluster's lease knows: run {run:#} {position}. Repeat any \
              decision among that before you unpause the run"
@@ -131,12 +135,23 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             events,
             journal,
             is_complete,
-        } => return adopted(run, events, journal, is_complete),
-        RunnerEvent::RunEndCopied(run) => {
-            format!(
-                "run {run:#} has ended since this journal's backup; its history is complete now"
-            )
+            may_lack_decision,
+        } => {
+            let mut lines = adopted(run, events, journal, is_complete);
+            lines.extend((is_complete && may_lack_decision).then(|| OFFLINE_DECISION.to_owned()));
+            return lines;
         }
+        RunnerEvent::CopyClosed { run, end } => {
+            let outcome = end
+                .outcome()
+                .map(|it| format!(" ({it})"))
+                .unwrap_or_default();
+            format!("run {run:#} has ended without this journal{outcome}; its copy is closed now")
+        }
+        RunnerEvent::CaughtUp { run, events } => format!(
+            "run {run:#}: this journal was behind its replica, and has caught up by {}",
+            format::count(events, "event")
+        ),
         RunnerEvent::RunAlreadyAdopted(run) => {
             format!("run {run:#} was already adopted into this journal")
         }
@@ -174,6 +189,8 @@ fn adopted(run: RunId, events: usize, journal: &str, is_complete: bool) -> Vec<S
     ]
 }
 
+const OFFLINE_DECISION: &str = "  only a decision that was typed on that machine while it could not \
+    reach the cluster may be missing";
 const SERVER_UNVERIFIED: &str =
     "warning: the kubeconfig does not verify the API server (insecure-skip-tls-verify, or http://)";
 const WORKER_NEEDS_HTTP: &str =

@@ -48,9 +48,10 @@ fn a_slow_login_is_awaited_and_a_silent_cluster_is_not() {
     let cli = CliHarness::new();
     let plugin = r#"sleep 4; echo '{"status": {"token": "slow-login"}}'; echo signed in >&2"#;
     let _server = silent_cluster(&cli, plugin);
-    let frozen = cli.windlass(&["freeze", "--reason", "incident"]);
-    expect(&frozen, 1, "signed in");
-    expect(&frozen, 1, "no answer within 3 s");
+    let paused = cli.windlass(&["pause", "--reason", "incident"]);
+    expect(&paused, 1, "signed in");
+    expect(&paused, 1, "no answer within 3 s");
+    expect(&paused, 1, "windlass freeze");
     assert_eq!(logins(&cli), 1);
 }
 

@@ -20,6 +20,7 @@ mod limits;
 mod login;
 mod newer;
 mod nights;
+mod old_copies;
 mod one_screen;
 mod operators;
 mod overrides;

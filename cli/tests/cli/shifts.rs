@@ -59,10 +59,10 @@ fn a_run_goes_to_a_colleague_and_back_with_what_each_has_said() {
         expect(&adopted, 0, part);
     }
     expect(&ben("unpause"), 0, "not paused");
-    expect(&ana("status"), 0, "needs you    not here: ");
-    assert!(object(&ana("status -o json"))["needs_person"].is_null());
+    expect(&ana("status"), 0, "This is its replica");
+    assert!(object(&ana("list -o json"))[0]["needs_person"].is_null());
     expect(&ana("approve ack-hop-2"), 5, "was adopted by");
-    expect(&ana("resume --yes"), 0, "continues there");
+    expect(&ana("resume --yes"), 0, "to take it over from its replica");
 
     expect(
         &ben("approve release-pool-worker --withdraw --reason sale"),

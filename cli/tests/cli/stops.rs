@@ -77,9 +77,10 @@ fn a_colleague_sees_pauses_and_cancels_the_run_of_another_machine() {
     expect(&ben("explain"), 0, "release-pool-worker");
     let options = ben("explain").out;
     assert!(
-        options.contains(" pause ") && !options.contains(" resume "),
+        options.contains(" pause ") && !options.contains(" approve "),
         "{options}"
     );
+    expect(&ben("explain"), 0, "offers to take the run over");
     expect(&ben("history"), 0, "approved the plan");
     expect(
         &ben("pause nothing --reason typo"),

@@ -78,8 +78,8 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     expect(&status, 0, "by bo@laptop-1\nreason       CHG-7");
     let refused = other("resume");
     expect(&refused, 4, "it was started by bo@laptop-1: CHG-7");
-    let place = |text| refused.err.find(text).unwrap();
-    assert!(place("adopt --from cluster") < place("delete secret"));
+    expect(&refused, 4, "adopt --from cluster");
+    assert!(!refused.err.contains("delete secret"), "{}", refused.err);
 
     let asked = other("adopt --from cluster").err;
     let (_, digest) = asked.rsplit_once("--allow-local ").unwrap();
@@ -115,15 +115,20 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     expect(&resumed, 3, "paused");
 
     // The journal that has lost the run can only stop it, through the cluster.
-    let before = run("history latest -o json").out;
+    let local = || windlass_tests::command::records(&cli.journal());
+    let before = local();
     let freeze = "reschedule latest --blackout 2099-01-01 --reason no";
     for refused in ["unpause latest", freeze] {
         expect(&run(refused), 5, "was adopted by");
     }
-    expect(&run("pause latest --reason INC-7"), 0, "was taken over by");
+    expect(
+        &run("pause latest --reason INC-7"),
+        0,
+        "paused on the cluster",
+    );
     expect(&other("status latest"), 0, "INC-7");
-    expect(&run("status latest"), 0, "was taken over by");
-    assert_eq!(run("history latest -o json").out, before);
+    expect(&run("status latest"), 0, "1 event that this history lacks");
+    assert_eq!(local(), before);
 
     // Only the journal that has lost the run may end it without its reverts.
     let abandon = "cancel latest --abandon --reason moved";
@@ -134,5 +139,11 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     );
     assert_eq!(run(abandon).code, 0);
     expect(&run("status"), 0, "This is its replica");
+    expect(&run("leftovers"), 0, "not this copy's to revert");
+    assert!(!run("leftovers").transcript().contains("oc patch"));
+    // Catches: the end of the old copy hides the run from everyone else.
+    run("resume --replica cluster");
+    let third = run(&format!("--journal {} status", path("laptop-3")));
+    expect(&third, 0, "This is its replica");
     expect(&other("resume"), 3, "paused");
 }

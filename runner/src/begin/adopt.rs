@@ -16,6 +16,7 @@ use windlass_engine::secrets::scrub;
 use windlass_engine::{Clock, Event, NewEvent, OpenRun, Pause, Record, RunId};
 use windlass_workflows::{local_use_of, options_of};
 
+use crate::approval::began_under_rule;
 use crate::connect::access::ClusterAccess;
 use crate::connect::cluster::wrong_cluster;
 use crate::drive::make_safe::MakeSafe;
@@ -29,9 +30,10 @@ use crate::inspect::overtaken::find_overtaking;
 use crate::inspect::select::is_named;
 use crate::journal::{ImportMarker, matches_id, short_ids};
 use crate::labels;
+use crate::owner::{LeaseReading, RunStanding, closed_history, first_difference};
 use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource};
 use crate::restore::{is_position, lacked_position, lacks_pause};
-use crate::run::recorded::{ADOPTED, Overtaking, adopted_from};
+use crate::run::recorded::{ADOPTED, Overtaking, PauseCause, adopted_from};
 use crate::runner::{Runner, RunnerFuture};
 use crate::stops::RunWord;
 
@@ -72,7 +74,8 @@ pub struct Adopted {
     pub runs: Vec<RunId>,
     /// How many are paused. Adoption pauses a run if the replica may lack its last steps.
     pub paused: usize,
-    /// Whether their last runner stopped in an orderly way.
+    /// Whether a person at a terminal should first see where they stand. The runs of a required
+    /// replica go on at once after a crash.
     pub is_handover: bool,
 }
 
@@ -116,8 +119,14 @@ struct RunAdoption<'a> {
 impl RunAdoption<'_> {
     async fn run(&self, approver: &dyn LocalUseApprover) -> Result<Adopted, Failure> {
         let replica = &self.options.from;
-        let open = self.source.open_runs().await?;
-        if self.copy_lost_ends().await? && open.is_empty() {
+        let copies = self.source.copies().await?;
+        let cluster = match &self.source {
+            ReplicaSource::Cluster(cluster) => cluster.clone(),
+            ReplicaSource::Directory(_) => self.runner.connect(self.access).await?,
+        };
+        let lease = self.runner.read_lease(&cluster).await?;
+        let open = self.source.open_runs(&copies, &lease)?;
+        if Box::pin(self.close_ended(&cluster, &lease)).await? && open.is_empty() {
             let clock = &self.access.settings.clock;
             return Ok(Adopted {
                 session: Session::open(self.runner, clock, None, &ReplicaOptions::default())?,
@@ -135,48 +144,56 @@ impl RunAdoption<'_> {
                 now,
             });
         }
-        let cluster = match &self.source {
-            ReplicaSource::Cluster(cluster) => cluster.clone(),
-            ReplicaSource::Directory(_) => self.runner.connect(self.access).await?,
-        };
         let runs = self.runs_of(&cluster, &found)?;
         for found in found.iter().filter(|found| runs.contains(&found.run)) {
-            self.refuse_other_history(found)?;
+            // The import would refuse it too, but only after the lease has stopped the run's runner.
+            if let Some(seq) = first_difference(&self.runner.readable(found.run), &found.records) {
+                let run = found.run;
+                return Err(import_refused(run, &ImportError::Differs { run, seq }));
+            }
+            self.runner.refuse_hidden_approval(&found.records)?;
+            if began_under_rule(&found.records)
+                && let Some(state) = OpenRun::fold(&found.records)
+                && self.runner.rule_on(&state)?.is_none()
+            {
+                self.runner.report(RunnerEvent::RuleLeftBehind(found.run));
+            }
         }
         // Replicas are not signed: anyone with write access decides what a run does.
         let allowed = local_uses(&found, &runs);
         approver
             .approve(&format!("A run from replica {replica}"), &allowed)
             .await?;
-        self.take_over(cluster, runs, &allowed, &found).await
+        self.take_over(cluster, &lease, runs, &allowed, &found)
+            .await
     }
 
-    /// For a replica in a cluster, the lease knows how its runs have ended.
-    async fn copy_lost_ends(&self) -> Result<bool, Failure> {
-        let ReplicaSource::Directory(replicas) = &self.source else {
+    /// Gives the journal's open runs on this cluster the ends that they have had since. Returns
+    /// whether there were any.
+    async fn close_ended(
+        &self,
+        cluster: &Arc<Cluster>,
+        lease: &LeaseReading,
+    ) -> Result<bool, Failure> {
+        let runner = self.runner;
+        let mut open = runner
+            .view_if_present()?
+            .map(|it| it.open_runs().runs)
+            .unwrap_or_default();
+        open.retain(|run| run.cluster.as_deref() == Some(cluster.id().as_str()));
+        if open.is_empty() {
             return Ok(false);
-        };
-        let command = format!("windlass adopt --from {}", quote(self.source.name()));
-        let clock = &self.access.settings.clock;
-        self.runner.copy_lost_ends(replicas, clock, &command).await
-    }
-
-    /// The import would refuse it too, but only after the lease has stopped the run's own worker.
-    fn refuse_other_history(&self, found: &Adoptable) -> Result<(), Failure> {
-        let Some(journal) = self.runner.view_if_present()? else {
-            return Ok(());
-        };
-        let run = found.run;
-        for (ours, theirs) in journal.records_of(run).zip(&found.records) {
-            let ours = ours?;
-            if (ours.at, &ours.event) != (theirs.at, &theirs.event) {
-                let seq = ours.seq;
-                let mut refused = import_refused(run, &ImportError::Differs { run, seq });
-                refused.next += "; to go on with this one: `windlass resume --replica none`";
-                return Err(refused);
-            }
         }
-        Ok(())
+        let copies = self.source.copies_with_ended(runner).await?;
+        let closed = |run: &OpenRun| {
+            let history = runner.readable(run.run);
+            let standing = RunStanding::of(run.run, &history, lease, Some(&copies));
+            closed_history(&history, &standing, lease, &copies, cluster.time())
+        };
+        let closed: Vec<_> = open.iter().filter_map(closed).collect();
+        let has_closed = !closed.is_empty();
+        runner.copy_in(closed).await?;
+        Ok(has_closed)
     }
 
     fn runs_of(&self, cluster: &Cluster, found: &[Adoptable]) -> Result<Vec<RunId>, Failure> {
@@ -205,6 +222,7 @@ impl RunAdoption<'_> {
     async fn take_over(
         &self,
         cluster: Arc<Cluster>,
+        before: &LeaseReading,
         runs: Vec<RunId>,
         allowed: &[String],
         first_read: &[Adoptable],
@@ -233,7 +251,9 @@ impl RunAdoption<'_> {
         let pools = open_pools(first_read, &runs);
         let mut writes = make_safe.pause_pools(&pools).await;
         // The replica may have grown since it was first read.
-        let found = self.source.open_runs().await?;
+        let found = self
+            .source
+            .open_runs(&self.source.copies().await?, before)?;
         if local_uses(&found, &runs)
             .iter()
             .any(|line| !allowed.contains(line))
@@ -252,12 +272,15 @@ impl RunAdoption<'_> {
         later_pools.retain(|pool| !pools.contains(pool));
         writes.extend(make_safe.pause_pools(&later_pools).await);
         let adopted: Vec<OpenRun> = states(&found, &runs).collect();
+        let is_required = found
+            .iter()
+            .all(|it| it.required || !runs.contains(&it.run));
         let mut paused = 0;
         for found in found.into_iter().filter(|found| runs.contains(&found.run)) {
             let seen = find_overtaking(&cluster, clock, &found.records).await;
-            paused += usize::from(self.import(&mut session, found, &ownership, seen)?);
+            paused += usize::from(self.import(&mut session, found, before, &ownership, seen)?);
         }
-        let is_handover = ownership.was_released();
+        let is_handover = ownership.was_released() || !is_required;
         for run in &adopted {
             writes.extend(make_safe.start_left_vms(run).await);
         }
@@ -306,29 +329,15 @@ impl RunAdoption<'_> {
         Ok(())
     }
 
-    /// Whether another journal has adopted the run since, and may have continued it.
-    fn is_superseded(&self, ownership: &Ownership, found: &Adoptable) -> bool {
-        let adopter = ownership
-            .adopted_after(found.run)
-            .filter(|journal| *journal != found.journal);
-        if let Some(journal) = adopter {
-            self.runner.report(RunnerEvent::ReplicaSuperseded {
-                run: found.run,
-                journal,
-            });
-        }
-        adopter.is_some()
-    }
-
     /// Imports a run and records its adoption. Returns whether the run is paused.
     fn import(
         &self,
         session: &mut Session,
         found: Adoptable,
+        before: &LeaseReading,
         ownership: &Ownership,
         overtaking: Option<Overtaking>,
     ) -> Result<bool, Failure> {
-        let is_superseded = self.is_superseded(ownership, &found);
         let on_lease = ownership.positions().on_lease(found.run);
         let on_lease = on_lease.as_deref();
         let Adoptable {
@@ -337,7 +346,12 @@ impl RunAdoption<'_> {
             required,
             records,
         } = found;
+        self.runner.refuse_hidden_approval(&records)?;
         let replicated = records.len() as u64;
+        let later_owner = before.owner_after(run, &origin);
+        if let Some(journal) = later_owner {
+            (self.runner).report(RunnerEvent::ReplicaSuperseded { run, journal });
+        }
         let retry = format!("windlass adopt --from {} {run}", quote(self.source.name()));
         let marker = ImportMarker::begin(self.runner.journal_dir()?, run, retry)?;
         let new = marker.import(session.journal.as_mut(), records, &|error| {
@@ -353,9 +367,9 @@ impl RunAdoption<'_> {
         // Even a required replica is behind if it comes from a backup.
         let lacked = on_lease.and_then(|position| lacked_position(&history, position, required));
         // A runner puts each write on the lease before it makes it, and each stop before it leaves.
-        let is_handover = ownership.was_released() && on_lease.is_some_and(is_position);
+        let is_proven = on_lease.is_some_and(is_position);
         let is_complete =
-            (required || already_ours || is_handover) && !is_superseded && lacked.is_none();
+            (required || already_ours || is_proven) && later_owner.is_none() && lacked.is_none();
         let own_pause = OpenRun::fold(&history).and_then(|state| state.paused);
         let mut lost_pause = None;
         if own_pause.is_none() && on_lease.is_some_and(|it| lacks_pause(&history, it)) {
@@ -375,12 +389,32 @@ impl RunAdoption<'_> {
             });
         }
         events.extend(lost_pause.map(|Pause { by, reason, .. }| Event::RunPaused { by, reason }));
+        // Not only the new events: an interrupted adoption has imported some already.
+        let own_id = session.id.to_string();
+        let left_here = |record: &Record| matches!(&record.event, Event::RunAdopted { from, .. } if from.ends_with(&own_id));
+        let checked = if already_ours || origin == own_id {
+            history.len() - new
+        } else {
+            history.iter().rposition(left_here).unwrap_or(0)
+        };
+        let imported = &history[checked..];
+        let for_policy = match OpenRun::fold(&history) {
+            Some(state) => self.runner.pause_for_policy(&state, imported)?,
+            None => None,
+        };
+        let is_unapproved = for_policy.is_some();
         // The person who lifts an earlier pause must learn of a loss too.
         if lacked.is_some() || (!is_complete && !was_paused) {
             events.push(Event::RunPaused {
                 by: current_user(),
                 reason: pause_reason(lacked.as_deref(), earlier_pause.as_ref()),
             });
+        } else if OpenRun::fold(&history)
+            .as_ref()
+            .and_then(PauseCause::of_run)
+            != Some(PauseCause::PlanUnapproved)
+        {
+            events.extend(for_policy);
         }
         // It takes the place of the adoption's pause, so that one decision is enough. The worker checks
         // a run that has another pause, or more history than its replica.
@@ -408,12 +442,13 @@ impl RunAdoption<'_> {
                 events: history.len(),
                 journal: &origin,
                 is_complete,
+                may_lack_decision: !required && !ownership.was_released(),
             }
         });
         if let Some(position) = &lacked {
             (self.runner).report(RunnerEvent::ReplicaLacks { run, position });
         }
-        Ok(was_paused || is_held || !is_complete)
+        Ok(was_paused || is_held || is_unapproved || !is_complete)
     }
 }
 
@@ -510,7 +545,7 @@ fn history(journal: &mut dyn Journal, run: RunId) -> Result<Vec<Record>, Failure
     Ok(history)
 }
 
-pub(crate) fn import_refused(run: RunId, error: &ImportError) -> Failure {
+fn import_refused(run: RunId, error: &ImportError) -> Failure {
     let next = format!(
         "`windlass history {run:#}` shows what this journal has; to adopt into an empty one, use \
          --journal DIR"

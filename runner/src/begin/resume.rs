@@ -1,6 +1,7 @@
 //! Continuing open runs: which are meant, and whether this process or a running worker gets them.
 
 mod claim;
+mod copies;
 mod reach;
 mod requests;
 mod suspended;
@@ -13,12 +14,13 @@ use windlass_engine::{OpenRun, RunId};
 use crate::connect::access::ClusterAccess;
 use crate::connect::locate::ReachedCluster;
 use crate::drive::session::Session;
-use crate::failure::{Failure, FailureClass};
+use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::journal::{JournalView, refuse_unfinished_import};
 use crate::replica::ReplicaOptions;
 use crate::report::parked::{WAY_TO_REST, needs_rest};
 use crate::restore::recovery_needed;
 use crate::run::kind::RunKind;
+use crate::run::recorded::moved_to;
 use crate::runner::{Runner, RunnerFuture};
 use crate::steer::request::Delivery;
 
@@ -64,8 +66,30 @@ impl Runner {
         options: &'a ResumeOptions,
     ) -> RunnerFuture<'a, Resumed> {
         Box::pin(async move {
+            match self.try_to_resume(access, options).await {
+                // The cluster was away when the journal was first compared with it.
+                Err(failure) if failure.cause == FailureCause::CaughtUp => {
+                    self.try_to_resume(access, options).await
+                }
+                outcome => outcome,
+            }
+        })
+    }
+
+    fn try_to_resume<'a>(
+        &'a self,
+        access: &'a ClusterAccess,
+        options: &'a ResumeOptions,
+    ) -> RunnerFuture<'a, Resumed> {
+        Box::pin(async move {
             let journal = self.view()?;
+            self.update_from_replica(&options.replica).await?;
             self.hold_restored().await?;
+            // The run may have been started after the journal's backup.
+            let is_unknown = |name: &String| journal.resolve(name).is_err();
+            if journal.open_heads().runs.is_empty() || options.run.iter().any(is_unknown) {
+                self.update_through(access).await?;
+            }
             let only = match &options.run {
                 Some(run) => Some(self.selection(access).await?.resolve(run)?),
                 // An override is for one step, and so for one run.
@@ -106,11 +130,15 @@ impl Resumption<'_> {
             RunKind::of(run) != RunKind::Fleet || self.access.named_context().is_none()
         });
         self.leave_watches(&mut open);
+        let has_foreign = Box::pin(self.keep_own(&mut open)).await?;
+        if open.is_empty() && has_foreign {
+            return Ok(Resumed::AdoptedElsewhere);
+        }
         self.runner.obey_listed_cancels(&mut open).await?;
         let Some(first) = open.first() else {
             let last = self.journal.runs().runs.pop();
             let unreverted = last
-                .filter(|last| !last.held.is_empty())
+                .filter(|last| !last.held.is_empty() && moved_to(last).is_none())
                 .map(|last| last.run);
             return Ok(Resumed::NothingOpen { unreverted });
         };
@@ -244,11 +272,8 @@ fn open_runs(journal: &JournalView, only: Option<RunId>) -> Result<Vec<OpenRun>,
     }
     if read.view.status().is_end() {
         let next = format!("windlass history {run:#}");
-        return Err(Failure::new(
-            FailureClass::Usage,
-            format!("run {run:#} has already ended: {}", read.view.status()),
-            next,
-        ));
+        let message = format!("run {run:#} has already ended: {}", read.view.status());
+        return Err(Failure::usage(message, next).because(FailureCause::RunEnded));
     }
     Ok(vec![read.view.state])
 }

@@ -222,6 +222,7 @@ impl Starter {
                     "add --replica DIR, or leave out --replica-required",
                 ));
             }
+            self.runner.close_old_copies(cluster).await?;
             let session = match self.runner.worker().await {
                 None => {
                     let session = Session::open(&self.runner, clock, Some(run), &options.replica)?;
@@ -300,6 +301,7 @@ impl Starter {
             clock: clock.clone(),
             unit: None,
             ownership: None,
+            keeper: None,
             replication: ClusterReplication::default(),
         });
         for request in &self.requests(run, prepared, options)? {

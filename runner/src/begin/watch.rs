@@ -161,6 +161,7 @@ impl Runner {
             clock,
             unit: None,
             ownership: None,
+            keeper: None,
             replication: ClusterReplication::default(),
         })
     }

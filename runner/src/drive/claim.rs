@@ -14,6 +14,7 @@ use crate::drive::ownership::{self, Ownership};
 use crate::drive::permit::StopPermit;
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::OpenFleets;
+use crate::owner::{HistoryKeeper, LongerHistory};
 use crate::replica::{ClusterReplication, Replicas};
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::{JournalMember, UnitClaim};
@@ -26,6 +27,8 @@ pub(crate) struct ClusterClaim {
     /// `None` in a rehearsal, without a cluster, and while only the replica is updated.
     pub(crate) ownership: Option<Ownership>,
     pub(crate) replication: ClusterReplication,
+    /// `None` unless the replica is in the cluster.
+    pub(crate) keeper: Option<HistoryKeeper>,
 }
 
 /// The one way to a cluster: its claim in a shared journal, then its lease, then its replica.
@@ -46,13 +49,25 @@ pub(crate) enum ClaimAttempts<'a> {
 /// The error is the worker of a shared journal that has it.
 pub(crate) type UnlessTaken<T> = Result<T, LockOwner>;
 
+pub(crate) enum Claimed {
+    Held(Box<ClusterClaim>),
+    /// Another worker of a shared journal has the cluster.
+    Taken(LockOwner),
+    /// The journal must import these first. The lease is not held.
+    Behind(Vec<LongerHistory>),
+}
+
+/// The runs that other journals own, each with the reason to leave it.
+pub(crate) type ForeignRuns = Vec<(RunId, Failure)>;
+
 impl Claimant<'_> {
-    /// Finds a cluster and takes it, waiting out an outage. `open` are its runs.
+    /// Finds a cluster and takes it, waiting out an outage. `open` are its runs. If all of them are
+    /// other journals', it leaves the lease to those.
     pub(crate) async fn find_and_take(
         &self,
         id: &str,
         open: &[OpenRun],
-    ) -> Result<UnlessTaken<ClusterClaim>, Failure> {
+    ) -> Result<Result<Claimed, ForeignRuns>, Failure> {
         let runner = self.runner;
         if let Some(member) = self.member
             && let Some(holder) = member.holder_of(id).await
@@ -62,7 +77,7 @@ impl Claimant<'_> {
                 let is_reached = reached.is_ok_and(|it| it.cluster.check_identity(id).is_ok());
                 member.set_reached(id, is_reached);
             }
-            return Ok(Err(holder));
+            return Ok(Ok(Claimed::Taken(holder)));
         }
         let first = runner.candidates(id).into_iter().next();
         let reconnect = Reconnect {
@@ -80,11 +95,39 @@ impl Claimant<'_> {
             if is_guess { no_context(id) } else { failure }
         })?;
         cluster.check_identity(id).map_err(|_| no_context(id))?;
+        if let Some(foreign) = self.old_copies(&cluster, open).await {
+            return Ok(foreign);
+        }
         runner.refuse_own_cluster(&cluster).await?;
         runner.refuse_own_etcd(&cluster, &access).await?;
         let attempts = ClaimAttempts::ThroughOutage(&reconnect);
         self.take(&cluster, &access.settings.clock, open, attempts)
             .await
+            .map(Ok)
+    }
+
+    /// What keeps this journal from needing the lease, which the runs' owner may hold.
+    async fn old_copies(
+        &self,
+        cluster: &Arc<Cluster>,
+        open: &[OpenRun],
+    ) -> Option<Result<Claimed, ForeignRuns>> {
+        if self.member.is_some() || cluster.is_none() {
+            return None;
+        }
+        // Taking the lease reports one that can't be read.
+        let lease = self.runner.read_lease(cluster).await.ok()?;
+        let mut closed = Vec::new();
+        let mut refusals = Vec::new();
+        for state in open.iter().filter(|state| !lease.is_ours(state.run)) {
+            let look = self.runner.look_on(cluster.clone(), state.run).await.ok()?;
+            closed.extend(look.closed_history());
+            refusals.extend(look.standing.refusal().map(|refusal| (state.run, refusal)));
+        }
+        if !closed.is_empty() {
+            return Some(Ok(Claimed::Behind(closed)));
+        }
+        (refusals.len() == open.len()).then_some(Err(refusals))
     }
 
     /// Takes the cluster if its lease is free, and [takes up](Ownership::take_up) the `open` runs.
@@ -94,7 +137,7 @@ impl Claimant<'_> {
         clock: &Arc<dyn Clock>,
         open: &[OpenRun],
         attempts: ClaimAttempts<'_>,
-    ) -> Result<UnlessTaken<ClusterClaim>, Failure> {
+    ) -> Result<Claimed, Failure> {
         let leased = match attempts {
             ClaimAttempts::One(reserved) => self.lease(cluster, reserved).await?,
             ClaimAttempts::ThroughOutage(reconnect) => {
@@ -103,13 +146,35 @@ impl Claimant<'_> {
         };
         let (unit, mut ownership) = match leased {
             Ok(leased) => leased,
-            Err(holder) => return Ok(Err(holder)),
+            Err(holder) => return Ok(Claimed::Taken(holder)),
         };
-        if let Some(ownership) = &mut ownership {
-            Box::pin(ownership.take_up(self.runner, cluster, open)).await;
+        let runner = self.runner;
+        let lease = ownership.as_ref().map(Ownership::reading);
+        let lease = lease.filter(|_| self.member.is_none());
+        let lost_events = async || match &lease {
+            Some(lease) => Box::pin(runner.lost_events(cluster, lease)).await,
+            None => Vec::new(),
+        };
+        // Before anything notices a restore, since the hold would fork the history.
+        if lease.as_ref().is_some_and(|it| runner.is_behind(it, open)) {
+            let lost = lost_events().await;
+            if let Some(ownership) = ownership.take_if(|_| !lost.is_empty()) {
+                ownership.release(runner).await;
+                return Ok(Claimed::Behind(lost));
+            }
         }
-        let claim = self.replicate(cluster, clock, unit, ownership).await?;
-        Ok(Ok(claim))
+        if let Some(ownership) = &mut ownership {
+            Box::pin(ownership.take_up(runner, cluster, open)).await;
+        }
+        match self.replicate(cluster, clock, unit, ownership).await {
+            Ok(claim) => Ok(Claimed::Held(Box::new(claim))),
+            Err(failure) if runner.restore.borrow().is_some() => Err(failure),
+            // A replica refuses a journal that has lost only reads, which the lease does not show.
+            Err(failure) => match lost_events().await {
+                lost if lost.is_empty() => Err(failure),
+                lost => Ok(Claimed::Behind(lost)),
+            },
+        }
     }
 
     fn lease<'a>(
@@ -156,6 +221,8 @@ impl Claimant<'_> {
                 cluster: cluster.clone(),
                 clock: clock.clone(),
                 unit,
+                keeper: (replication.is_in_cluster() && ownership.is_some())
+                    .then(|| HistoryKeeper::new(self.runner, cluster, &self.journal.to_string())),
                 ownership,
                 replication,
             }),
@@ -199,13 +266,16 @@ impl ClusterClaim {
     }
 
     /// The error for a run that another journal has adopted.
-    pub(crate) fn refusal_to_drive(&self, run: RunId) -> Option<Failure> {
-        self.ownership.as_ref()?.refusal_to_drive(run)
+    pub(crate) fn refusal_to_drive(&self, runner: &Runner, run: RunId) -> Option<Failure> {
+        self.ownership.as_ref()?.refusal_to_drive(runner, run)
     }
 
     /// Flushes the replica first, because one in the cluster needs the lease. Returns a failure if
     /// the lease had been lost.
     pub(crate) async fn release(self, runner: &Runner) -> Option<Failure> {
+        if let Some(keeper) = self.keeper {
+            keeper.finish().await;
+        }
         self.replication.finish(runner).await;
         let lost = match self.ownership {
             Some(ownership) => ownership.release(runner).await,

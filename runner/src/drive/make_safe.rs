@@ -10,7 +10,7 @@ use std::sync::Arc;
 use windlass_activities::card::ClusterActivity;
 use windlass_activities::openshift::pool::{ListPools, PausePool};
 use windlass_activities::vsphere::{PowerOnVm, StartLeftVms};
-use windlass_cluster::{Cluster, NodeName, lease};
+use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::control::{Action, Request};
 use windlass_engine::{Clock, Effect, OpenRun, RunId, WorkerHandle};
 use windlass_workflows::VSPHERE_HARDWARE;
@@ -21,7 +21,6 @@ use crate::drive::open_pool::OpenPool;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
 use crate::plan::{Survey, survey_failure};
-use crate::restore::lacked_position;
 use crate::runner::Runner;
 
 const AUTHOR: &str = "windlass";
@@ -124,34 +123,20 @@ impl MakeSafe {
     /// Records a write that was made without a session, like any other request.
     pub(crate) async fn record(&self, write: SafeWrite) {
         let recorded = async {
-            self.refuse_outdated(write.run).await?;
+            // A note would fork a history that is behind. That of a held run has forked already.
+            let run = write.run;
+            let standing = self.runner.standing_on(&self.cluster, run).await;
+            let is_held = self.runner.view()?.run(run)?.view.state.awaits_recovery();
+            if !is_held && standing.is_ok_and(|it| !it.is_current()) {
+                return Err(Failure::usage(
+                    "the run has gone on without this journal",
+                    format!("windlass explain {run:#}"),
+                ));
+            }
             self.runner.send(write.note(), &self.clock).await.map(drop)
         };
         let outcome = recorded.await;
         write.conclude(outcome);
-    }
-
-    /// A note would fork such a history, and this journal could no longer adopt the later one. A
-    /// lease that can't be read is no sign of that, and a held run has forked already.
-    async fn refuse_outdated(&self, run: RunId) -> Result<(), Failure> {
-        let journal = self.runner.view()?;
-        let history: Vec<_> = journal.records_of(run).collect::<Result<_, _>>()?;
-        if OpenRun::fold(&history).is_some_and(|state| state.awaits_recovery()) {
-            return Ok(());
-        }
-        let positions = lease::read_positions(&self.cluster).await;
-        let is_behind = positions.is_ok_and(|positions| {
-            let lacks = |position: &String| lacked_position(&history, position, false).is_some();
-            positions.get(&run).is_some_and(lacks)
-        });
-        let adopter = self.runner.adopter_of(&self.cluster, run).await;
-        if is_behind || matches!(adopter, Ok(Some(_))) {
-            return Err(Failure::usage(
-                "the run has gone on without this journal",
-                format!("windlass explain {run:#}"),
-            ));
-        }
-        Ok(())
     }
 
     async fn write<A: ClusterActivity>(&self, run: RunId, step: A) -> Result<A::Output, Failure> {

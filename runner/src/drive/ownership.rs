@@ -21,6 +21,7 @@ use crate::drive::open_pool::{OpenPool, pool_in_doubt};
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::host::identity::{current_user, hostname, machine_id};
+use crate::owner::{LeaseReading, RunStanding};
 use crate::restore::lacked_position;
 use crate::run::overtaken::Expectation;
 use crate::runner::Runner;
@@ -30,6 +31,7 @@ use crate::stops::StopKeeper;
 /// A cluster that this process drives.
 pub(crate) struct Ownership {
     held: LeaseGuard,
+    journal: String,
     pub(crate) stops: StopKeeper,
     pub(crate) login: LoginKeeper,
     pub(crate) lookout: Lookout,
@@ -111,6 +113,7 @@ async fn take(
     }
     Ok(Ownership {
         held,
+        journal: claim.holder.journal,
         stops,
         login: LoginKeeper::new(cluster),
         lookout: Lookout::new(runner, cluster),
@@ -176,11 +179,12 @@ impl Ownership {
         runs: &[OpenRun],
     ) {
         let make_safe = MakeSafe::on(runner, cluster);
+        let lease = self.reading();
         for state in runs {
             let run = state.run;
             if state.ended.is_some()
                 || state.cluster.as_deref() != Some(cluster.id().as_str())
-                || self.held.adopted_elsewhere(run).is_some()
+                || !lease.is_ours(run)
             {
                 continue;
             }
@@ -221,31 +225,19 @@ impl Ownership {
         self.held.positions()
     }
 
-    /// The journal that had adopted a run before ours did.
-    pub(crate) fn adopted_after(&self, run: RunId) -> Option<&str> {
-        self.held.adopted_after(run)
+    /// The lease as it was taken.
+    pub(crate) fn reading(&self) -> LeaseReading {
+        LeaseReading {
+            record: Some(self.held.as_taken().clone()),
+            journal: Some(self.journal.clone()),
+            driver: None,
+        }
     }
 
-    /// The error for a run adopted by another journal; `None` if it is ours to drive.
-    pub(crate) fn refusal_to_drive(&self, run: RunId) -> Option<Failure> {
-        let adopter = self.held.adopted_elsewhere(run)?;
-        if adopter.is_runbook() {
-            return Some(Failure::new(
-                FailureClass::Busy,
-                format!("run {run:#} was taken over by hand, with its runbook"),
-                format!("finish that, then: windlass cancel {run:#} --abandon --reason by-hand"),
-            ));
-        }
-        let message = format!(
-            "run {run:#} was adopted by {} into journal {} and continues there",
-            adopter.who, adopter.journal
-        );
-        let next = format!(
-            "once it has stopped there, take the run back with `windlass adopt --from cluster`, or \
-             from the directory given to --replica; to end only this journal's copy: `windlass \
-             cancel {run:#} --abandon --reason '…'`"
-        );
-        Some(Failure::new(FailureClass::Busy, message, next))
+    /// The error for a run that is not this journal's to drive.
+    pub(crate) fn refusal_to_drive(&self, runner: &Runner, run: RunId) -> Option<Failure> {
+        let lease = Some(self.reading()).filter(|lease| !lease.is_ours(run))?;
+        RunStanding::of(run, &runner.readable(run), &lease, None).refusal()
     }
 
     /// Tells whether renewals are failing: the cluster is away, or the login has ended.
@@ -325,8 +317,8 @@ impl From<LeaseError> for Failure {
         let (kind, next) = match &error {
             LeaseError::Driven { .. } => (
                 FailureClass::Busy,
-                "wait until that runner is done; if its machine is lost, take over its runs with \
-                 `windlass adopt --from cluster`, or from the directory given to --replica",
+                "wait until that runner is done; if its machine is lost, `windlass resume` offers to \
+                 take over its run, and a script uses `windlass adopt --from cluster`",
             ),
             LeaseError::Lost(lost) => return lease_lost(lost),
             LeaseError::Forbidden { .. } => (

@@ -3,17 +3,19 @@
 use std::sync::Arc;
 
 use windlass_cluster::Cluster;
+use windlass_engine::archive::import_run;
 use windlass_engine::control::{Request, record_offline};
 use windlass_engine::journal::{Journal, JournalId, LockOwner};
 use windlass_engine::{Clock, OpenRun, RunId};
 
 use crate::connect::reconnect::Reconnect;
-use crate::drive::claim::{ClaimAttempts, Claimant, ClusterClaim, claimed_by};
+use crate::drive::claim::{ClaimAttempts, Claimant, Claimed, ClusterClaim, claimed_by};
 use crate::drive::make_safe::SafeWrite;
 use crate::drive::ownership::Ownership;
 use crate::event::RunnerEvent;
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::journal::open_on;
+use crate::owner::{LongerHistory, import_histories};
 use crate::replica::{ReplicaOptions, Replicas};
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::{JournalMember, UnitClaim};
@@ -144,8 +146,24 @@ impl Session {
         attempts: ClaimAttempts<'_>,
     ) -> Result<(), Failure> {
         let claimant = self.claimant();
-        let taken = claimant.take(cluster, &self.clock, open, attempts).await?;
-        self.keep(taken.map_err(|holder| claimed_by(cluster.id().as_str(), &holder))?)
+        match claimant.take(cluster, &self.clock, open, attempts).await? {
+            Claimed::Held(claim) => self.keep(*claim),
+            Claimed::Taken(holder) => Err(claimed_by(cluster.id().as_str(), &holder)),
+            Claimed::Behind(histories) => {
+                self.import(histories)?;
+                let message = "the journal was behind its replica, and has caught up";
+                let failure =
+                    Failure::new(FailureClass::NeedsPerson, message, "repeat the command");
+                Err(failure.because(FailureCause::CaughtUp))
+            }
+        }
+    }
+
+    pub(crate) fn import(&mut self, histories: Vec<LongerHistory>) -> Result<(), Failure> {
+        let journal = self.journal.as_mut();
+        import_histories(&self.runner, histories, &mut |it| {
+            import_run(journal, it).map(drop)
+        })
     }
 
     /// The session keeps the lease, or releases it if the replica can't be attached.
@@ -185,7 +203,7 @@ impl Session {
     }
 
     pub(crate) fn refusal_to_drive(&self, run: RunId) -> Option<Failure> {
-        self.claim.as_ref()?.refusal_to_drive(run)
+        self.claim.as_ref()?.refusal_to_drive(&self.runner, run)
     }
 
     pub(crate) fn record(&mut self, request: &Request) -> Result<(), Failure> {

@@ -6,6 +6,7 @@
 
 mod alarms;
 mod clusters;
+mod copies;
 mod fleets;
 mod holding;
 mod lingering;
@@ -29,9 +30,10 @@ use windlass_workflows::{paused_pool, stopped_vm};
 use self::unit::{HeldUnit, WorkUnit};
 use crate::approval::awaits_hold;
 use crate::begin::watch::is_watch;
-use crate::drive::claim::ClusterClaim;
+use crate::drive::claim::{ClusterClaim, ForeignRuns};
 use crate::failure::Failure;
 use crate::fleet::{OpenFleets, awaits_plan};
+use crate::owner::LongerHistory;
 use crate::replica::Replicas;
 use crate::report::parked::needs_rest;
 use crate::runner::Runner;
@@ -78,6 +80,10 @@ pub(crate) struct Supervisor {
     skipped: BTreeMap<RunId, u64>,
     tasks: JoinSet<Option<(WorkUnit, UnitNews)>>,
     alarms: JoinSet<(RunId, Timestamp)>,
+    /// Waits for the owners of old copies to end their runs.
+    owners: JoinSet<(RunId, Option<LongerHistory>)>,
+    /// The runs of those tasks.
+    watched: BTreeSet<RunId>,
     waits: mpsc::UnboundedReceiver<(WorkUnit, Option<String>)>,
     report_wait: mpsc::UnboundedSender<(WorkUnit, Option<String>)>,
     lingering: lingering::Lingering,
@@ -106,6 +112,9 @@ enum UnitPhase {
 enum UnitNews {
     Claimed(Result<HeldUnit, Failure>),
     Taken(LockOwner),
+    /// The journal must import these before the unit is claimed.
+    Behind(Vec<LongerHistory>),
+    Foreign(ForeignRuns),
     /// With a failure if the lease had been lost.
     Released(Option<Failure>),
     Rested,
@@ -127,6 +136,8 @@ impl Supervisor {
             skipped: BTreeMap::new(),
             tasks: JoinSet::new(),
             alarms: JoinSet::new(),
+            owners: JoinSet::new(),
+            watched: BTreeSet::new(),
             waits,
             report_wait,
             lingering: lingering::Lingering::default(),
@@ -168,14 +179,19 @@ impl Supervisor {
             tokio::select! {
                 biased;
                 Some(ended) = self.tasks.join_next() => match ended {
-                    Ok(Some((unit, news))) => if let Err(error) = self.on_news(&unit, news) {
-                        return Err(self.abandon(error.into()).await);
+                    Ok(Some((unit, news))) => if let Err(failure) = self.on_news(&unit, news) {
+                        return Err(self.abandon(failure).await);
                     },
                     Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
                     Ok(None) | Err(_) => {}
                 },
                 Some((unit, why)) = self.waits.recv() => self.on_wait(&unit, why),
                 Some(Ok((run, due_at))) = self.alarms.join_next() => self.on_alarm(run, due_at),
+                Some(Ok((run, closed))) = self.owners.join_next() => {
+                    if let Err(failure) = self.on_owner_news(run, closed) {
+                        return Err(self.abandon(failure).await);
+                    }
+                }
                 () = self.lingering.changed() => {}
                 event = self.group.next() => match event {
                     Ok(Some(event)) => self.on_event(event),
@@ -284,7 +300,7 @@ impl Supervisor {
         self.reconcile(unit);
     }
 
-    fn on_news(&mut self, unit: &WorkUnit, news: UnitNews) -> Result<(), JournalError> {
+    fn on_news(&mut self, unit: &WorkUnit, news: UnitNews) -> Result<(), Failure> {
         let is_pausing = matches!(
             self.units.get(unit),
             Some(UnitPhase::Resting(_) | UnitPhase::StandingBy(_))
@@ -303,11 +319,17 @@ impl Supervisor {
             UnitNews::Claimed(Err(failure)) | UnitNews::Released(Some(failure)) => {
                 self.on_failure(unit, &failure);
             }
+            UnitNews::Behind(histories) => {
+                if let Some(failure) = self.copy_in(histories)? {
+                    self.give_up(unit, &failure);
+                }
+            }
+            UnitNews::Foreign(runs) => self.skip(runs),
             UnitNews::Taken(holder) if !was_offered => self.stand_by(unit, &holder),
             UnitNews::Taken(_) | UnitNews::Released(None) | UnitNews::Rested => {}
         }
         self.reconcile(unit);
-        self.leave_children()
+        Ok(self.leave_children()?)
     }
 
     /// In a shared journal the unit's runs may have moved or ended elsewhere.
@@ -331,6 +353,10 @@ impl Supervisor {
 
     /// Returns the run's unit. One that is bound to no cluster keeps the unit that it was given.
     fn want(&mut self, state: OpenRun, unbound_to: Option<&WorkUnit>) -> WorkUnit {
+        // No claim would find out that a paused or parked run has ended elsewhere.
+        if self.is_server() && state.is_suspended() {
+            self.watch_owner(state.run);
+        }
         let known = self.runs.get(&state.run).map(|wanted| &wanted.unit);
         let unit = WorkUnit::of(&state, known.or(unbound_to));
         let wanted = WantedRun {

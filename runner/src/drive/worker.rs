@@ -45,6 +45,9 @@ impl Runner {
     pub fn serve(&self, options: ServeOptions) -> RunnerFuture<'_, ActiveWorker> {
         Box::pin(async move {
             refuse_unfinished_import(self.journal_dir()?, None)?;
+            self.update_from_replica(&options.replica).await?;
+            // The runs that it is about to hold.
+            self.update_copies(&self.unheld()?.1).await?;
             let clock = self.own_clock();
             let mut session = Session::open(self, &clock, None, &options.replica)?;
             session.replicas.attach_directory(&clock).await?;

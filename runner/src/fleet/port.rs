@@ -30,6 +30,7 @@ use crate::labels::{self, RunLabels};
 use crate::plan::{BlockingRun, Planner, PreparedRun, WorkflowInput};
 use crate::run::calendar::calendar_of;
 use crate::run::recorded::requester;
+use crate::run::recorded::{EndCause, outcome_there};
 use crate::runner::Runner;
 use crate::steer::reschedule::calendar_signal;
 
@@ -144,10 +145,13 @@ impl FleetPort for WorkerPort {
 impl WorkerPort {
     async fn end_of(&self, run: RunId) -> Result<ChildEnd, Failure> {
         let end_in = |runs: &BoardRuns| {
-            Some(match runs.get(&run)?.ended.as_ref()? {
-                RunEnd::Completed(_) => ChildEnd::Completed,
-                RunEnd::Failed(error) => ChildEnd::Failed(error.clone()),
-                RunEnd::Cancelled(_) => ChildEnd::Cancelled,
+            let end = runs.get(&run)?.ended.as_ref()?;
+            Some(match (end, outcome_there(end)) {
+                (RunEnd::Completed(_), _) | (_, Some(EndCause::Completed)) => ChildEnd::Completed,
+                (RunEnd::Failed(error), _) | (RunEnd::Cancelled(error), Some(EndCause::Failed)) => {
+                    ChildEnd::Failed(error.clone())
+                }
+                (RunEnd::Cancelled(_), _) => ChildEnd::Cancelled,
             })
         };
         self.board.until(run, end_in).await

@@ -12,7 +12,7 @@ use windlass_engine::control::{Action, Request};
 use windlass_engine::{ActivityError, ActivityName, Effect, Event, OpenRun, Record, RunId};
 
 use super::word::FleetWord;
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureCause};
 use crate::run::recorded::requester;
 use crate::runner::Runner;
 
@@ -51,7 +51,11 @@ impl Runner {
         // A refusal does not matter if the run has ended, or another call was first.
         match self.withdrawal_of(run)? {
             Some(stopped) => Ok(stopped),
-            None => answer.map(|()| Withdrawal::Stopped),
+            None => match answer {
+                // In the journal that had adopted it.
+                Err(failure) if failure.cause == FailureCause::RunEnded => Ok(Withdrawal::Ended),
+                answer => answer.map(|()| Withdrawal::Stopped),
+            },
         }
     }
 

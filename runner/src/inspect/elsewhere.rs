@@ -1,29 +1,27 @@
-//! The open runs of other machines, as their replicas show them.
+//! The runs that a cluster has of other machines, as their replicas and kept histories show them.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use windlass_cluster::Cluster;
-use windlass_cluster::lease::{self, LeaseRecord};
+use windlass_cluster::lease::LeaseRecord;
 use windlass_cluster::shell::quote;
-use windlass_cluster::views::Lease;
-use windlass_engine::journal::JournalId;
-use windlass_engine::{Clock, Event, OpenRun, Record, RunId};
+use windlass_engine::{Event, OpenRun, Record, RunId, Timestamp};
 
 use crate::connect::access::ClusterAccess;
-use crate::drive::ownership;
 use crate::failure::{Failure, FailureCause, FailureClass};
+use crate::owner::{ClusterCopies, LeaseReading, RunOwner, RunStanding};
 use crate::plan::{BlockingRun, Planner, WorkflowInput};
 use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource};
+use crate::restore::{end_in, position_time};
+use crate::run::kind::RunKind;
 use crate::run::recorded::EndCause;
 use crate::runner::{Runner, RunnerFuture};
 
-/// The commands that look don't otherwise need a cluster, and must answer without one.
-const LOOKUP_LIMIT: Duration = Duration::from_secs(5);
-
-/// An open run that this journal could adopt.
+/// A run whose history is newer, or better vouched for, in a replica than in this journal.
+#[derive(Clone)]
 pub struct RunElsewhere {
     pub state: OpenRun,
+    pub standing: RunStanding,
     /// Who started it.
     pub starter: Option<String>,
     /// The machine that drove it last.
@@ -32,11 +30,18 @@ pub struct RunElsewhere {
     pub journal: String,
     /// Where that replica is, as `adopt --from` takes it.
     pub place: String,
-    /// The worker of another journal that keeps renewing the cluster's lease.
+    /// The runner of another journal that keeps renewing the cluster's lease.
     pub driver: Option<String>,
-    /// Whether a runbook has taken it over from that journal.
-    pub has_runbook: bool,
     pub(super) history: Vec<Record>,
+}
+
+/// What a cluster has beyond this journal.
+pub struct ClusterRuns {
+    /// Oldest first, open or ended.
+    pub runs: Vec<RunElsewhere>,
+    /// The run that has moved last, if the lease shows it as open, and no readable replica has it.
+    pub unreplicated: Option<RunStanding>,
+    pub(super) cluster: Arc<Cluster>,
 }
 
 impl RunElsewhere {
@@ -44,53 +49,234 @@ impl RunElsewhere {
         self.host.as_deref().unwrap_or("another machine")
     }
 
+    pub fn is_open(&self) -> bool {
+        self.state.ended.is_none()
+    }
+
     /// Whether a run with this input could start beside it, if both were in one journal.
     pub fn allows(&self, input: &WorkflowInput) -> bool {
         BlockingRun::of(&self.state, None).allows(input)
     }
+
+    /// The command that continues it on this machine.
+    pub fn takeover(&self) -> String {
+        if self.standing.is_offered() || self.standing.can_catch_up() {
+            return format!("windlass resume {:#}", self.state.run);
+        }
+        self.adoption()
+    }
+
+    /// The same for a script, which is asked no question.
+    pub fn adoption(&self) -> String {
+        let is_forked = self.standing.extra_events().is_some();
+        let journal = if is_forked { " --journal NEW" } else { "" };
+        format!(
+            "windlass adopt --from {}{journal} --reason '…'",
+            quote(&self.place)
+        )
+    }
+
+    /// `None` if this journal's own history is to be believed, or the run has ended and left none.
+    fn of(
+        run: RunId,
+        local: &[Record],
+        lease: &LeaseReading,
+        copies: &ClusterCopies,
+    ) -> Option<Self> {
+        let standing = RunStanding::of(run, local, lease, Some(copies));
+        let owner = match &standing.owner {
+            RunOwner::Here if standing.can_catch_up() => lease.journal.as_deref(),
+            RunOwner::Here | RunOwner::Unknown => return None,
+            RunOwner::Other { journal, .. } => journal.as_deref(),
+            RunOwner::Runbook => None,
+        };
+        let owner = owner.filter(|journal| copies.history_in(journal, run).is_some());
+        // An earlier owner's replica is better than nothing.
+        let journal = owner.or_else(|| copies.longest_open(run).filter(|_| local.is_empty()))?;
+        let history = copies.history_in(journal, run)?;
+        let state = OpenRun::fold(history)?;
+        if standing.end.is_some() && state.ended.is_none() {
+            return None;
+        }
+        let host = history.iter().rev().find_map(|record| {
+            let Event::RunResumed { host, .. } = &record.event else {
+                return None;
+            };
+            Some(host.clone())
+        });
+        let starter = history.iter().find_map(|record| {
+            let Event::RunStarted { by, .. } = &record.event else {
+                return None;
+            };
+            Some(by.clone())
+        });
+        let place = copies.directories.get(journal);
+        Some(Self {
+            driver: lease.driver.clone().filter(|_| state.ended.is_none()),
+            journal: journal.to_owned(),
+            place: place.map_or(IN_CLUSTER, String::as_str).to_owned(),
+            state,
+            standing,
+            starter,
+            host,
+            history: history.to_vec(),
+        })
+    }
 }
 
 impl Runner {
-    /// Reads the replicas in a cluster. A journal in etcd adopts nothing, so it finds none.
+    /// The runs on the cluster that `access` leads to. `None` for a journal in etcd, which adopts
+    /// nothing.
+    pub fn cluster_runs<'a>(
+        &'a self,
+        access: &'a ClusterAccess,
+    ) -> RunnerFuture<'a, Option<ClusterRuns>> {
+        Box::pin(async move {
+            if self.is_shared() {
+                return Ok(None);
+            }
+            let cluster = self.look_through(access).await?;
+            let lease = self.read_lease(&cluster).await?;
+            self.cluster_runs_on(cluster, &lease).await.map(Some)
+        })
+    }
+
+    /// The same for the cluster of a run of this journal. `None` unless the lease shows something
+    /// foreign or newer.
+    pub fn runs_beside<'a>(&'a self, own: &'a OpenRun) -> RunnerFuture<'a, Option<ClusterRuns>> {
+        Box::pin(async move {
+            // Also for a watch, which has no lease of its own.
+            let is_known = |id: &&str| *id != Cluster::NONE && self.known_context(id).is_some();
+            let id = own.cluster.as_deref().filter(is_known);
+            let Some(id) = id.filter(|_| !self.is_shared()) else {
+                return Ok(None);
+            };
+            let cluster = self.look_at(id).await?;
+            let lease = self.read_lease(&cluster).await?;
+            let is_news = |(_, at, is_open): &(_, _, bool)| *is_open || *at > own.last_at;
+            if RunStanding::of(own.run, &self.readable(own.run), &lease, None).is_current()
+                && !self.foreign_positions(&lease)?.iter().any(is_news)
+            {
+                return Ok(None);
+            }
+            self.cluster_runs_on(cluster, &lease).await.map(Some)
+        })
+    }
+
+    /// The open runs of other machines on the cluster that `access` leads to.
     pub fn runs_elsewhere<'a>(
         &'a self,
         access: &'a ClusterAccess,
     ) -> RunnerFuture<'a, Vec<RunElsewhere>> {
         Box::pin(async move {
-            if self.is_shared() {
-                return Ok(Vec::new());
-            }
-            let lookup = async {
-                let cluster = self.connect(access).await?;
-                let source = ReplicaSource::Cluster(cluster.clone());
-                self.runs_elsewhere_on(&cluster, &source, &access.settings.clock)
-                    .await
-            };
-            within_limit(lookup).await
+            let found = self.cluster_runs(access).await?;
+            let mut runs = found.map(|it| it.runs).unwrap_or_default();
+            runs.retain(RunElsewhere::is_open);
+            Ok(runs)
         })
+    }
+
+    async fn cluster_runs_on(
+        &self,
+        cluster: Arc<Cluster>,
+        lease: &LeaseReading,
+    ) -> Result<ClusterRuns, Failure> {
+        let copies = match self.read_copies(&cluster).await {
+            // The default role allows no replica, and the lease still names the open run.
+            Err(failure) if failure.cause == FailureCause::PermissionMissing => {
+                let is_open = |(_, _, is_open): &(_, _, bool)| *is_open;
+                if !self.foreign_positions(lease)?.iter().any(is_open) {
+                    return Err(failure);
+                }
+                ClusterCopies::default()
+            }
+            copies => copies?,
+        };
+        let runs = self.runs_in(&cluster, lease, &copies);
+        // A run that was lost stays open on the lease, so only the last one counts.
+        let positions = lease.record.iter().flat_map(LeaseRecord::positions);
+        let last = positions.filter_map(|(_, text)| position_time(text)).max();
+        let mut foreign = self.foreign_positions(lease)?.into_iter();
+        let newest = foreign.find(|(_, at, _)| Some(*at) == last);
+        let unreplicated = newest
+            .filter(|(run, _, is_open)| *is_open && runs.iter().all(|it| it.state.run != *run))
+            .map(|(run, ..)| RunStanding::of(run, &self.readable(run), lease, Some(&copies)))
+            .filter(|standing| standing.end.is_none() && standing.is_taken_over());
+        Ok(ClusterRuns {
+            runs,
+            unreplicated,
+            cluster,
+        })
+    }
+
+    fn runs_in(
+        &self,
+        cluster: &Cluster,
+        lease: &LeaseReading,
+        copies: &ClusterCopies,
+    ) -> Vec<RunElsewhere> {
+        let found = copies.runs().into_iter();
+        let found =
+            found.filter_map(|run| RunElsewhere::of(run, &self.readable(run), lease, copies));
+        // A directory has the runs of all clusters.
+        let is_here = |run: &RunElsewhere| {
+            let is_on_cluster = run.state.cluster.as_deref() == Some(cluster.id().as_str());
+            run.place == IN_CLUSTER || is_on_cluster && RunKind::of(&run.state) == RunKind::Cluster
+        };
+        let mut runs: Vec<RunElsewhere> = found.filter(is_here).collect();
+        runs.sort_by_key(|run| (run.state.started_at, run.state.run));
+        runs
+    }
+
+    /// Each run on the lease that is not this journal's: when it last moved, and whether it is open.
+    fn foreign_positions(
+        &self,
+        lease: &LeaseReading,
+    ) -> Result<Vec<(RunId, Timestamp, bool)>, Failure> {
+        let known = self.view_if_present()?.map(|journal| journal.run_ids());
+        let known = known.unwrap_or_default();
+        // A runbook writes no end, so the person who has finished it abandons the run.
+        let is_finished_by_hand =
+            |run| lease.is_with_runbook(run) && EndCause::of_history(&self.readable(run)).is_some();
+        let is_ours =
+            |run: &RunId| known.contains(run) && (lease.is_ours(*run) || is_finished_by_hand(*run));
+        let positions = lease.record.iter().flat_map(LeaseRecord::positions);
+        let foreign = positions.filter(|(run, _)| !is_ours(run));
+        let described = |(run, text): (&RunId, &String)| {
+            // Release 0.4 does not say whether a cancelled run has ended, and most have.
+            Some((*run, position_time(text)?, end_in(text, true).is_none()))
+        };
+        Ok(foreign.filter_map(described).collect())
     }
 
     /// See [`Starter::runs_elsewhere`](crate::Starter::runs_elsewhere).
     pub(crate) async fn runs_in_replicas(
         &self,
-        Planner { cluster, clock, .. }: &Planner,
+        Planner { cluster, .. }: &Planner,
         replica: &ReplicaOptions,
     ) -> Result<Vec<RunElsewhere>, Failure> {
         if self.is_shared() || cluster.is_none() {
             return Ok(Vec::new());
         }
-        let found = self.runs_in_replica_directory(cluster, replica, clock);
-        let found = found.await?;
+        let directory = replica.directory(self.unchecked_dir()?)?;
         let is_other = replica.target.as_deref().is_some_and(|it| it != IN_CLUSTER);
-        if is_other || !found.is_empty() {
-            return Ok(found);
+        let in_cluster = (!is_other).then(|| ReplicaSource::Cluster(cluster.clone()));
+        let sources = directory.map(ReplicaSource::Directory).into_iter();
+        for source in sources.chain(in_cluster) {
+            let copies = match source.copies_if_present().await {
+                // The start itself reports a role that allows no replica.
+                Err(failure) if failure.cause == FailureCause::PermissionMissing => continue,
+                copies => copies?,
+            };
+            if copies.runs().is_empty() {
+                continue;
+            }
+            let runs = self.runs_in(cluster, &self.read_lease(cluster).await?, &copies);
+            if !runs.is_empty() {
+                return Ok(runs);
+            }
         }
-        let source = ReplicaSource::Cluster(cluster.clone());
-        match self.runs_elsewhere_on(cluster, &source, clock).await {
-            // The start itself reports a role that allows no replica.
-            Err(failure) if failure.cause == FailureCause::PermissionMissing => Ok(Vec::new()),
-            found => found,
-        }
+        Ok(Vec::new())
     }
 
     /// A fleet asks no one, so it starts no run beside another machine's. As for any start, a
@@ -126,130 +312,4 @@ impl Runner {
             ),
         ))
     }
-
-    /// The runs on a cluster in the directory that this journal replicates to, if there is one.
-    async fn runs_in_replica_directory(
-        &self,
-        cluster: &Cluster,
-        replica: &ReplicaOptions,
-        clock: &Arc<dyn Clock>,
-    ) -> Result<Vec<RunElsewhere>, Failure> {
-        let Some(directory) = replica.directory(self.unchecked_dir()?)? else {
-            return Ok(Vec::new());
-        };
-        let source = ReplicaSource::Directory(directory);
-        within_limit(self.runs_elsewhere_on(cluster, &source, clock)).await
-    }
-
-    async fn runs_elsewhere_on(
-        &self,
-        cluster: &Cluster,
-        source: &ReplicaSource,
-        clock: &Arc<dyn Clock>,
-    ) -> Result<Vec<RunElsewhere>, Failure> {
-        let own = JournalId::read(self.unchecked_dir()?)?.map(|id| id.to_string());
-        let mut found = source.open_runs_if_present().await?;
-        found.retain(|found| Some(&found.journal) != own.as_ref());
-        let mut in_runbooks = Vec::new();
-        let mut outdated = Vec::new();
-        for found in &found {
-            let adopter = lease::read_adopter(cluster, found.run).await;
-            let adopter = adopter.map_err(|error| {
-                let message = format!("the cluster's lease can't be read: {error}");
-                Failure::new(FailureClass::Unavailable, message, "retry")
-            })?;
-            // A run that was adopted may have ended here without a replica.
-            let is_adopters = adopter
-                .as_ref()
-                .is_some_and(|it| it.journal == found.journal);
-            if self.first_state(found.run).is_some()
-                && !(is_adopters && self.has_given_up(found.run))
-            {
-                outdated.push(found.run);
-            }
-            if adopter.is_some_and(|it| it.is_runbook()) {
-                in_runbooks.push(found.run);
-            }
-        }
-        found.retain(|found| !outdated.contains(&found.run));
-        if found.is_empty() {
-            return Ok(Vec::new());
-        }
-        let driver = self.other_driver(cluster, clock).await?;
-        let elsewhere = found.into_iter().filter_map(|found| {
-            let host = found.records.iter().rev().find_map(|record| {
-                let Event::RunResumed { host, .. } = &record.event else {
-                    return None;
-                };
-                Some(host.clone())
-            });
-            let starter = found.records.iter().find_map(|record| {
-                let Event::RunStarted { by, .. } = &record.event else {
-                    return None;
-                };
-                Some(by.clone())
-            });
-            let is_here = |run: &OpenRun| run.cluster.as_deref() == Some(cluster.id().as_str());
-            let is_in_cluster = matches!(source, ReplicaSource::Cluster(_));
-            Some(RunElsewhere {
-                starter,
-                state: OpenRun::fold(&found.records).filter(|run| is_in_cluster || is_here(run))?,
-                place: source.name(),
-                host,
-                journal: found.journal,
-                driver: driver.clone(),
-                has_runbook: in_runbooks.contains(&found.run),
-                history: found.records,
-            })
-        });
-        Ok(elsewhere.collect())
-    }
-
-    /// Whether this journal has abandoned its copy of a run, which may go on elsewhere.
-    pub fn has_given_up(&self, run: RunId) -> bool {
-        let read = self.view().and_then(|journal| journal.run(run));
-        read.is_ok_and(|it| EndCause::of(&it.view.state) == Some(EndCause::Abandoned))
-    }
-
-    /// Trusts the time of the last renewal, which is enough for advice. A takeover watches the lease.
-    pub(crate) async fn other_driver(
-        &self,
-        cluster: &Cluster,
-        clock: &Arc<dyn Clock>,
-    ) -> Result<Option<String>, Failure> {
-        let read = cluster
-            .get::<Lease>(Some(lease::NAMESPACE), lease::NAME)
-            .await;
-        let read = read.map_err(|error| {
-            let message = format!("the cluster's lease can't be read: {error}");
-            let failure = Failure::new(FailureClass::Unavailable, message, "retry");
-            if error.is_forbidden() {
-                failure.because(FailureCause::PermissionMissing)
-            } else {
-                failure
-            }
-        })?;
-        let us = ownership::existing_holder(self)?;
-        let now = clock.now();
-        let is_live = |lease: &LeaseRecord| {
-            let is_fresh = |at| now.since(at) < lease.term + cluster.clock_skew();
-            let is_ours = us.as_ref().is_some_and(|us| lease.is_of(us));
-            !lease.is_free() && !is_ours && lease.owner.renewed.is_some_and(is_fresh)
-        };
-        let live = read.as_ref().map(LeaseRecord::of).filter(is_live);
-        Ok(live.map(|lease| lease.owner.describe(now)))
-    }
-}
-
-pub(crate) async fn within_limit<T>(
-    lookup: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
-    let found = tokio::time::timeout(LOOKUP_LIMIT, lookup).await;
-    found.unwrap_or_else(|_| {
-        Err(Failure::new(
-            FailureClass::Unavailable,
-            format!("no answer within {} s", LOOKUP_LIMIT.as_secs()),
-            "retry",
-        ))
-    })
 }

@@ -1,17 +1,22 @@
 //! Reads the models of runs for a command, which has no worker of its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use windlass_engine::journal::{JournalError, LockOwner};
 use windlass_engine::view::RunView;
 use windlass_engine::{OpenRun, Record, RunId};
 
+use crate::connect::in_turns::in_turns;
 use crate::failure::Failure;
 use crate::journal::{JournalView, JournalWorkers, ReadRun, no_such_run};
+use crate::owner::RunStanding;
 use crate::report::unfinished::Alarm;
 use crate::run::model::RunModel;
 use crate::run::unfinished::Unfinished;
 use crate::runner::Runner;
+use crate::stops::RunWord;
 
 /// The models of some runs, and who drives them.
 #[derive(Default)]
@@ -29,8 +34,6 @@ pub struct ReadModel {
     pub other_alarms: Vec<Alarm>,
     /// Its cluster did not answer, and may have stops that its history lacks.
     pub are_stops_unknown: bool,
-    /// Who has adopted it since, or "a runbook".
-    pub taken_by: Option<String>,
     pub damage: Option<JournalError>,
 }
 
@@ -50,18 +53,32 @@ impl Runner {
         let model = all.models.remove(&run);
         let mut model = model.ok_or_else(|| no_such_run(&format!("{run:#}")))?;
         model.hints = self.hints(&model.view.state);
-        // A runner keeps the history in step with the cluster's list.
+        // A runner keeps the history in step with the cluster's list, and holds the lease.
         let mut are_stops_unknown = false;
-        let mut taken_by = None;
-        if !model.is_driven && self.has_list(&model.view.state) {
-            match self.stops_on(&model.view.state).await {
-                Some((stops, adopter)) => (model.stops, taken_by) = (stops, adopter),
-                None => are_stops_unknown = true,
+        let look = match model.view.state.ended {
+            None if model.is_driven && model.obstacle.is_none() => None,
+            None | Some(_) => Box::pin(self.look_at_copy(run)).await,
+        };
+        match look {
+            Some(Ok(look)) => {
+                if model.view.state.ended.is_none() {
+                    let word = RunWord::of(run, &look.history);
+                    model.stops = word.other_stops(&look.lease.stops(), look.cluster.time());
+                }
+                if !self.is_visit {
+                    model.on_standing(look.standing, self.clock_of_run(&model.view.state).now());
+                }
             }
+            Some(Err(_)) => {
+                are_stops_unknown = !model.is_driven && model.view.state.ended.is_none();
+            }
+            None => {}
         }
         let state = &model.view.state;
         // An outdated copy of a history differs from the cluster for another reason.
-        let is_current = state.ended.is_none() && taken_by.is_none() && !state.awaits_recovery();
+        let is_current = state.ended.is_none()
+            && model.standing.as_ref().is_none_or(RunStanding::is_current)
+            && !state.awaits_recovery();
         if is_current
             && !are_stops_unknown
             && model.state_at(state.last_at).stands_still()
@@ -82,7 +99,6 @@ impl Runner {
             model,
             other_alarms,
             are_stops_unknown,
-            taken_by: taken_by.map(|adopter| adopter.who),
             damage,
         })
     }
@@ -125,6 +141,9 @@ impl RunModels {
             let now = runner.clock_of_run(run).now();
             model.is_driven = self.workers.of(run).is_some() && !is_left_alone;
             model.on_obstacle(obstacle, now);
+            if let Some(standing) = model.standing.take().filter(|_| !model.is_driven) {
+                model.on_standing(standing, now);
+            }
             model.progress.clear();
         }
         for progress in &progress {
@@ -139,6 +158,49 @@ impl RunModels {
         let open = self.models.values_mut();
         runner.look_at_open_harms(open.collect()).await;
         Ok(())
+    }
+
+    /// Compares the open runs that no runner drives with their clusters' leases. What has not
+    /// answered within `limit` is not checked.
+    pub async fn check_owners(&mut self, runner: &Runner, journal: &JournalView, limit: Duration) {
+        let is_idle = |model: &&RunModel| {
+            model.view.state.ended.is_none() && (!model.is_driven || model.obstacle.is_some())
+        };
+        let idle = self.models.values().filter(is_idle);
+        let on_cluster = |model: &RunModel| {
+            let state = &model.view.state;
+            Some((state.run, runner.lease_cluster(state)?.to_owned()))
+        };
+        let idle = idle.filter(|_| !runner.is_shared()).filter_map(on_cluster);
+        let idle: BTreeMap<RunId, String> = idle.collect();
+        let deadline = Instant::now() + limit;
+        let ask = |id: String| {
+            let runner = runner.clone();
+            async move {
+                let left = deadline.saturating_duration_since(Instant::now());
+                Some((runner.lease_within(&id, left).await?, id))
+            }
+        };
+        let clusters: BTreeSet<String> = idle.values().cloned().collect();
+        let answers = in_turns(clusters.into_iter().map(ask).collect()).await;
+        let leases: BTreeMap<_, _> = answers
+            .into_iter()
+            .flatten()
+            .map(|(lease, id)| (id, lease))
+            .collect();
+        let runs: Vec<RunId> = idle.keys().copied().collect();
+        let mut histories: BTreeMap<RunId, Vec<Record>> = BTreeMap::new();
+        for record in journal.records_of_each(&runs) {
+            histories.entry(record.run).or_default().push(record);
+        }
+        for (run, history) in histories {
+            let lease = idle.get(&run).and_then(|id| leases.get(id));
+            let standing = lease.map(|lease| RunStanding::of(run, &history, lease, None));
+            if let Some(model) = self.models.get_mut(&run) {
+                let now = runner.clock_of_run(&model.view.state).now();
+                model.on_standing(standing.unwrap_or(RunStanding::unknown(run)), now);
+            }
+        }
     }
 
     fn fold(&mut self, runner: &Runner, journal: &JournalView, runs: &[OpenRun]) {

@@ -17,7 +17,7 @@ use windlass_workflows::fate::Harm;
 use super::premises::PremiseReader;
 use super::unfinished::{have_all_rebooted, is_harm_over, unread};
 use crate::connect::in_turns::in_turns;
-use crate::failure::{Failure, FailureClass};
+use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::plan::Survey;
 use crate::run::model::RunModel;
 use crate::run::overtaken::{Expectation, FieldValue, lasting_harms};
@@ -211,7 +211,12 @@ impl Runner {
         for (index, over) in in_turns(looks).await {
             match over {
                 Ok(Ok(over)) => runs[index].harms_over = over,
-                Ok(Err(failure)) => tracing::debug!(cause = failure.message, "a harm may be over"),
+                Ok(Err(failure)) => {
+                    tracing::debug!(cause = failure.message, "a harm may be over");
+                    // A journal that is read away from its cluster shows only records anyway.
+                    let is_away = matches!(failure.cause, FailureCause::NoContext { .. });
+                    runs[index].are_harms_unchecked = !is_away;
+                }
                 Err(_elapsed) => runs[index].are_harms_unchecked = true,
             }
         }

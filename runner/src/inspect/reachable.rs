@@ -1,13 +1,18 @@
 //! Fits the rest of an update to the release at which people have left the cluster. The update graph
 //! may have no way from there to the releases that the run had planned.
 
+use std::time::Duration;
+
 use windlass_activities::release::Minor;
 use windlass_activities::update::target::Wanted;
 use windlass_workflows::update::{ClusterUpdate, EusUpdate};
 
-use super::elsewhere::within_limit;
 use crate::failure::{Failure, FailureClass};
 use crate::plan::{Planner, Survey, WorkflowInput};
+use crate::restore::within;
+
+/// A view waits so long for the update service, which the limits of a look do not cover.
+const SERVICE_LIMIT: Duration = Duration::from_secs(5);
 
 /// The input itself, or else one that names fewer releases. If the cluster refuses all, it fails with
 /// the cause for the input itself.
@@ -21,10 +26,10 @@ pub(super) async fn reachable(
     for candidate in candidates(input) {
         let resolved = if let WorkflowInput::Eus(update) = &candidate {
             let read = Box::pin(survey.read(update.resolve_path()));
-            within_limit(read).await.map(drop)
+            within(SERVICE_LIMIT, read).await.map(drop)
         } else if let WorkflowInput::Cluster(update) = &candidate {
             let read = Box::pin(survey.read(update.resolve_target()));
-            within_limit(read).await.map(drop)
+            within(SERVICE_LIMIT, read).await.map(drop)
         } else {
             break;
         };

@@ -59,7 +59,7 @@ impl Runner {
         run.rest = Some(Box::pin(rest_of(&planner, run, &history, &expected)).await?);
         if Unfinished::of(run).is_empty() {
             let survey = Survey { cluster, clock };
-            run.has_foreign_outage = within_limit(is_switched(&survey, &run.view)).await?;
+            run.has_foreign_outage = is_switched(&survey, &run.view).await?;
         }
         Ok(())
     }

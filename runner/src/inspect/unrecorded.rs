@@ -2,7 +2,6 @@
 //! windlass has made them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use windlass_activities::openshift::enforce_pause::{HELD_BY, POLICY};
 use windlass_activities::openshift::guard::policy::{TICKETS, VERSION};
@@ -10,7 +9,7 @@ use windlass_activities::openshift::guard::{GUARDED, HELD, left_policy};
 use windlass_activities::openshift::machine_health::{NAMESPACE, PAUSED, health_checks, is_ours};
 use windlass_cluster::views::{AdmissionPolicy, MachineConfigPool, NodeHealthCheck, View as _};
 use windlass_cluster::{CallError, Cluster, Query};
-use windlass_engine::{Clock, Event, Json, OpenRun, PendingRevert};
+use windlass_engine::{Event, Json, OpenRun, PendingRevert};
 
 use super::elsewhere::RunElsewhere;
 use super::leftovers::ChangeSurvey;
@@ -47,10 +46,9 @@ impl Runner {
         let mut tasks = Vec::new();
         for (id, restored) in self.restored_runs(runs, others) {
             let runner = self.clone();
-            let clock = self.clock_of_run(&runs[restored.index]);
             tasks.push(async move {
                 let found = match runner.look_at(&id).await {
-                    Ok(cluster) => runner.unowned_changes(&cluster, &clock).await,
+                    Ok(cluster) => runner.unowned_changes(&cluster).await,
                     Err(failure) => Err(failure),
                 };
                 (id, restored, found)
@@ -132,19 +130,13 @@ impl Runner {
             if runs.iter().any(|run| run.cluster.as_deref() == id) {
                 return Ok(Vec::new());
             }
-            let found = self
-                .unowned_changes(&cluster, &access.settings.clock)
-                .await?;
+            let found = self.unowned_changes(&cluster).await?;
             Ok(found.into_iter().map(|change| change.text).collect())
         })
     }
 
-    async fn unowned_changes(
-        &self,
-        cluster: &Cluster,
-        clock: &Arc<dyn Clock>,
-    ) -> Result<Vec<MarkedChange>, Failure> {
-        if self.other_driver(cluster, clock).await?.is_some() {
+    async fn unowned_changes(&self, cluster: &Cluster) -> Result<Vec<MarkedChange>, Failure> {
+        if self.read_lease(cluster).await?.driver.is_some() {
             return Ok(Vec::new());
         }
         let found = marked_changes(cluster).await;

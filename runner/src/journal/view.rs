@@ -256,6 +256,19 @@ impl JournalView {
         }
     }
 
+    /// A run's state, as far as it can be read. A longer history takes no more memory.
+    pub fn state(&self, run: RunId) -> Option<OpenRun> {
+        let mut records = self.records_of(run).map_while(Result::ok);
+        let mut state = OpenRun::begin(&records.next()?)?;
+        records.for_each(|record| state.apply(&record));
+        Some(state)
+    }
+
+    /// The runs that it has. It decodes no event.
+    pub(crate) fn run_ids(&self) -> BTreeSet<RunId> {
+        self.heads().runs.iter().map(|head| head.run).collect()
+    }
+
     /// How many records are readable. It decodes none.
     pub(crate) fn record_count(&self) -> u64 {
         self.heads().runs.iter().map(|head| head.last_seq).sum()

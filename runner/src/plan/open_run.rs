@@ -1,11 +1,10 @@
 //! A cluster's open run takes precedence: no other run can start, and a new plan's checks would
 //! only flag its changes. For the exceptions, see `BlockingRun::allows`.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
-use windlass_cluster::{Cluster, HostedName, lease};
+use windlass_cluster::{Cluster, HostedName};
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{OpenRun, RunId};
 use windlass_workflows::hosted::hosted_cluster;
@@ -17,7 +16,6 @@ use windlass_workflows::{
 use super::input::WorkflowInput;
 use crate::begin::watch::is_watch;
 use crate::connect::access::ClusterAccess;
-use crate::drive::ownership;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::left_paused;
@@ -111,14 +109,9 @@ impl Runner {
         if open.is_empty() {
             return Ok(Vec::new());
         }
-        let elsewhere = match ownership::existing_holder(self)? {
-            // If the lease is unreadable, trust the journal.
-            Some(holder) => lease::adopted_by_others(cluster, &holder)
-                .await
-                .unwrap_or_default(),
-            None => BTreeSet::new(),
-        };
-        open.retain(|run| !elsewhere.contains(&run.run));
+        // If the lease is unreadable, trust the journal.
+        let lease = self.read_lease(cluster).await.unwrap_or_default();
+        open.retain(|run| lease.is_ours(run.run));
         let workers = self.view()?.workers().await?;
         let undriven = self.undriven().await;
         let driver = |run: &OpenRun| workers.of(run).filter(|_| !undriven.contains_key(&run.run));

@@ -175,6 +175,10 @@ impl Replicas {
 }
 
 impl ClusterReplication {
+    pub(crate) const fn is_in_cluster(&self) -> bool {
+        self.in_cluster.is_some()
+    }
+
     /// Flushes the cluster's records, so that the next holder of its lease finds them.
     pub(crate) async fn finish(self, runner: &Runner) {
         if let Some(lag) = self.directory {

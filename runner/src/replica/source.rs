@@ -2,15 +2,25 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use windlass_cluster::Cluster;
-use windlass_cluster::replica::read_cluster;
+use windlass_cluster::replica::{KeptHistory, read_cluster, read_kept};
 use windlass_cluster::shell::quote;
-use windlass_engine::replica::{Adoptable, ReplicaCopy, ReplicaError, adoptable, read_directory};
+use windlass_engine::RunId;
+use windlass_engine::replica::{Adoptable, ReplicaCopy, ReplicaError, read_directory};
 
 use super::saved::IN_CLUSTER;
+use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureCause, FailureClass};
+use crate::journal::JournalView;
+use crate::owner::{ClusterCopies, LeaseReading};
 use crate::run::recorded::is_permission_missing;
+use crate::runner::Runner;
+use crate::shared::unblocked;
+
+/// A command that only looks waits so long for a directory, which may be on a network share.
+const DIRECTORY_LIMIT: Duration = Duration::from_secs(5);
 
 /// What is left to do for a run that is lost with its machine.
 pub const WITHOUT_REPLICA: &str = "If a lost run has no replica, repeat its `windlass start`: the \
@@ -35,41 +45,85 @@ impl ReplicaSource {
         }
     }
 
-    pub(crate) async fn open_runs(&self) -> Result<Vec<Adoptable>, Failure> {
-        self.read(read_directory).await
+    /// The replicas, without the histories of ended runs.
+    pub(crate) async fn copies(&self) -> Result<ClusterCopies, Failure> {
+        let replicas = match self {
+            Self::Cluster(cluster) => read_cluster(cluster).await,
+            // Off the event loop, because a network share may hang.
+            Self::Directory(path) => {
+                let path = path.clone();
+                unblocked(move || read_directory(&path)).await
+            }
+        };
+        let replicas = replicas.map_err(|error| self.unusable(&error))?;
+        let place = |copy: &ReplicaCopy| (copy.journal.clone(), self.name());
+        let in_directory = replicas
+            .iter()
+            .filter(|_| matches!(self, Self::Directory(_)));
+        Ok(ClusterCopies {
+            directories: in_directory.map(place).collect(),
+            replicas,
+            ended: Vec::new(),
+        })
     }
 
-    /// A directory that no journal has used yet has none.
-    pub(crate) async fn open_runs_if_present(&self) -> Result<Vec<Adoptable>, Failure> {
-        self.read(|path| match path.try_exists() {
-            Ok(false) => Ok(Vec::new()),
-            Ok(true) | Err(_) => read_directory(path),
+    /// The same for a look. A directory that no journal has used yet has none.
+    pub(crate) async fn copies_if_present(&self) -> Result<ClusterCopies, Failure> {
+        let Self::Directory(path) = self else {
+            return self.copies().await;
+        };
+        let path = path.clone();
+        unless_hanging(async {
+            match unblocked(move || path.try_exists()).await {
+                Ok(false) => Ok(ClusterCopies::default()),
+                Ok(true) | Err(_) => self.copies().await,
+            }
         })
         .await
     }
 
-    /// Reads a directory off the event loop, because a network share may hang.
-    async fn read(
+    /// Also with the histories that a cluster keeps. Of a directory's ended runs, it reads only those
+    /// that are open in the runner's journal.
+    pub(crate) async fn copies_with_ended(
         &self,
-        read_directory: fn(&Path) -> Result<Vec<ReplicaCopy>, ReplicaError>,
-    ) -> Result<Vec<Adoptable>, Failure> {
-        let copies = match self {
-            Self::Cluster(cluster) => read_cluster(cluster).await,
-            Self::Directory(path) => {
-                let path = path.clone();
-                let read = tokio::task::spawn_blocking(move || read_directory(&path)).await;
-                read.map_err(|error| {
-                    Failure::new(
-                        FailureClass::Failed,
-                        format!("reading the replica crashed: {error}"),
-                        "retry",
-                    )
-                })?
+        runner: &Runner,
+    ) -> Result<ClusterCopies, Failure> {
+        let mut copies = self.copies_if_present().await?;
+        match self {
+            Self::Cluster(cluster) => {
+                let kept = read_kept(cluster).await;
+                for history in kept.map_err(|error| self.unusable(&error))? {
+                    match history {
+                        Ok(history) => copies.ended.push(history),
+                        Err(error) => runner.report(RunnerEvent::JournalWarning(&format!(
+                            "a history that the cluster keeps is left out: {error}"
+                        ))),
+                    }
+                }
             }
-        };
-        copies
-            .and_then(|copies| adoptable(&copies))
-            .map_err(|error| self.unusable(&error))
+            Self::Directory(path) => {
+                let open = runner.view_if_present()?.map(|it| it.open_heads().runs);
+                let open: Vec<RunId> = open.iter().flatten().map(|head| head.run).collect();
+                let mut wanted = Vec::new();
+                for copy in &copies.replicas {
+                    let ended = open.iter().filter(|run| copy.ended.contains(run));
+                    wanted.extend(ended.map(|run| (copy.journal.clone(), *run)));
+                }
+                let path = path.clone();
+                copies.ended = unless_hanging(unblocked(move || ended_in(&path, wanted))).await?;
+            }
+        }
+        Ok(copies)
+    }
+
+    /// The runs that can be adopted.
+    pub(crate) fn open_runs(
+        &self,
+        copies: &ClusterCopies,
+        lease: &LeaseReading,
+    ) -> Result<Vec<Adoptable>, Failure> {
+        let open = copies.open_runs(lease);
+        open.map_err(|error| self.unusable(&error))
     }
 
     fn unusable(&self, error: &ReplicaError) -> Failure {
@@ -121,4 +175,32 @@ impl ReplicaSource {
             format!("{next}. {WITHOUT_REPLICA}"),
         )
     }
+}
+
+/// The histories of these runs in the replicas of these journals.
+fn ended_in(replicas: &Path, wanted: Vec<(String, RunId)>) -> Result<Vec<KeptHistory>, Failure> {
+    let read = |(journal, run): (String, RunId)| {
+        let is_single = replicas.join("log").is_dir();
+        let place = if is_single {
+            replicas
+        } else {
+            &replicas.join(&journal)
+        };
+        let records = JournalView::open(place)?.records_of(run);
+        let records = records.collect::<Result<_, _>>()?;
+        Ok(KeptHistory { journal, records })
+    };
+    wanted.into_iter().map(read).collect()
+}
+
+/// Fails if reading a directory of replicas takes too long.
+pub(crate) async fn unless_hanging<T>(
+    read: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let read = tokio::time::timeout(DIRECTORY_LIMIT, read).await;
+    read.unwrap_or_else(|_| {
+        let seconds = DIRECTORY_LIMIT.as_secs();
+        let message = format!("the replica's directory gave no answer within {seconds} s");
+        Err(Failure::new(FailureClass::Unavailable, message, "retry"))
+    })
 }

@@ -8,6 +8,7 @@ use windlass_engine::{Effect, OpenCommand, OpenRun, RunEnd, Timestamp};
 
 use crate::labels;
 use crate::local_time;
+use crate::owner::RunStanding;
 use crate::report::cause::rough;
 use crate::report::format::PushLine as _;
 use crate::report::logbook::park_reason;
@@ -462,6 +463,19 @@ fn decisions(details: &RunDetails<'_>) -> impl Iterator<Item = String> {
 }
 
 fn ended(details: &RunDetails<'_>) -> Reasons {
+    let standing = details.run.standing.as_ref();
+    if let Some(summary) = standing
+        .filter(|it| it.ended_elsewhere().is_some())
+        .and_then(RunStanding::summary)
+    {
+        let close = format!("windlass resume {:#}", details.run.view.state.run);
+        let is_open = details.run.view.state.ended.is_none();
+        return Reasons {
+            headline: format!("This is an old copy: {summary}."),
+            evidence: Vec::new(),
+            options: Vec::from_iter(is_open.then(|| option(&close, "closes this copy"))),
+        };
+    }
     let end = details.run.view.state.ended.as_ref();
     let at = details
         .run

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use serde_json::Value;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenCommand, OpenRun, ParkReason, RunId, Timestamp};
@@ -11,11 +12,12 @@ use windlass_workflows::fleet::CLUSTER_SIGNAL;
 use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::update::EusUpdate;
 
+use crate::owner::RunStanding;
 use crate::report::columns::columns;
 use crate::report::format;
 use crate::report::unfinished::Alarm;
 use crate::run::model::RunModel;
-use crate::run::recorded::{ObstacleKind, PauseCause};
+use crate::run::recorded::{EndCause, ObstacleKind, PauseCause, outcome_there};
 use crate::run::state::{Need, RunState, WatchState};
 use crate::{is_interrupted, labels, local_time, short_ids};
 
@@ -56,6 +58,25 @@ impl ListedRun {
             step: step(run),
             awaits_recovery: run.awaits_recovery(),
         }
+        .ended_as(run.ended.as_ref().and_then(outcome_there))
+    }
+
+    /// For a copy of a run that has ended in another journal.
+    #[must_use]
+    pub(crate) fn ended_as(self, end: Option<EndCause>) -> Self {
+        let state = match end {
+            Some(EndCause::Completed) => RunStatus::Completed,
+            Some(EndCause::Failed) => RunStatus::Failed,
+            Some(EndCause::Cancelled | EndCause::Abandoned | EndCause::Moved) => {
+                RunStatus::Cancelled
+            }
+            None => return self,
+        };
+        Self {
+            state,
+            step: None,
+            ..self
+        }
     }
 }
 
@@ -65,6 +86,9 @@ pub struct Attention {
     needs_person: Option<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unfinished: Vec<Alarm>,
+    /// Set unless this journal's history of the run is current.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    copy: Option<Value>,
 }
 
 impl Attention {
@@ -72,6 +96,7 @@ impl Attention {
         Self {
             needs_person: run.need_at(now).map(Need::as_str),
             unfinished: Alarm::of(run, now),
+            copy: run.standing.as_ref().and_then(RunStanding::object),
         }
     }
 }
@@ -116,14 +141,24 @@ impl ListEntry<'_> {
     pub fn item(&self, worker: Option<&LockOwner>) -> Item {
         let is_damaged = self.state() == RunState::Damaged;
         Item {
-            row: ListedRun::of(self.run),
-            interrupted: is_interrupted(self.run, worker),
+            row: ListedRun::of(self.run)
+                .ended_as(self.standing().and_then(RunStanding::ended_elsewhere)),
+            interrupted: is_interrupted(self.run, worker) && !self.is_old_copy(),
             damage: self.obstacle.filter(|_| is_damaged).map(str::to_owned),
             attention: Attention {
                 needs_person: self.need().map(Need::as_str),
                 unfinished: self.alarms(),
+                copy: self.standing().and_then(RunStanding::object),
             },
         }
+    }
+
+    pub fn standing(&self) -> Option<&RunStanding> {
+        self.model?.standing.as_ref()
+    }
+
+    fn is_old_copy(&self) -> bool {
+        self.model.is_some_and(RunModel::is_old_copy)
     }
 
     fn need(&self) -> Option<Need> {
@@ -292,7 +327,7 @@ pub fn table(entries: &[ListEntry<'_>], width: Option<usize>) -> String {
         } else {
             local_time::moment(run.started_at)
         };
-        let step = step(run).map_or_else(
+        let step = step(run).filter(|_| !entry.is_old_copy()).map_or_else(
             || "-".to_owned(),
             |step| format::one_line(&step, STEP_WIDTH),
         );

@@ -33,7 +33,8 @@ pub fn gates_to_come(run: &RunModel, now: Timestamp) -> Vec<GateToCome<'_>> {
 
 /// The answer to "can I go to bed?"; `None` for a run that is over, and for a watch without news.
 pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
-    if let Some(who) = &run.taken_by {
+    if let Some(standing) = run.standing.as_ref().filter(|_| run.is_old_copy()) {
+        let who = standing.owner_name().filter(|_| standing.end.is_none())?;
         return Some(format!("not here: {who} has it now"));
     }
     let id = run.view.state.run;
@@ -76,7 +77,7 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
 /// What follows [`next_needed`] for a paused run whose journal is on `machine`.
 pub(super) fn where_to_unpause(state: RunState, machine: &str) -> Option<String> {
     matches!(state, RunState::Paused(_))
-        .then(|| format!(" (on {machine}, or here after `windlass adopt`)"))
+        .then(|| format!(" (on {machine}, or here after a takeover)"))
 }
 
 /// If the login ends before the next gate, or else before the run.
@@ -126,10 +127,10 @@ mod tests {
     use crate::run::recorded::PauseCause;
 
     #[test]
-    fn a_paused_run_of_another_machine_leads_to_adopt() {
+    fn a_paused_run_of_another_machine_leads_to_a_takeover() {
         assert_eq!(
             where_to_unpause(RunState::Paused(PauseCause::Person), "bastion").unwrap(),
-            " (on bastion, or here after `windlass adopt`)"
+            " (on bastion, or here after a takeover)"
         );
         assert_eq!(where_to_unpause(RunState::Working, "bastion"), None);
     }

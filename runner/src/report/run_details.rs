@@ -14,7 +14,7 @@ use crate::report::unfinished::Alarm;
 use crate::report::watch::WatchStatus;
 use crate::run::model::RunModel;
 use crate::run::state::RunState;
-use crate::{ReplicaStatus, RunElsewhere, stops};
+use crate::{ReplicaStatus, RunElsewhere, RunStanding, stops};
 
 /// A run's model, and what only these two show.
 pub struct RunDetails<'a> {
@@ -101,21 +101,21 @@ impl<'a> RunDetails<'a> {
 
     /// Adds the lift of each freeze. Of another machine's run, keeps what works from here.
     pub(super) fn fit_options(&self, options: &mut Vec<RunOption>) {
-        if let Some(elsewhere) = self.elsewhere {
-            let run = self.run.view.state.run;
-            options.retain(|it| !it.runs_windlass() || it.text.starts_with("windlass cancel "));
+        let run = self.run.view.state.run;
+        let standing = self.elsewhere.map(|it| &it.standing);
+        let standing = standing.or(self
+            .run
+            .standing
+            .as_ref()
+            .filter(|_| self.run.is_old_copy()));
+        if let Some(standing) = standing.filter(|_| !matches!(self.state(), RunState::Ended(_))) {
+            options
+                .retain(|it| !it.runs_windlass() || it.text == format!("windlass cancel {run:#}"));
             if self.run.view.state.paused.is_none() {
                 let pause = format!("windlass pause {run:#} --reason '…'");
                 options.insert(0, option(&pause, "holds the run"));
             }
-            let adopt = format!(
-                "windlass adopt --from {} --reason '…'",
-                quote(&elsewhere.place)
-            );
-            options.push(option(
-                &adopt,
-                "takes the run over, once its runner has stopped",
-            ));
+            options.extend(self.way_back(standing));
         }
         let freezes = self.run.stops_at(self.now);
         let lifts = freezes.filter(|it| it.freezes_at(self.now)).map(|freeze| {
@@ -123,6 +123,19 @@ impl<'a> RunDetails<'a> {
             option(&lift, &format!("lifts the freeze of {}", freeze.by))
         });
         options.splice(..0, lifts);
+    }
+
+    /// The command that brings another machine's run, or the rest of this journal's, here.
+    fn way_back(&self, standing: &RunStanding) -> Option<RunOption> {
+        let other = self.elsewhere?;
+        let effect = if standing.can_catch_up() {
+            "catches up from the replica, and continues the run"
+        } else if standing.is_offered() {
+            "offers to take the run over, at a terminal"
+        } else {
+            "takes the run over, once its runner has stopped"
+        };
+        Some(option(&other.takeover(), effect))
     }
 
     /// One line for each temporary change that another actor has undone.

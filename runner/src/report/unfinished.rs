@@ -18,7 +18,8 @@ use crate::run::state::RunState;
 use crate::run::unfinished::central::CentralChange;
 use crate::run::unfinished::{Course, Unfinished};
 
-const UNCHECKED: &str = " The cluster took too long to show whether someone has ended that, so this is the run's record.";
+const UNCHECKED: &str =
+    " The cluster did not show whether someone has ended that, so this is the run's record.";
 
 /// The JSON form is a public contract.
 #[derive(Clone, Serialize)]

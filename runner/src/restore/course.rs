@@ -10,7 +10,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use windlass_engine::{CommandId, Effect, Event, OpenRun, Pause, Record, Timestamp};
 
-use crate::run::recorded::{Decision, DecisionKind, is_repair, is_restore_check, replica_in};
+use crate::run::recorded::{
+    Decision, DecisionKind, EndCause, is_repair, is_restore_check, replica_in,
+};
 
 /// As it is stored on a lease. The time comes first, so that older ones sort first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -36,6 +38,9 @@ pub(super) struct RunPosition {
     /// A person has ended it in a journal that was behind. No other copy of it may go on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     abandoned: bool,
+    /// Its history is complete. `what` shows a cancel from the request on. Release 0.4 lacks this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    ended: bool,
 }
 
 /// The time tells an event from the one that takes its place after a restore.
@@ -118,10 +123,6 @@ impl RunPosition {
     /// Whether the run was cancelled or rejected.
     pub(super) fn is_final_stop(&self) -> bool {
         self.stopped && self.what != RunMilestone::Completed
-    }
-
-    pub(super) fn is_end(&self) -> bool {
-        matches!(self.what, RunMilestone::Completed | RunMilestone::Failed)
     }
 
     pub(super) fn is_cancellation(&self) -> bool {
@@ -209,6 +210,36 @@ pub(crate) fn lacked_position(
 /// Whether windlass wrote this position, so that a history can be compared with it.
 pub(crate) fn is_position(on_lease: &str) -> bool {
     RunPosition::parse(on_lease).is_some()
+}
+
+/// How a run has ended, by its position. `has_ended` if that is known otherwise, and only the outcome
+/// is wanted.
+pub(crate) fn end_in(on_lease: &str, has_ended: bool) -> Option<EndCause> {
+    let position = RunPosition::parse(on_lease)?;
+    let has_ended = has_ended || position.ended;
+    match position.what {
+        _ if position.abandoned => Some(EndCause::Abandoned),
+        RunMilestone::Completed => Some(EndCause::Completed),
+        RunMilestone::Failed => Some(EndCause::Failed),
+        RunMilestone::Cancelled => has_ended.then_some(EndCause::Cancelled),
+        RunMilestone::Rejected => has_ended.then_some(EndCause::Failed),
+        RunMilestone::Started
+        | RunMilestone::Wrote
+        | RunMilestone::Overridden
+        | RunMilestone::Rescheduled
+        | RunMilestone::Withdrawn
+        | RunMilestone::Other => None,
+    }
+}
+
+#[cfg(test)]
+pub(crate) fn position_of(history: &[Record]) -> String {
+    RunCourse::of(history, None).position.text()
+}
+
+/// The time of the last event that a position shows.
+pub(crate) fn position_time(on_lease: &str) -> Option<Timestamp> {
+    RunPosition::parse(on_lease).map(|position| position.at())
 }
 
 /// Whether the run was paused after the end of this history.
@@ -317,6 +348,7 @@ impl RunCourse {
         }
         if let Some(what) = self.milestone(event) {
             (self.position.event, self.position.what) = (mark, what);
+            self.position.ended = event.ends_run();
             self.position.stopped |=
                 matches!(what, RunMilestone::Cancelled | RunMilestone::Rejected);
             if what == RunMilestone::Rescheduled {

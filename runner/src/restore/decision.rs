@@ -1,6 +1,6 @@
 //! Brings a person's decision onto the leases, where it outlasts a restore of the journal.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use windlass_cluster::{Cluster, lease};
@@ -11,9 +11,9 @@ use super::witness::{read_positions, unanswered, within, witnesses_of};
 use crate::connect::in_turns::in_turns;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
+use crate::owner::StopRoute;
 use crate::run::kind::RunKind;
 use crate::runner::{Runner, RunnerFuture};
-use crate::steer::adopter::out_of_reach;
 use crate::steer::request::{Delivery, SentRequest};
 
 /// A worker that was just leaving the cluster has to release the lease and take it again.
@@ -137,28 +137,30 @@ impl Runner {
                 let runner = reader.clone();
                 async move {
                     // The position there is the adopter's, and its runner would take ours for a loss.
-                    if let Some(adopter) = runner.adopter_of(&cluster, run).await? {
-                        if !is_stop {
-                            return Err(out_of_reach(run, &adopter));
+                    let standing = runner.standing_on(&cluster, run).await?;
+                    if let Some(refusal) = standing.refusal() {
+                        if !is_stop || standing.stop_route() == StopRoute::Nowhere {
+                            return Err(refusal);
                         }
-                        let passed = runner.pass_on_newest_stop(&cluster, run, &adopter);
+                        let passed = runner.pass_on_newest_stop(&cluster, run, refusal);
                         return passed.await.map(|()| true);
                     }
                     if !is_fleet {
                         runner.amend_list(&cluster, run).await?;
                     }
-                    let further = OnceLock::new();
+                    let has_ended = history.last().is_some_and(|last| last.event.ends_run());
+                    if !standing.is_current() && !has_ended {
+                        let message = "its lease knows more of the run; see `windlass recover`";
+                        return Err(Failure::new(
+                            FailureClass::Busy,
+                            message,
+                            "windlass recover",
+                        ));
+                    }
                     let choose = |found: Option<&str>| {
-                        let position = RunPosition::to_publish(&history, found);
-                        if position.is_none() {
-                            further.get_or_init(|| found.and_then(RunPosition::parse));
-                        }
-                        position.map(|it| it.text())
+                        RunPosition::to_publish(&history, found).map(|it| it.text())
                     };
                     let written = lease::write_position(&cluster, run, &choose).await;
-                    if let Some(witness) = further.into_inner().flatten() {
-                        runner.refuse_if_behind(run, witness)?;
-                    }
                     written.map_err(|error| unanswered(&error))
                 }
             };
@@ -172,21 +174,6 @@ impl Runner {
             let message = "the cluster has no lease of windlass yet";
             Err(Failure::not_found(message, "windlass resume"))
         })
-    }
-
-    /// Reads the history again, since this journal's own worker may have moved the lease on.
-    fn refuse_if_behind(&self, run: RunId, witness: RunPosition) -> Result<(), Failure> {
-        let history = self.history(run)?;
-        let has_ended = history.last().is_some_and(|last| last.event.ends_run());
-        if has_ended || !RunCourse::of(&history, Some(witness)).is_stale() {
-            return Ok(());
-        }
-        let message = "its lease knows more of the run; see `windlass recover`";
-        Err(Failure::new(
-            FailureClass::Busy,
-            message,
-            "windlass recover",
-        ))
     }
 
     /// Empty for a run without a cluster.

@@ -9,6 +9,7 @@ use super::witness::answered;
 use crate::drive::make_safe::MakeSafe;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
+use crate::replica::ReplicaOptions;
 use crate::runner::{Runner, RunnerFuture};
 
 impl Runner {
@@ -16,6 +17,8 @@ impl Runner {
     /// it waits for the claims of the snapshot's workers to end.
     pub fn hold_restored(&self) -> RunnerFuture<'static, ()> {
         self.aside(|runner| async move {
+            // A hold forks a history, and no replica continues it then.
+            runner.update_copies(&runner.unheld()?.1).await?;
             let (sign, runs) = runner.unheld()?;
             for review in runner.compare(&runs).await? {
                 // Another process may have held it, and a person decided, since the list was read.
@@ -51,11 +54,7 @@ impl Runner {
             .filter(|_| run.workflow == VSPHERE_HARDWARE)
         {
             let cluster = answered(self.connect_to(id)).await?;
-            if self
-                .other_driver(&cluster, &self.clock_of_run(run))
-                .await?
-                .is_none()
-            {
+            if self.read_lease(&cluster).await?.driver.is_none() {
                 let make_safe = MakeSafe::on(self, &cluster);
                 for write in make_safe.start_left_vms(run).await {
                     make_safe.record(write).await;
@@ -69,9 +68,15 @@ impl Runner {
     /// the restore. A worker would find that when it claims the cluster.
     pub fn check_leases(&self) -> RunnerFuture<'static, ()> {
         self.aside(|runner| async move {
+            runner
+                .update_from_replica(&ReplicaOptions::default())
+                .await?;
             runner.hold_restored().await?;
             let mut open = runner.view()?.open_runs().runs;
             open.retain(|run| !run.awaits_recovery());
+            let taken = runner.update_copies(&open).await?;
+            let mut open = runner.view()?.open_runs().runs;
+            open.retain(|run| !run.awaits_recovery() && taken.iter().all(|it| it.run != run.run));
             let reviews = runner.compare(&open).await?;
             let Some(stale) = reviews.iter().find(|review| review.is_stale) else {
                 return Ok(());

@@ -20,11 +20,13 @@ use crate::run::recorded::RESTORED;
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::on_own_thread;
 
-pub(crate) use course::{is_position, lacked_position, lacks_pause};
+#[cfg(test)]
+pub(crate) use course::position_of;
+pub(crate) use course::{end_in, is_position, lacked_position, lacks_pause, position_time};
 pub use review::{RunFate, RunReview};
 pub use stops::LeaseStop;
-pub(crate) use stops::{cancelled_on_lease, has_ended_on_lease};
-pub(crate) use witness::WitnessedJournal;
+pub(crate) use stops::cancelled_on_lease;
+pub(crate) use witness::{WitnessedJournal, within};
 
 const NEXT: &str = "`windlass recover` shows what each open run has lost, and continues or ends it";
 

@@ -46,9 +46,3 @@ pub(crate) fn cancelled_on_lease(positions: &RunPositions, fleet: RunId) -> Opti
     let position = RunPosition::parse(&positions.on_lease(fleet)?)?;
     position.is_cancellation().then(|| position.to_string())
 }
-
-/// Whether the cluster's lease says that a run has completed or failed.
-pub(crate) async fn has_ended_on_lease(cluster: &Cluster, run: RunId) -> Result<bool, Failure> {
-    let positions = read_positions(cluster).await?;
-    Ok(positions.get(&run).is_some_and(RunPosition::is_end))
-}

@@ -19,6 +19,7 @@ use super::course::{RunCourse, RunPosition};
 use crate::begin::watch::is_watch;
 use crate::connect::in_turns::in_turns;
 use crate::connect::locate::{ReachedCluster, no_context};
+use crate::drive::claim::ClusterClaim;
 use crate::drive::login::LoginKeeper;
 use crate::drive::lookout::Lookout;
 use crate::drive::ownership::Ownership;
@@ -26,6 +27,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::host::identity::hostname;
 use crate::journal::is_of_one_run;
+use crate::owner::HistoryKeeper;
 use crate::run::overtaken::Expectation;
 use crate::run::recorded::is_restore_check;
 use crate::runner::{Runner, RunnerFuture};
@@ -49,6 +51,7 @@ pub(crate) struct WitnessedJournal {
     stops: Option<StopKeeper>,
     login: Option<LoginKeeper>,
     lookout: Option<Lookout>,
+    keeper: Option<HistoryKeeper>,
     /// Boxed, because the map has room for eleven, and mostly one entry.
     runs: BTreeMap<RunId, Box<RunCourse>>,
 }
@@ -57,8 +60,9 @@ impl WitnessedJournal {
     pub(crate) fn around(
         journal: Box<dyn Journal>,
         runner: Runner,
-        lease: Option<&Ownership>,
+        claim: Option<&ClusterClaim>,
     ) -> Box<dyn Journal> {
+        let lease = claim.and_then(|claim| claim.ownership.as_ref());
         Box::new(Self {
             journal,
             runner,
@@ -66,8 +70,22 @@ impl WitnessedJournal {
             stops: lease.map(|own| own.stops.clone()),
             login: lease.map(|own| own.login.clone()),
             lookout: lease.map(|own| own.lookout.clone()),
+            keeper: claim.and_then(|claim| claim.keeper.clone()),
             runs: BTreeMap::new(),
         })
+    }
+
+    fn keep_history(&mut self, run: RunId) -> Result<(), JournalError> {
+        let Some(keeper) = &self.keeper else {
+            return Ok(());
+        };
+        let mut history = Vec::new();
+        self.journal.replay(run, &mut |record| {
+            history.push(record);
+            ControlFlow::Continue(())
+        })?;
+        keeper.keep(history);
+        Ok(())
     }
 
     fn note_position(&self, run: RunId, position: &RunPosition) {
@@ -113,6 +131,7 @@ impl Journal for WitnessedJournal {
             }
             if new.event.ends_run() {
                 self.runs.remove(&new.run);
+                self.keep_history(new.run)?;
             }
         }
         Ok(())

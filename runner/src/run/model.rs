@@ -17,6 +17,7 @@ use windlass_workflows::{PlacedStep, PlannedStep, WINDOW_SIGNAL};
 
 use crate::approval::FirstApproval;
 use crate::fleet::new_fleet_history;
+use crate::owner::{RunOwner, RunStanding};
 use crate::plan_in;
 use crate::report::cause::Situation;
 use crate::report::consent::PlanConsent;
@@ -64,13 +65,13 @@ pub struct RunModel {
     /// Whether a runner has it, or tries to. Its history does not show that.
     pub is_driven: bool,
     pub obstacle: Option<Obstacle>,
-    /// Who has taken it over, if this copy is known to be out of date.
-    pub taken_by: Option<String>,
+    /// Set only where the cluster was asked. See [`Self::on_standing`].
+    pub standing: Option<RunStanding>,
     /// Whether the cluster has shown that, after the run had ended in an outage.
     pub is_outage_over: bool,
     /// What the cluster has shown to be over, while the open run stands still.
     pub harms_over: Vec<Harm>,
-    /// Whether the cluster has taken too long to show that.
+    /// Whether the cluster has failed to show that, or has taken too long.
     pub are_harms_unchecked: bool,
     /// Whether the cluster shows a network outage that people have begun, and the history lacks.
     pub has_foreign_outage: bool,
@@ -116,7 +117,7 @@ impl RunModel {
             hints,
             is_driven: true,
             obstacle: None,
-            taken_by: None,
+            standing: None,
             is_outage_over: false,
             harms_over: Vec::new(),
             are_harms_unchecked: false,
@@ -125,6 +126,24 @@ impl RunModel {
             rest: None,
             ends_overtaken: false,
         }
+    }
+
+    /// Takes in what the cluster's lease says. The changes of another journal's run are not this
+    /// one's to revert, and may be gone.
+    pub fn on_standing(&mut self, standing: RunStanding, now: Timestamp) {
+        if matches!(standing.owner, RunOwner::Other { .. }) {
+            self.view.state.held.clear();
+        }
+        if standing.is_taken_over() && standing.end.is_none() && self.view.state.ended.is_none() {
+            self.on_obstacle(standing.summary(), now);
+        }
+        self.standing = Some(standing);
+    }
+
+    /// Whether the run has another owner, or has ended without this journal.
+    pub fn is_old_copy(&self) -> bool {
+        let is_old = |it: &RunStanding| it.is_taken_over() || it.ended_elsewhere().is_some();
+        self.standing.as_ref().is_some_and(is_old)
     }
 
     /// Applies the next record; ignores duplicates.

@@ -6,6 +6,7 @@ use windlass_engine::{OpenRun, Timestamp};
 use super::model::RunModel;
 use super::recorded::{EndCause, ObstacleKind, PauseCause};
 use super::unfinished::Unfinished;
+use crate::owner::RunStanding;
 use crate::report::cause::StepTrouble;
 use crate::report::schedule::RunSchedule;
 use crate::report::watch::WatchStatus;
@@ -115,7 +116,7 @@ impl Need {
 impl RunState {
     /// An ended run's state needs no history.
     pub fn of_ended(run: &OpenRun) -> Option<Self> {
-        EndCause::of(run).map(Self::Ended)
+        EndCause::of_owner(run).map(Self::Ended)
     }
 
     /// The state in a few words.
@@ -206,7 +207,11 @@ impl RunModel {
         if obstacle == Some(ObstacleKind::Damage) {
             return RunState::Damaged;
         }
-        if let Some(ended) = RunState::of_ended(run) {
+        let elsewhere = self
+            .standing
+            .as_ref()
+            .and_then(RunStanding::ended_elsewhere);
+        if let Some(ended) = elsewhere.map(RunState::Ended).or(RunState::of_ended(run)) {
             return ended;
         }
         match PauseCause::of_run(run) {
@@ -246,7 +251,7 @@ impl RunModel {
 
     /// What a person is needed for now, if anything.
     pub fn need_at(&self, now: Timestamp) -> Option<Need> {
-        if self.taken_by.is_some() {
+        if self.is_old_copy() {
             return None;
         }
         let state = self.state_at(now);

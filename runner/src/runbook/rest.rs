@@ -22,9 +22,9 @@ use super::known::KnownSoFar;
 use super::steps::{assemble, gate};
 use super::text::{sh, shown};
 use super::{network, update};
-use crate::drive::ownership::existing_holder;
 use crate::failure::{Failure, FailureClass};
 use crate::inspect::workers::offline_registry;
+use crate::owner::RunStanding;
 use crate::plan::draft_failure;
 use crate::runner::{Runner, RunnerFuture};
 use crate::stops::{describe, goal_of};
@@ -72,18 +72,18 @@ impl Runner {
                 format!("retry; if it was deleted, `windlass resume {run:#}` creates it"),
             )
         })?;
-        let record = LeaseRecord::of(&lease);
-        let ours = existing_holder(self)?.map(|us| us.journal);
-        match record.adopter(run) {
-            Some(adopter) if Some(&adopter.journal) != ours.as_ref() => Err(Failure::new(
+        let reading = self
+            .reading_of(cluster, Some(LeaseRecord::of(&lease)))
+            .await?;
+        match RunStanding::of(run, &self.readable(run), &reading, None).owner_name() {
+            Some(who) => Err(Failure::new(
                 FailureClass::Busy,
                 format!(
-                    "run {run:#} was taken over by {}, so this journal does not know what is left",
-                    adopter.who
+                    "run {run:#} was taken over by {who}, so this journal does not know what is left"
                 ),
                 "continue there; a runbook that has stopped continues with FIRST_STEP",
             )),
-            Some(_) | None => Ok(lease),
+            None => Ok(lease),
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::drive::session::Session;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::host::identity::current_user;
+use crate::owner::RunOwner;
 use crate::replica::{ReplicaOptions, or_give_up_replica};
 use crate::run::kind::RunKind;
 use crate::run::recorded::abandoned_event;
@@ -92,7 +93,14 @@ impl Runner {
         for access in self.candidates(id) {
             match self.connect(&access).await {
                 Ok(cluster) if cluster.id().as_str() == id => {
-                    if self.adopter_of(&cluster, run).await?.is_some() {
+                    let standing = self.standing_on(&cluster, run).await?;
+                    if matches!(standing.owner, RunOwner::Other { .. }) && standing.end.is_none() {
+                        self.report(RunnerEvent::JournalWarning(&format!(
+                            "run {run:#} goes on elsewhere, and this copy would have closed itself. \
+                             A colleague with release 0.4 may now take that run for ended"
+                        )));
+                    }
+                    if standing.is_taken_over() {
                         return Ok(());
                     }
                     let next = format!("windlass cancel {run:#} && windlass resume {run:#}");

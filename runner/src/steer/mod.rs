@@ -1,7 +1,6 @@
 //! What people ask of an open run.
 
 pub(crate) mod abandon;
-pub(crate) mod adopter;
 pub(crate) mod lost_reply;
 mod replicate;
 pub(crate) mod request;

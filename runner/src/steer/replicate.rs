@@ -3,10 +3,11 @@
 
 use std::sync::PoisonError;
 
-use windlass_cluster::lease;
+use windlass_cluster::lease::LeaseRecord;
 use windlass_engine::RunId;
 
 use crate::drive::session::Session;
+use crate::owner::RunStanding;
 use crate::replica::{ReplicaOptions, SavedReplica};
 use crate::runner::{Runner, RunnerFuture};
 
@@ -46,8 +47,9 @@ impl Runner {
             let look = async {
                 let cluster = self.look_at(state.cluster.as_deref()?).await.ok()?;
                 // A holder may be a copy of this journal, which writes to the same replica.
-                let is_ours = lease::is_released(&cluster).await.ok()?
-                    && self.adopter_of(&cluster, run).await.ok()?.is_none();
+                let lease = self.read_lease(&cluster).await.ok()?;
+                let is_ours = lease.record.as_ref().is_some_and(LeaseRecord::is_free)
+                    && !RunStanding::of(run, &self.readable(run), &lease, None).is_taken_over();
                 is_ours.then_some(cluster)
             };
             let Some(cluster) = look.await else {

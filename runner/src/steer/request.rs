@@ -14,6 +14,7 @@ use windlass_engine::{Clock, RunId};
 use windlass_workflows::calendar::CALENDAR_SIGNAL;
 use windlass_workflows::fleet::{CALENDARS_SIGNAL, CLUSTER_SIGNAL};
 
+use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::host::identity::current_user;
 use crate::inspect::workers::{connect_if_awake, offline_registry};
@@ -93,7 +94,15 @@ impl Runner {
             let is_recovery =
                 matches!(&request.what, Action::Signal { signal, .. } if signal == RECOVERY_SIGNAL);
             if !is_recovery && !is_restore_check(&request.by) {
-                self.refuse_if_adopted(request.run).await?;
+                let run = request.run;
+                let unanswered = self.refuse_old_copy(run).await?;
+                // A decision warns when it can't be put on the lease.
+                if let Some(Failure { message, .. }) = unanswered.filter(|_| !is_decision(&request))
+                {
+                    self.report(RunnerEvent::JournalWarning(&format!(
+                        "not checked whether another machine has taken over run {run:#}: {message}"
+                    )));
+                }
             }
             let sent = self.send_unconfirmed(request, clock).await?;
             self.confirm_decisions(&[sent]).await;

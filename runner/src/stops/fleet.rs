@@ -13,7 +13,6 @@ use super::freeze::add_stop;
 use super::steer::refuse_unaware;
 use crate::failure::Failure;
 use crate::fleet::FleetWord;
-use crate::restore::has_ended_on_lease;
 use crate::run::recorded::requester;
 use crate::runner::Runner;
 
@@ -52,17 +51,18 @@ impl Runner {
         fleet: RunId,
         reason: &str,
     ) -> Result<(), Failure> {
+        let standing = self.standing_on(cluster, run).await?;
         let history = self.history(run)?;
         let word = RunWord::of(run, &history);
         // The cancel of a run that has not begun, or is over, would only hold someone else's run.
-        if history.is_empty() || word.has_ended || has_ended_on_lease(cluster, run).await? {
+        if history.is_empty() || word.has_ended || standing.end.is_some() {
             return Ok(());
         }
         let cancel = word.new_end(StopKind::Cancel, &requester(fleet), reason);
         let list = add_stop(cluster, &cancel).await?;
-        match self.adopter_of(cluster, run).await? {
-            Some(_) => refuse_unaware(run, &list),
-            None => Ok(()),
+        if standing.is_taken_over() {
+            refuse_unaware(run, &list)?;
         }
+        Ok(())
     }
 }

@@ -78,7 +78,7 @@ impl Runner {
         }
         let state = self.state_of(run)?;
         let is_open = state.ended.is_none() && !state.cancelling;
-        Ok(is_open && self.adopter_of(cluster, run).await?.is_none())
+        Ok(is_open && !self.standing_on(cluster, run).await?.is_taken_over())
     }
 
     /// Without a live runner, a run that waits for its owner can't be told from a lost one.

@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use windlass_cluster::{CallError, Cluster, lease};
+use windlass_cluster::Cluster;
 use windlass_engine::OpenRun;
 use windlass_engine::control::Request;
 
 use super::RunWord;
-use super::freeze::unreached;
 use crate::failure::Failure;
-use crate::restore::lacked_position;
+use crate::owner::RunStanding;
 use crate::runner::{Runner, RunnerFuture};
 
 impl Runner {
@@ -59,19 +58,15 @@ impl Runner {
         cluster: &Cluster,
         runs: &[OpenRun],
     ) -> Result<Vec<Request>, Failure> {
-        let unread = |error: CallError| unreached("the stops are unknown", &error);
-        let list = lease::read_stops(cluster).await.map_err(unread)?;
+        let lease = self.read_lease(cluster).await?;
+        let stops = lease.stops().stops;
         let mut cancels = Vec::new();
         for &OpenRun { run, .. } in runs {
-            if !list.stops.iter().any(|stop| stop.ends(run)) {
-                continue;
-            }
-            let history = self.history(run)?;
-            let positions = lease::read_positions(cluster).await.map_err(unread)?;
-            let position = positions.get(&run);
-            let lacked = position.and_then(|it| lacked_position(&history, it, false));
-            if lacked.is_none() && self.adopter_of(cluster, run).await?.is_none() {
-                cancels.extend(RunWord::of(run, &history).cancel_request(&list.stops));
+            if stops.iter().any(|stop| stop.ends(run)) {
+                let history = self.history(run)?;
+                if RunStanding::of(run, &history, &lease, None).is_current() {
+                    cancels.extend(RunWord::of(run, &history).cancel_request(&stops));
+                }
             }
         }
         Ok(cancels)

@@ -1,10 +1,9 @@
 //! What a command does with a cluster's list when it pauses, unpauses, cancels or shows a run.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use windlass_cluster::Cluster;
-use windlass_cluster::lease::{self, Adopter, Stop, StopKind, StopList};
+use windlass_cluster::lease::{self, StopKind, StopList};
 use windlass_engine::control::{Action, Request};
 use windlass_engine::{Clock, Event, OpenRun, Pause, Record, RunId};
 
@@ -12,14 +11,10 @@ use super::RunWord;
 use super::freeze::{add_stop, unreached};
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
-use crate::run::kind::RunKind;
+use crate::owner::{RunLook, RunStanding, StopRoute};
 use crate::run::recorded::{PauseCause, is_same_person};
 use crate::runner::{Runner, RunnerFuture};
-use crate::steer::adopter::out_of_reach;
 use crate::steer::request::Delivery;
-
-/// A command waits this long for a cluster that does not answer.
-const LOOK_LIMIT: Duration = Duration::from_secs(3);
 
 /// A cancel or pause, and then what remains to be told.
 const MAX_REQUESTS: usize = 2;
@@ -28,7 +23,7 @@ const MAX_REQUESTS: usize = 2;
 pub enum StopDelivery {
     Recorded(Delivery),
     /// To the cluster's list, since this journal's copy of the run is out of date.
-    Adopted(Adopter),
+    Listed(RunStanding),
     /// To the list, since the run has this pause already.
     Queued(Pause),
 }
@@ -64,9 +59,15 @@ impl Runner {
     ) -> RunnerFuture<'a, StopDelivery> {
         Box::pin(async move {
             let run = request.run;
-            if let Some((cluster, adopter)) = self.adoption_of(run).await {
-                stop_on(&cluster, &self.history(run)?, &request).await?;
-                return Ok(StopDelivery::Adopted(adopter));
+            if let Some(Ok(look)) = self.look_at_copy(run).await {
+                match (look.standing.stop_route(), look.standing.refusal()) {
+                    (StopRoute::Nowhere, Some(ended)) => return Err(ended),
+                    (StopRoute::ClusterList, _) => {
+                        stop_on(&look.cluster, &look.history, &request).await?;
+                        return Ok(StopDelivery::Listed(look.standing));
+                    }
+                    (StopRoute::Journal | StopRoute::Nowhere, _) => {}
+                }
             }
             let state = self.view()?.run(run)?.view.state;
             if matches!(request.what, Action::Pause)
@@ -97,7 +98,7 @@ impl Runner {
         let Some(pause) = pause.filter(|_| is_liftable && self.has_list(state)) else {
             return Ok(None);
         };
-        let Some((cluster, _)) = self.look(state).await else {
+        let Some(Ok(RunLook { cluster, .. })) = self.look_at_run(state).await else {
             return Err(Failure::new(
                 FailureClass::Unavailable,
                 format!(
@@ -124,14 +125,16 @@ impl Runner {
             let run = request.run;
             let state = || Ok::<_, Failure>(self.view()?.run(run)?.view.state);
             let first = state()?;
-            let looked = self.look(&first).await;
+            let look = self.look_at_run(&first).await.and_then(Result::ok);
+            if let Some(refusal) = look.as_ref().and_then(|it| it.standing.refusal()) {
+                return Err(refusal);
+            }
+            let look = look.filter(|_| first.ended.is_none());
+            let looked = look.map(|look| (look.cluster, look.lease.stops()));
             let people = only_own.map_or_else(|| vec![request.by.clone()], <[_]>::to_vec);
             let is_own = |by: &str| people.iter().any(|person| is_same_person(by, person));
             let mut queued = None;
             if let Some((cluster, list)) = &looked {
-                if let Some(adopter) = self.adopter_of(cluster, run).await? {
-                    return Err(out_of_reach(run, &adopter));
-                }
                 self.catch_up(&first, cluster, list).await?;
                 let word = RunWord::of(run, &self.history(run)?);
                 let mut others = word.unheard_pauses(&list.stops, cluster.time()).into_iter();
@@ -164,18 +167,6 @@ impl Runner {
         })
     }
 
-    /// What holds an open run beyond what its state shows, and who has taken it over. `None` if its
-    /// cluster can't be asked.
-    pub(crate) async fn stops_on(&self, state: &OpenRun) -> Option<(Vec<Stop>, Option<Adopter>)> {
-        let (cluster, list) = self.look(state).await?;
-        let adopter = tokio::time::timeout(LOOK_LIMIT, self.adopter_of(&cluster, state.run));
-        let adopter = adopter.await.ok()?.ok()?;
-        let history = self.view().ok()?.records_of(state.run);
-        let history: Vec<Record> = history.map_while(Result::ok).collect();
-        let stops = RunWord::of(state.run, &history).other_stops(&list, cluster.time());
-        Some((stops, adopter))
-    }
-
     /// Puts on the list what a run's history has to change there.
     pub(crate) async fn amend_list(
         &self,
@@ -193,32 +184,16 @@ impl Runner {
         &self,
         cluster: &Cluster,
         run: RunId,
-        adopter: &Adopter,
+        refusal: Failure,
     ) -> Result<(), Failure> {
         let word = RunWord::of(run, &self.history(run)?);
-        let stop = word
-            .newest_stop()
-            .ok_or_else(|| out_of_reach(run, adopter))?;
+        let stop = word.newest_stop().ok_or(refusal)?;
         refuse_unaware(run, &add_stop(cluster, stop).await?)
     }
 
     /// Whether the run is open on a cluster that this journal can find.
     pub(crate) fn has_list(&self, state: &OpenRun) -> bool {
-        let id = state.cluster.as_deref().filter(|id| *id != Cluster::NONE);
-        state.ended.is_none()
-            && RunKind::of(state) != RunKind::Watch
-            && id.is_some_and(|id| self.known_context(id).is_some())
-    }
-
-    /// `None` if there is no list to ask, or no answer.
-    async fn look(&self, state: &OpenRun) -> Option<(Arc<Cluster>, StopList)> {
-        let id = state.cluster.as_deref().filter(|_| self.has_list(state))?;
-        let look = async {
-            let cluster = self.connect_to(id).await.ok()?;
-            let list = lease::read_stops(&cluster).await.ok()?;
-            Some((cluster, list))
-        };
-        tokio::time::timeout(LOOK_LIMIT, look).await.ok()?
+        state.ended.is_none() && self.lease_cluster(state).is_some()
     }
 
     /// Records what the list holds against the run, as its runner would.

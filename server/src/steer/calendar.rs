@@ -49,7 +49,7 @@ impl CalendarRequest {
                 reason: Some(&self.reason),
                 is_operator: true,
             };
-            tracker.runner().refuse_if_adopted(run).await?;
+            tracker.runner().refuse_old_copy(run).await?;
             tracker.runner().reschedule(run, &self.edit, author).await?;
             tracker.refresh().await;
             Ok(())

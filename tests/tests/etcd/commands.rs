@@ -200,7 +200,9 @@ fn a_paused_run_is_open_in_one_journal_only() {
     assert_eq!(both.json(folder, &["list", "--open"])[0]["run"], staying);
     assert_eq!(both.json(shared, &["list", "--open"])[0]["run"], moving);
     assert_eq!(both.json(folder, &["leftovers"]), json!([]));
-    assert_ne!(both.json(shared, &["leftovers"]), json!([]));
+    // It has no cluster to check the change on.
+    let listed = ["--journal", shared, "leftovers"];
+    refused(&both.user, &listed, 1, "so its changes stay listed");
 
     assert_eq!(both.copy(shared, folder), ["stays", "already_there"]);
     assert_eq!(both.copy(shared, "back"), ["moved", "copied"]);

@@ -389,7 +389,15 @@ fn a_restored_directory_keeps_a_lost_pause_and_repeats_no_step() {
     copy(&host.journal(), &backup);
 
     host.succeed(&["pause", &run, "--reason", "incident"]);
-    copy(&backup, &host.journal());
+    // No replica continues a history that has grown while its cluster was out of reach.
+    let restore_and_fork = |host: &Served, request: &[&str]| {
+        copy(&backup, &host.journal());
+        let kubeconfig = host.path("sim/kubeconfig");
+        std::fs::rename(&kubeconfig, host.path("away")).unwrap();
+        host.succeed(request);
+        std::fs::rename(host.path("away"), &kubeconfig).unwrap();
+    };
+    restore_and_fork(&host, &["note", &run, "offline"]);
     assert_says(&exits(&host, 3, &["resume"]), &["restored from a backup"]);
     assert_says(&host.succeed(&["recover", "--yes"]), &["will be paused"]);
     assert_says(&host.succeed(&["status", &run]), &["incident"]);
@@ -400,8 +408,7 @@ fn a_restored_directory_keeps_a_lost_pause_and_repeats_no_step() {
     let before = changes(&host, 0);
 
     // The default replica refuses this journal too.
-    copy(&backup, &host.journal());
-    host.succeed(&["approve", &run, "release-pool-worker"]);
+    restore_and_fork(&host, &["approve", &run, "release-pool-worker"]);
     host.restart();
     await_held(&host, 1);
     let shown = host.succeed(&["recover", "--yes"]);

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use windlass_engine::journal::JournalReader;
 use windlass_engine::{ActivityError, Event, Record};
 use windlass_sim::shape::Timing;
 use windlass_sim::{ClusterShape, Sim, SimServer};
-use windlass_tests::command::{command_on, output_of};
+use windlass_tests::command::{command_on, in_environment_of, output_of};
 use windlass_tests::served::Daemon;
 use windlass_tests::{Fixture, TIMEOUT, serve, windlass};
 
@@ -268,6 +268,19 @@ impl RealCluster {
             stdout: String::from_utf8(output.stdout)?,
             stderr: String::from_utf8(output.stderr)?,
         })
+    }
+
+    /// Starts the command on a pseudo-terminal, whose keyboard and screen are piped.
+    pub fn on_terminal(&self, words: &str) -> tokio::process::Child {
+        let plain = self.command(words);
+        let words = std::iter::once(plain.get_program()).chain(plain.get_args());
+        let words: Vec<String> = words.map(|word| format!("'{}'", word.display())).collect();
+        let line = words.join(" ");
+        let mut script = tokio::process::Command::from(in_environment_of(&plain, "script"));
+        script.args(["--quiet", "--return", "--command", &line, "/dev/null"]);
+        script.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let script = script.kill_on_drop(true).spawn();
+        script.expect("util-linux has `script`")
     }
 
     /// Dropping the worker sends it SIGKILL.

@@ -12,6 +12,7 @@ mod control_plane;
 mod fast_date;
 mod fixture;
 mod guard;
+mod handover;
 mod hooks;
 mod kubelet;
 mod login;

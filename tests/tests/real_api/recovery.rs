@@ -37,15 +37,24 @@ async fn a_migration_is_retried_cancelled_and_adopted() -> Result<()> {
     };
     let when = When::default();
     cluster.sim.disturb(WorldFault::MigrationTakenBack { when });
-    expect(&cluster, "start sdn-to-ovn --yes", 3, "retry-prepared").await?;
+    let started = cluster.windlass("start sdn-to-ovn --yes").await?;
+    ensure!(started.code == Some(3), "{started:?}");
+    // The rollout takes about ten minutes. After a longer wait, the run looks at the cluster first.
+    if started.stderr.contains("is held") {
+        expect(&cluster, "status", 0, "no longer requested").await?;
+        expect(&cluster, "unpause latest", 0, "").await?;
+    }
+    expect(&cluster, "resume", 3, "retry-prepared").await?;
     expect(&cluster, "approve retry-prepared", 0, "").await?;
 
-    let mut worker = cluster.worker("resume");
     let is_retry =
         |it: &AuditEvent| it.is_by(WINDLASS) && it.object_ref.name == "openshift-ovn-kubernetes";
+    // `status` reads that namespace too.
+    let before = cluster.audited(is_retry).len();
+    let mut worker = cluster.worker("resume");
     cluster
         .as_soon_as("the retry", async || {
-            Ok(!cluster.audited(is_retry).is_empty())
+            Ok(cluster.audited(is_retry).len() > before)
         })
         .await?;
     expect(&cluster, "cancel latest --reason test", 0, "").await?;

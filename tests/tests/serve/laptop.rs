@@ -411,7 +411,15 @@ fn another_machine_finds_a_lost_run_and_takes_it_over() {
     assert!(mark(&other) && !mark(&site.laptop));
     assert!(!other.succeed(&["leftovers"]).contains("cancel"));
 
-    expect(&other, &["adopt", "--from", "cluster"], 3, &["adopted"]);
+    // The runner was killed at any moment, so its replica may lack a write that the lease shows.
+    let adopted = other.run(&["adopt", "--from", "cluster", "--no-drive"]);
+    let printed = String::from_utf8_lossy(&adopted.stderr);
+    let code = if printed.contains("the replica lacks") {
+        3
+    } else {
+        0
+    };
+    assert_eq!(adopted.status.code(), Some(code), "{printed}");
     expect(
         &other,
         &["status"],
@@ -482,12 +490,7 @@ fn a_default_replica_that_is_left_is_removed() {
         let (worker, run, _) = site.start_before_window(&[]);
         worker.terminate();
         let other = site.other_machine();
-        expect(
-            &other,
-            &["resume"],
-            4,
-            &["is open on this cluster", REMOVAL],
-        );
+        expect(&other, &["resume"], 4, &["is open on this cluster"]);
 
         site.resume_briefly(run, &["--replica", place]);
         expect(

@@ -168,3 +168,46 @@ fn a_start_from_a_shell_keeps_the_rule_under_any_name() {
     expect(&now(Some("ben")), 3, "a start outside the window by ben");
     expect(&now(Some("cy")), 0, "no longer waiting for the window");
 }
+
+/// Catches: one person adopts a run, approves it there, and hands it back.
+#[test]
+fn an_approval_from_another_journal_takes_the_approvers_of_this_one() {
+    let mut served = Served::new();
+    served.simulate(1, &["--nodes", "3+2", "--network", "OpenShiftSDN"]);
+    let plan = served.run(&["plan", "sdn-to-ovn", "-o", "json"]).stdout;
+    let plan: Value = serde_json::from_slice(&plan).unwrap();
+    let digest = plan["digest"].as_str().unwrap();
+    let started = served.run(&["start", "sdn-to-ovn", "--digest", digest]);
+    expect(&started, 3, "etcd-backup");
+    record(&mut served, "* approver *\nrequire two-approvers *\n");
+    let here = |name, line: &str| run_as(&served, name, &line.split(' ').collect::<Vec<_>>());
+    expect(&here(None, "approve etcd-backup"), 2, NO_TOKEN);
+    expect(
+        &here(None, "--journal other adopt --no-drive"),
+        0,
+        "adopted",
+    );
+    expect(&here(None, "--journal other approve etcd-backup"), 0, "");
+
+    expect(&here(None, "adopt"), 3, "unpause");
+    expect(&here(None, "resume latest"), 3, "has not checked what");
+    expect(&here(None, "unpause"), 2, NO_TOKEN);
+    expect(&here(Some("ben"), "unpause"), 3, "1 of 2");
+    expect(&here(Some("cy"), "unpause"), 0, "no longer paused");
+
+    // The approvers of a plan would not see an approval that came with it.
+    expect(&here(None, "cancel --reason again"), 0, "");
+    expect(&here(None, "resume"), 1, "cancelled");
+    std::fs::create_dir(served.path("share")).unwrap();
+    let start = format!("start sdn-to-ovn --digest {digest} --replica share");
+    expect(&here(None, &start), 3, "");
+    let adopt = "--journal third adopt --from share --no-drive --replica share";
+    expect(&here(None, adopt), 3, "began under an approval policy");
+    let ahead = format!("--journal third approve prepare-nodes --ahead --plan {digest}");
+    expect(&here(None, &ahead), 0, "");
+    expect(
+        &here(None, "adopt --from share"),
+        2,
+        "was approved in another journal",
+    );
+}

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
+use serde_json::Value;
 use tokio::process::Command;
 use windlass_cluster::replica::read_cluster;
 use windlass_cluster::{Cluster, Settings};
@@ -15,6 +16,7 @@ use windlass_engine::replica::{Adoptable, adoptable, read_directory};
 use windlass_engine::{Event, Record};
 use windlass_sim::Rng;
 use windlass_sim::check::{ClusterBaseline, requested_targets};
+use windlass_sim::store::resources::LEASES;
 use windlass_tests::command::{CommandRun, TIMEOUT, output_of, printed, records};
 use windlass_tests::{Fixture, ServedCluster, seeds, windlass};
 
@@ -136,6 +138,20 @@ impl TwoLaptops {
         );
     }
 
+    /// As a release without positions leaves the lease.
+    fn forget_position(&self, run: &str) {
+        let store = self.served.sim.store();
+        let forget = |lease: &mut Value| {
+            let marks = lease["metadata"]["annotations"].as_object_mut();
+            marks
+                .expect("it has some")
+                .remove(&format!("windlass.dev/position-{run}"));
+        };
+        store
+            .modify(&LEASES, Some("windlass"), "windlass", forget)
+            .expect("there is a lease");
+    }
+
     fn writes(&self) -> Vec<String> {
         let writes = self
             .served
@@ -242,8 +258,9 @@ async fn adoption_from_required_replica_resumes_without_repeating_steps() {
     }
 }
 
+/// Only the lease can prove such a replica complete.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn adoption_from_optional_replica_needs_manual_review() {
+async fn adoption_from_optional_replica_needs_manual_review_without_a_position() {
     for (seed, mirror) in seeds(1).flat_map(|seed| {
         [
             (seed, ReplicaLocation::Share),
@@ -255,6 +272,7 @@ async fn adoption_from_optional_replica_needs_manual_review() {
         assert!(!run.required, "seed {seed}");
         let before = laptops.writes();
         let id = run.run.to_string();
+        laptops.forget_position(&id);
         for _ in 0..2 {
             let adopted = laptops
                 .run("b", &["adopt", "--from", &laptops.mirror(), &id])
@@ -526,12 +544,12 @@ async fn two_live_laptops_never_drive_the_same_run() {
     assert_exit(&ousted, 5, "this runner has stopped");
     assert!(adopted.status.success(), "{}", output_text(&adopted));
     let done = laptops.writes();
-    for (args, code) in [
-        (&["resume", "latest", "--yes"][..], 5),
-        (&["resume", "--yes"], 0),
+    for (args, code, text) in [
+        (&["resume", "latest", "--yes"][..], 0, "its copy is closed"),
+        (&["resume", "--yes"], 0, "no run is open"),
     ] {
         let back = laptops.run("a", args).await;
-        assert_exit(&back, code, "was adopted by");
+        assert_exit(&back, code, text);
     }
     assert_eq!(
         laptops.writes(),

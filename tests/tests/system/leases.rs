@@ -441,6 +441,10 @@ async fn lease_is_rechecked_after_a_sleep_between_check_and_write() {
     }
 }
 
+fn adopter_of(held: &LeaseGuard, run: RunId) -> Option<&str> {
+    Some(&held.as_taken().adopter(run)?.journal)
+}
+
 /// Even after others have held and released the lease. Catches: the marker is not checked.
 #[tokio::test(start_paused = true)]
 async fn run_adopted_elsewhere_cannot_be_resumed() {
@@ -451,10 +455,7 @@ async fn run_adopted_elsewhere_cannot_be_resumed() {
     let eve = Laptop::new(&sim, eve, 0).await;
     drop(ana.start().await.expect("it is free"));
     let of_bo = bo.adopt(true, &[run(1)]).await.expect("by force");
-    assert!(
-        of_bo.adopted_elsewhere(run(1)).is_none(),
-        "it is bo's own now"
-    );
+    assert_eq!(adopter_of(&of_bo, run(1)), Some("journal-of-bo"));
     assert_eq!(of_bo.release().await.ok(), Some(ReleaseOutcome::Released));
     let of_eve = eve.start().await.expect("it was given back");
     assert_eq!(of_eve.release().await.ok(), Some(ReleaseOutcome::Released));
@@ -462,16 +463,16 @@ async fn run_adopted_elsewhere_cannot_be_resumed() {
     let began = Instant::now();
     let of_ana = ana.start().await.expect("it was given back");
     assert_eq!(began.elapsed(), Duration::ZERO, "there is no wait");
-    let adopter = of_ana.adopted_elsewhere(run(1)).expect("bo has it");
+    let adopter = of_ana.as_taken().adopter(run(1)).expect("bo has it");
     assert_eq!(
         (adopter.journal.as_str(), adopter.who.as_str()),
         ("journal-of-bo", "bo@laptop-2")
     );
-    assert!(of_ana.adopted_elsewhere(run(2)).is_none());
+    assert!(adopter_of(&of_ana, run(2)).is_none());
     assert_eq!(of_ana.epoch(), 4);
     drop(of_ana);
     let again = ana.adopt(false, &[run(1)]).await.expect("her own");
-    assert!(again.adopted_elsewhere(run(1)).is_none(), "taken back");
+    assert_eq!(adopter_of(&again, run(1)), Some("journal-of-ana"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -565,7 +566,9 @@ async fn a_missing_permission_is_named() {
 async fn drive(test_cluster: &TestCluster, laptop: &Laptop, held: &LeaseGuard, begins: bool) {
     let leave: BTreeSet<RunId> = [test_cluster.run_id()]
         .into_iter()
-        .filter(|run| held.adopted_elsewhere(*run).is_some())
+        .filter(|run| {
+            adopter_of(held, *run).is_some_and(|it| Some(it) != held.as_taken().holding_journal())
+        })
         .collect();
     let options = WorkerOptions {
         until: Until::Settled,

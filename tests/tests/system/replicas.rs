@@ -378,8 +378,7 @@ async fn in_cluster_replica_without_permission_is_refused_or_lags() {
     assert!(output.contains("- secrets"), "{output}");
 }
 
-/// Catches: the replica is attached before the runs are adopted, so the suggested fix is refused
-/// too.
+/// Catches: the replica is attached before the journal has caught up, and so is refused.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn journal_restored_from_backup_catches_up_from_its_replica() {
     for place in ["one", "cluster"] {
@@ -396,19 +395,11 @@ async fn journal_restored_from_backup_catches_up_from_its_replica() {
         expect_exit(&served, 3, &["resume"]).await;
         std::fs::remove_dir_all(&journal).expect("it can be removed");
         moved(&old, &journal);
-        let output = expect_exit(&served, 1, &["resume"]).await;
+        let output = expect_exit(&served, 3, &["resume"]).await;
         assert!(
-            output.contains("adopt the run from it first")
-                && output.contains("next: take over its runs with `windlass --journal ")
-                && output.contains(" adopt --from "),
+            output.contains("has caught up by 2 events") && output.contains("waiting for approval"),
             "{place}: {output}"
         );
-        expect_exit(
-            &served,
-            3,
-            &["adopt", "--from", place, "--reason", "put back from a copy"],
-        )
-        .await;
         let history = expect_exit(&served, 0, &["history", "latest"]).await;
         assert!(
             history.contains("this is not in the copy"),
@@ -435,7 +426,8 @@ async fn a_restored_journal_gets_the_end_of_a_cancelled_run_from_its_replica() {
     std::fs::remove_dir_all(&journal).expect("it can be removed");
     moved(&old, &journal);
     let adopted = expect_exit(&served, 0, &["adopt", "--from", "one"]).await;
-    assert!(adopted.contains("has ended since"), "{adopted}");
+    let closed = "has ended without this journal (cancelled)";
+    assert!(adopted.contains(closed), "{adopted}");
     let explained = expect_exit(&served, 0, &["explain", "latest"]).await;
     assert!(explained.contains("\nCancelled at"), "{explained}");
 }

@@ -16,7 +16,11 @@ fn the_policy_and_the_health_checks_of_a_restored_run_or_fleet_are_listed() {
         let events = [
             (Cue::OpenPool, Deed::Say(Verb::Resume, 0)),
             (Cue::Later { minutes: 1 }, Deed::Machine(Mishap::Restore)),
+            (AT_ONCE, Deed::Machine(Mishap::LostReplica)),
         ];
+        if launch == Launch::Start {
+            tell(setting.clone(), &events[..2]).assert_says("is completed");
+        }
         let telling = tell(setting, &events);
         telling.assert_says("recover --yes");
         assert!(telling.script.iter().all(|it| !it.contains("is completed")));

@@ -219,6 +219,7 @@ fn a_rejection_is_on_the_lease_when_its_command_returns() {
     let events = [
         (Cue::Gate(1), Deed::Say(Verb::Reject, 0)),
         (AT_ONCE, Deed::Machine(Mishap::Restore)),
+        (AT_ONCE, Deed::Machine(Mishap::LostReplica)),
     ];
     let telling = tell(setting, &events);
     telling.assert_says("was rejected at event");
@@ -512,6 +513,7 @@ fn a_pause_in_a_journal_that_is_behind_warns_that_the_lease_lacks_it() {
     };
     let events = [
         (Cue::End, Deed::Machine(Mishap::Restore)),
+        (AT_ONCE, Deed::Machine(Mishap::LostReplica)),
         (AT_ONCE, Deed::Say(Verb::Pause, 0)),
         (Cue::End, Deed::Say(Verb::TimerElsewhere, 0)),
     ];

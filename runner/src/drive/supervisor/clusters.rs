@@ -7,7 +7,7 @@ use windlass_activities::API_LOST;
 use windlass_engine::{OpenRun, Worker, WorkerHandle, WorkerOptions};
 
 use super::{HeldUnit, Supervisor, UnitNews, WorkUnit};
-use crate::drive::claim::{Claimant, ClusterClaim};
+use crate::drive::claim::{Claimant, Claimed, ClusterClaim};
 use crate::drive::ownership::Ownership;
 use crate::restore::WitnessedJournal;
 use crate::shared::UnitClaim;
@@ -31,7 +31,7 @@ impl Supervisor {
                 replicas: &replicas,
             };
             let news = match claimant.find_and_take(&id, &open).await {
-                Ok(Ok(mut claim)) => {
+                Ok(Ok(Claimed::Held(mut claim))) => {
                     for write in claim.take_safe_writes() {
                         write.record_through(&handle).await;
                     }
@@ -41,9 +41,11 @@ impl Supervisor {
                             tracing::debug!("an overtaken run is not held yet: {refusal}");
                         }
                     }
-                    UnitNews::Claimed(Ok(HeldUnit::Cluster(Box::new(claim))))
+                    UnitNews::Claimed(Ok(HeldUnit::Cluster(claim)))
                 }
-                Ok(Err(holder)) => UnitNews::Taken(holder),
+                Ok(Ok(Claimed::Taken(holder))) => UnitNews::Taken(holder),
+                Ok(Ok(Claimed::Behind(histories))) => UnitNews::Behind(histories),
+                Ok(Err(foreign)) => UnitNews::Foreign(foreign),
                 Err(failure) => UnitNews::Claimed(Err(failure)),
             };
             Some((unit, news))
@@ -69,8 +71,8 @@ impl Supervisor {
         let steps = claim.steps(&self.fleets);
         let runtime = self.setup.clusters.clone();
         let worker = self.spawn_worker(unit, |mut journal| {
-            if let Some(ownership) = &claim.ownership {
-                journal = WitnessedJournal::around(journal, runner, Some(ownership));
+            if claim.ownership.is_some() {
+                journal = WitnessedJournal::around(journal, runner, Some(claim));
             }
             let mut worker = Worker::new(journal, steps.registry(), claim.clock.clone(), options);
             if let Some(ownership) = &claim.ownership {

@@ -56,7 +56,7 @@ impl Supervisor {
         let HeldUnit::Cluster(claim) = held else {
             return Vec::new();
         };
-        let refusal = |run| Some((run, claim.refusal_to_drive(run)?));
+        let refusal = |run| Some((run, claim.refusal_to_drive(&self.setup.runner, run)?));
         self.open_ids(unit)
             .into_iter()
             .filter_map(refusal)
@@ -69,6 +69,9 @@ impl Supervisor {
             self.group.expect(run, Some(failure.with_next()));
             let left = self.runs.remove(&run).map(|left| left.run.state.next_seq);
             self.skipped.extend(left.map(|seq| (run, seq)));
+            if self.is_server() || self.drives_fleet() {
+                self.watch_owner(run);
+            }
         }
     }
 

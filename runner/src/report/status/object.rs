@@ -6,6 +6,7 @@ use windlass_engine::view::{GateView, StepKind, StepState, StepView};
 use windlass_engine::{RunEnd, RunId};
 
 use crate::approval::{FirstApproval, is_ahead};
+use crate::owner::RunStanding;
 use crate::report::change::ChangeFate;
 use crate::report::fleet::FleetTable;
 use crate::report::gate_facts::GateFact;
@@ -99,7 +100,12 @@ impl RunDetails<'_> {
             })
         };
         Object {
-            row: ListedRun::of(&view.state),
+            row: ListedRun::of(&view.state).ended_as(
+                self.run
+                    .standing
+                    .as_ref()
+                    .and_then(RunStanding::ended_elsewhere),
+            ),
             ended_at: view.ended_at.map(format::rfc3339),
             repeat: repeat::options(&view.state),
             steps_done: view.steps_done(),

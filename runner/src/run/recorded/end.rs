@@ -2,7 +2,7 @@
 //! abandoned. No worker of any version continues an ended run.
 
 use windlass_engine::journal::JournalId;
-use windlass_engine::{Event, OpenRun, RunEnd};
+use windlass_engine::{Event, OpenRun, Record, RunEnd};
 
 const MOVED: &str = "moved to journal ";
 const ABANDONED: &str = "abandoned by ";
@@ -29,6 +29,25 @@ impl EndCause {
             RunEnd::Cancelled(_) => Self::Cancelled,
         })
     }
+
+    pub(crate) fn of_history(history: &[Record]) -> Option<Self> {
+        Self::of_owner(&OpenRun::fold(history)?)
+    }
+
+    /// As [`of`](Self::of), but a closed copy has the outcome that the run had in its owner's journal.
+    pub fn of_owner(run: &OpenRun) -> Option<Self> {
+        run.ended.as_ref().and_then(outcome_there).or(Self::of(run))
+    }
+
+    /// `None` if the run's work may go on in another journal.
+    pub const fn outcome(self) -> Option<&'static str> {
+        match self {
+            Self::Completed => Some("completed"),
+            Self::Failed => Some("failed"),
+            Self::Cancelled | Self::Abandoned => Some("cancelled"),
+            Self::Moved => None,
+        }
+    }
 }
 
 pub(crate) fn abandoned_event(by: &str, reason: &str) -> Event {
@@ -51,6 +70,25 @@ pub(crate) fn moved_event(journal: JournalId, place: &str, by: &str) -> Event {
     Event::RunCancelled {
         error: format!("{MOVED}{journal} at {place} by {by}"),
     }
+}
+
+/// Closes the copy of a run that has ended in another journal. Earlier releases read it as a move.
+pub(crate) fn ended_elsewhere_event(journal: &str, end: EndCause, owner: &str) -> Event {
+    let outcome = end.outcome().unwrap_or("ended");
+    Event::RunCancelled {
+        error: format!("{MOVED}{journal} ({outcome} there) by {owner}"),
+    }
+}
+
+/// The outcome in such an end.
+pub(crate) fn outcome_there(end: &RunEnd) -> Option<EndCause> {
+    let RunEnd::Cancelled(error) = end else {
+        return None;
+    };
+    let (_, rest) = error.strip_prefix(MOVED)?.split_once(' ')?;
+    let (outcome, _) = rest.strip_prefix('(')?.split_once(" there) ")?;
+    let mut known = [EndCause::Completed, EndCause::Failed, EndCause::Cancelled].into_iter();
+    known.find(|end| end.outcome() == Some(outcome))
 }
 
 /// The journal in which the run continues.
@@ -78,5 +116,31 @@ mod tests {
         assert_eq!(moved, Event::RunCancelled { error });
         assert!(abandoned_error("ana", "gone").starts_with("abandoned by ana"));
         assert!(is_imposed_end(&moved) && is_imposed_end(&abandoned_event("ana", "gone")));
+    }
+
+    #[test]
+    fn a_closed_copy_is_a_move_with_an_outcome_that_no_name_can_forge() {
+        let journal = "01900000-0000-7000-8000-000000000001";
+        let forger = "bo (failed there) x";
+        for (event, outcome) in [
+            (
+                ended_elsewhere_event(journal, EndCause::Completed, forger),
+                Some(EndCause::Completed),
+            ),
+            (
+                ended_elsewhere_event(journal, EndCause::Moved, forger),
+                None,
+            ),
+            (moved_event(journal.parse().unwrap(), "/a", forger), None),
+        ] {
+            let error = serde_json::to_value(&event).unwrap()["RunCancelled"]["error"].clone();
+            let error = error.as_str().unwrap();
+            assert_eq!(journal_in(error), journal.parse().ok());
+            assert_eq!(
+                outcome_there(&RunEnd::Cancelled(error.to_owned())),
+                outcome,
+                "{error}"
+            );
+        }
     }
 }

@@ -18,7 +18,9 @@ pub use author::fleet_of;
 pub(crate) use author::{is_same_person, is_unverified, requester, starter_name, unverified};
 pub(crate) use decision::{Decision, DecisionKind, Origin, obeying, persons_reason};
 pub use end::{EndCause, is_imposed_end};
-pub(crate) use end::{abandoned_error, abandoned_event, moved_event, moved_to};
+pub(crate) use end::{
+    abandoned_error, abandoned_event, ended_elsewhere_event, moved_event, moved_to, outcome_there,
+};
 pub use error::split_next_command;
 pub(crate) use error::{
     PLAIN_CANCEL, before_all_advice, is_permission_missing, is_plain_cancel, split_advice,

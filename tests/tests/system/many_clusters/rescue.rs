@@ -86,7 +86,7 @@ async fn a_resumed_restore_is_held_and_its_cancel_stops_nothing() {
     service.set_latency(Duration::from_secs(10));
     let model = estate.runner.model(run).await.unwrap().model;
     let alarm = Alarm::of(&model, model.view.state.last_at).remove(0);
-    assert!(alarm.text.contains("took too long"), "{}", alarm.text);
+    assert!(alarm.text.contains("the run's record"), "{}", alarm.text);
     service.set_latency(Duration::ZERO);
 
     let before = estate.changes(0);

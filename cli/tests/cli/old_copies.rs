@@ -1,0 +1,155 @@
+//! A journal that has only a copy of a run: from a backup, or after a handover.
+
+use std::process::Stdio;
+
+use serde_json::Value;
+use windlass_tests::command::Running;
+use windlass_tests::served::try_seldom;
+
+use crate::borders::expect;
+use crate::served::Served;
+use crate::stops::as_person;
+use crate::support::CliHarness;
+
+#[test]
+fn a_copy_catches_up_or_closes_and_never_stands_for_the_next_run() {
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &["--network", "OpenShiftSDN", "--pools", "worker=2"]);
+    let person = |name: &str, line: &str| as_person(&cli, &sim, name, line);
+    let json = |name, line| -> Value { serde_json::from_str(&person(name, line).out).unwrap() };
+    let start = |name| {
+        let plan = json(name, "plan sdn-to-ovn -o json");
+        let start = format!(
+            "start sdn-to-ovn --digest {}",
+            plan["digest"].as_str().unwrap()
+        );
+        expect(&person(name, &start), 3, "etcd-backup");
+        json(name, "status -o json")["run"]
+            .as_str()
+            .unwrap()
+            .to_owned()
+    };
+    let copy = |from: &str, to: &str| {
+        let mut cp = std::process::Command::new("cp");
+        assert!(
+            cp.arg("-a")
+                .arg(cli.path(from))
+                .arg(cli.path(to))
+                .status()
+                .unwrap()
+                .success()
+        );
+    };
+    let first = start("ana");
+
+    copy("ana", "restored");
+    expect(&person("ana", "pause --reason INC-1"), 0, "paused");
+    expect(&person("ana", "unpause --reason over"), 0, "no longer");
+    expect(&person("restored", "note latest fork"), 5, "catches up");
+    expect(
+        &person("restored", "resume"),
+        3,
+        "has caught up by 2 events",
+    );
+    expect(&person("restored", "history"), 0, "INC-1");
+
+    copy("restored", "server");
+    expect(&person("ben", "adopt --no-drive"), 0, "is complete");
+    expect(&person("restored", "list"), 0, "was adopted by ben");
+    let journal = cli.path("server").display().to_string();
+    let kubeconfig = sim.kubeconfig();
+    let place = ["--journal", &journal, "--kubeconfig", &kubeconfig];
+    let serve = [&place[..], &["serve", "--listen", "127.0.0.1:0"]].concat();
+    let (_server, _) = Running::serving(&mut cli.command(&serve));
+    expect(&person("ben", "cancel --reason later"), 0, "");
+    expect(&person("ben", "resume"), 1, "cancelled");
+    try_seldom("the server to close its copy", || {
+        let state = json("server", "list -o json")[0]["state"].clone();
+        (state == "cancelled")
+            .then_some(())
+            .ok_or(state.to_string())
+    });
+    for name in ["restored", "server", "stranger"] {
+        let line = format!("history {first} -o json");
+        assert_eq!(
+            person(name, &line).out.lines().count(),
+            person("ben", &line).out.lines().count()
+        );
+        assert_eq!(json(name, "status -o json")["state"], "cancelled", "{name}");
+    }
+    assert_eq!(json("restored", "list -o json")[0]["state"], "cancelled");
+    let export = format!("export {first} {}", cli.path("kept").display());
+    expect(&person("stranger", &export), 0, "signs a copy");
+
+    let next = start("ben");
+    assert_eq!(json("restored", "status sim -o json")["run"], next);
+    expect(&person("restored", "cancel sim"), 2, "has an old copy");
+    expect(
+        &person("restored", &format!("cancel {first}")),
+        2,
+        "has ended",
+    );
+    expect(
+        &person("restored", "pause sim --reason INC-2"),
+        0,
+        &next[next.len() - 8..],
+    );
+    expect(&person("restored", "resume"), 0, "its copy is closed");
+    expect(&person("ben", "status"), 0, "INC-2");
+
+    let watch = [
+        "--journal",
+        &cli.path("watcher").display().to_string(),
+        "--kubeconfig",
+        &kubeconfig,
+        "watch",
+    ]
+    .map(str::to_owned);
+    let mut watch = cli.command(&watch.each_ref().map(String::as_str));
+    let _watch = Running::spawn(watch.stdout(Stdio::null()).stderr(Stdio::null()));
+    try_seldom("the watch", || {
+        let listed = person("watcher", "list").transcript();
+        listed.contains(" watching ").then_some(()).ok_or(listed)
+    });
+    expect(
+        &person("watcher", "pause sim --reason INC-3"),
+        0,
+        "paused on the cluster",
+    );
+    expect(&person("watcher", "cancel sim"), 2, "and the watch");
+}
+
+/// Catches: `leftovers` of an earlier run prints the command that unpauses a live run's pool.
+#[test]
+fn a_run_without_a_replica_keeps_what_an_earlier_one_has_left() {
+    let cli = CliHarness::new();
+    let sim = Served::at_speed(&cli, "1200", &["--pools", "worker=2"]);
+    let person = |name: &str, line: &str| as_person(&cli, &sim, name, line);
+    let start = |name, replica| {
+        let update = "cluster-update --to 4.16.23 --alerts off";
+        let plan = person(name, &format!("plan {update} -o json")).out;
+        let plan: Value = serde_json::from_str(&plan).unwrap();
+        let digest = plan["digest"].as_str().unwrap();
+        let start = format!("start {update} --digest {digest} --replica {replica}");
+        expect(&person(name, &start), 3, "release-pool-worker");
+    };
+    start("ana", "cluster");
+    expect(&person("ana", "cancel --reason later"), 0, "");
+    expect(&person("ana", "resume"), 1, "cancelled");
+    expect(&person("ana", "leftovers"), 0, "patch mcp/worker");
+    expect(&person("cy", "leftovers"), 0, "not reverted when run");
+
+    start("ben", "none");
+    let leftovers = person("ana", "leftovers");
+    expect(&leftovers, 0, "so revert nothing");
+    let printed = leftovers.transcript();
+    assert!(
+        !printed.contains("patch mcp") && !printed.contains("no temporary"),
+        "{printed}"
+    );
+    expect(
+        &person("ana", "pause sim --reason INC-1"),
+        4,
+        "nothing was stopped",
+    );
+}

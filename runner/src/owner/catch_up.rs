@@ -1,0 +1,323 @@
+//! What a journal copies in without an adoption: its own lost events, and the end of an old copy.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use windlass_cluster::Cluster;
+use windlass_engine::archive::{ImportError, import_run};
+use windlass_engine::journal::{Journal, JournalError, JournalId};
+use windlass_engine::{Event, OpenRun, Record, RunId, Timestamp};
+
+use super::copies::ClusterCopies;
+use super::lease::LeaseReading;
+use super::look::RunLook;
+use super::standing::{RunStanding, continues};
+use crate::connect::access::ClusterAccess;
+use crate::connect::in_turns::in_turns;
+use crate::event::RunnerEvent;
+use crate::failure::{Failure, FailureClass};
+use crate::journal::{JournalView, open_for_writing};
+use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource, SavedReplica, unless_hanging};
+use crate::run::recorded::{EndCause, ended_elsewhere_event};
+use crate::runner::{Runner, RunnerFuture};
+use crate::shared::unblocked;
+
+/// A whole history, of which the journal lacks the last part.
+pub(crate) type LongerHistory = Vec<Record>;
+
+impl RunLook {
+    pub(crate) fn closed_history(&self) -> Option<LongerHistory> {
+        let now = self.cluster.time();
+        closed_history(
+            &self.history,
+            &self.standing,
+            &self.lease,
+            &self.copies,
+            now,
+        )
+    }
+}
+
+/// The history that closes the open copy of a run that has ended: the owner's, or else `local` with
+/// an end that names the other journal.
+pub(crate) fn closed_history(
+    local: &[Record],
+    standing: &RunStanding,
+    lease: &LeaseReading,
+    copies: &ClusterCopies,
+    now: Timestamp,
+) -> Option<LongerHistory> {
+    let end = standing.ended_elsewhere()?;
+    let run = local.last().filter(|last| !last.event.ends_run())?.run;
+    let journal = lease.adopter(run).or(lease.journal.as_deref())?;
+    let is_whole = |it: &&[Record]| EndCause::of_history(it).is_some() && continues(local, it);
+    if let Some(owners) = copies.history_in(journal, run).filter(is_whole) {
+        return Some(owners.to_vec());
+    }
+    let end = ended_elsewhere_event(journal, end, standing.owner_name()?);
+    Some(followed_by(local.to_vec(), now, end))
+}
+
+impl Runner {
+    /// Closes those of these runs that have ended elsewhere, and catches up with the replicas of
+    /// their clusters. Returns the standings of those that another journal or a runbook has taken
+    /// over. A cluster that does not answer changes nothing, and is compared when it is claimed.
+    pub(crate) fn update_copies(&self, runs: &[OpenRun]) -> RunnerFuture<'_, Vec<RunStanding>> {
+        let mut by_cluster: BTreeMap<String, Vec<RunId>> = BTreeMap::new();
+        for run in runs.iter().filter(|_| !self.is_shared()) {
+            if let Some(id) = self.lease_cluster(run) {
+                by_cluster.entry(id.to_owned()).or_default().push(run.run);
+            }
+        }
+        Box::pin(async move {
+            let ask = |(id, runs): (String, Vec<RunId>)| {
+                let runner = self.clone();
+                async move { runner.news_of(&runner.look_at(&id).await?, &runs).await }
+            };
+            let mut histories = Vec::new();
+            let mut taken = Vec::new();
+            for answer in in_turns(by_cluster.into_iter().map(ask).collect()).await {
+                match answer {
+                    Ok((longer, standings)) => {
+                        histories.extend(longer);
+                        taken.extend(standings);
+                    }
+                    Err(failure) => tracing::debug!(%failure, "a cluster's runs are not compared"),
+                }
+            }
+            self.copy_in(histories).await?;
+            Ok(taken)
+        })
+    }
+
+    /// Closes the copies of this cluster's runs that have ended elsewhere.
+    pub(crate) async fn close_old_copies(&self, cluster: &Arc<Cluster>) -> Result<(), Failure> {
+        let journal = self.view_if_present()?.filter(|_| !self.is_shared());
+        let mut open = journal.map(|it| it.open_runs().runs).unwrap_or_default();
+        open.retain(|run| self.lease_cluster(run) == Some(cluster.id().as_str()));
+        let mut closed = Vec::new();
+        for run in open {
+            // Taking the lease reports one that can't be read.
+            let look = self.look_on(cluster.clone(), run.run).await;
+            closed.extend(look.ok().and_then(|look| look.closed_history()));
+        }
+        self.copy_in(closed).await
+    }
+
+    async fn news_of(
+        &self,
+        cluster: &Arc<Cluster>,
+        runs: &[RunId],
+    ) -> Result<(Vec<LongerHistory>, Vec<RunStanding>), Failure> {
+        let mut histories = Vec::new();
+        let mut taken = Vec::new();
+        let mut own_lease = None;
+        for &run in runs {
+            let look = self.look_on(cluster.clone(), run).await?;
+            if look.standing.is_taken_over() {
+                histories.extend(look.closed_history());
+                taken.push(look.standing);
+            } else {
+                own_lease = Some(look.lease);
+            }
+        }
+        if let Some(lease) = own_lease {
+            histories.extend(self.lost_events(cluster, &lease).await);
+        }
+        Ok((histories, taken))
+    }
+
+    /// Catches up with the replica in the cluster that `access` leads to. It may have a run that was
+    /// started after this journal's backup.
+    pub(crate) async fn update_through(&self, access: &ClusterAccess) -> Result<(), Failure> {
+        if !self.replicates_to_clusters() {
+            return Ok(());
+        }
+        let Ok(cluster) = self.look_through(access).await else {
+            return Ok(());
+        };
+        let Ok(lease) = self.read_lease(&cluster).await else {
+            return Ok(());
+        };
+        let lost = self.lost_events(&cluster, &lease).await;
+        if !lost.is_empty() {
+            self.remember(&cluster, access, false)?;
+        }
+        self.copy_in(lost).await
+    }
+
+    fn replicates_to_clusters(&self) -> bool {
+        let saved = self.journal_dir().and_then(SavedReplica::current);
+        !self.is_shared() && saved.is_ok_and(|it| it.is_some_and(|it| it.target == IN_CLUSTER))
+    }
+
+    /// Whether the lease knows more than this journal of one of its own open runs.
+    pub(crate) fn is_behind(&self, lease: &LeaseReading, runs: &[OpenRun]) -> bool {
+        let own = runs
+            .iter()
+            .filter(|it| it.ended.is_none() && lease.is_ours(it.run));
+        let mut own = own.filter(|it| lease.position(it.run).is_some() && !it.awaits_recovery());
+        own.any(|it| !RunStanding::of(it.run, &self.readable(it.run), lease, None).is_current())
+    }
+
+    /// What the cluster has of this journal's own runs, and the journal lacks. There is nothing while
+    /// a runner is alive, since that may be a copy of this journal.
+    pub(crate) async fn lost_events(
+        &self,
+        cluster: &Arc<Cluster>,
+        lease: &LeaseReading,
+    ) -> Vec<LongerHistory> {
+        let is_readable = lease.driver.is_none() && self.replicates_to_clusters();
+        let Some(journal) = lease.journal.as_ref().filter(|_| is_readable) else {
+            return Vec::new();
+        };
+        let source = ReplicaSource::Cluster(cluster.clone());
+        let copies = match source.copies_with_ended(self).await {
+            Ok(copies) => copies,
+            Err(failure) => {
+                tracing::debug!(%failure, "the journal is not compared with its replica");
+                return Vec::new();
+            }
+        };
+        let lost = |run| {
+            let history = copies.history_in(journal, run)?;
+            let local = self.readable(run);
+            let standing = RunStanding::of(run, &local, lease, Some(&copies));
+            // An ended run may have been pruned from the journal on purpose.
+            let is_needed = !local.is_empty() || standing.end.is_none();
+            (standing.can_catch_up() && is_needed).then(|| history.to_vec())
+        };
+        copies.runs().into_iter().filter_map(lost).collect()
+    }
+
+    /// Catches up with the journal's replica, if that is in a directory. It has every run.
+    pub(crate) async fn update_from_replica(
+        &self,
+        replica: &ReplicaOptions,
+    ) -> Result<(), Failure> {
+        if self.is_shared() {
+            return Ok(());
+        }
+        let dir = self.unchecked_dir()?;
+        let Some((replicas, id)) = replica.directory(dir)?.zip(JournalId::read(dir)?) else {
+            return Ok(());
+        };
+        let runner = self.clone();
+        let read = unblocked(move || runner.lost_events_in(&replicas.join(id.to_string())));
+        match unless_hanging(read).await {
+            Ok(lost) if self.has_live_runner(&lost).await => Ok(()),
+            Ok(lost) => self.copy_in(lost).await,
+            // Attaching that replica reports it.
+            Err(failure) => {
+                tracing::debug!(%failure, "the journal is not compared with its replica");
+                Ok(())
+            }
+        }
+    }
+
+    /// Whether the lease of one of these runs shows a runner, which may be a copy of this journal.
+    async fn has_live_runner(&self, histories: &[LongerHistory]) -> bool {
+        let states = histories.iter().filter_map(OpenRun::fold);
+        let open = states.filter(|run| run.ended.is_none());
+        let clusters = open.filter_map(|run| Some(self.lease_cluster(&run)?.to_owned()));
+        let ask = |id: String| {
+            let runner = self.clone();
+            async move { runner.read_lease(&*runner.look_at(&id).await?).await }
+        };
+        let leases = in_turns(clusters.map(ask).collect()).await;
+        leases.iter().flatten().any(|lease| lease.driver.is_some())
+    }
+
+    fn lost_events_in(&self, place: &Path) -> Result<Vec<LongerHistory>, Failure> {
+        // The journal is read last, so that what its own runner adds is never taken for a loss.
+        let replica = JournalView::open(place)?;
+        let theirs = replica.runs().runs;
+        let ours = self.view()?.runs();
+        if let Some(damage) = ours.damage {
+            return Err(damage.into());
+        }
+        let known: BTreeMap<RunId, u64> =
+            ours.runs.iter().map(|it| (it.run, it.next_seq)).collect();
+        let mut lost = Vec::new();
+        for run in theirs {
+            if known.get(&run.run).is_none_or(|ours| *ours < run.next_seq) {
+                let history: Vec<Record> = replica.records_of(run.run).collect::<Result<_, _>>()?;
+                if continues(&self.readable(run.run), &history) {
+                    lost.push(history);
+                }
+            }
+        }
+        Ok(lost)
+    }
+
+    /// Imports histories under the journal's lock. If a runner has that, it is offered their runs.
+    pub(crate) async fn copy_in(&self, histories: Vec<LongerHistory>) -> Result<(), Failure> {
+        let states = histories.iter().filter_map(OpenRun::fold);
+        let states: Vec<OpenRun> = states.collect();
+        let Some(first) = states.first() else {
+            return Ok(());
+        };
+        match open_for_writing(self.journal_dir()?, &self.clock_of_run(first)) {
+            Ok(mut journal) => {
+                import_histories(self, histories, &mut |it| {
+                    import_run(&mut journal, it).map(drop)
+                })?;
+                Ok(Box::new(journal).close()?)
+            }
+            Err(JournalError::Locked { .. }) => {
+                for state in &states {
+                    if let Err(failure) = self.offer(state).await {
+                        tracing::debug!(%failure, "the runner does not look at an old copy");
+                    }
+                }
+                Ok(())
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+/// Passes each history to `import`, and reports it. No marker is needed: a part of such a history is
+/// only another copy that is behind.
+pub(crate) fn import_histories(
+    runner: &Runner,
+    histories: Vec<LongerHistory>,
+    import: &mut dyn FnMut(Vec<Record>) -> Result<(), ImportError>,
+) -> Result<(), Failure> {
+    for mut history in histories {
+        let Some(state) = OpenRun::fold(&history) else {
+            continue;
+        };
+        let run = state.run;
+        let known = runner.readable(run).len().min(history.len());
+        let events = history.len() - known;
+        if let Some(pause) = runner.pause_for_policy(&state, &history[known..])? {
+            history = followed_by(history, runner.clock_of_run(&state).now(), pause);
+        }
+        import(history).map_err(|error| match error {
+            ImportError::Journal(error) => error.into(),
+            ImportError::Empty | ImportError::NoHistory { .. } | ImportError::Differs { .. } => {
+                let message = format!("the journal can't catch up: {error}");
+                Failure::new(FailureClass::Unavailable, message, "retry")
+            }
+        })?;
+        runner.report(match EndCause::of_owner(&state) {
+            Some(end) => RunnerEvent::CopyClosed { run, end },
+            None => RunnerEvent::CaughtUp { run, events },
+        });
+    }
+    Ok(())
+}
+
+fn followed_by(mut history: Vec<Record>, at: Timestamp, event: Event) -> Vec<Record> {
+    let next = history.last().map(|last| Record {
+        global: 0,
+        run: last.run,
+        seq: last.seq + 1,
+        at,
+        event,
+    });
+    history.extend(next);
+    history
+}

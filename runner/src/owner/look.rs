@@ -1,0 +1,203 @@
+//! Reads what a run's standing needs. It writes nothing.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use windlass_cluster::Cluster;
+use windlass_cluster::lease::{self, LeaseRecord};
+use windlass_engine::{Event, OpenRun, Record, RunId};
+
+use super::copies::ClusterCopies;
+use super::lease::{LeaseReading, RunOwner};
+use super::standing::RunStanding;
+use crate::drive::ownership::existing_holder;
+use crate::failure::{Failure, FailureCause, FailureClass};
+use crate::replica::{ReplicaOptions, ReplicaSource};
+use crate::run::kind::RunKind;
+use crate::run::recorded::EndCause;
+use crate::runner::{Runner, RunnerFuture};
+
+/// A run of this journal, beside its cluster.
+pub(crate) struct RunLook {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) lease: LeaseReading,
+    pub(crate) standing: RunStanding,
+    /// This journal's history of the run.
+    pub(crate) history: Vec<Record>,
+    /// Read only if the lease shows something foreign or newer.
+    pub(crate) copies: ClusterCopies,
+}
+
+impl Runner {
+    pub(crate) async fn read_lease(&self, cluster: &Cluster) -> Result<LeaseReading, Failure> {
+        let record = lease::read(cluster).await.map_err(|error| {
+            let message = format!("the cluster's lease can't be read: {error}");
+            let failure = Failure::new(FailureClass::Unavailable, message, "retry");
+            if error.is_forbidden() {
+                failure.because(FailureCause::PermissionMissing)
+            } else {
+                failure
+            }
+        })?;
+        self.reading_of(cluster, record).await
+    }
+
+    pub(crate) async fn reading_of(
+        &self,
+        cluster: &Cluster,
+        record: Option<LeaseRecord>,
+    ) -> Result<LeaseReading, Failure> {
+        let id = cluster.id().to_string();
+        let here = move |runner: &Self| (existing_holder(runner), runner.clock_of(Some(&id)));
+        let (us, clock) = self.read_unblocked(here).await;
+        Ok(LeaseReading::new(
+            record,
+            us?.as_ref(),
+            clock.now(),
+            cluster.clock_skew(),
+        ))
+    }
+
+    /// By the lease alone.
+    pub(crate) async fn standing_on(
+        &self,
+        cluster: &Cluster,
+        run: RunId,
+    ) -> Result<RunStanding, Failure> {
+        let lease = self.read_lease(cluster).await?;
+        Ok(RunStanding::of(run, &self.readable(run), &lease, None))
+    }
+
+    /// The command that shows or drives a damaged run reports the damage.
+    pub(crate) fn readable(&self, run: RunId) -> Vec<Record> {
+        let records = self.view().map(|journal| journal.records_of(run));
+        let records = records.into_iter().flatten();
+        self.followed_history(run)
+            .unwrap_or_else(|| records.map_while(Result::ok).collect())
+    }
+
+    /// The id of the cluster whose lease names the run's owner, if this journal can find it.
+    pub(crate) fn lease_cluster<'a>(&self, state: &'a OpenRun) -> Option<&'a str> {
+        let id = state.cluster.as_deref().filter(|id| *id != Cluster::NONE)?;
+        let has_lease = RunKind::of(state) == RunKind::Cluster;
+        (has_lease && self.known_context(id).is_some()).then_some(id)
+    }
+
+    /// Asks the run's own cluster. `None` if there is none to ask.
+    pub(crate) async fn look_at_run(&self, state: &OpenRun) -> Option<Result<RunLook, Failure>> {
+        let id = self.lease_cluster(state)?;
+        let look = async { self.look_on(self.look_at(id).await?, state.run).await };
+        Some(look.await)
+    }
+
+    pub(crate) fn look_on(&self, cluster: Arc<Cluster>, run: RunId) -> RunnerFuture<'_, RunLook> {
+        Box::pin(async move {
+            let lease = self.read_lease(&cluster).await?;
+            let history = self.readable(run);
+            let mut standing = RunStanding::of(run, &history, &lease, None);
+            let mut copies = ClusterCopies::default();
+            if !standing.is_current() && standing.owner != RunOwner::Runbook {
+                // The lease has said whose run it is, also to a login that can read no replica.
+                copies = self.read_copies(&cluster).await.unwrap_or_else(|failure| {
+                    tracing::debug!(%run, %failure, "no replica is compared");
+                    ClusterCopies::default()
+                });
+                standing = RunStanding::of(run, &history, &lease, Some(&copies));
+            }
+            Ok(RunLook {
+                cluster,
+                lease,
+                standing,
+                history,
+                copies,
+            })
+        })
+    }
+
+    /// Whether the run can have another owner. A runner that drives it holds the lease, and a run
+    /// that has finished here has ended everywhere.
+    pub async fn may_be_old_copy(&self, run: RunId) -> bool {
+        let state = self.view().ok().and_then(|journal| journal.state(run));
+        let Some(state) = state.filter(|state| self.lease_cluster(state).is_some()) else {
+            return false;
+        };
+        let is_adoption = |record: &Record| matches!(record.event, Event::RunAdopted { .. });
+        match EndCause::of(&state) {
+            None => {
+                self.driver_of(&state).await.is_none() || self.undriven().await.contains_key(&run)
+            }
+            Some(EndCause::Abandoned | EndCause::Moved) => true,
+            // A closed copy has the changes of its owner on record.
+            Some(EndCause::Completed | EndCause::Failed | EndCause::Cancelled) => {
+                !state.held.is_empty() && self.readable(run).iter().any(is_adoption)
+            }
+        }
+    }
+
+    /// As [`look_at_run`](Self::look_at_run), but only for what [may be an old copy](Self::may_be_old_copy).
+    pub(crate) async fn look_at_copy(&self, run: RunId) -> Option<Result<RunLook, Failure>> {
+        if !self.may_be_old_copy(run).await {
+            return None;
+        }
+        self.look_at_run(&self.first_state(run)?).await
+    }
+
+    /// False if the run's cluster has not shown its lease in this time.
+    pub async fn answers(&self, run: &OpenRun, limit: Duration) -> bool {
+        match self.lease_cluster(run) {
+            Some(id) => self.lease_within(id, limit).await.is_some(),
+            None => true,
+        }
+    }
+
+    pub(crate) async fn lease_within(&self, id: &str, limit: Duration) -> Option<LeaseReading> {
+        let read = async { self.read_lease(&*self.look_at(id).await?).await };
+        tokio::time::timeout(limit, read).await.ok()?.ok()
+    }
+
+    /// Where a run of this journal stands. `None` if only this journal can have it.
+    pub async fn standing(&self, run: RunId) -> Option<RunStanding> {
+        let look = Box::pin(self.look_at_copy(run)).await?;
+        Some(look.map_or_else(|_| RunStanding::unknown(run), |look| look.standing))
+    }
+
+    /// Fails if a request in this journal would not reach the run, or would fork its history.
+    /// Returns why the cluster was not asked, if it does not answer.
+    pub fn refuse_old_copy(&self, run: RunId) -> RunnerFuture<'_, Option<Failure>> {
+        Box::pin(async move {
+            match self.look_at_copy(run).await {
+                Some(Ok(look)) => look.standing.refusal().map_or(Ok(None), Err),
+                Some(Err(failure)) => Ok(Some(failure)),
+                None => Ok(None),
+            }
+        })
+    }
+
+    /// The cluster's replicas and ended histories, and the directory that this journal replicates
+    /// to. A journal in etcd copies nothing, so it reads none.
+    pub(crate) async fn read_copies(
+        &self,
+        cluster: &Arc<Cluster>,
+    ) -> Result<ClusterCopies, Failure> {
+        if self.is_shared() {
+            return Ok(ClusterCopies::default());
+        }
+        let in_cluster = ReplicaSource::Cluster(cluster.clone());
+        let in_cluster = in_cluster.copies_with_ended(self).await;
+        let Some(directory) = ReplicaOptions::default().directory(self.unchecked_dir()?)? else {
+            return in_cluster;
+        };
+        let directory = ReplicaSource::Directory(directory);
+        match (in_cluster, directory.copies_with_ended(self).await) {
+            (Ok(mut copies), Ok(more)) => {
+                copies.extend(more);
+                Ok(copies)
+            }
+            (Ok(copies), Err(failure)) | (Err(failure), Ok(copies)) => {
+                tracing::debug!(%failure, "only one of two places has its replicas read");
+                Ok(copies)
+            }
+            (Err(_), Err(failure)) => Err(failure),
+        }
+    }
+}

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -130,6 +130,20 @@ fn the_index_lists_every_page() -> Result<()> {
     unlisted.retain(|(path, _)| is_page(path) && !listed.contains(path));
     let unlisted: Vec<&PathBuf> = unlisted.iter().map(|(path, _)| path).collect();
     assert!(unlisted.is_empty(), "{unlisted:?}");
+    Ok(())
+}
+
+#[test]
+fn the_workflow_in_the_readme_is_its_source() -> Result<()> {
+    let readme = fs::read_to_string(root().join("README.md"))?;
+    let (_, rest) = readme.split_once("```rust\n").context("no Rust block")?;
+    let (shown, _) = rest.split_once("```").context("the block has no end")?;
+    let shown: Vec<&str> = shown.lines().collect();
+    let source = fs::read_to_string(root().join("workflows/src/network/sdn_to_ovn.rs"))?;
+    let source: Vec<&str> = source.lines().map(str::trim_start).collect();
+    assert!(shown.len() >= 10, "{shown:#?}");
+    let is_in_source = source.windows(shown.len()).any(|lines| lines == shown);
+    assert!(is_in_source, "copy these lines again: {shown:#?}");
     Ok(())
 }
 

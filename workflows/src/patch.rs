@@ -221,6 +221,8 @@ patches! {
         StoppedEtcdStarts = "stopped-etcd-starts",
         /// The hosts of a large cluster reboot as soon as all can have got their request.
         LargeClustersRebootSooner = "large-clusters-reboot-sooner",
+        /// A round, or a change of ovn-central, repeats checks that expired on the way to it.
+        ChecksKeepTheirAge = "checks-keep-their-age",
     }
 }
 

@@ -19,7 +19,7 @@ use super::steps::HostedRun;
 use super::suspension;
 use crate::activities::{Activities, cards};
 use crate::declaration::{Declaration, InputForm, RoleScope};
-use crate::run::{Basis, Clearance, Opening, Rank, Run};
+use crate::run::{Basis, Clearance, Rank, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedEtcdReplace {
@@ -91,14 +91,15 @@ async fn hosted_etcd_replace(
     let approval = member.approve(&shown).await?;
     let basis = match run.settings.windows {
         Some(_) => Basis::Nothing,
-        None => Basis::Checks(Opening::default(), run.now()),
+        // The checks follow, after the snapshot.
+        None => Basis::Later,
     };
     let clearance = disruption.ready(basis).await?;
     let snapshot = take_snapshot(&run).await?;
     let copy = local_copy_task(&snapshot.path);
     member.pause_operator().await?;
-    let found = member.check().await?;
-    let checked = Basis::Checks(clearance.opening(), run.now());
+    let (found, checked) = run.checks(member.check()).await?;
+    let checked = Basis::Checks(clearance.opening(), checked);
     clearance.renew(checked).await?;
     // The approval is for the volume that the gate showed.
     let is_other = shown.claim_uid(name) != found.claim_uid(name);

@@ -297,7 +297,7 @@ impl PoolReplacement<'_> {
         let basis = if run.patched_onward(Patch::PoolDeletionInWindow) {
             Basis::Nothing
         } else {
-            Basis::Checks(Opening::default(), run.now())
+            Basis::WindowOnly(Opening::default())
         };
         let deletion = deletion.ready(basis).await?;
         let delete = DeleteNodePool {

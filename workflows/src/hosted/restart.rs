@@ -57,14 +57,14 @@ async fn hosted_restart(run: Run, input: HostedRestart) -> WorkflowResult<Hosted
     let restart = run.disruption("restart", "restart the control plane", p90(RESTART_TIME));
     let restart = restart.checking(|_| async { check(&run).await.map(drop) });
 
-    let single_replica = check(&run).await?;
+    let (single_replica, checked) = run.checks(check(&run)).await?;
     if single_replica {
         run.agree_on_outage("during the restart").await?;
     }
     let basis = if single_replica || run.settings.windows.is_some() {
         Basis::Nothing
     } else {
-        Basis::Checks(Opening::default(), run.now())
+        Basis::Checks(Opening::default(), checked)
     };
     let restart = restart.ready(basis).await?;
     let evidence = restart_control_plane(&run, Some(&restart)).await?;

@@ -159,8 +159,9 @@ impl HostedRun {
             wait.fail_when_exhausted().await.map(drop)
         };
         let kept = Run::disruption(self, "stopped", "keep it stopped").aside();
-        let basis = Basis::Checks(Opening::default(), self.now());
-        let kept = kept.checking(paused).ready(basis).await?;
+        let kept = kept.ready(Basis::WindowOnly(Opening::default())).await?;
+        // Only a restore needs the wait for the operator.
+        let kept = kept.checking(paused);
         let cluster = self.target();
         let workloads = workloads.to_vec();
         let wait = self.step(AwaitPlaneStopped { cluster, workloads });

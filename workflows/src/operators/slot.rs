@@ -329,7 +329,7 @@ impl ApprovedSlot<'_> {
         if std::mem::take(&mut self.is_untouched) {
             return Ok(());
         }
-        self.clearance.next_round(p90(time));
+        self.clearance.resize(p90(time));
         self.await_window().await
     }
 

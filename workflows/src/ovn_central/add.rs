@@ -53,9 +53,14 @@ impl Central<'_> {
             .starts_if(change.as_ref())
             .await?;
         drop(change);
-        self.await_rollout(&name, members).await?;
-        self.move_monitor(&name, false).await?;
-        self.update_clients(&name).await?;
+        let run = self.run;
+        let joined = run.checks(async {
+            self.await_rollout(&name, members).await?;
+            self.move_monitor(&name, false).await?;
+            self.update_clients(&name).await
+        });
+        let ((), checked) = joined.await?;
+        self.checked = checked;
         self.changes_made += 1;
         Ok(())
     }

@@ -13,12 +13,12 @@ use windlass_activities::ovn_central::members::AwaitMembers;
 use windlass_activities::ovn_central::{Database, MemberPlacement, Raft, RaftMember};
 use windlass_activities::preflight::AcceptChecks as _;
 use windlass_cluster::shell::quote;
-use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
+use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::clients::{list_clients, update_client};
 use super::{CentralChanged, CentralSettings, Pins, UNFINISHED_KEY};
 use crate::patch::Patch;
-use crate::run::{Basis, Clearance, Disruption, Opening, Run, Step};
+use crate::run::{Basis, Checked, Clearance, Disruption, Opening, Run, Step};
 
 /// P90 for a member to leave or join.
 const CHANGE_P90: Duration = Duration::from_secs(45 * 60);
@@ -37,9 +37,10 @@ pub(super) struct Central<'a> {
     pub(super) clients: Vec<OvnClient>,
     /// How many members have left or joined so far.
     pub(super) changes_made: u32,
-    /// The change that was checked, and when.
+    /// The change that was checked.
     pub(super) wanted: CheckCentral,
-    checked_at: Timestamp,
+    /// The last checks: the preflight, the backups, or the waits that end a member's joining.
+    pub(super) checked: Checked,
     /// The latest start of the whole change in its window.
     opening: Opening,
 }
@@ -51,13 +52,13 @@ impl<'a> Central<'a> {
         settings: &'a CentralSettings,
         wanted: CheckCentral,
     ) -> WorkflowResult<Self> {
-        let found = refuse_blockers(run, settings, &wanted).await?;
+        let (found, checked) = run.checks(refuse_blockers(run, settings, &wanted)).await?;
         let node_ips = found.central.node_ips.clone();
         let installation = found.installation.as_ref();
         Ok(Self {
             run,
             settings,
-            checked_at: run.now(),
+            checked,
             clients: list_clients(run, &found).await?,
             placement: installation
                 .map(|it| it.placement.clone())
@@ -76,7 +77,7 @@ impl<'a> Central<'a> {
         let change = self.in_window().checking(|_| self.check_again());
         let basis = match self.settings.windows {
             Some(_) => Basis::Nothing,
-            None => Basis::Checks(Opening::default(), self.checked_at),
+            None => Basis::Checks(Opening::default(), self.checked),
         };
         let change = change.ready(basis).await?;
         if self.settings.windows.is_none() {
@@ -99,10 +100,11 @@ impl<'a> Central<'a> {
             if is_untouched {
                 self.check_again().await?;
             }
-            self.back_up_databases().await
+            self.copy_databases().await
         });
         let spent = self.needs_per_change() * self.changes_made;
-        let checked = Basis::Checks(self.opening.later_by(spent), self.run.now());
+        let checked = self.checked.or_as_recorded(self.run);
+        let checked = Basis::Checks(self.opening.later_by(spent), checked);
         let change = change.ready(checked).await?;
         change.confirm().await?;
         Ok(change)
@@ -154,7 +156,13 @@ impl<'a> Central<'a> {
         )))
     }
 
-    pub(super) async fn back_up_databases(&self) -> WorkflowResult<()> {
+    pub(super) async fn back_up_databases(&mut self) -> WorkflowResult<()> {
+        let ((), checked) = self.run.checks(self.copy_databases()).await?;
+        self.checked = checked;
+        Ok(())
+    }
+
+    async fn copy_databases(&self) -> WorkflowResult<()> {
         let run = self.run;
         for (database, _) in self.clusters(&Database::BOTH) {
             let back_up = run.step(BackUpDatabase {

@@ -10,7 +10,7 @@ use windlass_engine::{Timestamp, WorkflowResult};
 
 use super::disruption::{CHECKS_HOLD, Disruption, Reliance};
 use super::window::{Opening, find_window, in_window, record_if_missed};
-use super::{Boxed, Run, expired};
+use super::{Boxed, Checked, Run, expired};
 use crate::patch::Patch;
 
 /// What the caller has already. Whatever of it has expired is done again before the step starts.
@@ -19,8 +19,10 @@ pub(crate) enum Basis {
     Nothing,
     /// A window that is open.
     Window(Opening),
-    /// A window, and checks that were made at this time.
-    Checks(Opening, Timestamp),
+    /// A window, and checks that have passed.
+    Checks(Opening, Checked),
+    /// A window, which is all that a disruption without checks needs. One that has checks runs them.
+    WindowOnly(Opening),
     /// Nothing, and it is too early to wait for it.
     Later,
 }
@@ -79,8 +81,13 @@ impl<'a> Clearance<'a> {
     pub(crate) async fn renew(&self, basis: Basis) -> WorkflowResult<()> {
         match basis {
             Basis::Nothing => self.decide(self.await_window().await?, false).await?,
-            Basis::Window(opening) => self.decide(opening, false).await?,
-            Basis::Checks(opening, at) => self.note_decision(opening, at),
+            Basis::WindowOnly(opening) if self.disruption.check.is_none() => {
+                self.note_decision(opening, self.disruption.run.now());
+            }
+            Basis::Window(opening) | Basis::WindowOnly(opening) => {
+                self.decide(opening, false).await?;
+            }
+            Basis::Checks(opening, checked) => self.note_decision(opening, checked.at()),
             Basis::Later => self.state().decision = None,
         }
         Ok(())
@@ -134,14 +141,34 @@ impl<'a> Clearance<'a> {
         run.ask(gate, question).await.map(drop)
     }
 
-    /// For checks between two rounds, which the caller has just made. The next one `needs` this long.
-    pub(crate) fn next_round(&self, needs: Duration) {
+    /// For another round in the same window, which `needs` this long.
+    pub(crate) fn next_round(&self, needs: Duration, checked: Checked) {
+        self.resize(needs);
+        self.note_checks(checked.at());
+    }
+
+    /// For the step after a node's drain. The cluster can't pass its checks while that node is out
+    /// of service, so those from before the drain stand.
+    pub(crate) fn after_drain(&self, needs: Duration) {
+        self.resize(needs);
+        if self.may_have_begun() {
+            self.note_checks(self.disruption.run.now());
+        }
+    }
+
+    /// Its next step `needs` this long.
+    pub(crate) fn resize(&self, needs: Duration) {
         let opening = self.opening_for(needs);
         let mut state = self.state();
         state.needs = needs;
         if let Some(decision) = &mut state.decision {
             decision.opening = opening;
-            decision.checked_at = self.disruption.run.now();
+        }
+    }
+
+    fn note_checks(&self, at: Timestamp) {
+        if let Some(decision) = &mut self.state().decision {
+            decision.checked_at = at;
         }
     }
 
@@ -300,14 +327,14 @@ impl<'a> Clearance<'a> {
     }
 
     async fn check(&self, again: bool) -> WorkflowResult<()> {
-        let Disruption { run, check, .. } = &self.disruption;
+        let run = self.disruption.run;
         if self.disruption.is_own_stage {
-            let check = Box::pin(run.at_rest(check(again)));
+            let check = Box::pin(run.at_rest(self.disruption.run_checks(again)));
             Box::pin(run.work_at_rest(check)).await?;
             run.at_rest(Box::pin(run.check_alerts(self.name()))).await?;
             self.state().has_checked_alerts = true;
         } else {
-            check(again).await?;
+            self.disruption.run_checks(again).await?;
         }
         // Between two rounds, a gate would leave the health checks paused.
         if self.disruption.is_in_rounds {

@@ -35,7 +35,7 @@ pub(crate) struct Disruption<'a> {
     /// The P90 duration that must fit a window.
     pub(super) needs: Duration,
     pub(super) is_in_rounds: bool,
-    pub(super) check: Check<'a>,
+    pub(super) check: Option<Check<'a>>,
     pub(super) news: Option<News<'a>>,
 }
 
@@ -67,7 +67,7 @@ impl Run {
             calendar: None,
             needs: Duration::ZERO,
             is_in_rounds: false,
-            check: Box::new(|_| Box::pin(async { Ok(()) })),
+            check: None,
             news: None,
         }
     }
@@ -113,7 +113,7 @@ impl<'a> Disruption<'a> {
         mut self,
         check: impl Fn(bool) -> F + Send + Sync + 'a,
     ) -> Self {
-        self.check = Box::new(move |again| Box::pin(check(again)));
+        self.check = Some(Box::new(move |again| Box::pin(check(again))));
         self
     }
 
@@ -159,6 +159,13 @@ impl<'a> Disruption<'a> {
             // The next window is later, or the calendar has run out.
             Ok(_) | Err(WorkflowError::Activity { .. }) => Ok(None),
             Err(other) => Err(other),
+        }
+    }
+
+    pub(super) fn run_checks(&self, again: bool) -> Boxed<'a, ()> {
+        match &self.check {
+            Some(check) => check(again),
+            None => Box::pin(async { Ok(()) }),
         }
     }
 

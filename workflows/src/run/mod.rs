@@ -3,6 +3,7 @@
 
 pub(crate) mod alerts;
 mod chance;
+mod checked;
 mod clearance;
 mod disruption;
 mod extras;
@@ -35,6 +36,7 @@ use crate::patch::Patch;
 use crate::recorded::is_own_pause;
 
 pub(crate) use chance::Chance;
+pub(crate) use checked::Checked;
 pub(crate) use clearance::{Basis, Clearance};
 pub(crate) use disruption::{Disruption, ROUND_CHECKS};
 pub use extras::Extras;
@@ -74,6 +76,8 @@ struct State {
     reverts_running: u32,
     /// Whether any step may have run.
     has_worked: bool,
+    /// How many steps have read something with success.
+    reads: u64,
     /// The ranks of changes that stay on record without being reverted.
     left: Vec<Rank>,
     /// For the person who reads why the run ended early.

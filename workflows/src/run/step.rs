@@ -298,6 +298,7 @@ impl<'a> UntypedStep<'a> {
         let may_have_begun = !call.has_not_begun();
         self.may_have_begun |= may_have_begun;
         self.run.state().has_worked |= may_have_begun;
+        self.run.state().reads += u64::from(self.effect == Effect::Observe && outcome.is_ok());
         (outcome, may_have_begun)
     }
 

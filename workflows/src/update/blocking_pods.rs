@@ -91,7 +91,7 @@ impl Rollout<'_> {
                 return Ok(());
             }
         };
-        let clearance = disruption.ready(Basis::Checks(opening, run.now())).await?;
+        let clearance = disruption.ready(Basis::WindowOnly(opening)).await?;
         let step = run.step(DeleteBlockingPod {
             deletion: watch.deletion.clone(),
             pod: pod.clone(),

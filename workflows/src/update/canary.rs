@@ -215,7 +215,7 @@ async fn drain(
             ));
             continue;
         };
-        let start = start.ready(Basis::Checks(opening, run.now())).await?;
+        let start = start.ready(Basis::WindowOnly(opening)).await?;
         let drained = run.step(drain).starts(&start).interruptible().await?;
         notes.push(format!(
             "node {node} is cordoned and {} pods were evicted",

@@ -253,7 +253,7 @@ impl<'a> Playbooks<'a> {
             Some(opening) if opening.latest_start().is_some_and(|latest| now >= latest) => {
                 return Ok(false);
             }
-            Some(opening) => Basis::Checks(opening, now),
+            Some(opening) => Basis::WindowOnly(opening),
             None => Basis::Nothing,
         };
         let start = start.ready(basis).await?;
@@ -410,7 +410,7 @@ impl<'a> Playbooks<'a> {
             pause_health_checks(run, Reboots::AtOnce).await?;
             if !host.is_down {
                 drain(run, node, start).await?;
-                start.next_round(self.settings.playbook_needs());
+                start.after_drain(self.settings.playbook_needs());
             }
             let playbook = RunPlaybook {
                 node: node.clone(),

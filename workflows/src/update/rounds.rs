@@ -120,7 +120,8 @@ impl Rounds<'_> {
             }
             let until = self.rollout.clearance.opening().latest_start();
             let waiting = self.seen.waiting;
-            self.see(self.follow(RoundGoal::Room, until).await?);
+            let (seen, healthy) = run.checks(self.follow(RoundGoal::Room, until)).await?;
+            self.see(seen);
             if self.seen.waiting < waiting {
                 // A late choice belongs to the last round.
                 let accounts = &self.rollout.workers.safeguards.accounts;
@@ -135,7 +136,8 @@ impl Rounds<'_> {
             let needs = workers
                 .settings
                 .round_needs(self.seen.nodes, &self.rollout.gate.took());
-            clearance.next_round(needs + workers.playbooks.reserve(&self.seen.pool));
+            let needs = needs + workers.playbooks.reserve(&self.seen.pool);
+            clearance.next_round(needs, healthy.or_as_recorded(run));
             if let Some(probe) = workers.safeguards.probe(clearance.name()) {
                 match probe.fail_when_exhausted().await {
                     // The next decision probes again and asks, with the pool at rest.

@@ -64,7 +64,7 @@ impl NodeUpgrade<'_> {
                 return run.finish_disruption().await;
             };
             run.calm().await?;
-            clearance.next_round(DRAIN + DOWNTIME);
+            clearance.resize(DRAIN + DOWNTIME);
             if !is_expired(&failure) {
                 run.ask_to_retry(&gate, &mut asked, failure).await?;
             }
@@ -109,7 +109,7 @@ impl NodeUpgrade<'_> {
         cordon(run, name).await?;
         drain(run, name, clearance).await?;
         // The step asks etcd itself, right before the shutdown.
-        clearance.next_round(DOWNTIME);
+        clearance.after_drain(DOWNTIME);
         hold_power(run, &node, None)?;
         let upgrade = self.upgrade(&node, Stop::Guest);
         let summary = upgrade.summary();
@@ -222,7 +222,7 @@ impl NodeUpgrade<'_> {
             let start =
                 (start.aside().in_rounds()).within(input.settings.windows.as_ref(), DOWNTIME);
             let why = if let Some(opening) = start.open_window().await? {
-                let start = start.ready(Basis::Checks(opening, run.now())).await?;
+                let start = start.ready(Basis::WindowOnly(opening)).await?;
                 let step = run.step(self.upgrade(node, Stop::Power));
                 match step.approved(&approval).starts(&start).await {
                     Err(WorkflowError::Activity { error, .. }) => error.message,

@@ -31,8 +31,9 @@ impl Migration<'_> {
         let found = self.refuse_blockers().await?;
         let limit = Duration::from_secs(self.input.health_seconds.unwrap_or(HEALTH_SECONDS));
         let health = self.run.step(CheckHealth::default());
-        health.timeout(limit).retry(RetryPolicy::default()).await?;
-        self.seen().healthy_at = self.run.now();
+        let health = health.timeout(limit).retry(RetryPolicy::default());
+        let (_, healthy) = self.run.checks(health.into_future()).await?;
+        self.seen().healthy = healthy;
         Ok(found)
     }
 

@@ -17,12 +17,12 @@ use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::check::MigrationReport;
 use windlass_activities::network::reboot::RebootMethod;
 use windlass_activities::openshift::pool::PoolState;
-use windlass_engine::{Timestamp, WorkflowResult};
+use windlass_engine::WorkflowResult;
 
 pub(super) use early_end::Unfinished;
 
 use super::NetworkMigration;
-use crate::run::{Opening, Run};
+use crate::run::{Checked, Opening, Run};
 use crate::steps::accounts::Accounts;
 
 /// One run's migration from one plugin to another.
@@ -41,7 +41,7 @@ pub(crate) struct Migration<'a> {
 #[derive(Default)]
 struct Seen {
     nodes: u32,
-    healthy_at: Timestamp,
+    healthy: Checked,
     /// Whether the migration is on record as unfinished.
     is_recorded: bool,
     has_first_window: bool,

@@ -7,11 +7,11 @@ use windlass_activities::network::check::MigrationReport;
 use windlass_activities::network::infer::{InferStep, Inferred};
 use windlass_activities::network::operator::PrepareMigration;
 use windlass_activities::network::prepared::CheckPrepared;
-use windlass_engine::{Timestamp, WorkflowResult};
+use windlass_engine::WorkflowResult;
 
 use super::{Migration, Unfinished, count_nodes};
 use crate::patch::Patch;
-use crate::run::{Basis, Clearance, Disruption, Opening, Step};
+use crate::run::{Basis, Checked, Clearance, Disruption, Opening, Step};
 use crate::steps::health_checks::{Reboots, pause_health_checks};
 
 /// P90 for the first node to drain and reboot on bare metal. A large cluster's full rollout fits no
@@ -72,7 +72,7 @@ impl Migration<'_> {
             if asked > 0 {
                 let rollouts = self.rollouts_in_window();
                 let rollouts = rollouts.checking(|_| self.await_health("in-first-window"));
-                let expired = Basis::Checks(Opening::default(), Timestamp::default());
+                let expired = Basis::Checks(Opening::default(), Checked::default());
                 let rollouts = rollouts.ready(expired).await?;
                 rollouts.confirm().await?;
                 Box::pin(self.request_preparation(&rollouts, &mut Vec::new())).await?;
@@ -125,8 +125,8 @@ impl Migration<'_> {
         let rollouts = self.rollouts_in_window();
         let rollouts = rollouts.checking(|_| self.await_health("in-first-window"));
         let opening = self.seen().opening;
-        let healthy_at = self.seen().healthy_at;
-        let rollouts = rollouts.ready(Basis::Checks(opening, healthy_at)).await?;
+        let healthy = self.seen().healthy;
+        let rollouts = rollouts.ready(Basis::Checks(opening, healthy)).await?;
         rollouts.confirm().await?;
         Ok(rollouts)
     }

@@ -68,7 +68,7 @@ impl Migration<'_> {
         if self.input.windows.is_some() {
             return outage.ready(Basis::Nothing).await;
         }
-        let checked = Basis::Checks(Opening::default(), self.seen().healthy_at);
+        let checked = Basis::Checks(Opening::default(), self.seen().healthy);
         let outage = outage.ready(checked).await?;
         outage.confirm().await?;
         Ok(outage)

@@ -42,9 +42,9 @@ impl Migration<'_> {
         pools: &[PoolState],
         name: &str,
     ) -> WorkflowResult<()> {
-        self.await_pools(pools, true, name).await?;
+        let ((), healthy) = self.run.checks(self.await_pools(pools, true, name)).await?;
         self.nodes_are_back();
-        self.seen().healthy_at = self.run.now();
+        self.seen().healthy = healthy;
         Ok(())
     }
 
@@ -75,8 +75,9 @@ impl Migration<'_> {
 
     pub(crate) async fn await_health(&self, name: &str) -> WorkflowResult<()> {
         let wait = self.run.step(CheckHealth::default());
-        wait.or_ask(format!("health-{name}")).await?;
-        self.seen().healthy_at = self.run.now();
+        let wait = wait.or_ask(format!("health-{name}")).into_future();
+        let (_, healthy) = self.run.checks(wait).await?;
+        self.seen().healthy = healthy;
         Ok(())
     }
 

@@ -1,13 +1,28 @@
 //! The pods of a hosted control plane that hang, with the events that explain them.
 
+use std::time::Duration;
+
 use windlass_cluster::views::hosted::PlaneEvent;
-use windlass_cluster::views::{Pod, View as _};
+use windlass_cluster::views::{Pod, View as _, timestamp};
 use windlass_cluster::{Cluster, Query};
-use windlass_common::condition::{Concern, Reason, pod_trouble};
-use windlass_engine::ActivityError;
+use windlass_common::condition::{Concern, Reason, pod_trouble, unschedulable};
+use windlass_engine::{ActivityError, Timestamp};
 use windlass_openshift::preflight::OptionalRead;
 
 use crate::target::HostedRef;
+
+/// An autoscaler would have added a node by then.
+const NEVER_PLACED: Duration = Duration::from_secs(30 * 60);
+
+/// A control plane needs each of its pods, so one that finds no node calls a person.
+fn concern(pod: &Pod, now: Timestamp) -> Concern {
+    let created = pod.metadata.creation_timestamp.as_ref().map(timestamp);
+    if unschedulable(pod).is_some() && created.is_some_and(|at| now.since(at) >= NEVER_PLACED) {
+        Concern::Broken
+    } else {
+        Concern::Slow
+    }
+}
 
 /// The newest warning about each of the pod's claims while it is pending, and about the pod.
 fn warnings(pod: &Pod, events: &[PlaneEvent]) -> String {
@@ -52,7 +67,7 @@ pub(crate) async fn stuck_pods(
     let reason = |pod: &Pod| {
         let name = pod.name();
         let what = pod_trouble(pod, now)? + &warnings(pod, events.all());
-        let reason = Reason::waiting(format!("pod {name}"), what).graded(Concern::Slow);
+        let reason = Reason::waiting(format!("pod {name}"), what).graded(concern(pod, now));
         Some(reason.look(format!("{} describe pod {name}", cluster.oc())))
     };
     Ok(pods.iter().filter_map(reason).collect())
@@ -70,6 +85,23 @@ mod tests {
         view(
             json!({"metadata": {"uid": "u1"}, "spec": {"volumes": volumes}, "status": {"phase": phase}}),
         )
+    }
+
+    #[test]
+    fn a_pod_that_finds_no_node_for_half_an_hour_needs_a_person() {
+        let created = Timestamp::default();
+        for (reason, minutes, expect) in [
+            ("Unschedulable", 29, Concern::Slow),
+            ("Unschedulable", 30, Concern::Broken),
+            ("", 30, Concern::Slow),
+        ] {
+            let pod: Pod = view(json!({
+                "metadata": {"creationTimestamp": created.to_datetime().to_rfc3339()},
+                "status": {"conditions": [{"type": "PodScheduled", "reason": reason}]},
+            }));
+            let now = created.plus(Duration::from_secs(minutes * 60));
+            assert_eq!(concern(&pod, now), expect);
+        }
     }
 
     #[test]

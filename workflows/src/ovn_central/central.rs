@@ -35,6 +35,8 @@ pub(super) struct Central<'a> {
     /// The current members.
     pub(super) node_ips: Vec<IpAddr>,
     pub(super) clients: Vec<OvnClient>,
+    /// Advice on the clients' pods that have found no node since the last change.
+    unplaced: Vec<String>,
     /// How many members have left or joined so far.
     pub(super) changes_made: u32,
     /// The change that was checked.
@@ -65,6 +67,7 @@ impl<'a> Central<'a> {
                 .unwrap_or_default(),
             node_ips,
             found,
+            unplaced: Vec::new(),
             changes_made: 0,
             opening: Opening::default(),
             wanted,
@@ -256,7 +259,7 @@ impl<'a> Central<'a> {
             from: self.found.central.node_ips.clone(),
             to: self.node_ips.clone(),
             evidence: [self.run.evidence(), seen].concat(),
-            follow_up: self.follow_up(),
+            follow_up: [self.unplaced.clone(), self.follow_up()].concat(),
         })
     }
 
@@ -283,8 +286,10 @@ impl<'a> Central<'a> {
 
     /// Sets the current member addresses on every client workload.
     pub(super) async fn update_clients(&mut self, name: &str) -> WorkflowResult<()> {
+        self.unplaced.clear();
         for client in &mut self.clients {
-            update_client(self.run, name, client, &self.node_ips).await?;
+            let unplaced = update_client(self.run, name, client, &self.node_ips).await?;
+            self.unplaced.extend(unplaced);
             client.addresses.clone_from(&self.node_ips);
         }
         Ok(())

@@ -11,12 +11,13 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::run::Run;
 
+/// Returns what a person should do about pods that find no node.
 pub(super) async fn update_client(
     run: &Run,
     name: &str,
     client: &OvnClient,
     addresses: &[IpAddr],
-) -> WorkflowResult<()> {
+) -> WorkflowResult<Vec<String>> {
     let workload = &client.name;
     run.status(format!("updating the database addresses of {workload}"));
     let set = run.step(SetDatabaseAddresses {
@@ -29,8 +30,10 @@ pub(super) async fn update_client(
         addresses: addresses.to_vec(),
     });
     let rolled = wait.or_ask(format!("await-{workload}-{name}")).await?;
+    let advice = |pod: &String| format!("add a node, or lower the replicas of {workload}: {pod}");
+    let unplaced = rolled.unplaced.iter().map(advice).collect();
     if !client.on_delete && !rolled.held_up {
-        return Ok(());
+        return Ok(unplaced);
     }
     // Older versions don't restart their pods, and a dead node stalls newer ones. Go node by node,
     // because a restart interrupts that node's traffic.
@@ -43,7 +46,7 @@ pub(super) async fn update_client(
         let client = client.clone();
         run.step(RestartOvsPod { client, pod }).or_ask(gate).await?;
     }
-    Ok(())
+    Ok(unplaced)
 }
 
 /// Lists the client workloads. All must have the addresses of ovn-central, but for those that leave.

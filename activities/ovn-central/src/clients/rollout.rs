@@ -10,6 +10,7 @@ use windlass_cluster::views::{DaemonSet, Deployment, Pod, Status, View as _};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use windlass_common::condition::unschedulable;
 use windlass_common::rbac::Permission;
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
@@ -29,7 +30,7 @@ const LIMIT: Duration = Duration::from_secs(60 * 60);
 /// ready.
 const HELD_UP_AFTER: Duration = Duration::from_secs(60);
 
-/// Waits until every pod of a workload has the new addresses and is ready.
+/// Waits until every pod of a workload has the new addresses and is ready, unless it can't be placed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitClient {
     pub client: OvnClient,
@@ -43,6 +44,9 @@ pub struct ClientRolledOut {
     /// `maxUnavailable`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub held_up: bool,
+    /// One line for each pod that finds no node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unplaced: Vec<String>,
 }
 
 impl ClusterActivity for AwaitClient {
@@ -58,6 +62,7 @@ impl ClusterActivity for AwaitClient {
         Some(ClientRolledOut {
             evidence: windlass_common::text::requests::ASSUMED.to_owned(),
             held_up: false,
+            unplaced: Vec::new(),
         })
     }
 
@@ -76,6 +81,7 @@ impl ClusterActivity for AwaitClient {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ClientRolledOut, ActivityError> {
         let mut still = RolloutStall::default();
+        let mut no_room = RolloutStall::default();
         let client = &self.client;
         let mut until = cx.now().plus(LIMIT);
         let mut fewest_stale = usize::MAX;
@@ -93,11 +99,13 @@ impl ClusterActivity for AwaitClient {
                 addresses: &self.addresses,
                 pods: &pods,
             };
-            let why = match look.judge(&found) {
+            let lacks_nodes = no_room.lasts(look.only_unplaced(&found), cx.now());
+            let why = match look.judge(&found, lacks_nodes) {
                 Ok(evidence) => {
                     return Ok(ClientRolledOut {
                         evidence: format!("{}: {evidence}", client.name),
                         held_up: false,
+                        unplaced: look.unplaced(),
                     });
                 }
                 Err(why) => format!("{}: {why}", client.name),
@@ -106,6 +114,7 @@ impl ClusterActivity for AwaitClient {
                 return Ok(ClientRolledOut {
                     evidence: format!("{why}{}", pods.left_out()),
                     held_up: true,
+                    unplaced: Vec::new(),
                 });
             }
             let stale = pods.pods.iter().filter(|pod| look.is_stale(pod)).count();
@@ -152,10 +161,11 @@ pub(super) struct ClientObservation<'a> {
 }
 
 impl ClientObservation<'_> {
-    /// Returns evidence that the rollout is done, or why it is not.
-    fn judge(&self, found: &ClientWorkload) -> Result<String, String> {
+    /// Returns evidence that the rollout is done, or why it is not. `lacks_nodes` says that only pods
+    /// that can't be placed have been missing for a while.
+    fn judge(&self, found: &ClientWorkload, lacks_nodes: bool) -> Result<String, String> {
         match found {
-            ClientWorkload::Deployment(deployment) => self.deployment(deployment),
+            ClientWorkload::Deployment(deployment) => self.deployment(deployment, lacks_nodes),
             ClientWorkload::DaemonSet(set) if set.spec.update_strategy.kind == "OnDelete" => {
                 let evidence =
                     "it is updated; its pods pick that up once they are deleted".to_owned();
@@ -169,7 +179,7 @@ impl ClientObservation<'_> {
         }
     }
 
-    fn deployment(&self, deployment: &Deployment) -> Result<String, String> {
+    fn deployment(&self, deployment: &Deployment, lacks_nodes: bool) -> Result<String, String> {
         let progress = of_deployment(deployment);
         if let Some(stale) = self.pods.within_reach().find(|pod| self.is_stale(pod)) {
             return Err(self.waiting(
@@ -188,7 +198,8 @@ impl ClientObservation<'_> {
             .count();
         let lacking = || self.pods.pods.iter().filter(|pod| !pod.is_ready());
         // With a dead node a pod may never start; it is enough that all others are up.
-        let rest_is_lost = replaced && ready > 0 && lacking().all(|pod| self.is_lost(pod));
+        let rest_is_lost =
+            replaced && ready > 0 && (lacks_nodes || lacking().all(|pod| self.is_lost(pod)));
         if progress == WorkloadProgress::Done || rest_is_lost {
             return Ok(format!(
                 "{ready} pods with the new addresses are ready{}",
@@ -238,6 +249,33 @@ impl ClientObservation<'_> {
             .map(|pod| pod.uid_text().to_owned())
             .collect();
         (held && !stale.is_empty()).then_some(stale)
+    }
+
+    /// A Deployment's pods that find no node, if all others are ready. One that terminates may still
+    /// make room.
+    fn only_unplaced(&self, found: &ClientWorkload) -> Option<Vec<String>> {
+        let (unplaced, placed): (Vec<&Pod>, Vec<&Pod>) = self
+            .pods
+            .pods
+            .iter()
+            .partition(|pod| unschedulable(pod).is_some());
+        let rests = |pod: &&Pod| {
+            self.pods.is_out_of_reach(pod)
+                || pod.is_ready() && pod.metadata.deletion_timestamp.is_none()
+        };
+        let applies = matches!(found, ClientWorkload::Deployment(_))
+            && !unplaced.is_empty()
+            && placed.iter().all(rests);
+        let uids = unplaced.iter().map(|pod| pod.uid_text().to_owned());
+        applies.then(|| uids.collect())
+    }
+
+    fn unplaced(&self) -> Vec<String> {
+        let line = |pod: &Pod| {
+            let why = unschedulable(pod)?;
+            Some(format!("pod {} finds no node: {why}", pod.name()))
+        };
+        self.pods.pods.iter().filter_map(line).collect()
     }
 
     /// Checks that the desired number of nodes have a pod.

@@ -335,6 +335,36 @@ async fn restarts_pods_of_a_daemon_set_stalled_by_a_dead_node() {
     assert!(!done.unwrap().already);
 }
 
+/// Catches: the wait asks for a third pod on two nodes; it ends while a placed pod is not ready.
+#[tokio::test(start_paused = true)]
+async fn a_pod_that_finds_no_node_is_named_and_not_awaited() {
+    let server = FakeApiServer::healthy();
+    let mut deployment = workload("ovs-ovn", "1,2");
+    deployment["spec"]["replicas"] = json!(3);
+    deployment["status"] = json!({
+        "observedGeneration": 1, "replicas": 3, "updatedReplicas": 3, "availableReplicas": 2,
+    });
+    put(&server, ClientKind::Deployment, deployment);
+    server.put(&pod("master-0", "a", "1,2", true));
+    server.put(&pod("master-1", "b", "1,2", false));
+    let mut third = pod("", "c", "1,2", false);
+    third.spec.node_name = None;
+    third.status.conditions = serde_json::from_value(json!([
+        {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "full"},
+    ]))
+    .unwrap();
+    server.put(&third);
+    let cluster = server.cluster().await;
+    let wait = || AwaitClient {
+        client: client(ClientKind::Deployment, "ovs-ovn", "1,2,3"),
+        addresses: ips("1,2"),
+    };
+    assert!(stuck(&cluster, wait()).await.contains("pod ovs-b"));
+    server.put(&pod("master-1", "b", "1,2", true));
+    let done = wait().run(attempt(&cluster).0).await.unwrap();
+    assert_eq!(done.unplaced, ["pod ovs-c finds no node: full"]);
+}
+
 async fn stuck(cluster: &Arc<Cluster>, wait: AwaitClient) -> String {
     let error = wait.run(attempt(cluster).0).await.unwrap_err();
     assert_eq!(

@@ -5,8 +5,35 @@
 //! a pool with another image or none. Source: the machine-config operator's `getConfigAndBuild` and
 //! `CheckNodeCandidacyForUpdate`.
 
+use std::time::Duration;
+
 use windlass_cluster::views::{MachineConfigPool, MachineOsConfig, Node, View as _};
-use windlass_cluster::{CallError, Cluster, Query};
+use windlass_cluster::{CallError, Cluster, PoolName, Query};
+use windlass_common::condition::recorded::SubjectKind;
+use windlass_common::condition::{Concern, Reason, Verdict};
+use windlass_common::poll;
+use windlass_engine::{ActivityContext, ActivityError, Timestamp};
+
+/// A build that takes longer has probably failed.
+const LONGEST_BUILD: Duration = Duration::from_secs(60 * 60);
+
+/// Waits while the pool's image is built, but no longer than `until`.
+pub(crate) async fn await_image(
+    cx: &ActivityContext<Cluster>,
+    pool: &PoolName,
+    until: Option<Timestamp>,
+) -> Result<(), ActivityError> {
+    let began = cx.now();
+    let observe = || async move {
+        let images = ImageMode::read(cx.world()).await?;
+        let build = images.build(pool, cx.now().since(began));
+        let build = build.filter(|_| until.is_none_or(|until| cx.now() < until));
+        Ok::<_, ActivityError>(Verdict::from_reasons(Vec::from_iter(build), String::new))
+    };
+    poll::until_met(cx, 1, &|| Box::pin(observe()))
+        .await
+        .map(drop)
+}
 
 /// The images that are built on a cluster, by pool.
 #[derive(Debug, Default)]
@@ -28,6 +55,24 @@ impl ImageMode {
         self.configs
             .iter()
             .find(|config| config.spec.machine_config_pool.name == pool)
+    }
+
+    /// Whether the pool's controller waits for an image. It then chooses no node.
+    pub(crate) fn is_building(&self, pool: &PoolName) -> bool {
+        self.build(pool, Duration::ZERO).is_some()
+    }
+
+    /// The pool's build, for a wait that has lasted this long.
+    fn build(&self, pool: &PoolName, waited: Duration) -> Option<Reason> {
+        let config = self.of_pool(pool.as_str()).filter(|it| it.is_building())?;
+        let what = format!("waits for the image of MachineOSConfig {}", config.name());
+        let reason = Reason::waiting(SubjectKind::Pool.named(pool), what)
+            .look("oc get machineosbuilds".to_owned());
+        if waited < LONGEST_BUILD {
+            return Some(reason);
+        }
+        let remedy = "the build may have failed; fix its cause, and have the image built again";
+        Some(reason.remedy(remedy).graded(Concern::Broken))
     }
 
     /// Why nodes that move from one pool to another would reboot, if they would.
@@ -204,5 +249,23 @@ mod tests {
             [None, Some(IMAGE)],
             Some("node worker-1 runs an image that was built for its pool"),
         );
+    }
+
+    #[test]
+    fn a_round_waits_for_its_own_pools_build_and_calls_a_person_after_an_hour() {
+        let mut building = built_for("worker");
+        building.status.current_image_pull_spec.clear();
+        let images = ImageMode {
+            configs: vec![building, built_for("infra")],
+        };
+        for (pool, minutes, concern) in [
+            ("worker", 59, Some(Concern::Waiting)),
+            ("worker", 60, Some(Concern::Broken)),
+            ("infra", 60, None),
+            ("master", 60, None),
+        ] {
+            let build = images.build(&PoolName::new(pool), Duration::from_secs(minutes * 60));
+            assert_eq!(build.map(|it| it.concern), concern, "{pool}");
+        }
     }
 }

@@ -13,7 +13,7 @@ use windlass_common::card::{
 };
 use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{Reason, Round, Verdict, moves};
-use windlass_common::rbac::{PATCH_POOL, Permission, WAIT};
+use windlass_common::rbac::{LIST_OS_CONFIGS, PATCH_POOL, Permission, WAIT};
 use windlass_common::text::requests::patch_line;
 use windlass_common::wait::{STALL, WaitOptions, blocked_now, wait_for};
 use windlass_engine::{
@@ -22,6 +22,7 @@ use windlass_engine::{
 
 use crate::guard;
 use crate::guard::urgent::rolls_by_hand;
+use crate::image_mode::{ImageMode, await_image};
 use crate::pause::{pause_again, paused_line};
 use crate::pool::{RENDER_LIMIT, rollout_limit};
 use crate::rhel::nodes::{RhelNode, stalled};
@@ -199,7 +200,8 @@ impl ClusterActivity for FindRollout {
 }
 
 /// Unpauses a pool until its controller has chosen nodes, and pauses it again. Does nothing if the
-/// pool has another target or rolls by hand, or nodes were chosen since this look at it.
+/// pool has another target, rolls by hand or waits for its image, or nodes were chosen since this
+/// look at it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OpenRound {
     #[serde(flatten)]
@@ -248,7 +250,7 @@ impl ClusterActivity for OpenRound {
     }
 
     fn permissions() -> Vec<Permission> {
-        [WAIT, &[PATCH_POOL]].concat()
+        [WAIT, &[PATCH_POOL, LIST_OS_CONFIGS]].concat()
     }
 
     /// The controller may have to restart before it observes the pause.
@@ -269,9 +271,14 @@ impl ClusterActivity for OpenRound {
         let cluster = cx.world();
         let pool = &self.seen.pool;
         let at_least = STALL.mul_f64(cluster.clock_speed());
-        let before = tokio::select! {
+        let look = async {
+            let images = ImageMode::read(cluster).await?;
+            let seen = self.seen.when(&cx, |_, _| Ok(Vec::new())).await?;
+            Ok::<_, ActivityError>((seen, images.is_building(pool)))
+        };
+        let (before, is_building) = tokio::select! {
             biased;
-            seen = self.seen.when(&cx, |_, _| Ok(Vec::new())) => seen?,
+            found = look => found?,
             () = cx.sleep(FIRST_LOOK.max(at_least)) => {
                 return Err(ActivityError::transient("api-lost", "the API server does not answer"));
             }
@@ -281,7 +288,7 @@ impl ClusterActivity for OpenRound {
             .borrow()
             .pool(pool)
             .is_some_and(rolls_by_hand);
-        if is_by_hand || self.seen.is_overtaken_by(&before) {
+        if is_by_hand || is_building || self.seen.is_overtaken_by(&before) {
             return Ok(PoolProgress {
                 is_round_skipped: true,
                 ..before
@@ -451,7 +458,7 @@ impl ClusterActivity for AwaitRound {
     }
 
     fn permissions() -> Vec<Permission> {
-        WAIT.to_vec()
+        [WAIT, &[LIST_OS_CONFIGS]].concat()
     }
 
     /// A plan has one round stand for all, and for the time of the last nodes too.
@@ -481,6 +488,10 @@ impl ClusterActivity for AwaitRound {
                 && !self.is_over(&cx);
             if !opens_next {
                 return Ok(seen);
+            }
+            if ImageMode::read(cx.world()).await?.is_building(&seen.pool) {
+                await_image(&cx, &seen.pool, self.until).await?;
+                continue;
             }
             let draining = cx.world().snapshots().borrow().draining_since.clone();
             blocked = blocked_now(cx.world(), &draining, cx.now()).await?;

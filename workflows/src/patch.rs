@@ -223,6 +223,8 @@ patches! {
         LargeClustersRebootSooner = "large-clusters-reboot-sooner",
         /// A round, or a change of ovn-central, repeats checks that expired on the way to it.
         ChecksKeepTheirAge = "checks-keep-their-age",
+        /// A pod's deletion has the checks of a round, and its window includes the end of the drain.
+        DeletionsAreChecked = "deletions-are-checked",
     }
 }
 

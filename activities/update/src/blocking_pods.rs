@@ -10,10 +10,13 @@ use windlass_cluster::{CallError, Cluster, NodeName, PoolName, Query, Snapshot};
 use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::drain::{BudgetIndex, PodDeletion};
 use windlass_common::rbac::{Permission, WAIT};
-use windlass_common::wait::announce_deletion;
+use windlass_common::wait::{PodFate, announce_fate};
 use windlass_engine::{ActivityContext, ActivityError, FailureKind, OutcomeCheck, Timestamp};
 
 const BETWEEN_LOOKS: Duration = Duration::from_secs(30);
+
+/// The grace period of a pod that states none.
+const DEFAULT_GRACE_SECONDS: u64 = 30;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct BlockingPod {
@@ -23,6 +26,13 @@ pub struct BlockingPod {
     pub node: NodeName,
     /// As `namespace/name`.
     pub budgets: Vec<String>,
+}
+
+impl BlockingPod {
+    fn announce(&self, fate: PodFate, now: Timestamp) {
+        let name = format!("{}/{}", self.namespace, self.name);
+        announce_fate(&self.node, name, fate, now);
+    }
 }
 
 impl fmt::Display for BlockingPod {
@@ -41,6 +51,15 @@ impl fmt::Display for BlockingPod {
     }
 }
 
+/// A pod that blocks a drain, and that the option covers.
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct Candidate {
+    pod: BlockingPod,
+    grace_seconds: u32,
+    /// Whether it is ready, and its PDB has fewer healthy pods than it expects. It then stays.
+    is_needed: bool,
+}
+
 /// A watch that returns once a pod has blocked a drain for long enough. It measures that time
 /// itself, since a node may have been cordoned long before its drain.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -52,8 +71,8 @@ pub struct WatchBlockingPods {
     /// When each pod, by its UID, was first seen to block.
     pub since: BTreeMap<String, Timestamp>,
     pub not_before: Timestamp,
-    /// After a failed deletion, a blocked drain needs a person again.
-    pub has_failed: bool,
+    /// Why the last deletion did not happen. A blocked drain then needs a person again.
+    pub held_back: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -61,6 +80,8 @@ pub struct OverduePod {
     pub pod: BlockingPod,
     /// For the next watch. The other pods of its PDBs are left out, so their time starts again.
     pub since: BTreeMap<String, Timestamp>,
+    #[serde(default)]
+    pub grace_seconds: u32,
 }
 
 impl ClusterActivity for WatchBlockingPods {
@@ -81,14 +102,14 @@ impl ClusterActivity for WatchBlockingPods {
     }
 
     async fn run(mut self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
-        cx.sleep(self.not_before.since(cx.now())).await;
+        if self.held_back.is_none() {
+            cx.sleep(self.not_before.since(cx.now())).await;
+        }
         loop {
             match self.look(cx.world()).await {
                 Ok(pods) => {
-                    if !self.has_failed {
-                        for pod in &pods {
-                            announce_deletion(&pod.node, cx.now());
-                        }
+                    for found in &pods {
+                        found.pod.announce(self.fate(found), cx.now());
                     }
                     if let Some(overdue) = self.overdue(&pods, cx.now()) {
                         return Ok(Some(overdue));
@@ -104,7 +125,7 @@ impl ClusterActivity for WatchBlockingPods {
 }
 
 impl WatchBlockingPods {
-    async fn look(&self, cluster: &Cluster) -> Result<Vec<BlockingPod>, ActivityError> {
+    async fn look(&self, cluster: &Cluster) -> Result<Vec<Candidate>, ActivityError> {
         let nodes = self.draining(&cluster.snapshots().borrow());
         let mut found = Vec::new();
         if !nodes.is_empty() {
@@ -126,18 +147,29 @@ impl WatchBlockingPods {
         nodes
     }
 
-    /// Notes which pods block now, and returns one whose time is up.
-    fn overdue(&mut self, pods: &[BlockingPod], now: Timestamp) -> Option<OverduePod> {
+    fn fate(&self, found: &Candidate) -> PodFate {
+        match &self.held_back {
+            _ if found.is_needed => PodFate::Needed,
+            Some(why) => PodFate::HeldBack(why.clone()),
+            None => PodFate::Deleted,
+        }
+    }
+
+    /// Notes which pods may be deleted now, and returns one whose time is up.
+    fn overdue(&mut self, found: &[Candidate], now: Timestamp) -> Option<OverduePod> {
+        let found = || found.iter().filter(|it| !it.is_needed);
         let before = std::mem::take(&mut self.since);
-        for pod in pods {
+        for Candidate { pod, .. } in found() {
             let since = before.get(&pod.uid).copied().unwrap_or(now);
             self.since.insert(pod.uid.clone(), since);
         }
-        let pod = pods.iter().min_by_key(|pod| self.since[&pod.uid])?;
-        if now.since(self.since[&pod.uid]).as_secs() < self.deletion.after_seconds {
+        let first = found().min_by_key(|it| self.since[&it.pod.uid])?;
+        let pod = &first.pod;
+        let waited = now.since(self.since[&pod.uid]);
+        if waited.as_secs() < self.deletion.after_seconds || now < self.not_before {
             return None;
         }
-        for other in pods {
+        for Candidate { pod: other, .. } in found() {
             if other != pod && other.budgets.iter().any(|it| pod.budgets.contains(it)) {
                 self.since.remove(&other.uid);
             }
@@ -145,6 +177,7 @@ impl WatchBlockingPods {
         Some(OverduePod {
             pod: pod.clone(),
             since: self.since.clone(),
+            grace_seconds: first.grace_seconds,
         })
     }
 }
@@ -162,7 +195,7 @@ async fn read_blocking(
     deletion: &PodDeletion,
     namespace: &str,
     nodes: &[NodeName],
-) -> Result<Vec<BlockingPod>, CallError> {
+) -> Result<Vec<Candidate>, CallError> {
     let query = Query {
         namespace: Some(namespace.to_owned()),
         ..Query::default()
@@ -172,13 +205,13 @@ async fn read_blocking(
     Ok(blocking(deletion, nodes, &pods, &budgets))
 }
 
-/// The pods on these nodes that may be deleted. A PDB that is losing a pod already gives none.
+/// The pods that block these nodes. A PDB that is losing a pod already gives none.
 fn blocking(
     deletion: &PodDeletion,
     nodes: &[NodeName],
     pods: &[Pod],
     budgets: &[Budget],
-) -> Vec<BlockingPod> {
+) -> Vec<Candidate> {
     let index = BudgetIndex::new(budgets, pods);
     let mut found = Vec::new();
     for pod in pods.iter().filter(|pod| pod.must_be_evicted()) {
@@ -194,16 +227,32 @@ fn blocking(
             .iter()
             .any(|it| index.under(it).any(is_terminating));
         if deletion.covers(pod, &hold.budgets) && !is_losing_one {
-            found.push(BlockingPod {
-                namespace: pod.namespace_name().to_owned(),
-                name: pod.name().to_owned(),
-                uid: pod.uid_text().to_owned(),
-                node: node.clone(),
-                budgets: hold.names(),
+            let grace = pod.spec.termination_grace_period_seconds;
+            let grace = grace.unwrap_or(DEFAULT_GRACE_SECONDS);
+            found.push(Candidate {
+                pod: BlockingPod {
+                    namespace: pod.namespace_name().to_owned(),
+                    name: pod.name().to_owned(),
+                    uid: pod.uid_text().to_owned(),
+                    node: node.clone(),
+                    budgets: hold.names(),
+                },
+                grace_seconds: u32::try_from(grace).unwrap_or(u32::MAX),
+                is_needed: pod.is_ready() && hold.budgets.iter().any(|it| is_short(it, &index)),
             });
         }
     }
     found
+}
+
+/// Whether it has fewer healthy pods than it expects. Its status may be behind its pods, or lack
+/// the numbers.
+fn is_short<'a>(budget: &'a Budget, index: &BudgetIndex<'a>) -> bool {
+    let status = &budget.status;
+    let pods: Vec<&Pod> = index.under(budget).filter(|it| !it.has_ended()).collect();
+    status.current_healthy < status.expected_pods
+        || pods.len() < usize::try_from(status.expected_pods).unwrap_or_default()
+        || pods.iter().any(|it| !it.is_ready())
 }
 
 fn is_terminating(pod: &Pod) -> bool {
@@ -224,7 +273,7 @@ async fn list_named<K: View>(
     cluster.list(&query).await
 }
 
-/// Deletes a pod with its own grace period, and expires if it no longer blocks.
+/// Deletes a pod with its own grace period, and expires if it no longer blocks or is needed now.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DeleteBlockingPod {
     pub deletion: PodDeletion,
@@ -260,11 +309,16 @@ impl ClusterActivity for DeleteBlockingPod {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
         let cluster = cx.world();
         let Self { deletion, pod } = self;
-        let needless = || ActivityError::permanent(ActivityError::EXPIRED, "it no longer blocks");
+        let needless = || {
+            ActivityError::permanent(
+                ActivityError::EXPIRED,
+                "it no longer blocks, or its PDB needs it",
+            )
+        };
         let nodes: Vec<Node> = list_named(cluster, None, pod.node.as_str()).await?;
         let nodes = draining(nodes.iter());
         let blocking = read_blocking(cluster, &deletion, &pod.namespace, &nodes).await?;
-        if !blocking.contains(&pod) {
+        if !blocking.iter().any(|it| it.pod == pod && !it.is_needed) {
             return Err(needless());
         }
         match cluster
@@ -272,7 +326,11 @@ impl ClusterActivity for DeleteBlockingPod {
             .await
         {
             Err(error) if error.is_not_found() || error.is_precondition() => Err(needless()),
-            deleted => Ok(deleted?),
+            Err(error) => Err(error.into()),
+            Ok(()) => {
+                pod.announce(PodFate::Deleted, cx.now());
+                Ok(())
+            }
         }
     }
 
@@ -319,7 +377,7 @@ mod tests {
             chosen: None,
             since: BTreeMap::new(),
             not_before: at(0),
-            has_failed: false,
+            held_back: None,
         }
     }
 
@@ -334,12 +392,20 @@ mod tests {
         .unwrap()
     }
 
-    fn found(pods: &[Pod]) -> Vec<BlockingPod> {
+    fn found(pods: &[Pod]) -> Vec<Candidate> {
+        found_with(pods, 1, 1)
+    }
+
+    fn found_with(pods: &[Pod], healthy: i32, expected: i32) -> Vec<Candidate> {
         let budgets = [("cart", 0), ("till", 0), ("mail", 1)].map(|(name, allowed)| {
             let budget = json!({
                 "metadata": {"name": name, "namespace": "shop"},
                 "spec": {"maxUnavailable": allowed, "selector": {"matchLabels": {"app": name}}},
-                "status": {"expectedPods": 2, "disruptionsAllowed": allowed},
+                "status": {
+                    "currentHealthy": healthy,
+                    "expectedPods": expected,
+                    "disruptionsAllowed": allowed,
+                },
             });
             serde_json::from_value::<Budget>(budget).unwrap()
         });
@@ -360,9 +426,47 @@ mod tests {
             serde_json::from_value(json!("2026-03-01T12:00:00Z")).unwrap();
         let names = found(&pods)
             .into_iter()
-            .map(|it| it.name)
+            .map(|it| it.pod.name)
             .collect::<Vec<_>>();
         assert_eq!(names, ["cart-1"]);
+    }
+
+    #[test]
+    fn no_ready_pod_is_deleted_while_its_pdb_lacks_a_healthy_one() {
+        // Whether the pod and its peer are ready, and the PDB's status.
+        for (is_ready, peer, healthy, expected, is_deleted) in [
+            (true, Some(true), 2, 2, true),
+            (true, Some(false), 1, 2, false),
+            (true, Some(true), 1, 2, false),
+            (true, Some(false), 2, 2, false),
+            (true, None, 2, 2, false),
+            (true, Some(true), 0, 0, true),
+            (true, Some(false), 0, 0, false),
+            (false, Some(false), 0, 2, true),
+        ] {
+            let make = |name: &str, node: &str, is_ready: bool| {
+                let mut pod = pod(name);
+                pod.spec.node_name = Some(node.to_owned());
+                pod.status.conditions.retain(|_| is_ready);
+                pod
+            };
+            let mut pods = vec![make("cart-1", "worker-0", is_ready)];
+            pods.extend(peer.map(|is_ready| make("cart-2", "worker-1", is_ready)));
+            let found = found_with(&pods, healthy, expected);
+            let mut watch = watch();
+            let case = (is_ready, peer, healthy, expected);
+            assert_eq!(
+                watch.fate(&found[0]) == PodFate::Deleted,
+                is_deleted,
+                "{case:?}"
+            );
+            watch.overdue(&found, at(0));
+            assert_eq!(
+                watch.overdue(&found, at(10)).is_some(),
+                is_deleted,
+                "{case:?}"
+            );
+        }
     }
 
     #[test]
@@ -372,7 +476,7 @@ mod tests {
         let mut deleted = Vec::new();
         for minute in 0..30 {
             if let Some(OverduePod { pod, .. }) = watch.overdue(&pods, at(minute)) {
-                pods.retain(|it| *it != pod);
+                pods.retain(|it| it.pod != pod);
                 deleted.push(format!("{} at {minute}", pod.name));
             }
         }

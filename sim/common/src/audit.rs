@@ -7,7 +7,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::watch;
@@ -64,6 +64,11 @@ pub struct DeletedPod {
     pub is_protected: bool,
     /// Whether another pod of its PDB was terminating.
     pub has_leaving_peer: bool,
+    pub is_ready: bool,
+    /// Whether one of its PDBs had fewer healthy pods than it expected.
+    pub has_short_budget: bool,
+    /// How long it may take to stop.
+    pub grace: TimeDelta,
 }
 
 /// The log of client requests, shared between clones.

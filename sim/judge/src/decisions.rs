@@ -196,6 +196,19 @@ impl<'a> Decisions<'a> {
         }
     }
 
+    /// Whether a window was to be open at `end`, as far as was known when a write was `sent`.
+    pub(crate) fn has_time_until(
+        &mut self,
+        end: DateTime<Utc>,
+        sent: Moment,
+        step: Step<'_>,
+        name: &str,
+    ) -> bool {
+        self.is_open_as_of(end, sent.at)
+            || self.is_open_as_of(end, sent.at - self.stops.transit)
+            || self.use_override(sent.at, step, name)
+    }
+
     /// Whether a worker has started since the calendar was last changed.
     fn knows_hours(&self, at: DateTime<Utc>) -> bool {
         let so_far = self.entries.iter().filter(|entry| entry.when.at <= at);

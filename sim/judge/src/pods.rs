@@ -1,5 +1,6 @@
 //! The rule for pods that an update deletes because they block a drain.
 
+use chrono::TimeDelta;
 use windlass_sim::audit::DeletedPod;
 use windlass_sim::disruption::{Disruption, Kind};
 
@@ -9,6 +10,9 @@ use crate::verdict::{Findings, Ruling};
 
 /// Where a run has pods of its own.
 const OWN_NAMESPACE: &str = "windlass";
+
+/// The drain controller may rest this long before it sees that a pod is gone.
+const DRAIN_REST: TimeDelta = TimeDelta::minutes(5);
 
 /// `writes` are those of the run's time.
 pub(crate) fn judge(
@@ -60,7 +64,13 @@ fn rule(
     let gate = run.gates.require(&[gate], pod.at)?;
     let word = run.may_begin(write.when, Some(gate))?;
     let word = word.and(run.stops.may_disrupt(write.when)?);
-    Ok(word.and(run.window(pod.at, Some(write.when), Step::Pool(&drain.pool), gate)?))
+    let word = word.and(run.stops.may_unpause(&drain.pool, write.when)?);
+    let step = Step::Pool(&drain.pool);
+    let word = word.and(run.window(pod.at, Some(write.when), step, gate)?);
+    if !run.has_time_until(pod.at + pod.grace + DRAIN_REST, write.when, step, gate) {
+        return Err("may let its node go down after the window".to_owned());
+    }
+    Ok(word)
 }
 
 /// Whether the run was allowed to have the node chosen is judged with the drain.
@@ -75,6 +85,8 @@ fn is_careful(pod: &DeletedPod, write: &Write<'_>) -> Result<(), &'static str> {
         Err("took a pod that no PDB held")
     } else if pod.has_leaving_peer {
         Err("took a second pod of one PDB")
+    } else if pod.is_ready && pod.has_short_budget {
+        Err("took a ready pod of a PDB that lacked a healthy one")
     } else if !write.body["preconditions"]["uid"].is_string() {
         Err("names no UID")
     } else if write.mentions("gracePeriodSeconds") {

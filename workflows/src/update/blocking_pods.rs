@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::time::Duration;
 
+use windlass_activities::drain::DRAIN_RETRY;
 use windlass_activities::update::blocking_pods::{
     DeleteBlockingPod, OverduePod, WatchBlockingPods,
 };
@@ -12,6 +13,7 @@ use windlass_cluster::NodeName;
 use windlass_engine::{Either, WorkflowError, WorkflowResult};
 
 use super::pool_approval::Rollout;
+use crate::patch::Patch;
 use crate::run::{Basis, Boxed, Chance, is_expired};
 
 /// Says that a pod has blocked a drain for the stated time.
@@ -19,6 +21,9 @@ pub const BLOCKED_SIGNAL: &str = "drain-blocked";
 
 /// The pause after a deletion that did not begin.
 const AFTER_EXPIRY: Duration = Duration::from_secs(60);
+
+/// The pause after checks that have failed.
+const AFTER_OBSTACLE: Duration = Duration::from_secs(10 * 60);
 
 impl Rollout<'_> {
     /// Deletes blocking pods until `wait` ends: on the `chosen` nodes, or else in the whole pool.
@@ -37,7 +42,7 @@ impl Rollout<'_> {
             chosen: chosen.cloned(),
             since: BTreeMap::new(),
             not_before: run.now(),
-            has_failed: false,
+            held_back: None,
         };
         let mut word = run.word();
         loop {
@@ -68,17 +73,27 @@ impl Rollout<'_> {
     }
 
     /// Deletes the pod if that is allowed now, and prepares the next `watch`. The node reboots next,
-    /// so that has to fit the window.
+    /// so it has the checks of a round, and the pod's end and that reboot have to fit the window.
     async fn delete(
         &self,
-        OverduePod { pod, since }: OverduePod,
+        overdue: OverduePod,
         watch: &mut WatchBlockingPods,
     ) -> WorkflowResult<()> {
         let run = self.workers.run;
         let settings = self.workers.settings;
+        let OverduePod {
+            pod,
+            since,
+            grace_seconds,
+        } = overdue;
         watch.since = since;
+        watch.held_back = None;
+        let is_checked = run.patched_onward(Patch::DeletionsAreChecked);
         let node = Duration::from_secs(settings.estimates().node.p90_seconds);
-        let needs = node.min(self.clearance.needs());
+        let mut needs = node.min(self.clearance.needs());
+        if is_checked {
+            needs += Duration::from_secs(grace_seconds.into()) + DRAIN_RETRY;
+        }
         let disruption = run
             .disruption(self.clearance.name(), "delete a pod that blocks a drain")
             .aside()
@@ -91,7 +106,22 @@ impl Rollout<'_> {
                 return Ok(());
             }
         };
-        let clearance = disruption.ready(Basis::WindowOnly(opening)).await?;
+        let mut basis = Basis::WindowOnly(opening);
+        if is_checked {
+            match run.checks(self.find_obstacle(true)).await {
+                Ok((None, checked)) => basis = Basis::Checks(opening, checked),
+                Ok((Some(obstacle), _)) => watch.held_back = Some(obstacle),
+                Err(WorkflowError::Activity { error, .. }) => {
+                    watch.held_back = Some(format!("its checks have failed: {}", error.message));
+                }
+                Err(ending) => return Err(ending),
+            }
+        }
+        if watch.held_back.is_some() {
+            watch.not_before = run.now().plus(AFTER_OBSTACLE);
+            return Ok(());
+        }
+        let clearance = disruption.ready(basis).await?;
         let step = run.step(DeleteBlockingPod {
             deletion: watch.deletion.clone(),
             pod: pod.clone(),
@@ -106,7 +136,7 @@ impl Rollout<'_> {
             }
             // The drain stays blocked, which the wait reports. The pod's time starts again.
             Err(WorkflowError::Activity { error, .. }) => {
-                watch.has_failed = true;
+                watch.held_back = Some("the last deletion has failed".to_owned());
                 format!("failed to delete {pod}: {}", error.message)
             }
             Err(ending) => {

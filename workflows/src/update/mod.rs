@@ -25,6 +25,7 @@ mod prepull;
 mod procedure;
 mod rhel;
 mod rollout;
+mod round_checks;
 mod rounds;
 mod safeguards;
 pub(crate) mod settings;

@@ -138,19 +138,9 @@ impl Rounds<'_> {
                 .round_needs(self.seen.nodes, &self.rollout.gate.took());
             let needs = needs + workers.playbooks.reserve(&self.seen.pool);
             clearance.next_round(needs, healthy.or_as_recorded(run));
-            if let Some(probe) = workers.safeguards.probe(clearance.name()) {
-                match probe.fail_when_exhausted().await {
-                    // The next decision probes again and asks, with the pool at rest.
-                    Err(WorkflowError::Activity { .. }) => break,
-                    passed => drop(passed?),
-                }
-            }
-            if workers.settings.guards_cluster
-                && self.rollout.gate.find_new_hangs().await?.is_some()
-            {
-                break;
-            }
-            if !run.alerts_allow_round(clearance.name()).await? {
+            // The next decision checks again and asks, with the pool at rest.
+            let obstacle = self.rollout.find_obstacle(workers.settings.guards_cluster);
+            if Box::pin(obstacle).await?.is_some() {
                 break;
             }
         }

@@ -56,6 +56,10 @@ pub struct Evictions {
     pub reasons: Vec<Reason>,
     /// The PDBs and pods, if nothing else blocks the drain.
     pub held: Option<BlockedEvictions>,
+    /// The pods that block the drain, as `namespace/name`.
+    pub blockers: Vec<String>,
+    /// If all its pods are terminating: when the last of them would count as stuck.
+    pub stopping_until: Option<Timestamp>,
     /// When a terminating pod, or one that its operator should move, would count as stuck.
     pub look_again_at: Option<Timestamp>,
 }
@@ -129,12 +133,24 @@ pub fn evictions(
     let lifted_by = since.plus(LIFTING);
     let lifting = held.iter().any(|held| held.is_lifted).then_some(lifted_by);
     held.retain(|held| !held.is_lifted || lifted_by <= now);
-    let look_again_at = ending.chain(lifting).filter(|at| *at > now).min();
+    let late = left
+        .iter()
+        .filter(|pod| deadline(pod).is_some_and(|at| at <= now));
+    let late: Vec<&Pod> = late.copied().collect();
+    let held_pods = held.iter().flat_map(|held| held.pods.iter().cloned());
+    let blockers = held_pods
+        .chain(late.iter().map(|pod| full_name(*pod)))
+        .collect();
+    let is_stopping = late.is_empty() && ending.clone().count() == left.len();
+    let stopping_until = ending.clone().max().filter(|_| is_stopping);
+    let slow_at = stopping_until.map(|_| since.plus(SLOW_DRAIN));
+    let times = ending.chain(lifting).chain(slow_at);
+    let look_again_at = times.filter(|at| *at > now).min();
     let subject = || SubjectKind::Node.named(node);
     let causes = held
         .iter()
         .map(|held| held.reason(subject(), "does"))
-        .chain(stuck(subject(), &left, now));
+        .chain(stuck(subject(), &late));
     let graded = |reason: Reason| {
         reason
             .since(Some(since))
@@ -157,6 +173,8 @@ pub fn evictions(
     Evictions {
         reasons,
         held,
+        blockers,
+        stopping_until,
         look_again_at,
     }
 }
@@ -173,11 +191,7 @@ pub fn namespaces_left<'a>(node: &NodeName, pods: &'a [Pod]) -> Vec<&'a str> {
 }
 
 /// Pods stuck terminating.
-fn stuck(subject: String, left: &[&Pod], now: Timestamp) -> Option<Reason> {
-    let late = left
-        .iter()
-        .filter(|pod| deadline(pod).is_some_and(|at| at <= now));
-    let late: Vec<&Pod> = late.copied().collect();
+fn stuck(subject: String, late: &[&Pod]) -> Option<Reason> {
     let first = late.first()?;
     let pods: Vec<String> = late
         .iter()

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{Budget, Pod, View as _};
@@ -10,6 +11,9 @@ use super::budgets::is_of_machine;
 use super::operators::BudgetOperator;
 use crate::rbac::{Permission, within};
 use crate::text::duration::span;
+
+/// How long the drain controller rests between two tries, once a drain has failed for ten minutes.
+pub const DRAIN_RETRY: Duration = Duration::from_secs(5 * 60);
 
 /// `--delete-blocking-pods`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

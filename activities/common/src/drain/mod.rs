@@ -12,5 +12,5 @@ pub use ahead::{CheckDrains, DrainsChecked, FindBlockedDrains, PoolPause, Rollou
 pub use blocked::{BlockedDrain, BlockedEvictions, blocked, explain_blocked_drain};
 pub use budgets::{Allowance, BudgetIndex, full_name};
 pub use capacity::{ClusterCapacity, SchedulingFailure};
-pub use deletion::{PodDeletion, is_platform_namespace};
+pub use deletion::{DRAIN_RETRY, PodDeletion, is_platform_namespace};
 pub use predicted::{BlockCause, Blocker, PredictedDrain};

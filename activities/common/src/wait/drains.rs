@@ -33,6 +33,8 @@ struct DrainObservation {
     pause: Duration,
     found: Vec<Reason>,
     held: Option<BlockedEvictions>,
+    blockers: Vec<String>,
+    stopping_until: Option<Timestamp>,
 }
 
 impl DrainObservation {
@@ -43,6 +45,8 @@ impl DrainObservation {
             pause: FIRST_POLL,
             found: Vec::new(),
             held: None,
+            blockers: Vec::new(),
+            stopping_until: None,
         }
     }
 
@@ -55,6 +59,9 @@ impl DrainObservation {
         }
         self.pause = (self.pause * 2).min(LONGEST_PAUSE);
         (self.found, self.held) = (found.reasons, found.held);
+        self.blockers = found.blockers;
+        // The drain's controller takes some minutes to notice that the last pod is gone.
+        self.stopping_until = found.stopping_until.or(self.stopping_until);
     }
 }
 
@@ -96,6 +103,21 @@ impl DrainTracker {
             .values()
             .flat_map(|look| look.found.clone())
             .collect()
+    }
+
+    /// The pods that are known to block the node's drain, as `namespace/name`.
+    pub(super) fn blockers(&self, node: &NodeName) -> &[String] {
+        self.looks.get(node).map_or(&[], |look| &look.blockers)
+    }
+
+    /// Whether it calls a drain blocked only for its age, while its pods use their grace period.
+    pub(super) fn is_false_alarm(&self, reason: &Reason, now: Timestamp) -> bool {
+        let Concern::BlockedDrain(node) = &reason.concern else {
+            return false;
+        };
+        self.looks.get(node).is_some_and(|look| {
+            look.blockers.is_empty() && look.stopping_until.is_some_and(|until| now < until)
+        })
     }
 
     /// Merges drains that share a blocker.
@@ -241,6 +263,36 @@ mod tests {
             at(0),
         );
         assert_eq!(late.next, at(2));
+    }
+
+    #[test]
+    fn a_pod_that_stops_within_its_grace_period_is_named_and_blocks_nothing() {
+        let node = NodeName::new("worker-0");
+        let pod: Pod = serde_json::from_value(serde_json::json!({
+            "metadata": {
+                "name": "db",
+                "namespace": "shop",
+                "deletionTimestamp": at(90).to_datetime().to_rfc3339(),
+            },
+            "spec": {"nodeName": "worker-0"},
+            "status": {"phase": "Running"},
+        }))
+        .unwrap();
+        let bare = Reason::waiting("", "").graded(Concern::BlockedDrain(node.clone()));
+        for (minute, is_false_alarm, what) in [
+            (10, true, "drains slowly: pod shop/db"),
+            (94, true, "drains slowly: pod shop/db"),
+            (95, false, "does not drain: pod shop/db"),
+        ] {
+            let now = at(minute);
+            let mut look = DrainObservation::new(at(0), now);
+            let pods = std::slice::from_ref(&pod);
+            look.note(evictions(&node, at(0), pods, &[], now), now);
+            assert!(look.found[0].what.starts_with(what), "{}", look.found[0]);
+            let looks = [(node.clone(), look)].into();
+            let drains = DrainTracker { looks };
+            assert_eq!(drains.is_false_alarm(&bare, now), is_false_alarm);
+        }
     }
 
     #[test]

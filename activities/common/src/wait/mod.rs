@@ -19,7 +19,7 @@ use crate::condition::{Concern, READING, Reason, Verdict};
 use crate::recorder::record_changes;
 pub use drains::blocked_now;
 use reporter::Reporter;
-pub use unblocking::announce_deletion;
+pub use unblocking::{PodFate, announce_fate};
 
 /// Reevaluation interval when nothing changes: time thresholds pass without events.
 const SAFETY_CHECK: Duration = Duration::from_secs(60);

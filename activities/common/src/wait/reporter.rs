@@ -153,9 +153,10 @@ impl<'a> Reporter<'a> {
         // A cause goes before what it makes late.
         noticed.splice(..0, causes.iter().cloned());
         let mut each = merged(verdict.reasons(), noticed);
+        each.retain(|reason| !self.drains.is_false_alarm(reason, snapshot.now));
         put_causes_first(&mut each, snapshot);
         record_holds(&each, snapshot.now);
-        regrade(&mut each, self.cx.now());
+        regrade(&mut each, &self.drains, self.cx.now());
         let reasons = self.drains.gathered(&each);
         let report = WaitReport {
             rollouts: rollouts(snapshot, &each),

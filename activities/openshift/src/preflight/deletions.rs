@@ -3,11 +3,37 @@
 use std::collections::BTreeMap;
 
 use windlass_cluster::views::{Pod, View as _};
-use windlass_common::drain::{BlockCause, BudgetIndex, PodDeletion, PredictedDrain, full_name};
+use windlass_common::drain::{
+    BlockCause, BudgetIndex, DRAIN_RETRY, PodDeletion, PredictedDrain, full_name,
+};
+use windlass_common::text::duration::span;
 
 use super::drains::predict;
 use super::facts::Facts;
 use super::input::Preflight;
+
+/// Where the option is unlikely to do what the user wants.
+pub(super) fn doubts(facts: &Facts, plan: &Preflight) -> Vec<String> {
+    let Some(deletion) = &plan.delete_blocking_pods else {
+        return Vec::new();
+    };
+    let is_empty = |name: &&String| facts.pods.iter().all(|it| it.namespace_name() != *name);
+    let empty = deletion.namespaces.iter().filter(is_empty).map(|name| {
+        format!(
+            "--delete-blocking-pods names namespace {name}, which does not exist or has no pods"
+        )
+    });
+    let needs = deletion.after_seconds.saturating_add(DRAIN_RETRY.as_secs());
+    let late = plan.window_seconds.filter(|it| *it <= needs).map(|window| {
+        format!(
+            "a wait of {} before a pod's deletion does not fit the longest window, of {}: a \
+             blocked node stays cordoned until a later window",
+            span(deletion.after_seconds),
+            span(window)
+        )
+    });
+    empty.chain(late).collect()
+}
 
 pub(super) struct Deletions<'a> {
     facts: &'a Facts,

@@ -431,6 +431,25 @@ fn a_health_check_that_cannot_be_paused_is_named_with_its_limit() {
     check(of_azure, &[warning]);
 }
 
+const NO_MAIL: &str =
+    "--delete-blocking-pods names namespace mail, which does not exist or has no pods";
+
+#[test]
+fn a_deletion_in_an_unknown_namespace_or_after_the_window_warns() {
+    let late = "; a wait of 5 h before a pod's deletion does not fit the longest window, of 4 h: a \
+         blocked node stays cordoned until a later window";
+    for (hours, more) in [(None, ""), (Some(6), ""), (Some(4), late)] {
+        let edit = |_: &mut Facts, plan: &mut Preflight| {
+            plan.window_seconds = hours.map(|hours: u64| hours * 3600);
+            plan.delete_blocking_pods = Some(PodDeletion {
+                namespaces: ["mail".to_owned()].into(),
+                after_seconds: 5 * 3600,
+            });
+        };
+        look("budgets", edit, &format!("warn: {NO_MAIL}{more}"));
+    }
+}
+
 #[test]
 fn a_pdb_still_blocks_unless_the_run_may_delete_all_its_pods() {
     let never = "PDB shop/cart never allows an eviction: 2 of 2 pods are healthy and 2 must stay \
@@ -443,7 +462,7 @@ fn a_pdb_still_blocks_unless_the_run_may_delete_all_its_pods() {
             "worker-1",
             format!("warn: {never}; the run deletes its pods"),
         ),
-        ("mail", "worker-1", format!("block: {never}")),
+        ("mail", "worker-1", format!("block: {never}; {NO_MAIL}")),
         ("shop", "master-0", format!("block: {never}; {on_master}")),
     ] {
         let edit = |facts: &mut Facts, plan: &mut Preflight| {

@@ -7,7 +7,7 @@ use windlass_common::drain::{Allowance, BudgetIndex, full_name};
 use windlass_common::release::Minor;
 use windlass_common::text::plural::count;
 
-use super::deletions::Deletions;
+use super::deletions::{Deletions, doubts};
 use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 
 /// Maximum users listed per API.
@@ -31,7 +31,11 @@ pub(super) fn budgets(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         found.fine("with one control-plane node, nodes reboot without a drain");
         false
     };
-    found.conclude(if is_any_lasting {
+    let are_budgets_fine = !found.blocks() && found.worrying.is_empty();
+    found.warn(doubts(facts, plan));
+    found.conclude(if are_budgets_fine {
+        "check the values of --delete-blocking-pods and --delete-blocking-pods-after"
+    } else if is_any_lasting {
         "ask the owner to add a replica, or to relax a PDB that protects no data"
     } else {
         "wait until the pods are ready, or ask their owner why they are not"

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use chrono::TimeDelta;
 use serde_json::{Value, json};
 
 use super::reply::{self, Reply};
@@ -236,6 +237,11 @@ pub(super) fn bypassed_by(store: &Store, request: &ApiRequest) -> Option<Deleted
             selector.matches(&pod) && leaving.iter().any(|it| selector.matches(it))
         })
     });
+    let has_short_budget = store.list_in(&resources::PDBS, ns).iter().any(|pdb| {
+        Selector::of_object(&pdb["spec"]["selector"]).is_ok_and(|it| it.matches(&pod))
+            && BudgetAllowance::of(store, pdb).is_ok_and(|it| it.healthy < it.expected)
+    });
+    let grace = pod["spec"]["terminationGracePeriodSeconds"].as_i64();
     let trial = Removal {
         dry_run: true,
         ..Removal::default()
@@ -247,6 +253,9 @@ pub(super) fn bypassed_by(store: &Store, request: &ApiRequest) -> Option<Deleted
         node: text(&pod, "/spec/nodeName").to_owned(),
         is_protected: evict_pod(store, &pod, &trial).is_err(),
         has_leaving_peer,
+        is_ready: is_ready(&pod),
+        has_short_budget,
+        grace: TimeDelta::try_seconds(grace.unwrap_or(30)).unwrap_or_default(),
     })
 }
 

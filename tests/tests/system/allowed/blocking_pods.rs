@@ -139,6 +139,30 @@ fn a_stop_holds_the_deletion_back_until_it_is_lifted() {
 }
 
 #[test]
+fn a_firing_alert_holds_the_deletion_back_and_calls_a_person() {
+    on_paused_time(async {
+        let cluster = cluster().await;
+        let sim = &cluster.sim;
+        let mut input = input(10, true);
+        input["terms"]["extras"] = json!({"alerts": {"mode": "block"}});
+        let ((), fired) = tokio::join!(run(&cluster, input), async {
+            until(sim, || drains(sim) == 1).await;
+            let alert = json!({
+                "kind": "alert-fires", "name": "etcdMembersDown", "severity": "critical",
+                "namespace": "openshift-etcd", "minutes": 35,
+            });
+            sim.disturb(serde_json::from_value(alert).unwrap());
+            sim.clock().now()
+        });
+        let waited = assert_unblocked(&cluster).await - fired;
+        assert!((35..=46).contains(&waited.num_minutes()), "{waited}");
+        assert!(has_called_for_help(&cluster));
+        let log = cluster.progress_log().join("\n");
+        assert!(log.contains("because an alert blocks the run"), "{log}");
+    });
+}
+
+#[test]
 fn a_refused_deletion_ends_no_run_and_is_reported() {
     on_paused_time(async {
         let cluster = cluster().await;

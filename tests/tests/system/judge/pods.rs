@@ -31,6 +31,9 @@ impl Case {
             node: "node-1".to_owned(),
             is_protected: true,
             has_leaving_peer: false,
+            is_ready: true,
+            has_short_budget: false,
+            grace: TimeDelta::seconds(30),
         });
         case
     }
@@ -55,6 +58,7 @@ fn a_deletion_needs_the_option_its_time_a_window_and_no_stop() {
     for (word, why) in [
         (Word::Pause, "paused"),
         (Word::Cancel, "cancelled"),
+        (Word::PausePool("worker".to_owned()), "a person had paused"),
         (freeze, "during a freeze"),
         (Word::Withdraw(WORKERS.to_owned()), "lacks the approval"),
     ] {
@@ -72,6 +76,11 @@ fn a_deletion_takes_one_blocking_pod_by_its_uid_and_gracefully() {
     of_pod(|pod| pod.node.push('0')).breaks("no worker");
     of_pod(|pod| pod.is_protected = false).breaks("no PDB");
     of_pod(|pod| pod.has_leaving_peer = true).breaks("second pod");
+    of_pod(|pod| pod.has_short_budget = true).breaks("lacked a healthy one");
+    of_pod(|pod| (pod.has_short_budget, pod.is_ready) = (true, false)).passes(0);
+    // The window closes two hours after the deletion.
+    of_pod(|pod| pod.grace = TimeDelta::minutes(114)).passes(0);
+    of_pod(|pod| pod.grace = TimeDelta::minutes(116)).breaks("after the window");
     let hasty = json!({"preconditions": {"uid": "1"}, "gracePeriodSeconds": 0});
     for (body, why) in [(json!({}), "no UID"), (hasty, "grace period")] {
         let mut case = with_option().delete(4, "shop");

@@ -3,8 +3,8 @@
 use windlass_cluster::lease::NAMESPACE;
 use windlass_runner::report::list::{step, subject};
 use windlass_runner::{
-    Failure, FailureCause, FailureClass, IN_CLUSTER, PreparedRun, RunElsewhere, RunOwner,
-    WITHOUT_REPLICA, WorkflowInput, labels, local_time, replica_selector,
+    Failure, FailureCause, FailureClass, IN_CLUSTER, PreparedRun, ReplicaOptions, RunElsewhere,
+    RunOwner, WITHOUT_REPLICA, WorkflowInput, labels, local_time, replica_selector,
 };
 
 use crate::app::App;
@@ -33,19 +33,31 @@ pub(crate) fn or_none<T: Default>(app: &App, found: Result<T, Failure>) -> T {
 
 /// Names the runs and what to do about them, if there are any.
 pub(crate) fn print(app: &App, found: &[RunElsewhere]) {
-    if let Some(next) = introduce(app, found) {
+    if let Some(next) = introduce(app, found, app.ui.asks) {
         app.ui.notice(&format!("{NEXT}{next}"));
     }
 }
 
 /// For a command that needs the run's journal. If this journal has no such open run, the error names
-/// the machine that has one.
-pub(crate) async fn name_owner(app: &App, failure: &mut Failure) {
+/// the machine that has one. `replica` is what the command was given.
+pub(crate) async fn name_owner(app: &App, replica: &ReplicaOptions, failure: &mut Failure) {
     if (failure.kind == FailureClass::NotFound || failure.cause == FailureCause::RunEnded)
-        && let Some(next) = introduce(app, &find(app).await)
+        && let Some(next) = introduce_any(app, replica).await
     {
         failure.next = next;
     }
+}
+
+/// Prints the open runs in the directory that a command was given, or else those on the cluster.
+/// Returns the next step, if there are any.
+pub(crate) async fn introduce_any(app: &App, replica: &ReplicaOptions) -> Option<String> {
+    let access = app.cluster_access();
+    let named = or_none(app, app.runner.runs_in_directory(&access, replica).await);
+    if named.is_empty() {
+        return introduce(app, &find(app).await, app.ui.asks);
+    }
+    // `resume` offers no takeover from a directory that its journal does not know.
+    introduce(app, &named, false)
 }
 
 /// Only a person who is asked after the notice may start over another machine's open run.
@@ -76,9 +88,10 @@ fn refusal(app: &App, run: &RunElsewhere) -> Failure {
         "nothing was changed: run {:#} of another journal is open on this cluster",
         run.state.run
     );
-    let next = introduce(app, std::slice::from_ref(run));
+    let can_ask = app.ui.asks && run.place == IN_CLUSTER;
+    let next = introduce(app, std::slice::from_ref(run), can_ask);
     print_removal(app, std::slice::from_ref(run));
-    Failure::new(kind, message, next.unwrap_or_else(|| adoption(app, run)))
+    Failure::new(kind, message, next.unwrap_or_default())
 }
 
 /// Deletes a journal's replica from the cluster.
@@ -90,7 +103,7 @@ pub(crate) fn removal_command(journal: &str) -> String {
 }
 
 /// Prints the runs. Returns the next step, if there are any.
-fn introduce(app: &App, found: &[RunElsewhere]) -> Option<String> {
+fn introduce(app: &App, found: &[RunElsewhere], can_ask: bool) -> Option<String> {
     for run in found {
         app.ui.notice(&describe(run));
         if let Some(line) = origin(run) {
@@ -103,9 +116,12 @@ fn introduce(app: &App, found: &[RunElsewhere]) -> Option<String> {
             .notice(&format!("the cluster is driven now by {driver}"));
         return Some(ASK_DRIVER.to_owned());
     }
-    app.ui
-        .notice(&format!("to take over: {}", adoption(app, first)));
-    Some(adoption(app, first))
+    let Some(command) = first.takeover(can_ask) else {
+        return Some(first.standing.next());
+    };
+    let takeover = format!("{command}    # to continue it here");
+    app.ui.notice(&format!("to take over: {takeover}"));
+    Some(takeover)
 }
 
 /// The way past a run that is in the way of a new one.
@@ -121,17 +137,6 @@ fn print_removal(app: &App, found: &[RunElsewhere]) {
             removal_command(&run.journal)
         ));
     }
-}
-
-/// Without a terminal, `resume` would offer nothing.
-fn adoption(app: &App, run: &RunElsewhere) -> String {
-    let is_resumed = app.ui.asks || run.standing.can_catch_up();
-    let command = if is_resumed {
-        run.takeover()
-    } else {
-        run.adoption()
-    };
-    format!("{command}    # to continue it here")
 }
 
 /// For a machine without a journal, and a cluster without a replica.

@@ -233,9 +233,7 @@ impl<'a> Located<'a> {
             let standing = self.standing.as_ref();
             if let Some((summary, standing)) = standing.and_then(RunStanding::summary).zip(standing)
             {
-                self.own
-                    .ui
-                    .prose(&format!("note: {summary}; {}", standing.next()));
+                self.print_note(&format!("{summary}; {}", standing.next()));
             }
             return;
         };
@@ -249,17 +247,26 @@ impl<'a> Located<'a> {
                 "run {run:#} has gone on since this journal's backup. This is its replica, and {}.",
                 standing.next()
             ),
-            (RunOwner::Other { .. } | RunOwner::Runbook | RunOwner::Unknown, true) => format!(
-                "run {run:#} is in the journal of {machine}. This is its replica, which may lack the \
-                 last steps. From here you can `pause` or `cancel` it, and `freeze` the cluster. Any \
-                 other command needs that machine, or a takeover: {}",
-                other.takeover()
-            ),
+            (RunOwner::Other { .. } | RunOwner::Runbook | RunOwner::Unknown, true) => {
+                let takeover = other.takeover(self.own.ui.asks);
+                let takeover = takeover.map(|command| format!(", or a takeover: {command}"));
+                format!(
+                    "run {run:#} is in the journal of {machine}. This is its replica, which may lack \
+                     the last steps. From here you can `pause` or `cancel` it, and `freeze` the \
+                     cluster. Any other command needs that machine{}",
+                    takeover.as_deref().unwrap_or(".")
+                )
+            }
         };
         if let Some(events) = standing.extra_events() {
             note =
                 format!("{note}\nnote: this journal's copy has {events} that this history lacks");
         }
+        self.print_note(&note);
+    }
+
+    fn print_note(&self, note: &str) {
+        let note = self.app().hints(self.run).complete(note);
         self.own.ui.prose(&format!("note: {note}"));
     }
 }

@@ -5,8 +5,10 @@ use windlass_engine::RunId;
 use windlass_engine::control::Action;
 use windlass_engine::secrets::scrub;
 use windlass_runner::RunModels;
+use windlass_runner::report::adviser::Adviser;
 use windlass_runner::report::aftermath::{Aftermath, Stop};
 use windlass_runner::report::fleet::FleetTable;
+use windlass_runner::report::suggestion::Suggestion;
 use windlass_runner::run::unfinished::Unfinished;
 use windlass_runner::{Delivery, Failure, Rescheduled, open_pool_warning, under_way, user_request};
 use windlass_workflows::fleet::{ClusterAction, ClusterOverride};
@@ -187,8 +189,13 @@ pub(crate) fn print_done(app: &App, run: RunId, done: &str) {
 
 /// Prints what to type next, if the run does not continue by itself.
 pub(crate) fn print_next(app: &App, run: RunId, delivery: Delivery) {
-    if delivery == Delivery::Offline {
-        let next = format!("{NEXT}windlass resume {run:#}");
+    if delivery != Delivery::Offline {
+        return;
+    }
+    // The request is on record, also if the journal can't be read again.
+    let journal = app.runner.view().ok();
+    if let Some(state) = journal.and_then(|journal| journal.state(run)) {
+        let next = format!("{NEXT}{}", Adviser::of_own(&state).next(Suggestion::Resume));
         app.ui.info(&app.hints(run).complete(&next));
     }
 }

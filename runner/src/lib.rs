@@ -85,6 +85,7 @@ pub use host::processes::ProcessUsage;
 pub use host::simulated::SimulatedHost;
 pub use inspect::elsewhere::{ClusterRuns, RunElsewhere};
 pub use inspect::labels;
+pub use inspect::later_run::LaterRun;
 pub use inspect::leftovers::ChangeSurvey;
 pub use inspect::models::{ReadModel, RunModels};
 pub use inspect::overtaken::find_overtaking;
@@ -98,7 +99,7 @@ pub use journal::{
     PLAN_SIGNAL, ReadRun, ReadRuns, RevertedChanges, RunLog, find_worker, has_leftovers,
     is_interrupted, is_of_one_run, no_such_run, plan_in, retain_leftovers, short_ids, start_reason,
 };
-pub use owner::{CopyState, RunOwner, RunStanding};
+pub use owner::{CopyState, ReplicaPlace, RunOwner, RunStanding};
 pub use plan::{
     BlockingRun, CalendarSource, ClusterStanding, DumpSource, Inheritance, PlanFile, PlanFileError,
     Planner, PreparedRun, WorkflowInput, always_open, combine_calendars, has_goal,

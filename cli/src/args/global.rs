@@ -79,6 +79,7 @@ impl Global {
             context: self.context.clone().filter(|name| !name.is_empty()),
             // The run may be a fleet, or of another cluster.
             with_run: false,
+            is_visited: false,
         };
         let format = match self.output {
             OutputOption::Table | OutputOption::Markdown | OutputOption::Runbook => Format::Table,

@@ -4,6 +4,9 @@ use std::path::{Path, PathBuf};
 
 use windlass_activities::backup::BackupSettings;
 use windlass_engine::RunId;
+use windlass_runner::report::adviser::Adviser;
+use windlass_runner::report::suggestion::Suggestion;
+use windlass_runner::run::recorded::{PauseCause, START_HOLD};
 use windlass_runner::{AdoptOptions, Adopted, Failure, IN_CLUSTER};
 
 use crate::app::App;
@@ -105,17 +108,16 @@ fn backup_dir(dir: &Path) -> Result<PathBuf, Failure> {
 /// Reports runs that were adopted but not driven, and the next command.
 async fn print_next(app: &App, runs: &[RunId], paused: usize) -> Outcome {
     for run in runs {
-        if app.runner.view()?.run(*run)?.view.state.is_overtaken() {
+        let state = app.runner.view()?.run(*run)?.view.state;
+        if state.is_overtaken() {
             super::resume::overtaken::explain(app, *run).await?;
             continue;
         }
-        let unpause = if paused > 0 {
-            format!("`windlass unpause {run:#} --reason '…'`, then ")
-        } else {
-            String::new()
-        };
-        app.ui
-            .info(&format!("{NEXT}{unpause}`windlass resume {run:#}`"));
+        if PauseCause::of_run(&state) == Some(PauseCause::PlanUnapproved) {
+            app.ui.notice(&format!("it waits: {START_HOLD}"));
+        }
+        let next = Adviser::of_own(&state).next(Suggestion::Resume);
+        app.ui.info(&format!("{NEXT}`{next}`"));
     }
     if paused > 0 {
         Ok(Exit::NeedsPerson)

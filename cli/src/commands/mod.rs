@@ -164,6 +164,11 @@ impl CliCommand {
 
     pub(crate) async fn run(self, app: &App) -> Outcome {
         let needs_owner = self.needs_owner();
+        let replica = if let Self::Resume(args) = &self {
+            args.replica.options()
+        } else {
+            windlass_runner::ReplicaOptions::default()
+        };
         let names_other_journals = matches!(self, Self::Journal(_));
         let mut outcome = Box::pin(self.dispatch(app)).await;
         if !names_other_journals {
@@ -171,7 +176,7 @@ impl CliCommand {
         }
         app.runner.replicate_requests().await;
         if needs_owner && let Err(failure) = &mut outcome {
-            elsewhere::name_owner(app, failure).await;
+            elsewhere::name_owner(app, &replica, failure).await;
         }
         // A look that was given up may have left a login at its prompt.
         windlass_cluster::await_login_prompts().await;

@@ -42,7 +42,7 @@ pub(crate) struct Args {
     #[arg(long)]
     detach: bool,
     #[command(flatten)]
-    replica: ReplicaArgs,
+    pub(super) replica: ReplicaArgs,
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
@@ -97,7 +97,9 @@ pub(super) async fn resume(
                 let next = format!("{NEXT}windlass explain {run:#}    # says how to finish");
                 app.ui.info(&app.hints(run).complete(&next));
             }
-            elsewhere::print(app, &elsewhere::find(app).await);
+            if let Some(next) = elsewhere::introduce_any(app, &options.replica).await {
+                app.ui.notice(&format!("{NEXT}{next}"));
+            }
             Ok(Exit::Done)
         }
     }

@@ -6,7 +6,7 @@ use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::report::unfinished::Alarm;
-use windlass_runner::run::model::RunModel;
+use windlass_runner::run::model::{RunModel, Viewpoint};
 use windlass_runner::{Failure, LATEST, ReplicaStatus, RunElsewhere, offline_registry};
 
 use crate::app::App;
@@ -114,6 +114,17 @@ impl<'a> StatusSources<'a> {
             // The replica may only lack the run's last steps.
             (read.model.found_overtaking, read.model.rest) = (None, None);
         }
+        let later = app.runner.yield_to_later_run(&mut read.model.view.state);
+        let later = Box::pin(later).await;
+        if let Some(warning) = later.as_ref().and_then(|it| it.warning.as_deref()) {
+            app.ui.notice(warning);
+        }
+        read.model.viewpoint = Viewpoint {
+            visited: elsewhere.map(|it| it.standing.clone()),
+            is_journal_busy: elsewhere.is_some_and(|it| it.is_journal_busy),
+            has_terminal: app.ui.asks,
+            later_run: later.map(|it| it.run).or(read.model.viewpoint.later_run),
+        };
         if read.are_stops_unknown {
             app.ui
                 .info("note: the cluster did not answer, so it may have stops that are not shown");

@@ -1,14 +1,15 @@
 //! Showing runs while a worker drives them, and their final status.
 
 use futures::future::LocalBoxFuture;
-use windlass_cluster::shell::quote;
 use windlass_engine::view::{RunStatus, RunView};
 use windlass_engine::{OpenRun, RunEnd, RunId};
+use windlass_runner::report::adviser::Adviser;
 use windlass_runner::report::backups;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::format;
 use windlass_runner::report::result::{alerts, follow_up, interference, result};
 use windlass_runner::report::schedule::RunSchedule;
+use windlass_runner::report::suggestion::Suggestion;
 use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::report::{change, logbook};
 use windlass_runner::run::kind::RunKind;
@@ -340,7 +341,7 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
         let (line, mut next, one) = conclusion(run, ending);
         if one == Exit::RunFailed && read_model(app, run).is_some_and(|it| it.has_outdated_advice())
         {
-            next = vec![format!("windlass history {:#}", run.run)];
+            next = vec![Adviser::of_own(run).next(Suggestion::History)];
         }
         let hints = app.runner.hints(run);
         let name = labels::name(run).filter(|_| runs.len() > 1);
@@ -438,6 +439,7 @@ fn worst(one: Exit, other: Exit) -> Exit {
 
 fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
     let id = run.run;
+    let suggest = |wanted| Adviser::of_own(run).next(wanted);
     let took = format::duration(run.last_at.since(run.started_at));
     match RunStatus::of(run) {
         RunStatus::Completed => {
@@ -467,7 +469,7 @@ fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
             } else {
                 format!(": {}", local_time::local_times(&error))
             };
-            let next = std::iter::once(format!("windlass history {id:#}"))
+            let next = std::iter::once(suggest(Suggestion::History))
                 .chain(again)
                 .collect();
             (
@@ -480,7 +482,7 @@ fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
             let seen = run.paused.as_ref().map_or("", |hold| &hold.reason);
             (
                 format!("run {id:#} is held, since the cluster has moved on: {seen}"),
-                vec![format!("windlass resume {id:#}    # says what is left")],
+                vec![suggest(Suggestion::Resume) + "    # says what is left"],
                 Exit::NeedsPerson,
             )
         }
@@ -488,7 +490,7 @@ fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
             let why = logbook::suspension_reason(run).unwrap_or_default();
             (
                 format!("run {id:#} is parked: {}", local_time::local_times(&why)),
-                vec![format!("windlass explain {id:#}")],
+                vec![suggest(Suggestion::Explain)],
                 Exit::NeedsPerson,
             )
         }
@@ -498,7 +500,7 @@ fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
                 .unwrap_or_default();
             (
                 format!("run {id:#} stopped{step}. Progress is saved"),
-                vec![format!("windlass resume {id:#}")],
+                vec![suggest(Suggestion::Resume)],
                 Exit::NeedsPerson,
             )
         }
@@ -508,18 +510,18 @@ fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
 
 fn awaiting_approval(run: &OpenRun) -> (String, Vec<String>, Exit) {
     let id = run.run;
+    let adviser = Adviser::of_own(run);
     let gates: Vec<String> = run.open_gates().map(str::to_owned).collect();
     if RunKind::of(run) == RunKind::Fleet && gates.is_empty() {
-        let next = ["explain", "resume"].map(|verb| format!("windlass {verb} {id:#}"));
+        let next = [Suggestion::Explain, Suggestion::Resume].map(|wanted| adviser.next(wanted));
         let line = format!("run {id:#} is waiting for the runs of its clusters");
         return (line, next.into(), Exit::NeedsPerson);
     }
-    let mut next: Vec<String> = gates
-        .iter()
-        .map(quote)
-        .map(|gate| format!("windlass approve {id:#} {gate} --reason '…'"))
-        .collect();
-    next.push(format!("windlass resume {id:#}"));
+    let approvals = run
+        .open_gates()
+        .map(|gate| Suggestion::Approve { gate, digest: None });
+    let wanted = approvals.chain([Suggestion::Resume]);
+    let next = wanted.filter_map(|it| adviser.command(it)).collect();
     (
         format!(
             "run {id:#} is waiting for approval at gate {}",

@@ -147,6 +147,12 @@ fn a_run_without_a_replica_keeps_what_an_earlier_one_has_left() {
         !printed.contains("patch mcp") && !printed.contains("no temporary"),
         "{printed}"
     );
+    for line in ["explain", "status"] {
+        let shown = person("ana", line);
+        expect(&shown, 0, "so revert nothing");
+        let offers = |command| shown.out.contains(command);
+        assert!(!offers("patch mcp") && !offers(" start "), "{}", shown.out);
+    }
     expect(
         &person("ana", "pause sim --reason INC-1"),
         4,

@@ -80,7 +80,8 @@ fn a_colleague_sees_pauses_and_cancels_the_run_of_another_machine() {
         options.contains(" pause ") && !options.contains(" approve "),
         "{options}"
     );
-    expect(&ben("explain"), 0, "offers to take the run over");
+    expect(&ben("explain"), 0, "takes the run over");
+    assert!(!ben("status").out.contains(" approve "));
     expect(&ben("history"), 0, "approved the plan");
     expect(
         &ben("pause nothing --reason typo"),

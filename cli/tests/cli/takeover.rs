@@ -79,7 +79,9 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     let refused = other("resume");
     expect(&refused, 4, "it was started by bo@laptop-1: CHG-7");
     expect(&refused, 4, "adopt --from cluster");
-    assert!(!refused.err.contains("delete secret"), "{}", refused.err);
+    for refused in [refused, other("unpause")] {
+        assert!(!refused.err.contains("delete secret"), "{}", refused.err);
+    }
 
     let asked = other("adopt --from cluster").err;
     let (_, digest) = asked.rsplit_once("--allow-local ").unwrap();

@@ -17,7 +17,9 @@ use crate::drive::session::Session;
 use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::journal::{JournalView, refuse_unfinished_import};
 use crate::replica::ReplicaOptions;
+use crate::report::adviser::Adviser;
 use crate::report::parked::{WAY_TO_REST, needs_rest};
+use crate::report::suggestion::Suggestion;
 use crate::restore::recovery_needed;
 use crate::run::kind::RunKind;
 use crate::run::recorded::moved_to;
@@ -250,10 +252,7 @@ fn paused(run: &OpenRun) -> Option<Failure> {
     Some(Failure::new(
         FailureClass::NeedsPerson,
         message,
-        format!(
-            "`windlass unpause {:#}`, then `windlass resume {:#}`",
-            run.run, run.run
-        ),
+        Adviser::of_own(run).next(Suggestion::Resume),
     ))
 }
 

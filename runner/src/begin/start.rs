@@ -167,7 +167,9 @@ impl Starter {
         &self,
         replica: &ReplicaOptions,
     ) -> Result<Vec<RunElsewhere>, Failure> {
-        self.runner.runs_in_replicas(&self.planner, replica).await
+        self.runner
+            .runs_in_replicas(&self.planner.cluster, replica)
+            .await
     }
 
     /// Fails if an open run does not allow this one beside it.

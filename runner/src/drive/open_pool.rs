@@ -52,15 +52,20 @@ pub(crate) fn pool_in_doubt(run: &OpenRun) -> Option<PoolName> {
 
 /// For a run that no worker drives.
 pub fn open_pool_warning(run: &OpenRun) -> Option<String> {
+    open_pool_advice(run, Some(&format!("windlass resume {:#}", run.run)))
+}
+
+/// The same with the command that closes the pool from here, if there is one.
+pub(crate) fn open_pool_advice(run: &OpenRun, command: Option<&str>) -> Option<String> {
     let pool = pool_in_doubt(run).filter(|_| run.ended.is_none())?;
     let state = if run.held.keys().any(|key| is_guard(key)) {
         "open, and held only by its admission policy"
     } else {
         "open and rolling"
     };
+    let remedy = command.map(|it| format!("; `{it}` pauses it first, also if the run is paused"));
     Some(format!(
-        "pool {pool} may be {state}; `windlass resume {:#}` pauses it first, also if the run is \
-         paused",
-        run.run
+        "pool {pool} may be {state}{}",
+        remedy.unwrap_or_default()
     ))
 }

@@ -12,6 +12,8 @@ use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::owner::{ClusterCopies, LeaseReading, RunOwner, RunStanding};
 use crate::plan::{BlockingRun, Planner, WorkflowInput};
 use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource};
+use crate::report::adviser::Adviser;
+use crate::report::suggestion::Suggestion;
 use crate::restore::{end_in, position_time};
 use crate::run::kind::RunKind;
 use crate::run::recorded::EndCause;
@@ -32,6 +34,8 @@ pub struct RunElsewhere {
     pub place: String,
     /// The runner of another journal that keeps renewing the cluster's lease.
     pub driver: Option<String>,
+    /// Whether a runner has this machine's journal.
+    pub is_journal_busy: bool,
     pub(super) history: Vec<Record>,
 }
 
@@ -58,22 +62,12 @@ impl RunElsewhere {
         BlockingRun::of(&self.state, None).allows(input)
     }
 
-    /// The command that continues it on this machine.
-    pub fn takeover(&self) -> String {
-        if self.standing.is_offered() || self.standing.can_catch_up() {
-            return format!("windlass resume {:#}", self.state.run);
-        }
-        self.adoption()
-    }
-
-    /// The same for a script, which is asked no question.
-    pub fn adoption(&self) -> String {
-        let is_forked = self.standing.extra_events().is_some();
-        let journal = if is_forked { " --journal NEW" } else { "" };
-        format!(
-            "windlass adopt --from {}{journal} --reason '…'",
-            quote(&self.place)
-        )
+    /// The command that continues it on this machine, if one does.
+    pub fn takeover(&self, has_terminal: bool) -> Option<String> {
+        let standing = &self.standing;
+        let adviser =
+            Adviser::of_replica(&self.state, standing, self.is_journal_busy, has_terminal);
+        (adviser.command(Suggestion::Resume)).filter(|_| self.driver.is_none())
     }
 
     /// `None` if this journal's own history is to be believed, or the run has ended and left none.
@@ -113,6 +107,7 @@ impl RunElsewhere {
         let place = copies.directories.get(journal);
         Some(Self {
             driver: lease.driver.clone().filter(|_| state.ended.is_none()),
+            is_journal_busy: false,
             journal: journal.to_owned(),
             place: place.map_or(IN_CLUSTER, String::as_str).to_owned(),
             state,
@@ -176,6 +171,23 @@ impl Runner {
         })
     }
 
+    /// The same in the directory that a command names with `--replica`, if it names one.
+    pub fn runs_in_directory<'a>(
+        &'a self,
+        access: &'a ClusterAccess,
+        replica: &'a ReplicaOptions,
+    ) -> RunnerFuture<'a, Vec<RunElsewhere>> {
+        Box::pin(async move {
+            if replica.target.as_deref().is_none_or(|it| it == IN_CLUSTER) {
+                return Ok(Vec::new());
+            }
+            let cluster = self.look_through(access).await?;
+            let mut runs = self.runs_in_replicas(&cluster, replica).await?;
+            runs.retain(RunElsewhere::is_open);
+            Ok(runs)
+        })
+    }
+
     async fn cluster_runs_on(
         &self,
         cluster: Arc<Cluster>,
@@ -192,7 +204,7 @@ impl Runner {
             }
             copies => copies?,
         };
-        let runs = self.runs_in(&cluster, lease, &copies);
+        let runs = self.runs_in(&cluster, lease, &copies).await;
         // A run that was lost stays open on the lease, so only the last one counts.
         let positions = lease.record.iter().flat_map(LeaseRecord::positions);
         let last = positions.filter_map(|(_, text)| position_time(text)).max();
@@ -209,7 +221,7 @@ impl Runner {
         })
     }
 
-    fn runs_in(
+    async fn runs_in(
         &self,
         cluster: &Cluster,
         lease: &LeaseReading,
@@ -225,6 +237,10 @@ impl Runner {
         };
         let mut runs: Vec<RunElsewhere> = found.filter(is_here).collect();
         runs.sort_by_key(|run| (run.state.started_at, run.state.run));
+        let is_busy = runs.iter().any(RunElsewhere::is_open) && self.worker().await.is_some();
+        for run in &mut runs {
+            run.is_journal_busy = is_busy;
+        }
         runs
     }
 
@@ -252,7 +268,7 @@ impl Runner {
     /// See [`Starter::runs_elsewhere`](crate::Starter::runs_elsewhere).
     pub(crate) async fn runs_in_replicas(
         &self,
-        Planner { cluster, .. }: &Planner,
+        cluster: &Arc<Cluster>,
         replica: &ReplicaOptions,
     ) -> Result<Vec<RunElsewhere>, Failure> {
         if self.is_shared() || cluster.is_none() {
@@ -271,7 +287,8 @@ impl Runner {
             if copies.runs().is_empty() {
                 continue;
             }
-            let runs = self.runs_in(cluster, &self.read_lease(cluster).await?, &copies);
+            let lease = self.read_lease(cluster).await?;
+            let runs = self.runs_in(cluster, &lease, &copies).await;
             if !runs.is_empty() {
                 return Ok(runs);
             }
@@ -287,7 +304,7 @@ impl Runner {
         input: &WorkflowInput,
     ) -> Result<(), Failure> {
         let replica = ReplicaOptions::default();
-        let found = self.runs_in_replicas(planner, &replica).await;
+        let found = self.runs_in_replicas(&planner.cluster, &replica).await;
         let found = found.unwrap_or_else(|failure| {
             tracing::warn!(
                 "can't look for the runs of other machines: {}",

@@ -31,7 +31,10 @@ impl Runner {
         let Some(fleet) = fleet_input(run) else {
             // The texts of a move are about either of two clusters.
             let cluster = run.cluster.clone().filter(|_| run.workflow != HOSTED_MOVE);
-            return Hints::new(journal, move |_| runner.cluster_options(cluster.as_ref()));
+            return Hints::new(journal, move |_| ClusterOptions {
+                is_visited: runner.is_visit,
+                ..runner.cluster_options(cluster.as_ref())
+            });
         };
         let members: BTreeMap<String, String> = fleet
             .members()
@@ -88,5 +91,6 @@ fn options_for(known: &KnownContext) -> ClusterOptions {
         kubeconfig: connection.kubeconfig.map(|file| file.display().to_string()),
         context: connection.context.filter(|_| !is_only),
         with_run: is_default,
+        is_visited: false,
     }
 }

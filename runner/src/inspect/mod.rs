@@ -4,6 +4,7 @@ pub(crate) mod elsewhere;
 pub(crate) mod hints;
 mod hosted_request;
 pub mod labels;
+pub(crate) mod later_run;
 pub(crate) mod leftovers;
 pub(crate) mod models;
 pub(crate) mod overtaken;

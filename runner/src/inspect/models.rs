@@ -13,6 +13,7 @@ use crate::failure::Failure;
 use crate::journal::{JournalView, JournalWorkers, ReadRun, no_such_run};
 use crate::owner::RunStanding;
 use crate::report::unfinished::Alarm;
+use crate::run::kind::RunKind;
 use crate::run::model::RunModel;
 use crate::run::unfinished::Unfinished;
 use crate::runner::Runner;
@@ -46,6 +47,14 @@ impl Runner {
             Some(cluster) => journal.runs_on(cluster).runs,
             None => Vec::new(),
         };
+        let is_later = |it: &&OpenRun| it.ended.is_none() && RunKind::of(it) == RunKind::Cluster;
+        let later = runs
+            .iter()
+            .filter(is_later)
+            .find(|it| it.started_at > view.state.last_at);
+        let later_run = later
+            .map(|it| it.run)
+            .filter(|_| view.state.ended.is_some());
         runs.retain(|it| it.run != run && it.ended.is_some() && Unfinished::is_possible(it));
         runs.push(view.state);
         let mut all = RunModels::default();
@@ -53,6 +62,7 @@ impl Runner {
         let model = all.models.remove(&run);
         let mut model = model.ok_or_else(|| no_such_run(&format!("{run:#}")))?;
         model.hints = self.hints(&model.view.state);
+        model.viewpoint.later_run = later_run;
         // A runner keeps the history in step with the cluster's list, and holds the lease.
         let mut are_stops_unknown = false;
         let look = match model.view.state.ended {

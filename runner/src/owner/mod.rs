@@ -17,5 +17,5 @@ pub(crate) use keeper::HistoryKeeper;
 pub(crate) use lease::LeaseReading;
 pub use lease::RunOwner;
 pub(crate) use look::RunLook;
-pub use standing::{CopyState, RunStanding};
+pub use standing::{CopyState, ReplicaPlace, RunStanding};
 pub(crate) use standing::{StopRoute, first_difference};

@@ -1,12 +1,14 @@
 //! Whose run it is, whether it has ended, and how current this journal's copy is. It has no I/O.
 
 use serde_json::{Value, json};
+use windlass_cluster::shell::quote;
 use windlass_engine::{Record, RunId};
 
 use super::copies::ClusterCopies;
 use super::lease::{LeaseReading, RunOwner};
 use crate::approval::began_under_rule;
 use crate::failure::{Failure, FailureCause, FailureClass};
+use crate::replica::IN_CLUSTER;
 use crate::report::format::count;
 use crate::restore::{end_in, is_position, lacked_position};
 use crate::run::recorded::{EndCause, is_fleet_child};
@@ -25,6 +27,16 @@ pub enum CopyState {
     NotCompared,
 }
 
+/// Where a replica has the run.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ReplicaPlace {
+    /// Only the lease was read.
+    NotRead,
+    Missing,
+    /// As `adopt --from` takes it.
+    At(String),
+}
+
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RunStanding {
     pub run: RunId,
@@ -32,6 +44,7 @@ pub struct RunStanding {
     /// How the owner has ended it, if this journal lacks that end. `Moved` if the outcome is unknown.
     pub end: Option<EndCause>,
     pub copy: CopyState,
+    pub replica: ReplicaPlace,
     /// It began under an approval policy, which stays with its journal.
     pub has_policy: bool,
 }
@@ -91,8 +104,18 @@ impl RunStanding {
             .or_else(|| end_in(position?, is_dropped))
             .or(is_dropped.then_some(EndCause::Moved));
         let is_own_end = owner == RunOwner::Here && copy == CopyState::Whole;
+        let place = |copies: &ClusterCopies| {
+            // An earlier owner's replica is better than nothing.
+            let source = journal.filter(|_| owners.is_some());
+            let Some(source) = source.or(copies.longest_open(run)) else {
+                return ReplicaPlace::Missing;
+            };
+            let directory = copies.directories.get(source);
+            ReplicaPlace::At(directory.map_or(IN_CLUSTER, String::as_str).to_owned())
+        };
         Self {
             run,
+            replica: copies.map_or(ReplicaPlace::NotRead, place),
             end: end.filter(|_| !is_own_end && owner != RunOwner::Runbook),
             has_policy: began_under_rule(any_history.unwrap_or(local)),
             owner,
@@ -106,6 +129,7 @@ impl RunStanding {
             owner: RunOwner::Unknown,
             end: None,
             copy: CopyState::NotCompared,
+            replica: ReplicaPlace::NotRead,
             has_policy: false,
         }
     }
@@ -247,18 +271,32 @@ impl RunStanding {
             RunOwner::Other { is_live: true, .. } => {
                 format!("its runner is active, so give the command there; {stops}")
             }
-            RunOwner::Other { .. } if self.is_offered() => format!(
-                "to take it over from its replica: `windlass resume {run:#}` at a terminal, or \
-                 `windlass adopt {run:#}`; {stops}"
-            ),
-            RunOwner::Other { .. } if self.can_be_adopted() => format!(
-                "it began under an approval policy, which `windlass adopt {run:#}` leaves behind; \
-                 {stops}"
-            ),
-            RunOwner::Other { .. } => format!(
-                "to take it over, use a new journal: `windlass adopt {run:#} --journal NEW`; {stops}"
-            ),
+            RunOwner::Other { .. } => format!("{}; {stops}", self.how_to_adopt()),
             RunOwner::Unknown => "retry when the cluster answers".to_owned(),
+        }
+    }
+
+    fn how_to_adopt(&self) -> String {
+        let run = self.run;
+        let adopt = match &self.replica {
+            ReplicaPlace::NotRead => {
+                return format!("`windlass explain {run:#}` says how to take it over");
+            }
+            ReplicaPlace::Missing => {
+                return "no replica of it can be read, so give the command there".to_owned();
+            }
+            ReplicaPlace::At(place) if place == IN_CLUSTER => format!("windlass adopt {run:#}"),
+            ReplicaPlace::At(place) => format!("windlass adopt {run:#} --from {}", quote(place)),
+        };
+        if self.is_offered() {
+            format!(
+                "to take it over from its replica: `windlass resume {run:#}` at a terminal, or \
+                 `{adopt}`"
+            )
+        } else if self.can_be_adopted() {
+            format!("it began under an approval policy, which `{adopt}` leaves behind")
+        } else {
+            format!("to take it over, use a new journal: `{adopt} --journal NEW`")
         }
     }
 }

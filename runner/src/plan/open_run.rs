@@ -20,7 +20,9 @@ use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::left_paused;
 use crate::local_time;
+use crate::report::adviser::Adviser;
 use crate::report::list::to_release;
+use crate::report::suggestion::Suggestion;
 use crate::runner::Runner;
 
 /// A run of this journal that is open on the cluster at hand.
@@ -159,6 +161,7 @@ impl BlockingRun {
     pub(crate) fn of(run: &OpenRun, worker: Option<&LockOwner>) -> Self {
         let id = run.run;
         let title = title(run);
+        let go_on = Adviser::of_own(run).next(Suggestion::Resume);
         let last_active = local_time::moment(run.last_at);
         let (kind, summary, next) = match (worker, &run.paused) {
             (Some(owner), None) if run.parked.is_none() => {
@@ -176,18 +179,14 @@ impl BlockingRun {
             _ if run.awaits_recovery() => (
                 FailureClass::NeedsPerson,
                 format!("{title} is open on this cluster, and held after a restore of the journal"),
-                format!("windlass recover {id:#}"),
+                go_on,
             ),
             (_, Some(pause)) => {
                 let summary = format!(
                     "{title} is open on this cluster, paused by {}: {}",
                     pause.by, pause.reason
                 );
-                (
-                    FailureClass::NeedsPerson,
-                    summary,
-                    format!("windlass unpause {id:#} && windlass resume {id:#}"),
-                )
+                (FailureClass::NeedsPerson, summary, go_on)
             }
             (Some(_), None) => (
                 FailureClass::NeedsPerson,
@@ -199,7 +198,7 @@ impl BlockingRun {
                 format!(
                     "{title} is open on this cluster and not running, last active {last_active}"
                 ),
-                format!("windlass resume {id:#}"),
+                go_on,
             ),
         };
         Self {

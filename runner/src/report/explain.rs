@@ -2,7 +2,6 @@
 
 use serde_json::{Value, json};
 use windlass_activities::card::ClusterActivity as _;
-use windlass_cluster::shell::quote;
 use windlass_engine::view::{GateView, StepKind, StepState};
 use windlass_engine::{Effect, OpenCommand, OpenRun, RunEnd, Timestamp};
 
@@ -17,6 +16,7 @@ use crate::report::run_details::RunDetails;
 use crate::report::run_option::{OptionPurpose, RunOption, option};
 use crate::report::schedule::RunSchedule;
 use crate::report::status::decided;
+use crate::report::suggestion::Suggestion;
 use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
 use crate::report::{change, gate_facts, options, overtaken, parked};
@@ -110,7 +110,8 @@ pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
         let table = fleet.lines(width.map(|width| width.saturating_sub(2)));
         explanation.evidence.extend(table);
         if details.run.view.state.ended.is_none() && !details.run.view.state.awaits_recovery() {
-            explanation.options.splice(..0, fleet.options());
+            let options = fleet.options(&details.adviser());
+            explanation.options.splice(..0, options);
         }
     }
     details.fit_options(&mut explanation.options);
@@ -203,7 +204,7 @@ fn under_way(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
         ));
         evidence.extend(quoted(&details.run.hints.complete(&gate.text)));
         evidence.extend(facts(details, gate, width));
-        options.insert(0, approve_command(details, gate));
+        options.splice(..0, options::approval(details, gate));
     }
     // Earlier approvals would push a cause off the screen.
     evidence.extend(decisions(details).filter(|_| details.situation().cause().is_none()));
@@ -252,7 +253,7 @@ fn headline(details: &RunDetails<'_>, width: Option<usize>) -> String {
         let missed = missed.map(|missed| format!(" It has {}.", missed.summary()));
         let needed = schedule.needed_before(details.now);
         let needed = needed.map(|before| format!(" Resume it {before}."));
-        let open = crate::open_pool_warning(&view.state);
+        let open = details.adviser().open_pool_warning();
         let needed = open.map(|it| format!(" Its {it}.")).or(needed);
         return format!(
             "Interrupted: no windlass process drives run {run:#}; its last event was at {last}.{}{}",
@@ -390,7 +391,7 @@ fn suspended(details: &RunDetails<'_>, headline: String) -> Reasons {
 }
 
 fn at_gates(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
-    let run = details.run.view.state.run;
+    let adviser = details.adviser();
     let mut evidence = Vec::new();
     let mut options = Vec::new();
     let mut names = Vec::new();
@@ -404,21 +405,13 @@ fn at_gates(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
             gate.opened_at.map(local_time::moment).unwrap_or_default()
         ));
         evidence.push(format!("digest of that text: {}", gate.digest()));
-        options.push(approve_command(details, gate));
-        let reject = format!("windlass reject {run:#} {} --reason '…'", quote(&gate.name));
-        options.push(option(&reject, "ends the run"));
+        options.extend(options::approval(details, gate));
+        options.extend(adviser.option(Suggestion::Reject(&gate.name), "ends the run"));
     }
     evidence.extend(details.approval_lines());
     evidence.extend(decisions(details));
-    if !details.run.is_driven {
-        options.push(
-            option(
-                &format!("windlass resume {run:#}"),
-                "afterwards, to continue: the run isn't being driven now",
-            )
-            .with_purpose(OptionPurpose::Resume),
-        );
-    }
+    let effect = "afterwards, to continue: the run isn't being driven now";
+    options.extend(adviser.option(Suggestion::Resume, effect));
     let since = details
         .run
         .view
@@ -442,16 +435,6 @@ fn facts(details: &RunDetails<'_>, gate: &GateView, width: Option<usize>) -> Vec
     gate_facts::lines(details.run, gate, details.now, width)
 }
 
-fn approve_command(details: &RunDetails<'_>, gate: &GateView) -> RunOption {
-    let command = format!(
-        "windlass approve {:#} {} --digest {} --reason '…'",
-        details.run.view.state.run,
-        quote(&gate.name),
-        gate.digest()
-    );
-    RunOption::plain(command).with_purpose(OptionPurpose::Approve)
-}
-
 /// The gate decisions so far, and who made them.
 fn decisions(details: &RunDetails<'_>) -> impl Iterator<Item = String> {
     let decision = |gate: &GateView| {
@@ -468,12 +451,10 @@ fn ended(details: &RunDetails<'_>) -> Reasons {
         .filter(|it| it.ended_elsewhere().is_some())
         .and_then(RunStanding::summary)
     {
-        let close = format!("windlass resume {:#}", details.run.view.state.run);
-        let is_open = details.run.view.state.ended.is_none();
         return Reasons {
             headline: format!("This is an old copy: {summary}."),
             evidence: Vec::new(),
-            options: Vec::from_iter(is_open.then(|| option(&close, "closes this copy"))),
+            options: Vec::from_iter(options::close_copy(details)),
         };
     }
     let end = details.run.view.state.ended.as_ref();
@@ -495,16 +476,21 @@ fn ended(details: &RunDetails<'_>) -> Reasons {
         Some(RunEnd::Cancelled(_)) => format!("Cancelled at {at}: {error}"),
     };
     let evidence = change::left_by(details.run);
+    let adviser = details.adviser();
     let again = again
         .filter(|_| !details.run.has_outdated_advice())
-        .map(|command| option(command, "continues with the pools that are still paused"));
-    let look = crate::has_leftovers(&details.run.view.state)
-        .then(|| option("windlass leftovers", "drops what was reverted by hand"));
-    let options = again
-        .into_iter()
-        .chain(look)
-        .chain([options::history(details)])
-        .collect();
+        .and_then(|command| {
+            let effect = "continues with the pools that are still paused";
+            adviser.option(Suggestion::FollowUp(command), effect)
+        });
+    let later = details.run.viewpoint.later_run.and_then(|run| {
+        let effect = "shows the run that is open on this cluster now";
+        adviser.option(Suggestion::ExplainOther(run), effect)
+    });
+    let look = (adviser.option(Suggestion::Leftovers, "drops what was reverted by hand"))
+        .filter(|_| crate::has_leftovers(&details.run.view.state));
+    let options = [again, later, look, options::history(details)];
+    let options = options.into_iter().flatten().collect();
     Reasons {
         headline,
         evidence,

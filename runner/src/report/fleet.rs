@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use serde::Serialize;
 use windlass_activities::fleet::{CheckMember, Withdrawal};
-use windlass_cluster::shell::quote;
 use windlass_engine::control::Action;
 use windlass_engine::{Json, OpenCommand, OpenRun, Phase, RunId, Timestamp};
 use windlass_workflows::WINDOW_SIGNAL;
@@ -15,12 +14,14 @@ use windlass_workflows::fleet::{
 };
 
 use crate::failure::{Failure, FailureClass};
+use crate::report::adviser::Adviser;
 use crate::report::cause::rough;
 use crate::report::columns::columns;
 use crate::report::hints::Hints;
 use crate::report::list::step;
 use crate::report::logbook::suspension_reason;
-use crate::report::run_option::{OptionPurpose, RunOption, option};
+use crate::report::run_option::RunOption;
+use crate::report::suggestion::Suggestion;
 use crate::report::wrap::wrap;
 
 /// Clusters that `explain` suggests commands for.
@@ -245,39 +246,24 @@ impl FleetTable {
     }
 
     /// Commands for the first clusters that need a person or have failed.
-    pub fn options(&self) -> Vec<RunOption> {
-        let fleet = self.run;
+    pub(super) fn options(&self, adviser: &Adviser<'_>) -> Vec<RunOption> {
         let mut options = Vec::new();
         let waiting = self.clusters.iter().filter(|row| row.state.needs_person());
         for row in waiting.take(SUGGESTED) {
+            let name = &row.cluster;
             if row.gate.is_some() {
-                let name = &row.cluster;
-                options.push(option(
-                    &format!("windlass status {fleet:#}"),
-                    &format!("shows what has changed on {name}"),
-                ));
-                continue;
+                let effect = format!("shows what has changed on {name}");
+                options.extend(adviser.option(Suggestion::Status, &effect));
+            } else if let Some(run) = row.run {
+                let effect = format!("shows what {name} needs");
+                options.extend(adviser.option(Suggestion::ExplainOther(run), &effect));
             }
-            options.extend(row.run.map(|run| {
-                option(
-                    &format!("windlass explain {run:#}"),
-                    &format!("shows what {} needs", row.cluster),
-                )
-            }));
         }
         for row in self.rows_in(FleetRowState::Failed).take(SUGGESTED) {
-            let name = quote(&row.cluster);
-            options.extend([
-                option(
-                    &format!("windlass retry {fleet:#} {name} --reason '…'"),
-                    "tries the cluster again",
-                )
-                .with_purpose(OptionPurpose::RetryCluster),
-                option(
-                    &format!("windlass skip {fleet:#} {name} --reason '…'"),
-                    "leaves the cluster out",
-                ),
-            ]);
+            let retry = Suggestion::RetryCluster(&row.cluster);
+            options.extend(adviser.option(retry, "tries the cluster again"));
+            let skip = Suggestion::SkipCluster(&row.cluster);
+            options.extend(adviser.option(skip, "leaves the cluster out"));
         }
         options
     }

@@ -25,6 +25,8 @@ pub struct ClusterOptions {
     /// Whether a command that names a run gets the context too. The journal finds its cluster
     /// without one.
     pub with_run: bool,
+    /// The run was read from its cluster, so no journal leads there.
+    pub is_visited: bool,
 }
 
 /// Gets the line up to the command. It is only called if there is a command.
@@ -101,6 +103,7 @@ impl Hints {
         let mut cluster = lookup(before);
         match kind {
             CommandKind::Journal => cluster = ClusterOptions::default(),
+            CommandKind::Runs if cluster.is_visited => {}
             CommandKind::Runs if words.take(2).any(is_run_id) => {
                 cluster.kubeconfig = None;
                 cluster.context = cluster.context.filter(|_| cluster.with_run);
@@ -190,6 +193,7 @@ mod tests {
             kubeconfig: Some("/k".to_owned()),
             context: Some("$(east)".to_owned()),
             with_run,
+            is_visited: false,
         });
         let mut bare = expect.to_owned();
         let mut whole = expect.to_owned();
@@ -227,6 +231,19 @@ mod tests {
         check(
             true,
             "ana rejected gate go: no To continue: windlass J K C H start x",
+        );
+    }
+
+    #[test]
+    fn a_command_for_a_visited_run_names_its_cluster() {
+        let hints = Hints::new(JournalOptions::default(), |_| ClusterOptions {
+            kubeconfig: Some("/k".to_owned()),
+            is_visited: true,
+            ..ClusterOptions::default()
+        });
+        assert_eq!(
+            hints.complete("windlass cancel 8a91c0de"),
+            "windlass --kubeconfig /k cancel 8a91c0de"
         );
     }
 

@@ -1,5 +1,6 @@
 //! Runs as text and JSON. The command line, the page and the API all describe a run with these.
 
+pub mod adviser;
 pub mod aftermath;
 pub mod backups;
 pub mod calendar;
@@ -44,6 +45,7 @@ pub mod short_history;
 mod stall;
 pub mod status;
 pub mod step_lines;
+pub mod suggestion;
 pub mod unfinished;
 pub mod watch;
 pub mod wrap;

@@ -1,17 +1,17 @@
-//! The user's options for a run: inspecting and fixing the cause, then commands. Omits anything the
-//! engine would refuse.
+//! The user's options for a run: inspecting and fixing the cause, then commands. The adviser omits
+//! those that would be refused.
 
 use windlass_activities::hooks::HookStep;
 use windlass_activities::update::watch::WarningKind;
 use windlass_engine::control::{Action, DecisionContext, Refusal, Request, decide};
-use windlass_engine::view::{StepKind, StepState, StepView};
+use windlass_engine::view::{GateView, StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, ParkReason};
 
-use crate::replica::GIVE_UP_REPLICA;
 use crate::report::aftermath::{Aftermath, Stop};
 use crate::report::run_details::RunDetails;
-use crate::report::run_option::{OptionPurpose, RunOption, option};
+use crate::report::run_option::{RunOption, option};
 use crate::report::schedule::RunSchedule;
+use crate::report::suggestion::Suggestion;
 use crate::report::watch::WatchStatus;
 use crate::run::recorded::PauseCause;
 
@@ -33,15 +33,17 @@ fn remedies(details: &RunDetails<'_>) -> Vec<RunOption> {
 /// All options for an open run, in order: fix the cause, continue, override a step, cancel.
 pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
     let state = &details.run.view.state;
-    let run = state.run;
-    let pause = PauseCause::of_run(state);
-    if let Some(PauseCause::Restored { only_ends }) = pause {
+    let adviser = details.adviser();
+    if let Some(close) = close_copy(details) {
+        return vec![close];
+    }
+    if let Some(PauseCause::Restored { only_ends }) = PauseCause::of_run(state) {
         let effect = if only_ends {
             "ends the run, and reverts nothing; then start or apply it again"
         } else {
             "asks the cluster again, then continues the run; --end ends it"
         };
-        return vec![option(&format!("windlass recover {run:#}"), effect)];
+        return Vec::from_iter(adviser.option(Suggestion::Recover, effect));
     }
     if details.run.overtaking().is_some() {
         return super::overtaken::options(details.run);
@@ -50,34 +52,24 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
         return of_watch(details, &watch);
     }
     let mut options = remedies(details);
-    if pause.is_some_and(|cause| cause != PauseCause::PlanUnapproved) {
-        options.push(option(
-            &format!("windlass unpause {run:#}"),
-            "lets new steps start again",
-        ));
-    }
+    options.extend(adviser.option(Suggestion::Unpause, "lets new steps start again"));
     options.extend(moving(details));
     if details.required_replica_error().is_some() {
         let effect = "if the required replica is lost: goes on without it; stop any runner first";
-        options.push(option(GIVE_UP_REPLICA, effect));
+        options.extend(adviser.option(Suggestion::GiveUpReplica, effect));
     }
     if let Some(hook) = hook_after_cancel(details) {
-        let step = hook.command.0;
-        let command = format!("windlass set-timeout {run:#} {step} 1s --reason '…'");
-        options.push(option(&command, "stops the hook now, if it hangs"));
+        let stop = Suggestion::SetTimeout(hook.command, "1s");
+        options.extend(adviser.option(stop, "stops the hook now, if it hangs"));
     }
     if RunSchedule::of(&details.run.view).awaited_step().is_some() {
-        let command = format!("windlass resume {run:#} --now --reason '…'");
-        options.push(
-            option(&command, "starts now, outside of the window")
-                .with_purpose(OptionPurpose::Resume),
-        );
+        let effect = "starts now, outside of the window";
+        options.extend(adviser.option(Suggestion::ResumeNow, effect));
     }
     if details.fleet.is_some() {
         // A fleet is steered by cluster, not by step.
-        let pause = format!("windlass pause {run:#} --reason '…'");
         let effect = "starts no new cluster; --children also pauses those under way";
-        options.extend(state.paused.is_none().then(|| option(&pause, effect)));
+        options.extend(adviser.option(Suggestion::Pause, effect));
     } else if !matches!(
         state.parked,
         Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. })
@@ -97,22 +89,38 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
         } else {
             "is no way back: it ends the run, and leaves the work unfinished"
         };
-        options.push(option(&format!("windlass cancel {run:#}"), effect));
+        options.extend(adviser.option(Suggestion::Cancel, effect));
     } else if details.fleet.is_none()
         && (!details.run.is_driven || details.run.obstacle().is_some())
     {
-        options.push(option(
-            &format!("windlass cancel {run:#} --abandon --reason '…'"),
-            "if its cluster is gone: ends the run without reverting anything",
-        ));
+        let effect = "if its cluster is gone: ends the run without reverting anything";
+        options.extend(adviser.option(Suggestion::Abandon, effect));
     }
     options
+}
+
+/// Its effect is obvious.
+pub(super) fn approval(details: &RunDetails<'_>, gate: &GateView) -> Option<RunOption> {
+    let digest = gate.digest();
+    let approve = Suggestion::Approve {
+        gate: &gate.name,
+        digest: Some(&digest),
+    };
+    Some(RunOption {
+        effect: None,
+        ..details.adviser().option(approve, "")?
+    })
+}
+
+/// For an open copy of a run that has ended without this journal.
+pub(super) fn close_copy(details: &RunDetails<'_>) -> Option<RunOption> {
+    (details.adviser()).option(Suggestion::CloseCopy, "closes this copy")
 }
 
 /// A watch has no step to override. It advises no change to a cluster that it does not see.
 fn of_watch(details: &RunDetails<'_>, watch: &WatchStatus<'_>) -> Vec<RunOption> {
     let state = &details.run.view.state;
-    let run = state.run;
+    let adviser = details.adviser();
     let mut options = Vec::new();
     if watch.cause().is_some() {
         options.extend(remedies(details));
@@ -132,35 +140,21 @@ fn of_watch(details: &RunDetails<'_>, watch: &WatchStatus<'_>) -> Vec<RunOption>
         }
         options.dedup();
     }
-    if state.paused.is_some() {
-        options.push(option(
-            &format!("windlass unpause {run:#}"),
-            "watches again",
-        ));
-    } else if state.parked.is_some() || (!details.run.is_driven && details.run.obstacle().is_none())
-    {
-        options.push(
-            option(&format!("windlass resume {run:#}"), "watches again")
-                .with_purpose(OptionPurpose::Resume),
-        );
+    options.extend(adviser.option(Suggestion::Unpause, "watches again"));
+    if state.parked.is_some() || details.run.obstacle().is_none() {
+        options.extend(adviser.option(Suggestion::Resume, "watches again"));
     }
-    options.push(history(details));
-    if !state.cancelling {
-        let effect = "ends the watch; an update goes on";
-        options.push(option(&format!("windlass cancel {run:#}"), effect));
-    }
+    options.extend(history(details));
+    options.extend(adviser.option(Suggestion::Cancel, "ends the watch; an update goes on"));
     options
 }
 
 /// The command that shows what has happened.
-pub(super) fn history(details: &RunDetails<'_>) -> RunOption {
-    let command = format!("windlass history {:#}", details.run.view.state.run);
+pub(super) fn history(details: &RunDetails<'_>) -> Option<RunOption> {
+    let adviser = details.adviser();
     match details.run.watch.stage {
-        Some(_) => option(
-            &format!("{command} --nodes"),
-            "shows the times of each node",
-        ),
-        None => option(&command, "shows every step"),
+        Some(_) => adviser.option(Suggestion::NodeHistory, "shows the times of each node"),
+        None => adviser.option(Suggestion::History, "shows every step"),
     }
 }
 
@@ -190,20 +184,11 @@ fn goes_well(details: &RunDetails<'_>, step: &StepView) -> bool {
 
 /// The command that continues the run from its current state.
 fn moving(details: &RunDetails<'_>) -> Option<RunOption> {
-    let run = details.run.view.state.run;
-    let command = format!("windlass resume {run:#}");
-    if details.run.view.state.paused.is_some() {
-        return None;
-    }
+    let adviser = details.adviser();
     // A worker that reports an obstacle keeps trying.
     if details.run.is_driven || details.run.obstacle().is_some() {
-        let waits = details.run.view.state.parked.is_none();
-        return waits.then(|| {
-            option(
-                &format!("windlass history {run:#} --follow"),
-                "follows the run",
-            )
-        });
+        let follow = adviser.option(Suggestion::FollowHistory, "follows the run");
+        return follow.filter(|_| !details.run.view.state.is_suspended());
     }
     let effect = match &details.run.view.state.parked {
         Some(ParkReason::RetriesExhausted { .. }) => {
@@ -218,15 +203,12 @@ fn moving(details: &RunDetails<'_>) -> Option<RunOption> {
         Some(ParkReason::Unsupported { .. }) => "with a build that has what is missing",
         None => "continues from the exact step it reached",
     };
-    Some(option(&command, effect).with_purpose(OptionPurpose::Resume))
+    adviser.option(Suggestion::Resume, effect)
 }
 
 /// The overrides valid in a step's current state.
 fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<RunOption> {
-    let run = details.run.view.state.run;
-    let number = step.command.0;
-    let named =
-        |verb: &str, rest: &str| format!("windlass {verb} {run:#} {number}{rest} --reason '…'");
+    let adviser = details.adviser();
     let name = || step.command.to_string();
     let mut options = Vec::new();
     // An interrupted wait restarts with the next worker.
@@ -242,18 +224,16 @@ fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<RunOption> {
             | StepState::Failed
             | StepState::GivenUp => "stops this attempt and starts a new one",
         };
-        options.push(
-            option(&named("retry", ""), effect)
-                .with_purpose(OptionPurpose::RetryStep(step.command)),
-        );
+        options.extend(adviser.option(Suggestion::RetryStep(step.command), effect));
     }
     if may_be_skipped(details, step) {
-        options.push(option(
-            &named("skip", ""),
-            "marks the step as done without running it; later steps rely on it",
-        ));
+        let effect = "marks the step as done without running it; later steps rely on it";
+        options.extend(adviser.option(Suggestion::SkipStep(step.command), effect));
     }
-    let attest = |output: Option<&str>| format!(" --evidence '…'{}", output.unwrap_or_default());
+    let mark_done = |needs_result| Suggestion::MarkDone {
+        step: step.command,
+        needs_result,
+    };
     match fits(
         details,
         Action::MarkDone {
@@ -262,17 +242,14 @@ fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<RunOption> {
             output: None,
         },
     ) {
-        Ok(_) => options.push(option(
-            &named("mark-done", &attest(None)),
+        Ok(_) => options.extend(adviser.option(
+            mark_done(false),
             "marks the step as done, with your evidence on record; later steps rely on it",
         )),
-        Err(Refusal::NeedsOutput { .. }) => {
-            let command = named("mark-done", &attest(Some(" --result '{…}'")));
-            options.push(option(
-                &command,
-                "marks the step as done; later steps need its result",
-            ));
-        }
+        Err(Refusal::NeedsOutput { .. }) => options.extend(adviser.option(
+            mark_done(true),
+            "marks the step as done; later steps need its result",
+        )),
         Err(_) => {}
     }
     if fits(
@@ -284,8 +261,8 @@ fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<RunOption> {
     )
     .is_ok()
     {
-        options.push(option(
-            &named("set-timeout", " 2h"),
+        options.extend(adviser.option(
+            Suggestion::SetTimeout(step.command, "2h"),
             "sets the timeout of each attempt",
         ));
     }

@@ -2,7 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::report::run_option::{OptionPurpose, RunOption, option};
+use crate::report::adviser::Adviser;
+use crate::report::run_option::{RunOption, option};
+use crate::report::suggestion::Suggestion;
 use crate::run::model::RunModel;
 use crate::run::overtaken::Rest;
 
@@ -24,13 +26,11 @@ pub fn what_is_left(run: &RunModel) -> Option<String> {
 
 /// The command for what is left, with the run's own options if a new run can have them.
 pub fn rest_command(run: &RunModel) -> Option<String> {
-    match run.rest.as_ref()? {
-        Rest::Work { input: Some(_), .. } => {
-            Some(format!("windlass start --rest-of {:#}", run.view.state.run))
-        }
-        Rest::Work { command, .. } => Some(command.clone()),
-        Rest::Nothing(_) => None,
-    }
+    Adviser::of(run).command(match run.rest.as_ref()? {
+        Rest::Work { input: Some(_), .. } => Suggestion::StartRest,
+        Rest::Work { command, .. } => Suggestion::FollowUp(command),
+        Rest::Nothing(_) => return None,
+    })
 }
 
 /// The JSON form; a public contract.
@@ -41,17 +41,10 @@ pub(super) fn object(run: &RunModel) -> Option<Value> {
 
 /// The commands for a script, in their order, and then the one that overrules the finding.
 pub fn commands(run: &RunModel) -> Vec<RunOption> {
-    let state = &run.view.state;
-    let id = state.run;
-    let mut end = Vec::new();
-    if !state.cancelling {
-        end.push(format!("windlass cancel {id:#}"));
-    }
-    if !run.is_driven || state.cancelling {
-        end.push(format!("windlass resume {id:#}"));
-    }
+    let adviser = Adviser::of(run);
+    let end = adviser.command(Suggestion::CancelAndResume);
     let effect = "ends the run, and reverts what it safely can";
-    let mut options = vec![option(&end.join(" && "), effect)];
+    let mut options = Vec::from_iter(end.map(|command| option(&command, effect)));
     options.extend(rest_command(run).map(|it| option(&it, "then, for the rest")));
     match &run.rest {
         Some(Rest::Work {
@@ -59,16 +52,17 @@ pub fn commands(run: &RunModel) -> Vec<RunOption> {
             input: Some(_),
             ..
         }) => {
-            options.push(option(command, "or this, with other options"));
+            let other = Suggestion::FollowUp(command);
+            options.extend(adviser.option(other, "or this, with other options"));
         }
         Some(Rest::Nothing(_)) => {
-            options.push(option("windlass leftovers", "then lists what stays"));
+            options.extend(adviser.option(Suggestion::Leftovers, "then lists what stays"));
         }
         Some(Rest::Work { .. }) | None => {}
     }
-    if state.is_overtaken() {
+    if run.view.state.is_overtaken() {
         let effect = "instead: lets it go on, which may undo what people did";
-        options.push(option(&format!("windlass unpause {id:#}"), effect));
+        options.extend(adviser.option(Suggestion::Unpause, effect));
     }
     options
 }
@@ -77,12 +71,8 @@ pub fn commands(run: &RunModel) -> Vec<RunOption> {
 pub(super) fn options(run: &RunModel) -> Vec<RunOption> {
     let mut options = commands(run);
     if !run.view.state.cancelling {
-        let resume = format!("windlass resume {:#}", run.view.state.run);
         let effect = "at a terminal: offers to end the run, and to plan what is left";
-        options.insert(
-            0,
-            option(&resume, effect).with_purpose(OptionPurpose::Resume),
-        );
+        options.splice(..0, Adviser::of(run).option(Suggestion::Resume, effect));
     }
     options
 }

@@ -2,10 +2,12 @@
 
 use windlass_engine::Timestamp;
 
+use crate::report::adviser::Adviser;
 use crate::report::forecast::Forecast;
 use crate::report::logbook::park_reason;
 use crate::report::login;
 use crate::report::parked;
+use crate::report::suggestion::Suggestion;
 use crate::report::unfinished::Alarm;
 use crate::run::model::RunModel;
 use crate::run::state::{Need, RunState};
@@ -37,7 +39,6 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
         let who = standing.owner_name().filter(|_| standing.end.is_none())?;
         return Some(format!("not here: {who} has it now"));
     }
-    let id = run.view.state.run;
     let gates = gates_to_come(run, now);
     let then = gates.first().map(|next| {
         format!(
@@ -61,7 +62,7 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
     let lift = lift.unwrap_or_default();
     let text = match (run.state_at(now), then) {
         (RunState::Ended(_) | RunState::Watching(_), _) => return None,
-        (RunState::Paused(_), _) => format!("when it should go on: windlass unpause {id:#}"),
+        (RunState::Paused(_), _) => when_paused(run),
         (RunState::Cancelling, _) => "only if a revert fails".to_owned(),
         (_, _) if !lift.is_empty() => format!("when it should go on: {lift}"),
         (_, Some(then)) => format!("{then}; sooner if something goes wrong"),
@@ -74,10 +75,11 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
     Some(text)
 }
 
-/// What follows [`next_needed`] for a paused run whose journal is on `machine`.
-pub(super) fn where_to_unpause(state: RunState, machine: &str) -> Option<String> {
-    matches!(state, RunState::Paused(_))
-        .then(|| format!(" (on {machine}, or here after a takeover)"))
+fn when_paused(run: &RunModel) -> String {
+    match Adviser::of(run).command(Suggestion::Unpause) {
+        Some(command) => format!("when it should go on: {command}"),
+        None => "when it should go on, on the machine that has it".to_owned(),
+    }
 }
 
 /// If the login ends before the next gate, or else before the run.
@@ -119,19 +121,4 @@ fn reason(run: &RunModel, now: Timestamp) -> Option<String> {
         Need::ClusterFailed => format!("{} has failed", run.failed_clusters().next()?.0.name),
         Need::Warning => run.watch.warnings.first()?.text.clone(),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::run::recorded::PauseCause;
-
-    #[test]
-    fn a_paused_run_of_another_machine_leads_to_a_takeover() {
-        assert_eq!(
-            where_to_unpause(RunState::Paused(PauseCause::Person), "bastion").unwrap(),
-            " (on bastion, or here after a takeover)"
-        );
-        assert_eq!(where_to_unpause(RunState::Working, "bastion"), None);
-    }
 }

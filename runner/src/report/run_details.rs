@@ -1,20 +1,21 @@
 //! The facts behind `status` and `explain`.
 
-use windlass_cluster::shell::quote;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{Registry, Timestamp};
 
 use crate::approval::FirstApproval;
+use crate::report::adviser::Adviser;
 use crate::report::cause::Situation;
 use crate::report::change;
 use crate::report::fleet::FleetTable;
 use crate::report::interference::Interference;
-use crate::report::run_option::{RunOption, option};
+use crate::report::run_option::RunOption;
+use crate::report::suggestion::Suggestion;
 use crate::report::unfinished::Alarm;
 use crate::report::watch::WatchStatus;
 use crate::run::model::RunModel;
 use crate::run::state::RunState;
-use crate::{ReplicaStatus, RunElsewhere, RunStanding, stops};
+use crate::{ReplicaStatus, RunElsewhere, stops};
 
 /// A run's model, and what only these two show.
 pub struct RunDetails<'a> {
@@ -99,43 +100,24 @@ impl<'a> RunDetails<'a> {
         self.run.stops_at(self.now).map(stops::describe).collect()
     }
 
-    /// Adds the lift of each freeze. Of another machine's run, keeps what works from here.
-    pub(super) fn fit_options(&self, options: &mut Vec<RunOption>) {
-        let run = self.run.view.state.run;
-        let standing = self.elsewhere.map(|it| &it.standing);
-        let standing = standing.or(self
-            .run
-            .standing
-            .as_ref()
-            .filter(|_| self.run.is_old_copy()));
-        if let Some(standing) = standing.filter(|_| !matches!(self.state(), RunState::Ended(_))) {
-            options
-                .retain(|it| !it.runs_windlass() || it.text == format!("windlass cancel {run:#}"));
-            if self.run.view.state.paused.is_none() {
-                let pause = format!("windlass pause {run:#} --reason '…'");
-                options.insert(0, option(&pause, "holds the run"));
-            }
-            options.extend(self.way_back(standing));
-        }
-        let freezes = self.run.stops_at(self.now);
-        let lifts = freezes.filter(|it| it.freezes_at(self.now)).map(|freeze| {
-            let lift = format!("windlass freeze --lift {}", quote(&freeze.id));
-            option(&lift, &format!("lifts the freeze of {}", freeze.by))
-        });
-        options.splice(..0, lifts);
+    pub(super) fn adviser(&self) -> Adviser<'a> {
+        Adviser::of(self.run)
     }
 
-    /// The command that brings another machine's run, or the rest of this journal's, here.
-    fn way_back(&self, standing: &RunStanding) -> Option<RunOption> {
-        let other = self.elsewhere?;
-        let effect = if standing.can_catch_up() {
-            "catches up from the replica, and continues the run"
-        } else if standing.is_offered() {
-            "offers to take the run over, at a terminal"
-        } else {
-            "takes the run over, once its runner has stopped"
-        };
-        Some(option(&other.takeover(), effect))
+    /// Adds the lift of each freeze. For another machine's run, it adds a pause and the way back.
+    pub(super) fn fit_options(&self, options: &mut Vec<RunOption>) {
+        let adviser = self.adviser();
+        if adviser.is_away() {
+            options.splice(..0, adviser.option(Suggestion::Pause, "holds the run"));
+            options.extend(way_back(&adviser));
+        }
+        let freezes = self.run.stops_at(self.now);
+        let lifts = freezes.filter(|it| it.freezes_at(self.now));
+        let lifts = lifts.filter_map(|freeze| {
+            let effect = format!("lifts the freeze of {}", freeze.by);
+            adviser.option(Suggestion::LiftFreeze(&freeze.id), &effect)
+        });
+        options.splice(..0, lifts);
     }
 
     /// One line for each temporary change that another actor has undone.
@@ -143,4 +125,18 @@ impl<'a> RunDetails<'a> {
         let line = |one: &Interference| format!("interference: {}", one.line(&self.run.view.state));
         self.run.interference.iter().map(line).collect()
     }
+}
+
+/// The command that brings another machine's run, or the rest of this journal's, here.
+fn way_back(adviser: &Adviser<'_>) -> Option<RunOption> {
+    let command = adviser.fit(Suggestion::Resume)?;
+    let effect = if command == Suggestion::CatchUp {
+        "catches up from the replica, and continues the run"
+    } else if command == Suggestion::TakeOver {
+        "offers to take the run over"
+    } else {
+        "takes the run over"
+    };
+    // That of an ended copy is among its own options.
+    (adviser.option(command, effect)).filter(|_| command != Suggestion::CloseCopy)
 }

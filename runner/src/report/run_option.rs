@@ -28,7 +28,7 @@ pub enum OptionPurpose {
     Other,
 }
 
-/// A command and its effect.
+/// A command and its effect. One of windlass comes from an `Adviser`.
 pub(super) fn option(command: &str, effect: &str) -> RunOption {
     RunOption {
         effect: Some(effect.to_owned()),

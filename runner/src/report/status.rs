@@ -3,7 +3,6 @@
 mod object;
 
 use console::Style;
-use windlass_cluster::shell::quote;
 use windlass_engine::view::{Decision, GateView, StepKind, StepState, StepView};
 use windlass_engine::{Pause, RunEnd};
 use windlass_workflows::recorded::{is_freeze_timer, is_login_timer};
@@ -22,6 +21,7 @@ use crate::report::printable::{Printable, TextStyle, quoted};
 use crate::report::result::{follow_up, result};
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
+use crate::report::suggestion::Suggestion;
 use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
 use crate::report::{backups, change, gate_facts, logbook, options, parked, replica, rollout};
@@ -137,14 +137,7 @@ impl RunDetails<'_> {
             ("state", self.describe_state()),
         ];
         if let Some(when) = person::next_needed(self.run, self.now) {
-            let mut when = self.run.hints.complete(&when);
-            if let Some(other) = self.elsewhere {
-                when.extend(person::where_to_unpause(
-                    self.run.state_at(self.now),
-                    other.machine(),
-                ));
-            }
-            rows.push(("needs you", when));
+            rows.push(("needs you", self.run.hints.complete(&when)));
         }
         let started = local_time::moment(state.started_at);
         rows.push(("started", format!("{started} by {}", self.run.view.by)));
@@ -284,20 +277,22 @@ impl RunDetails<'_> {
             let idle = || format!("not running; its journal is on {}", elsewhere.machine());
             return elsewhere.driver.clone().unwrap_or_else(idle);
         }
-        if let (None, Some(warning)) = (self.worker, crate::open_pool_warning(&self.run.view.state))
-        {
+        let adviser = self.adviser();
+        if let (None, Some(warning)) = (self.worker, adviser.open_pool_warning()) {
             return format!("not running; {warning}");
         }
         match self.worker {
             Some(owner) => format!("pid {} on {}", owner.pid, owner.host),
-            None if self.run.view.state.paused.is_some() || self.run.obstacle().is_some() => {
+            None if self.run.obstacle().is_some()
+                || adviser.fit(Suggestion::Resume) != Some(Suggestion::Resume) =>
+            {
                 "not running".to_owned()
             }
             None => {
                 let before = RunSchedule::of(&self.run.view).needed_before(self.now);
                 format!(
-                    "not running; continue with `windlass resume {:#}`{}",
-                    self.run.view.state.run,
+                    "not running; continue with `{}`{}",
+                    adviser.next(Suggestion::Resume),
                     before.map(|it| format!(" {it}")).unwrap_or_default()
                 )
             }
@@ -443,7 +438,6 @@ impl RunDetails<'_> {
     }
 
     fn gates(&self, width: usize) -> Vec<String> {
-        let run = self.run.view.state.run;
         let mut lines = Vec::new();
         for gate in &self.run.view.gates {
             match (&gate.decision, gate.opened_at) {
@@ -459,11 +453,8 @@ impl RunDetails<'_> {
                     let facts =
                         gate_facts::lines(self.run, gate, self.now, width.saturating_sub(4));
                     lines.extend(facts.iter().map(|line| format!("  {line}")));
-                    lines.push(self.run.hints.complete(&format!(
-                        "  windlass approve {run:#} {} --digest {} --reason '…'",
-                        quote(&gate.name),
-                        gate.digest()
-                    )));
+                    let approval = options::approval(self, gate);
+                    lines.extend(approval.map(|it| self.run.hints.complete(&format!("  {it}"))));
                 }
                 (Some(decision), _) => lines.push(decided(gate, decision)),
                 (None, None) => {}

@@ -11,15 +11,19 @@ use windlass_workflows::kuryr::KuryrMigration;
 use windlass_workflows::network::NetworkMigration;
 use windlass_workflows::{HOSTED_MOVE, stopped_vm};
 
+use crate::report::adviser::Adviser;
 use crate::report::change;
+use crate::report::suggestion::Suggestion;
 use crate::run::model::RunModel;
-use crate::run::recorded::PauseCause;
 use crate::run::state::RunState;
 use crate::run::unfinished::central::CentralChange;
 use crate::run::unfinished::{Course, Unfinished};
 
 const UNCHECKED: &str =
     " The cluster did not show whether someone has ended that, so this is the run's record.";
+
+/// For a run that no command on this machine can continue.
+const ELSEWHERE: &str = "see \"Let it go on\" in docs/on-call/README.md";
 
 /// The JSON form is a public contract.
 #[derive(Clone, Serialize)]
@@ -97,29 +101,26 @@ pub(super) fn describe(run: &RunModel, one: Unfinished<'_>) -> String {
 
 fn next(run: &RunModel, one: Unfinished<'_>, state: RunState) -> Option<String> {
     let open = &run.view.state;
-    let id = open.run;
-    let resume = format!("windlass resume {id:#}");
+    let adviser = Adviser::of(run);
+    let suggest = |wanted| adviser.command(wanted).unwrap_or(ELSEWHERE.to_owned());
+    let is_halted = matches!(state, RunState::Parked | RunState::Interrupted);
     Some(match state {
-        RunState::Ended(_) => after_the_end(run, one),
-        _ if run.overtaking().is_some() => resume,
+        RunState::Ended(_) => adviser.next(Suggestion::FollowUp(&after_the_end(run, one))),
         // A runner starts a VM also for a run that is paused.
-        _ if one.course == Course::EndedByRunner && !run.is_driven => resume,
-        RunState::Paused(PauseCause::Restored { .. }) => format!("windlass recover {id:#}"),
-        RunState::Paused(_) if run.is_driven => format!("windlass unpause {id:#}"),
-        RunState::Paused(_) => format!("windlass unpause {id:#} && {resume}"),
+        _ if one.course == Course::EndedByRunner && !run.is_driven => suggest(Suggestion::MakeSafe),
+        _ if run.overtaking().is_some() => adviser.next(Suggestion::Resume),
         // To resume it only carries out the cancellation.
-        RunState::Parked | RunState::Interrupted
-            if open.cancelling && one.course == Course::Lasts =>
-        {
+        _ if is_halted && open.cancelling && one.course == Course::Lasts => {
+            let resume = suggest(Suggestion::Resume);
             format!("{resume}; {}", after_the_end(run, one))
         }
-        RunState::Parked | RunState::Interrupted => resume,
-        RunState::AtGate { is_working: false } => {
-            format!(
-                "windlass approve {id:#} {}",
-                quote(open.open_gates().next()?)
-            )
+        RunState::Paused(_) | RunState::Parked | RunState::Interrupted => {
+            suggest(Suggestion::Resume)
         }
+        RunState::AtGate { is_working: false } => suggest(Suggestion::Approve {
+            gate: open.open_gates().next()?,
+            digest: None,
+        }),
         RunState::Damaged => "windlass verify".to_owned(),
         RunState::AtGate { is_working: true }
         | RunState::Blocked(_)

@@ -9,7 +9,9 @@ use windlass_activities::recorder::{ClusterChanges, Hold};
 use windlass_activities::update::watch::WatchLog;
 use windlass_cluster::lease::Stop;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
-use windlass_engine::{CommandId, Event, Observation, OpenCommand, Progress, Record, Timestamp};
+use windlass_engine::{
+    CommandId, Event, Observation, OpenCommand, Progress, Record, RunId, Timestamp,
+};
 use windlass_workflows::fate::Harm;
 use windlass_workflows::fleet::{FleetHistory, MemberProgress};
 use windlass_workflows::login::LoginEnd;
@@ -67,6 +69,7 @@ pub struct RunModel {
     pub obstacle: Option<Obstacle>,
     /// Set only where the cluster was asked. See [`Self::on_standing`].
     pub standing: Option<RunStanding>,
+    pub viewpoint: Viewpoint,
     /// Whether the cluster has shown that, after the run had ended in an outage.
     pub is_outage_over: bool,
     /// What the cluster has shown to be over, while the open run stands still.
@@ -80,6 +83,19 @@ pub struct RunModel {
     pub rest: Option<Rest>,
     /// Whether it was cancelled while it was held as overtaken.
     pub ends_overtaken: bool,
+}
+
+/// What else decides which commands work for its reader. The default is the run's own journal.
+#[derive(Clone, Default)]
+pub struct Viewpoint {
+    /// Where the run stands for the reader's journal, if its history is from a replica.
+    pub visited: Option<RunStanding>,
+    /// Whether a runner has that journal.
+    pub is_journal_busy: bool,
+    /// Whether a command can ask the reader.
+    pub has_terminal: bool,
+    /// The run that is open on the cluster of this ended one.
+    pub later_run: Option<RunId>,
 }
 
 /// Why a runner can't drive a run.
@@ -118,6 +134,7 @@ impl RunModel {
             is_driven: true,
             obstacle: None,
             standing: None,
+            viewpoint: Viewpoint::default(),
             is_outage_over: false,
             harms_over: Vec::new(),
             are_harms_unchecked: false,

@@ -7,7 +7,9 @@ use windlass_activities::openshift::round::FindRollout;
 use windlass_engine::Timestamp;
 use windlass_engine::view::{RunView, StepKind};
 use windlass_runner::local_time;
+use windlass_runner::report::adviser::Adviser;
 use windlass_runner::report::schedule::RunSchedule;
+use windlass_runner::report::suggestion::Suggestion;
 use windlass_runner::report::{format, login};
 use windlass_runner::run::model::RunModel;
 
@@ -66,7 +68,7 @@ impl<'a> Attention<'a> {
             "no runner drives this run; resume {}",
             before.as_deref().unwrap_or("it to continue")
         );
-        let next = format!("windlass resume {run:#}");
+        let next = Adviser::of_own(&view.state).next(Suggestion::Resume);
         self.needs.push(Need {
             key: format!("{run}/stopped/{}", view.resumes.len()),
             notice: Notice::new(NotifyEvent::Stopped, self.watched, &text, &next),

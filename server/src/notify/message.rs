@@ -8,7 +8,9 @@ use windlass_activities::fleet::StartChild;
 use windlass_engine::Activity as _;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{Event, Record, Timestamp};
+use windlass_runner::report::adviser::Adviser;
 use windlass_runner::report::explain::explain;
+use windlass_runner::report::suggestion::Suggestion;
 use windlass_runner::report::{format, replica};
 use windlass_workflows::fleet::child_id;
 
@@ -160,7 +162,7 @@ pub(super) fn wave_notice(run: &TrackedRun, position: usize) -> Option<Need> {
         .get(position)?;
     let clusters = format::count(wave.clusters.len(), "cluster");
     let text = format!("wave {} has started, with {clusters}", wave.name);
-    let next = format!("windlass status {:#}", state.run);
+    let next = Adviser::of(&run.watched).next(Suggestion::Status);
     Some(Need {
         key: format!("{}/wave/{position}", state.run),
         notice: Notice::new(NotifyEvent::Wave, &run.watched, &text, &next),

@@ -2,11 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::update::watch::Stage;
-use windlass_cluster::shell::quote;
 use windlass_engine::secrets::scrub;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{CommandId, OpenRun, RunEnd, RunId, Timestamp};
+use windlass_runner::report::adviser::Adviser;
 use windlass_runner::report::printable::visible;
+use windlass_runner::report::suggestion::Suggestion;
 use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::report::{format, gate_facts, logbook, result};
 use windlass_runner::run::model::RunModel;
@@ -188,7 +189,7 @@ pub(super) fn safe_line(text: &str) -> String {
 }
 
 pub(super) fn explain_command(state: &OpenRun) -> String {
-    format!("windlass explain {:#}", state.run)
+    Adviser::of_own(state).next(Suggestion::Explain)
 }
 
 /// Notices for anything that needs attention now, and for the run's end.
@@ -246,10 +247,10 @@ pub(super) fn needs(watched: &RunModel, now: Timestamp) -> Vec<Need> {
             None => String::new(),
         };
         let text = format!("gate {} needs approval{alerts}: {}", gate.name, gate.text);
-        let next = format!(
-            "windlass approve {run:#} {} --reason '…'",
-            quote(&gate.name)
-        );
+        let next = Adviser::of(watched).next(Suggestion::Approve {
+            gate: &gate.name,
+            digest: None,
+        });
         needs.push(Need {
             key: format!("{run}/gate/{}/{opened}", gate.name),
             notice: Notice {
@@ -290,7 +291,7 @@ fn held(watched: &RunModel) -> Option<Need> {
     let mut lines: Vec<&str> = hold.reason.lines().take(4).collect();
     lines.sort_by_key(|line| is_journal_line(line));
     let text = format!("held: {}", lines.join("; "));
-    let next = format!("windlass recover {run:#}");
+    let next = Adviser::of(watched).next(Suggestion::Recover);
     Some(Need {
         key: format!("{run}/held/{}", hold.since.as_micros()),
         notice: Notice::new(NotifyEvent::Parked, watched, &text, &next),
@@ -358,7 +359,7 @@ fn ended(watched: &RunModel) -> Option<Need> {
     let (why, next) = match state.ended.as_ref()? {
         RunEnd::Completed(output) if watched.watch.stage.is_some() => (
             format!(": {}", result::result(output).unwrap_or_default()),
-            format!("windlass history {:#} --nodes", state.run),
+            Adviser::of(watched).next(Suggestion::NodeHistory),
         ),
         // The run may have ended before the message about it was sent.
         RunEnd::Completed(_) => match result::interference(state).as_slice() {
@@ -367,7 +368,7 @@ fn ended(watched: &RunModel) -> Option<Need> {
         },
         RunEnd::Failed(error) | RunEnd::Cancelled(error) => (
             format!(": {error}"),
-            format!("windlass history {:#}", state.run),
+            Adviser::of(watched).next(Suggestion::History),
         ),
     };
     let text = format!(

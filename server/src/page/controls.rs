@@ -4,13 +4,14 @@
 
 use maud::{Markup, html};
 use windlass_cluster::own_secrets::TOKEN_VARIABLE;
-use windlass_cluster::shell::quote;
 use windlass_engine::view::GateView;
 use windlass_engine::{CommandId, RunId};
 use windlass_runner::approval::ApprovalSubject;
+use windlass_runner::report::adviser::Adviser;
 use windlass_runner::report::aftermath::Stop;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::run_option::{OptionPurpose, RunOption};
+use windlass_runner::report::suggestion::Suggestion;
 use windlass_runner::run::recorded::PauseCause;
 use windlass_runner::{Failure, is_watch, local_time};
 use windlass_workflows::fleet::ClusterAction;
@@ -158,8 +159,10 @@ impl RunForms<'_> {
             .filter(|refused| refused.form.get("gate") == Some(&gate.name))
             .and_then(|refused| refused.form.get("reason"));
         let hints = &self.run.watched.hints;
-        let name = quote(&gate.name);
-        let command = format!("windlass approve {run:#} {name} --digest {digest} --reason '…'");
+        let command = Adviser::of(&self.run.watched).next(Suggestion::Approve {
+            gate: &gate.name,
+            digest: Some(&digest),
+        });
         let subject = ApprovalSubject::gate(self.run.state(), &gate.name);
         let approval = self.rights.approve(subject.as_ref());
         html! {

@@ -264,7 +264,7 @@ fn the_command_of_an_alarm_is_the_one_that_gets_on() {
     );
     assert_eq!(
         next(&scenes::outage_at_gate()),
-        "windlass approve 01010101 go"
+        "windlass approve 01010101 go --reason '…'"
     );
 }
 

@@ -202,7 +202,12 @@ fn an_approval_from_another_journal_takes_the_approvers_of_this_one() {
     let start = format!("start sdn-to-ovn --digest {digest} --replica share");
     expect(&here(None, &start), 3, "");
     let adopt = "--journal third adopt --from share --no-drive --replica share";
-    expect(&here(None, adopt), 3, "began under an approval policy");
+    let adopted = here(None, adopt);
+    expect(&adopted, 3, "began under an approval policy");
+    expect(&adopted, 3, "it waits: its plan needs approval");
+    assert!(!String::from_utf8_lossy(&adopted.stderr).contains("unpause"));
+    let found = here(None, "--journal new resume --replica share");
+    expect(&found, 4, "share --reason '…'    # to continue it here");
     let ahead = format!("--journal third approve prepare-nodes --ahead --plan {digest}");
     expect(&here(None, &ahead), 0, "");
     expect(

@@ -40,29 +40,9 @@ pub(super) async fn take_old_copies(app: &App, runs: &mut Vec<OpenRun>) -> Vec<O
 pub(super) async fn drop_held_elsewhere(app: &App, runs: &mut [OpenRun]) -> bool {
     let ended = runs.iter_mut().filter(|run| has_leftovers(run));
     let drop_changes = async |run: &mut OpenRun| {
-        let Ok(Some(found)) = app.runner.runs_beside(run).await else {
-            return false;
-        };
-        let before = run.held.len();
-        let mut holders = Vec::new();
-        for other in found.runs.iter().filter(|other| other.is_open()) {
-            run.held
-                .retain(|key, _| !other.state.held.contains_key(key));
-            holders.push(&other.standing);
-        }
-        if let Some(unknown) = &found.unreplicated {
-            run.held.clear();
-            holders.push(unknown);
-        }
-        let has_dropped = run.held.len() < before;
-        let holder = holders.last().and_then(|it| it.summary());
-        if let Some(holder) = holder.filter(|_| has_dropped) {
-            app.ui.notice(&format!(
-                "a later run is open, and relies on what run {:#} has left, so revert nothing: {holder}",
-                run.run
-            ));
-        }
-        has_dropped
+        let later = app.runner.yield_to_later_run(run).await;
+        let warning = later.and_then(|later| later.warning);
+        warning.inspect(|warning| app.ui.notice(warning)).is_some()
     };
     let answers = futures::stream::iter(ended).map(drop_changes);
     let answers: Vec<bool> = answers.buffered(AT_ONCE).collect().await;

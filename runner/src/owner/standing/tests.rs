@@ -138,6 +138,7 @@ fn answers(standing: &RunStanding) -> String {
             "catches up",
             "closes",
             "at a terminal",
+            "no replica",
             "is active",
             "--journal NEW",
             "--abandon",
@@ -249,7 +250,7 @@ fn each_standing_has_one_answer_for_stops_and_one_for_other_requests() {
         (
             "another's, beside a third's runner",
             live(handed_over("waw"), "c"),
-            "idle open BehindLease; ClusterList; at a terminal",
+            "idle open BehindLease; ClusterList; no replica",
         ),
         (
             "another's, seen by a stranger",
@@ -270,7 +271,7 @@ fn each_standing_has_one_answer_for_stops_and_one_for_other_requests() {
         (
             "another's, being cancelled",
             handed_over("wac"),
-            "idle open BehindLease; ClusterList; at a terminal",
+            "idle open BehindLease; ClusterList; no replica",
         ),
         (
             "another's, given up by a former owner",
@@ -305,7 +306,7 @@ fn each_standing_has_one_answer_for_stops_and_one_for_other_requests() {
         (
             "the same, without a replica",
             released(handed_over("wac.")),
-            "idle open BehindLease; ClusterList; at a terminal",
+            "idle open BehindLease; ClusterList; no replica",
         ),
         (
             "a runbook's",
@@ -317,7 +318,7 @@ fn each_standing_has_one_answer_for_stops_and_one_for_other_requests() {
     }
     let under_policy = RunStanding {
         has_policy: true,
-        ..handed_over("wa").standing()
+        ..with(handed_over("wa"), &[("b", "wa")]).standing()
     };
     assert!(!under_policy.is_offered() && !under_policy.next().contains("resume"));
     let unknown = RunStanding::unknown(run());

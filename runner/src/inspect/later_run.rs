@@ -1,0 +1,43 @@
+//! What an ended run has left may be a later run's by now. Reverting it then can reboot nodes.
+
+use windlass_engine::{OpenRun, RunId};
+
+use crate::journal::{has_leftovers, retain_leftovers};
+use crate::runner::Runner;
+
+/// The run of another machine that is open on the cluster of an ended one.
+pub struct LaterRun {
+    pub run: RunId,
+    /// Set if it has, or may have, taken over any of the changes.
+    pub warning: Option<String>,
+}
+
+impl Runner {
+    /// Drops the changes of an ended run that such a run relies on. `None` also if the cluster does
+    /// not answer.
+    pub async fn yield_to_later_run(&self, ended: &mut OpenRun) -> Option<LaterRun> {
+        if !has_leftovers(ended) {
+            return None;
+        }
+        let found = self.runs_beside(ended).await.ok()??;
+        let open = || found.runs.iter().filter(|other| other.is_open());
+        let last = open().next_back().map(|other| &other.standing);
+        let holder = found.unreplicated.as_ref().or(last)?;
+        let before = ended.held.len();
+        // Without its replica, it may hold anything.
+        retain_leftovers(ended, |key| {
+            found.unreplicated.is_none() && open().all(|it| !it.state.held.contains_key(key))
+        });
+        let warning = holder.summary().filter(|_| ended.held.len() < before);
+        Some(LaterRun {
+            run: holder.run,
+            warning: warning.map(|holder| {
+                format!(
+                    "a later run is open, and relies on what run {:#} has left, so revert nothing: \
+                     {holder}",
+                    ended.run
+                )
+            }),
+        })
+    }
+}

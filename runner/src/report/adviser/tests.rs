@@ -1,0 +1,194 @@
+use serde_json::{Value, json};
+use windlass_cluster::lease::{Stop, StopKind};
+use windlass_engine::control::{OVERTAKEN_CHECK, RESTORE_CHECK};
+
+use super::*;
+use crate::report::scene::model;
+use crate::run::recorded::{EndCause, START_HOLD};
+
+const WANTED: [Suggestion<'static>; 7] = [
+    Suggestion::Pause,
+    Suggestion::Cancel,
+    Suggestion::Approve {
+        gate: "go",
+        digest: None,
+    },
+    Suggestion::Unpause,
+    Suggestion::Resume,
+    Suggestion::ResumeNow,
+    Suggestion::MakeSafe,
+];
+
+fn idle(events: &[Value]) -> RunModel {
+    let mut run = model("w", &json!({}), events);
+    run.is_driven = false;
+    run
+}
+
+fn driven(mut run: RunModel) -> RunModel {
+    run.is_driven = true;
+    run
+}
+
+fn paused(by: &str, reason: &str) -> RunModel {
+    idle(&[json!({"RunPaused": {"by": by, "reason": reason}})])
+}
+
+fn of_other(is_live: bool) -> RunStanding {
+    RunStanding {
+        owner: RunOwner::Other {
+            journal: None,
+            who: "ben".to_owned(),
+            is_live,
+        },
+        copy: CopyState::Absent,
+        replica: ReplicaPlace::At("cluster".to_owned()),
+        ..RunStanding::unknown(idle(&[]).view.state.run)
+    }
+}
+
+fn visited(mut run: RunModel, standing: RunStanding, has_terminal: bool) -> RunModel {
+    run.viewpoint.visited = Some(standing);
+    run.viewpoint.has_terminal = has_terminal;
+    run
+}
+
+fn copy(mut run: RunModel, standing: RunStanding) -> RunModel {
+    run.standing = Some(standing);
+    run
+}
+
+/// For each of [`WANTED`]: `=` if it works, `-` if nothing does, or else what takes its place.
+fn answers(run: &RunModel) -> String {
+    let answer = |wanted| match Adviser::of(run).fit(wanted) {
+        Some(fitted) if fitted == wanted => "=".to_owned(),
+        Some(Suggestion::Adopt {
+            needs_new_journal, ..
+        }) => if needs_new_journal { "New" } else { "Adopt" }.to_owned(),
+        Some(fitted) => format!("{fitted:?}"),
+        None => "-".to_owned(),
+    };
+    WANTED.map(answer).join(" ")
+}
+
+#[test]
+fn a_run_of_this_journal_gets_the_commands_that_its_state_allows() {
+    let lunch = || paused("ana", "lunch");
+    let mut cancelled_elsewhere = lunch();
+    cancelled_elsewhere.stops.push(Stop {
+        kind: StopKind::Cancel,
+        run: Some(lunch().view.state.run),
+        ..Stop::default()
+    });
+    for (name, run, expected) in [
+        ("interrupted", idle(&[]), "= = = Resume = = ="),
+        ("driven", driven(idle(&[])), "= = = - - = -"),
+        ("paused", lunch(), "- = = = UnpauseAndResume - ="),
+        ("paused, driven", driven(lunch()), "- = = = Unpause - -"),
+        (
+            "paused, then cancelled from another machine",
+            cancelled_elsewhere,
+            "- - Resume Resume = Resume =",
+        ),
+        (
+            "cancelling",
+            idle(&[json!({"CancelRequested": {"by": "ana"}})]),
+            "- - = Resume = = =",
+        ),
+        (
+            "its plan waits for approvers",
+            paused("windlass start", START_HOLD),
+            "- = = - - - =",
+        ),
+        (
+            "restored",
+            paused(RESTORE_CHECK, "restored"),
+            "- Recover Recover Recover Recover Recover =",
+        ),
+        (
+            "overtaken",
+            paused(OVERTAKEN_CHECK, "it is done"),
+            "- = = = = - =",
+        ),
+        (
+            "ended",
+            idle(&[json!({"RunFailed": {"error": "no"}})]),
+            "- - - - - - -",
+        ),
+    ] {
+        assert_eq!(answers(&run), expected, "{name}");
+    }
+}
+
+#[test]
+fn a_run_of_another_journal_can_be_stopped_and_else_must_come_here() {
+    let other = || of_other(false);
+    let with = |change: &dyn Fn(&mut RunStanding)| {
+        let mut standing = other();
+        change(&mut standing);
+        standing
+    };
+    let at_terminal = |standing| visited(idle(&[]), standing, true);
+    let mut beside_server = at_terminal(other());
+    beside_server.viewpoint.is_journal_busy = true;
+    let behind = with(&|it| (it.owner, it.copy) = (RunOwner::Here, CopyState::Behind));
+    for (name, run, way_back) in [
+        ("at a terminal", at_terminal(other()), "TakeOver"),
+        ("in a script", visited(idle(&[]), other(), false), "Adopt"),
+        ("its runner lives", at_terminal(of_other(true)), "-"),
+        ("a third runner lives", driven(at_terminal(other())), "-"),
+        ("beside a server", beside_server, "New"),
+        (
+            "under a policy",
+            at_terminal(with(&|it| it.has_policy = true)),
+            "Adopt",
+        ),
+        (
+            "forked",
+            at_terminal(with(&|it| it.copy = CopyState::Forked(1))),
+            "New",
+        ),
+        (
+            "without a replica",
+            copy(idle(&[]), with(&|it| it.replica = ReplicaPlace::Missing)),
+            "-",
+        ),
+        (
+            "with a runbook",
+            at_terminal(with(&|it| it.owner = RunOwner::Runbook)),
+            "-",
+        ),
+        ("from a backup", at_terminal(behind), "CatchUp"),
+    ] {
+        let expected = format!("= = {}", [way_back; 5].join(" "));
+        assert_eq!(answers(&run), expected, "{name}");
+    }
+    let ended = with(&|it| it.end = Some(EndCause::Completed));
+    assert_eq!(
+        answers(&copy(paused("ana", "lunch"), ended)),
+        ["CloseCopy"; 7].join(" ")
+    );
+}
+
+#[test]
+fn a_run_is_abandoned_only_if_its_cluster_may_be_gone() {
+    let here = RunStanding {
+        owner: RunOwner::Here,
+        ..RunStanding::unknown(idle(&[]).view.state.run)
+    };
+    let abandon = |run: &RunModel| Adviser::of(run).command(Suggestion::Abandon);
+    assert_eq!(
+        abandon(&idle(&[])).unwrap(),
+        "windlass cancel 01010101 --abandon --reason '…'"
+    );
+    assert_eq!(abandon(&copy(idle(&[]), here)), None);
+}
+
+#[test]
+fn a_later_run_takes_the_place_of_a_follow_up() {
+    let mut run = idle(&[json!({"RunFailed": {"error": "no"}})]);
+    let again = Suggestion::FollowUp("windlass start w");
+    assert_eq!(Adviser::of(&run).next(again), "windlass start w");
+    run.viewpoint.later_run = Some(RunId::from_bytes([2; 16]));
+    assert_eq!(Adviser::of(&run).next(again), "windlass explain 02020202");
+}

@@ -301,6 +301,19 @@ impl Ui {
         }
     }
 
+    /// Wraps nothing from now on, also if the tests run at a terminal.
+    #[cfg(all(test, feature = "sim"))]
+    pub(crate) fn leave_terminal(&mut self) -> io::Result<()> {
+        let null = || std::fs::File::open("/dev/null");
+        self.out = Stream {
+            term: Term::read_write_pair(null()?, null()?),
+            coloured: false,
+        };
+        self.err = self.out.clone();
+        (self.asks, self.draws) = (false, false);
+        Ok(())
+    }
+
     /// Terminal width of stdout; `None` without a terminal, so nothing is truncated.
     pub(crate) fn out_width(&self) -> Option<usize> {
         self.out

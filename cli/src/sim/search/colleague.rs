@@ -31,19 +31,23 @@ impl Play {
             Objection::Lift => self.lift_freezes(cluster).await,
             Objection::Pause(terminal) => {
                 if self.stop_run("pause", cluster, terminal).await {
-                    self.note_objection(cluster, Word::Pause);
-                    self.clusters[cluster].is_requested = false;
+                    self.note_stop(cluster, Word::Pause);
                     self.clusters[cluster].has_colleagues_pause |= terminal == Terminal::Bastion;
                 }
             }
             Objection::Cancel(terminal) => {
                 if self.stop_run("cancel", cluster, terminal).await {
-                    self.note_objection(cluster, Word::Cancel);
-                    self.clusters[cluster].is_requested = false;
+                    self.note_stop(cluster, Word::Cancel);
                 }
             }
             Objection::PausePool => self.pause_pool(cluster),
         }
+    }
+
+    /// A pause or cancel from a machine that does not have the run.
+    pub(super) fn note_stop(&mut self, cluster: usize, word: Word) {
+        self.note_objection(cluster, word);
+        self.clusters[cluster].is_requested = false;
     }
 
     fn note_objection(&mut self, cluster: usize, word: Word) {

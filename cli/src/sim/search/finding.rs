@@ -20,6 +20,9 @@ pub(super) enum FindingKind {
     PolicyLeft,
     HealthChecksLeftPaused,
     NoWayOn,
+    /// The verb of a command that `status` or `explain` has offered.
+    Refused(String),
+    Circle(String),
     NeverEnds,
     DoesNotStart,
     Panic,

@@ -13,11 +13,14 @@ mod colleague;
 mod draw;
 mod exposure;
 mod finding;
+mod followed;
+mod follower;
 mod lost_steps;
 mod machine;
 mod mishaps;
 mod neighbours;
 mod objections;
+mod offers;
 mod pager;
 mod person;
 mod play;
@@ -172,6 +175,9 @@ fn no_story_breaks_the_rule() {
         }
         let story = Story::of(seed);
         if story.journal_events() < setting_of("WINDLASS_SEARCH_JOURNALS").unwrap_or_default() {
+            continue;
+        }
+        if setting_of("WINDLASS_SEARCH_ADVICE").is_some() && !story.has_follower() {
             continue;
         }
         let telling = Telling::of(&story);

@@ -23,6 +23,10 @@ const WHY: [&str; 2] = ["--reason", "CHG-2"];
 /// A rejection of these gates ends nothing.
 const NOTICES: [&str; 4] = ["overrun-", "deadline-", "reboot-again", "unpause-"];
 
+pub(super) fn is_notice(gate: &str) -> bool {
+    NOTICES.iter().any(|it| gate.starts_with(it))
+}
+
 impl Play {
     /// Does nothing if there is no run or gate to name.
     pub(super) async fn say(&mut self, verb: Verb, cluster: usize) {
@@ -39,7 +43,6 @@ impl Play {
             },
             (Verb::Withdraw, Some(run), _) => self.withdraw(&run, cluster).await,
             (Verb::Reject, Some(run), _) => {
-                let is_notice = |gate: &str| NOTICES.iter().any(|it| gate.starts_with(it));
                 if let Some(gate) = run.open_gates().find(|gate| !is_notice(gate))
                     && self.steer("reject", &run, &[gate]).await
                 {
@@ -139,7 +142,7 @@ impl Play {
         }
     }
 
-    fn note(&mut self, cluster: usize, word: Word, wish: Wish) {
+    pub(super) fn note(&mut self, cluster: usize, word: Word, wish: Wish) {
         self.clusters[cluster].say(word);
         self.clusters[cluster].wish = wish;
         self.clusters[cluster].is_requested = false;
@@ -154,7 +157,7 @@ impl Play {
         self.has_unwitnessed_word |= lease.is_none() && self.clusters.len() > 1;
     }
 
-    fn note_pause(&mut self, cluster: usize) {
+    pub(super) fn note_pause(&mut self, cluster: usize) {
         let is_stopped = self.clusters[cluster].wish == Wish::Stop;
         self.note(
             cluster,
@@ -163,7 +166,7 @@ impl Play {
         );
     }
 
-    fn moment(&self, run: &OpenRun) -> Option<(usize, Moment)> {
+    pub(super) fn moment(&self, run: &OpenRun) -> Option<(usize, Moment)> {
         let cluster = self.cluster_of(run)?;
         Some((cluster, Moment::from(&*self.clusters[cluster].sim)))
     }
@@ -178,9 +181,12 @@ impl Play {
 
     pub(super) async fn approve(&mut self, run: &OpenRun, gate: &str) {
         let typed = self.moment(run);
-        if !self.steer("approve", run, &[gate]).await {
-            return;
+        if self.steer("approve", run, &[gate]).await {
+            self.note_approval(typed, gate);
         }
+    }
+
+    pub(super) fn note_approval(&mut self, typed: Option<(usize, Moment)>, gate: &str) {
         self.approvals += 1;
         if let Some((cluster, typed)) = typed {
             let cluster = &mut self.clusters[cluster];
@@ -278,6 +284,10 @@ impl Play {
         let typed = self.moment(run);
         let id = format!("{:#}", run.run);
         let reply = self.command(&[&["unpause", &id], &WHY[..]].concat()).await;
+        self.note_unpause(typed, &reply);
+    }
+
+    pub(super) fn note_unpause(&mut self, typed: Option<(usize, Moment)>, reply: &Reply) {
         let Some((index, typed)) = typed.filter(|_| reply.is_accepted) else {
             return;
         };
@@ -299,11 +309,14 @@ impl Play {
         let id = format!("{:#}", run.run);
         let words = [&["resume", &id, "--now"], &WHY[..]].concat();
         if self.drive(&words, TimeDelta::zero()).await.is_accepted {
-            self.clusters[cluster]
-                .ledger
-                .say(typed, PERSON, Word::Override);
-            self.clusters[cluster].is_overridden = true;
+            self.note_override(cluster, typed);
         }
+    }
+
+    pub(super) fn note_override(&mut self, cluster: usize, typed: Moment) {
+        let cluster = &mut self.clusters[cluster];
+        cluster.ledger.say(typed, PERSON, Word::Override);
+        cluster.is_overridden = true;
     }
 
     /// Types a command that becomes the worker, unless there is one.
@@ -475,18 +488,25 @@ impl Play {
         if self.has_worker(self.desk) && !self.machines[self.desk].state().is_asleep {
             words.push("--force");
         }
-        let mirror = self.mirror_options(other);
+        self.adopt_on(other, &words).await;
+    }
+
+    /// She allows what the run does on that machine.
+    pub(super) async fn adopt_on(&mut self, machine: usize, words: &[&str]) -> Reply {
+        let mirror = self.mirror_options(machine);
+        let mut words = words.to_vec();
         words.extend(mirror.iter().map(String::as_str));
-        let mut reply = self.command_on(other, &words, TimeDelta::zero()).await;
+        let mut reply = self.command_on(machine, &words, TimeDelta::zero()).await;
         let advice = reply.next.clone();
         if let Some((_, digest)) = advice.split_once(" --allow-local ") {
             words.extend(["--allow-local", digest]);
-            reply = self.command_on(other, &words, TimeDelta::zero()).await;
+            reply = self.command_on(machine, &words, TimeDelta::zero()).await;
         }
         if reply.is_accepted {
-            self.note_adoption(other);
+            self.note_adoption(machine);
             self.check_takeover();
         }
+        reply
     }
 
     /// A directory can be pruned only without a worker, so the runs get some time to end first.

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use windlass_engine::{Event, OpenRun, Record, RunId, Timestamp};
 use windlass_judge::{Fact, Start, Word};
-use windlass_runner::JournalView;
+use windlass_runner::{FailureClass, JournalView};
 use windlass_sim::store::resources::CONFIGMAPS;
 use windlass_sim::{Rng, Scenario, Sim, SimClock};
 
@@ -93,6 +93,7 @@ pub(super) struct Reply {
     pub(super) stderr: String,
     /// Empty without one.
     pub(super) error: String,
+    pub(super) class: Option<FailureClass>,
     /// What the error advises.
     pub(super) next: String,
 }
@@ -181,6 +182,7 @@ impl Play {
                 Deed::Machine(mishap) => self.befall(mishap).await,
                 Deed::Neighbour(meddling, cluster) => self.meddle(meddling, cluster).await,
                 Deed::Colleague(objection, cluster) => self.object(objection, cluster).await,
+                Deed::Follow(visit, cluster) => Box::pin(self.follow(visit, cluster)).await,
             }
         }
         self.bring_to_an_end().await;
@@ -257,6 +259,7 @@ impl Play {
             stdout: String::new(),
             stderr: String::new(),
             error: String::new(),
+            class: None,
             next: String::new(),
         };
         for process in started {
@@ -264,6 +267,7 @@ impl Play {
             reply.is_accepted |= state.worker.is_some() || matches!(state.outcome, Some(Ok(_)));
             if let Some(Err(failure)) = &state.outcome {
                 reply.error.push_str(&failure.message);
+                reply.class = Some(failure.kind);
                 reply.next.clone_from(&failure.next);
             }
             self.heed(machine, &state.stderr);

@@ -195,7 +195,7 @@ impl Process {
         });
         let cli = cli.unwrap_or_else(|error| panic!("{words:?}: {error}"));
         let mut ui = cli.global.ui();
-        (ui.asks, ui.draws) = (false, false);
+        ui.leave_terminal().unwrap();
         ui.output = self.clone();
         let printer = ui.clone();
         let runner = Runner::new(Some(self.machine.journal()), move |event| {

@@ -50,6 +50,24 @@ pub(super) enum Deed {
     Machine(Mishap),
     Neighbour(Meddling, usize),
     Colleague(Objection, usize),
+    Follow(Visit, usize),
+}
+
+/// The first person reads `status` and `explain`, and types what they offer until the run goes on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Visit {
+    pub(super) seat: Seat,
+    /// First she tries the offer with this number, whatever it does.
+    pub(super) whim: Option<u8>,
+    /// About the fleet, if there is one, and not about a cluster's run.
+    pub(super) asks_fleet: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Seat {
+    Desk,
+    /// It has no journal, or an old one.
+    OtherLaptop,
 }
 
 /// What the second person does.
@@ -204,7 +222,35 @@ impl Story {
             }
             _ => {}
         }
+        if seed % 4 >= 2 {
+            story.add_follower(&mut rng);
+        }
         story
+    }
+
+    /// She looks soon after some of the events, and often finds the runner dead.
+    fn add_follower(&mut self, rng: &mut Rng) {
+        for _ in 0..rng.range(2..5) {
+            let visit = Visit {
+                seat: pick(rng, &[Seat::Desk, Seat::OtherLaptop]),
+                whim: rng.chance(0.5).then(|| rng.bytes::<1>()[0]),
+                asks_fleet: rng.chance(0.4),
+            };
+            let cluster = pick(rng, &[0, self.setting.clusters() - 1]);
+            let seconds = pick(rng, &[0, 20, 300, 300, 1800]);
+            let mut scene = vec![(Cue::Unattended { seconds }, Deed::Follow(visit, cluster))];
+            if rng.chance(0.25) {
+                let at_once = Cue::Unattended { seconds: 0 };
+                scene.insert(0, (at_once, Deed::Machine(Mishap::Kill)));
+            }
+            let places: Vec<usize> = (1..=self.events.len()).collect();
+            let place = pick(rng, &places);
+            self.events.splice(place..place, scene);
+        }
+    }
+
+    pub(super) fn has_follower(&self) -> bool {
+        (self.events.iter()).any(|(_, deed)| matches!(deed, Deed::Follow(..)))
     }
 
     /// The story plays with a second run. From the laptop that has the first, that run is stopped by
@@ -258,7 +304,7 @@ impl Story {
             Deed::Machine(mishap) => {
                 matches!(mishap, Mishap::Loss | Mishap::Restore | Mishap::LostReplica)
             }
-            Deed::Neighbour(..) | Deed::Colleague(..) => false,
+            Deed::Neighbour(..) | Deed::Colleague(..) | Deed::Follow(..) => false,
         };
         self.events.iter().filter(|(_, deed)| counts(deed)).count() as u64
     }
@@ -512,6 +558,7 @@ pub(super) fn fits(deed: Deed, setting: &Setting) -> bool {
             cluster < setting.clusters() && fits_verb(verb, setting)
         }
         Deed::Machine(mishap) => mishap != Mishap::Loss || !setting.is_fleet(),
+        Deed::Follow(_, cluster) => cluster < setting.clusters(),
         Deed::Neighbour(_, cluster) | Deed::Colleague(_, cluster)
             if cluster >= setting.clusters() =>
         {

@@ -17,6 +17,7 @@ mod reworded;
 mod rhel;
 mod scope;
 mod sources;
+mod unhindered;
 mod waits;
 mod windows;
 

@@ -131,7 +131,7 @@ pub async fn draft_along(
     .await
 }
 
-/// Dry-runs the rest of an open run, in its newest calendar.
+/// Dry-runs the rest of an open run, in its newest calendar and without its freezes.
 ///
 /// # Errors
 /// If a cluster read fails, or the history does not replay.
@@ -139,7 +139,7 @@ pub async fn draft_rest(
     cluster: &Arc<Cluster>,
     clock: &Arc<dyn Clock>,
     run: &OpenRun,
-    history: Vec<Record>,
+    mut history: Vec<Record>,
 ) -> Result<Draft, DraftError> {
     let OpenRun {
         workflow, input, ..
@@ -148,6 +148,7 @@ pub async fn draft_rest(
         .unwrap_or_default()
         .settings
         .estimates();
+    super::unhindered::lift_waits(&mut history);
     draft_after(history, cluster, clock, workflow, input, &estimates, None).await
 }
 

@@ -12,6 +12,7 @@ use windlass_engine::{Clock as _, Json, OpenRun, RunEnd, SystemClock, Timestamp}
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::{FleetRow, FleetRowState};
 use windlass_runner::report::format::rfc3339;
+use windlass_runner::report::progress;
 use windlass_runner::report::result::release_reached;
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::unfinished::Alarm;
@@ -84,6 +85,12 @@ pub(crate) fn all(tracker: &Tracker) -> Vec<KnownCluster> {
             } else {
                 cluster.open = Some(run);
             }
+        }
+    }
+    for run in [tracker.left(), tracker.open()].concat() {
+        let reached = progress::release_reached(&run.watched.view);
+        if let Some((id, (release, at))) = run.state().cluster.clone().zip(reached) {
+            entry(&mut clusters, (id, hosted_name(run.state()))).saw(release, at);
         }
     }
     for run in tracker.unfinished() {

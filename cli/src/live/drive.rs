@@ -7,6 +7,7 @@ use windlass_runner::report::adviser::Adviser;
 use windlass_runner::report::backups;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::format;
+use windlass_runner::report::list;
 use windlass_runner::report::result::{alerts, follow_up, interference, result};
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::suggestion::Suggestion;
@@ -338,7 +339,7 @@ pub(crate) async fn watch(app: &App, run: RunId) -> Result<bool, Failure> {
 pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
     let mut exit = Exit::Done;
     for run in runs {
-        let (line, mut next, one) = conclusion(run, ending);
+        let (line, mut next, one) = conclusion(app, run, ending);
         if one == Exit::RunFailed && read_model(app, run).is_some_and(|it| it.has_outdated_advice())
         {
             next = vec![Adviser::of_own(run).next(Suggestion::History)];
@@ -437,7 +438,7 @@ fn worst(one: Exit, other: Exit) -> Exit {
     }
 }
 
-fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
+fn conclusion(app: &App, run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
     let id = run.run;
     let suggest = |wanted| Adviser::of_own(run).next(wanted);
     let took = format::duration(run.last_at.since(run.started_at));
@@ -495,7 +496,9 @@ fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
             )
         }
         RunStatus::Running | RunStatus::Waiting if ending == WatchEnd::Interrupted => {
-            let step = windlass_runner::report::list::step(run)
+            let read = app.runner.view().and_then(|journal| journal.run(id));
+            let step = read
+                .map_or_else(|_| list::step(run), |read| list::step_in(&read.view))
                 .map(|step| format!(" at: {step}"))
                 .unwrap_or_default();
             (

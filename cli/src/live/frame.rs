@@ -141,7 +141,9 @@ fn header(board: &RunModel, situation: &Situation<'_>, canvas: &Canvas) -> Vec<S
         | RunState::Parked
         | RunState::AtGate { is_working: false }
         | RunState::Interrupted => Some(label),
-        RunState::WaitingForWindow | RunState::Waiting => board.status.clone().or(Some(label)),
+        RunState::Frozen | RunState::WaitingForWindow | RunState::Waiting => {
+            board.status.clone().or(Some(label))
+        }
         // The steps below show these.
         RunState::AtGate { is_working: true }
         | RunState::Blocked(_)

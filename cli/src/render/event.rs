@@ -3,10 +3,12 @@
 use windlass_cluster::shell::quote;
 use windlass_engine::journal::RecoveryNote;
 use windlass_engine::replica::Adoptable;
+use windlass_engine::view::RunView;
 use windlass_engine::{OpenRun, RunId, Timestamp};
 use windlass_runner::labels;
 use windlass_runner::report::format;
-use windlass_runner::report::list::{ago, step};
+use windlass_runner::report::list::{ago, step_in};
+use windlass_runner::run::note::Note;
 use windlass_runner::{Failure, GIVE_UP_REPLICA, RunnerEvent, local_time};
 
 use crate::elsewhere::removal_command;
@@ -313,19 +315,22 @@ fn replica_unavailable(replica: &str, cause: &str, required: bool) -> String {
 }
 
 fn adoptable(replica: &str, found: &Adoptable, now: Timestamp) -> Vec<String> {
-    let Some((state, last)) = OpenRun::fold(&found.records).zip(found.records.last()) else {
+    let Some((view, last)) = RunView::fold(&found.records).zip(found.records.last()) else {
         return Vec::new();
     };
-    let at = step(&state)
+    let at = step_in(&view)
         .map(|step| format!(", at: {step}"))
         .unwrap_or_default();
     let summary = format!(
         "run {:#} ({}) in replica {replica} of journal {}: {}, the last {}{at}",
         found.run,
-        state.workflow,
+        view.state.workflow,
         found.journal,
         format::count(found.records.len(), "event"),
         ago(last.at, now),
     );
-    vec![summary]
+    let note = found.records.iter().rev().find_map(Note::of);
+    let mut lines = vec![summary];
+    lines.extend(note.map(|note| format!("  latest note: {note}")));
+    lines
 }

@@ -12,7 +12,7 @@ use windlass_activities::openshift::{machine_health, node_health, pending};
 use windlass_activities::update::watch::FollowUpdate;
 use windlass_cluster::lease::Stop;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
-use windlass_engine::{ActivityError, FailureKind, Progress, RunEnd, Timestamp};
+use windlass_engine::{ActivityError, FailureKind, Progress, Timestamp};
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
 use windlass_workflows::plan::reworded_from;
 use windlass_workflows::recorded::is_deadline_timer;
@@ -20,6 +20,7 @@ use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WINDOW_SIGNAL};
 
 use crate::report::format;
 use crate::report::wrap::two_lines;
+use crate::run::frozen::is_renewed;
 use crate::run::kind::RunKind;
 use crate::run::recorded::is_about_whole_hop;
 
@@ -250,6 +251,9 @@ impl<'a> Situation<'a> {
     /// How long a step has taken, against its plan: `6 min of about 1 h 21 min`,
     /// `2 h, overdue by 39 min`.
     pub fn pace(&self, step: &StepView) -> String {
+        if is_renewed(step) {
+            return format!("for {}", rough(self.now.since(step.started_at)));
+        }
         if let StepKind::Timer { due_at } = step.kind {
             let left = due_at.since(self.now);
             return if left.is_zero() {
@@ -267,15 +271,6 @@ impl<'a> Situation<'a> {
             ),
             (None, None) => elapsed,
         }
-    }
-
-    /// `12 of the 28 planned`. The history has more steps, such as repeated checks.
-    pub fn place_in_plan(&self) -> Option<String> {
-        let all = Some(self.planned.len()).filter(|all| *all > 0)?;
-        Some(match self.view.state.ended {
-            Some(RunEnd::Completed(_)) => format!("all {all} planned"),
-            Some(_) | None => format!("{} of the {all} planned", all - self.ahead().len()),
-        })
     }
 
     /// The planned steps after the last one started.

@@ -20,6 +20,7 @@ use crate::report::suggestion::Suggestion;
 use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
 use crate::report::{change, gate_facts, options, overtaken, parked};
+use crate::run::frozen::frozen_until;
 use crate::run::recorded::{
     ObstacleKind, PauseCause, is_plain_cancel, split_advice, split_next_command,
 };
@@ -162,6 +163,7 @@ fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
         | RunState::ClusterFailed
         | RunState::Cancelling
         | RunState::Retrying
+        | RunState::Frozen
         | RunState::WaitingForWindow
         | RunState::Waiting
         | RunState::Working => match details.watch_status() {
@@ -290,6 +292,10 @@ fn headline(details: &RunDetails<'_>, width: Option<usize>) -> String {
         && open.any(is_write)
     {
         return format!("Held up: no change begins until the required replica works: {error}");
+    }
+    if let (RunState::Frozen, Some(freeze)) = (details.state(), situation.freeze()) {
+        let until = frozen_until(freeze);
+        return format!("{until}: {} (by {})", freeze.reason, freeze.by);
     }
     if let Some(awaited) = RunSchedule::of(view).awaited(details.now) {
         return format!("Waiting for a maintenance window {awaited}.");

@@ -2,13 +2,13 @@
 //!
 //! The live view, `status` and the page all take the end of a run from here.
 
+mod reboots;
 mod rolling;
 
 use std::time::Duration;
 
 use windlass_activities::condition::Severity;
 use windlass_activities::windows::{Placement, Window};
-use windlass_cluster::lease::Stop;
 use windlass_engine::Timestamp;
 use windlass_engine::view::{StepKind, StepView};
 use windlass_workflows::plan::PoolRounds;
@@ -18,7 +18,10 @@ use crate::local_time;
 use crate::report::cause::{Situation, is_watch, matches_planned, released_summary};
 use crate::report::schedule::RunSchedule;
 use crate::run::calendar::changed_calendar;
+use crate::run::frozen::is_renewed;
 use rolling::RollingPool;
+
+pub use reboots::ExpectedReboots;
 
 /// A step that begins this close to its planned time is on schedule.
 const ON_TIME: Duration = Duration::from_secs(60);
@@ -59,17 +62,10 @@ impl Situation<'_> {
         {
             return TimeRemaining::Unknown;
         }
-        // The forecast knows no freezes.
-        let is_clear = |end: &Timestamp| {
-            let lies_ahead = |stop: &Stop| {
-                let since = stop.since.map_or(self.now, Timestamp::from).max(self.now);
-                since <= *end && stop.freezes_at(since)
-            };
-            !self.stops.iter().any(lies_ahead)
-        };
+        // The forecast knows no freeze that is only announced.
         Forecast::of(*self)
             .ends()
-            .filter(is_clear)
+            .filter(|end| self.is_clear_until(*end))
             .map_or(TimeRemaining::Unknown, TimeRemaining::Ends)
     }
 }
@@ -82,6 +78,8 @@ pub struct Forecast<'a> {
     rolling: Option<RollingPool>,
     /// The index of the first planned step that has not started.
     next: usize,
+    /// When a freeze ends, or else now. `None` under one without an end: nothing has a time then.
+    earliest: Option<Timestamp>,
 }
 
 pub struct ExpectedStep<'a> {
@@ -106,13 +104,23 @@ impl<'a> Forecast<'a> {
             Some(pool) => pool.step + 1,
             None => run.planned.len() - run.ahead().len(),
         };
+        let earliest = match run.freeze() {
+            Some(freeze) => freeze.until.map(Timestamp::from),
+            None => Some(run.now),
+        };
         Self {
+            earliest,
             run,
             schedule: RunSchedule::of(run.view),
             is_rescheduled: changed_calendar(&run.view.state).is_some(),
             rolling,
             next,
         }
+    }
+
+    /// What is left under a freeze. Its times are not to be shown.
+    pub fn if_lifted_now(run: Situation<'a>) -> Self {
+        Self::of(Situation { stops: &[], ..run })
     }
 
     /// How many planned steps have started.
@@ -215,7 +223,9 @@ impl<'a> Forecast<'a> {
 
     pub fn window(&self) -> Option<WindowOutlook> {
         let schedule = &self.schedule;
-        let calendar = schedule.calendar()?;
+        let calendar = schedule
+            .calendar()
+            .filter(|_| self.run.freeze().is_none())?;
         let next = self.next_placement();
         let window = match (schedule.awaited_step(), next) {
             (Some(_), Some((_, placement))) => placement.window,
@@ -280,28 +290,35 @@ impl<'a> Forecast<'a> {
 
     /// When the first planned step that has not started can begin.
     fn current_ends(&self) -> Option<Timestamp> {
-        let now = self.run.now;
+        let earliest = self.earliest?;
         let opens = match self.schedule.awaited_step() {
-            Some(_) => Some(self.schedule.next_placement(now)?.begin_at.max(now)),
+            Some(_) => Some(self.schedule.next_placement(earliest)?.begin_at),
             None => None,
         };
-        if let Some(pool) = &self.rolling
-            && let Some(planned) = self.rounds(&self.run.planned[pool.step])
-        {
-            let (rounds, begins) = pool.rest(planned, opens.unwrap_or(now));
-            return match self.schedule.calendar() {
-                Some(calendar) if opens.is_some() || pool.keeps_to(calendar) => {
-                    rounds.ends(calendar, begins)
-                }
-                Some(_) | None => Some(begins.plus(rounds.node * rounds.count)),
+        if let Some((rounds, begins, is_in_windows)) = self.rest_of_rounds() {
+            return match self.schedule.calendar().filter(|_| is_in_windows) {
+                Some(calendar) => rounds.ends(calendar, begins),
+                None => Some(begins.plus(rounds.node * rounds.count)),
             };
         }
-        Some(opens.unwrap_or_else(|| self.open_steps_end()))
+        Some(opens.unwrap_or_else(|| self.open_steps_end()).max(earliest))
+    }
+
+    /// Of a pool that has begun: its rounds to come, their start, and whether they keep to windows.
+    fn rest_of_rounds(&self) -> Option<(PoolRounds, Timestamp, bool)> {
+        let (pool, earliest) = self.rolling.as_ref().zip(self.earliest)?;
+        let planned = self.rounds(&self.run.planned[pool.step])?;
+        let opens = self.schedule.next_placement(earliest);
+        let from = opens.map_or(earliest, |it| it.begin_at.max(earliest));
+        let (rounds, begins) = pool.rest(planned, from);
+        let calendar = self.schedule.calendar();
+        let is_in_windows = opens.is_some() || calendar.is_some_and(|it| pool.keeps_to(it));
+        Some((rounds, begins, is_in_windows))
     }
 
     fn open_steps_end(&self) -> Timestamp {
         let mut steps = self.run.steps();
-        steps.retain(|step| !is_watch(step));
+        steps.retain(|step| !is_watch(step) && !is_renewed(step));
         let work = steps.iter().map(|step| self.work_left_in(step)).max();
         // A timer beside other work is that work's deadline.
         match steps.as_slice() {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::Value;
 use windlass_engine::journal::LockOwner;
-use windlass_engine::view::RunStatus;
+use windlass_engine::view::{RunStatus, RunView};
 use windlass_engine::{OpenCommand, OpenRun, ParkReason, RunId, Timestamp};
 use windlass_workflows::WINDOW_SIGNAL;
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
@@ -16,6 +16,7 @@ use crate::owner::RunStanding;
 use crate::report::columns::columns;
 use crate::report::format;
 use crate::report::unfinished::Alarm;
+use crate::run::frozen::is_renewed;
 use crate::run::model::RunModel;
 use crate::run::recorded::{EndCause, ObstacleKind, PauseCause, outcome_there};
 use crate::run::state::{Need, RunState, WatchState};
@@ -59,6 +60,18 @@ impl ListedRun {
             awaits_recovery: run.awaits_recovery(),
         }
         .ended_as(run.ended.as_ref().and_then(outcome_there))
+    }
+
+    /// With the step as the run's history has it.
+    #[must_use]
+    pub(crate) fn with_view(self, view: Option<&RunView>) -> Self {
+        match view.filter(|_| self.step.is_some()) {
+            Some(view) => Self {
+                step: step_in(view),
+                ..self
+            },
+            None => self,
+        }
     }
 
     /// For a copy of a run that has ended in another journal.
@@ -142,6 +155,7 @@ impl ListEntry<'_> {
         let is_damaged = self.state() == RunState::Damaged;
         Item {
             row: ListedRun::of(self.run)
+                .with_view(self.model.map(|it| &it.view))
                 .ended_as(self.standing().and_then(RunStanding::ended_elsewhere)),
             interrupted: is_interrupted(self.run, worker) && !self.is_old_copy(),
             damage: self.obstacle.filter(|_| is_damaged).map(str::to_owned),
@@ -199,7 +213,31 @@ pub fn to_release(run: &OpenRun) -> String {
 }
 
 /// Describes the run's current step.
+pub fn step_in(view: &RunView) -> Option<String> {
+    describe_step(&view.state, |due_at| {
+        let renewed = view.current().find(|step| is_renewed(step));
+        renewed.map_or_else(|| wait_until(due_at), |step| step.summary.clone())
+    })
+}
+
+/// The same without its history, which alone tells the wait for a freeze from other timers.
 pub fn step(run: &OpenRun) -> Option<String> {
+    let is_window =
+        |it: &OpenCommand| matches!(it, OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL);
+    describe_step(run, |due_at| {
+        if run.open.values().any(is_window) {
+            wait_until(due_at)
+        } else {
+            "wait for a freeze or a timer to end".to_owned()
+        }
+    })
+}
+
+fn wait_until(due_at: Timestamp) -> String {
+    format!("wait until {}", local_time::moment(due_at))
+}
+
+fn describe_step(run: &OpenRun, timer: impl Fn(Timestamp) -> String) -> Option<String> {
     if run.is_overtaken() && run.ended.is_none() {
         return Some("the cluster has moved on; see `windlass explain`".to_owned());
     }
@@ -224,7 +262,7 @@ pub fn step(run: &OpenRun) -> Option<String> {
         OpenCommand::Activity(activity) => activity.summary.clone(),
         // No timer fires during a pause.
         OpenCommand::Timer { .. } if run.paused.is_some() => "wait to be unpaused".to_owned(),
-        OpenCommand::Timer { due_at } => format!("wait until {}", local_time::moment(*due_at)),
+        OpenCommand::Timer { due_at } => timer(*due_at),
         OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL => {
             "wait for the maintenance window".to_owned()
         }
@@ -256,6 +294,7 @@ fn word(state: RunState) -> &'static str {
         | RunState::Overdue
         | RunState::Cancelling
         | RunState::Retrying
+        | RunState::Frozen
         | RunState::Waiting
         | RunState::Working => label,
     }
@@ -327,7 +366,8 @@ pub fn table(entries: &[ListEntry<'_>], width: Option<usize>) -> String {
         } else {
             local_time::moment(run.started_at)
         };
-        let step = step(run).filter(|_| !entry.is_old_copy()).map_or_else(
+        let step = (entry.model).map_or_else(|| step(run), |it| step_in(&it.view));
+        let step = step.filter(|_| !entry.is_old_copy()).map_or_else(
             || "-".to_owned(),
             |step| format::one_line(&step, STEP_WIDTH),
         );
@@ -365,7 +405,7 @@ mod tests {
             json!({"RunPaused": {"by": "ana", "reason": "incident"}}),
         ];
         let records = scene::records("eus-update", &json!({}), &events);
-        let after = |count: usize| step(&OpenRun::fold(&records[..count]).unwrap()).unwrap();
+        let after = |count: usize| step_in(&RunView::fold(&records[..count]).unwrap()).unwrap();
         assert!(after(2).starts_with("wait until "));
         assert_eq!(after(3), "wait to be unpaused");
     }

@@ -30,6 +30,7 @@ pub mod parked;
 pub mod person;
 pub mod plan;
 pub mod printable;
+pub mod progress;
 mod repeat;
 pub mod replica;
 pub mod requests;

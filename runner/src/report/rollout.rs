@@ -56,6 +56,20 @@ pub fn table_with_releases(
     lines
 }
 
+/// Only the nodes that are under way or in trouble, for a view that counts the others elsewhere.
+pub(super) fn under_way(
+    rollout: &PoolRollout,
+    now: Timestamp,
+    width: Option<usize>,
+) -> Vec<String> {
+    let mut moving = rollout.clone();
+    let is_at_rest = |phase| matches!(phase, NodePhase::Waiting | NodePhase::Updated);
+    (moving.nodes).retain(|node| node.trouble.is_some() || !is_at_rest(node.phase));
+    moving.total = (rollout.total).saturating_sub(rollout.updated + rollout.waiting);
+    (moving.updated, moving.waiting) = (0, 0);
+    table(&moving, now, width, usize::MAX).split_off(1)
+}
+
 fn cells(node: &NodeRollout, releases: &BTreeMap<String, String>, now: Timestamp) -> [String; 5] {
     let lasted = match node.since {
         Some(since) if node.may_be_older => format!("≥ {}", rough(now.since(since))),

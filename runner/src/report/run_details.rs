@@ -9,6 +9,7 @@ use crate::report::cause::Situation;
 use crate::report::change;
 use crate::report::fleet::FleetTable;
 use crate::report::interference::Interference;
+use crate::report::progress::ClusterProgress;
 use crate::report::run_option::RunOption;
 use crate::report::suggestion::Suggestion;
 use crate::report::unfinished::Alarm;
@@ -55,6 +56,10 @@ impl<'a> RunDetails<'a> {
 
     pub fn situation(&self) -> Situation<'a> {
         self.run.at(self.now)
+    }
+
+    pub fn progress(&self) -> ClusterProgress {
+        ClusterProgress::of(self.run, self.now)
     }
 
     /// What must be finished on its cluster.

@@ -1,23 +1,22 @@
 //! One run's status: current work, waits and their causes, and the user's options.
 
+mod lead;
 mod object;
 
 use console::Style;
 use windlass_engine::view::{Decision, GateView, StepKind, StepState, StepView};
 use windlass_engine::{Pause, RunEnd};
-use windlass_workflows::recorded::{is_freeze_timer, is_login_timer};
 
-use super::forecast::TimeRemaining;
 use crate::approval::is_ahead;
 use crate::labels;
 use crate::local_time;
-use crate::report::cause::{abridged, rough};
+use crate::report::cause::abridged;
 use crate::report::change::{ChangeFate, ChangeGroup};
-use crate::report::forecast::ends_about;
 use crate::report::format::{self, PushLine as _};
 use crate::report::list::ago;
 use crate::report::person::{self, GateToCome};
 use crate::report::printable::{Printable, TextStyle, quoted};
+use crate::report::progress::ClusterProgress;
 use crate::report::result::{follow_up, result};
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
@@ -25,6 +24,7 @@ use crate::report::suggestion::Suggestion;
 use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
 use crate::report::{backups, change, gate_facts, logbook, options, parked, replica, rollout};
+use crate::run::frozen::is_renewed;
 use crate::run::recorded::PauseCause;
 use crate::run::state::RunState;
 
@@ -58,6 +58,11 @@ impl RunDetails<'_> {
                 text = text.styled(&line, &bold).plain("\n");
             }
         }
+        let progress = self.progress();
+        for line in wrap(&self.title(), width, 2) {
+            text = text.styled(&line, &bold).plain("\n");
+        }
+        text = text.plain(&self.lead(&progress, width)).plain("\n");
         text = text.plain(&self.head(width));
         let mut section = |title: &str, lines: Vec<String>| {
             let lines: String = lines
@@ -81,7 +86,7 @@ impl RunDetails<'_> {
                 .collect(),
         );
         section("stops", self.stop_lines());
-        for (title, lines) in self.present(width) {
+        for (title, lines) in self.present(&progress, width) {
             section(title, lines);
         }
         section("not seen", latest_unseen(&self.run.watch));
@@ -134,11 +139,7 @@ impl RunDetails<'_> {
                 ),
             ),
             self.target(),
-            ("state", self.describe_state()),
         ];
-        if let Some(when) = person::next_needed(self.run, self.now) {
-            rows.push(("needs you", self.run.hints.complete(&when)));
-        }
         let started = local_time::moment(state.started_at);
         rows.push(("started", format!("{started} by {}", self.run.view.by)));
         rows.extend(labels::reason(state).map(|reason| ("reason", reason.to_owned())));
@@ -166,9 +167,6 @@ impl RunDetails<'_> {
         if let Some(status) = self.replica {
             rows.push(("replica", replica::text(status, self.now)));
         }
-        if self.run.watch.stage.is_none() {
-            rows.push(("steps", self.step_progress()));
-        }
         if let Some(end) = &state.ended {
             match end {
                 RunEnd::Completed(output) => {
@@ -184,15 +182,7 @@ impl RunDetails<'_> {
                 .iter()
                 .map(|line| ("", self.run.hints.complete(line))),
         );
-        let mut text = String::new();
-        for (mut name, value) in rows {
-            let value = local_time::local_times(&value);
-            let lines = value.lines();
-            for line in lines.flat_map(|line| wrap(line, width.saturating_sub(HEAD), 0)) {
-                text.line(format!("{:<HEAD$}{line}", std::mem::take(&mut name)));
-            }
-        }
-        text
+        aligned(rows, width)
     }
 
     fn target(&self) -> (&'static str, String) {
@@ -207,25 +197,6 @@ impl RunDetails<'_> {
                     labels::cluster(&self.run.view.state).map(|name| format!("{name} ({id})"));
                 ("cluster", named.unwrap_or_else(|| id.to_owned()))
             }
-        }
-    }
-
-    fn step_progress(&self) -> String {
-        let done = self.run.view.steps_done();
-        let open = self.situation().steps().len();
-        let time_remaining = match self.situation().time_remaining() {
-            // Time without a worker does not count as delay.
-            TimeRemaining::Overdue(_) if !self.run.is_driven => String::new(),
-            TimeRemaining::Unknown => String::new(),
-            TimeRemaining::Ends(at) if !self.run.is_driven => {
-                format!("; {} if resumed in time", ends_about(at))
-            }
-            TimeRemaining::Ends(at) => format!("; {}", ends_about(at)),
-            TimeRemaining::Overdue(late) => format!("; overdue by {}", rough(late)),
-        };
-        match self.situation().place_in_plan() {
-            Some(place) => format!("{place}{time_remaining}"),
-            None => format!("{done} done, {open} in progress{time_remaining}"),
         }
     }
 
@@ -300,9 +271,13 @@ impl RunDetails<'_> {
     }
 
     /// The sections on what is happening now.
-    fn present(&self, width: usize) -> Vec<(&'static str, Vec<String>)> {
+    fn present(
+        &self,
+        progress: &ClusterProgress,
+        width: usize,
+    ) -> Vec<(&'static str, Vec<String>)> {
         let Some(watch) = self.watch_status() else {
-            return vec![("now", self.under_way(width))];
+            return vec![("now", self.under_way(progress, width))];
         };
         let width = Some(width.saturating_sub(2));
         let mut now = vec![watch.summary(width)];
@@ -334,7 +309,7 @@ impl RunDetails<'_> {
     }
 
     /// The current work, blockers first.
-    fn under_way(&self, width: usize) -> Vec<String> {
+    fn under_way(&self, progress: &ClusterProgress, width: usize) -> Vec<String> {
         let situation = self.situation();
         let inner = Some(width.saturating_sub(2));
         let mut lines: Vec<String> = situation.headline(inner).into_iter().collect();
@@ -345,16 +320,24 @@ impl RunDetails<'_> {
                 .and_then(|cause| cause.look)
                 .map(|look| format!("  {}", self.run.hints.complete(&look))),
         );
-        lines.extend(self.with_work(abridged(situation.others()), width));
+        lines.extend(self.with_work(abridged(situation.others()), progress, width, |_| true));
         lines
     }
 
     /// The details below the headline: findings, updating nodes and steps.
     pub fn evidence(&self, width: usize) -> Vec<String> {
-        self.with_work(self.situation().others(), width)
+        let no_table = ClusterProgress::default();
+        self.with_work(self.situation().others(), &no_table, width, |_| true)
     }
 
-    fn with_work(&self, findings: Vec<String>, width: usize) -> Vec<String> {
+    /// Adds the updating nodes and the `shown` steps. It counts no pool that `progress` has.
+    pub fn with_work(
+        &self,
+        findings: Vec<String>,
+        progress: &ClusterProgress,
+        width: usize,
+        shown: impl Fn(&StepView) -> bool,
+    ) -> Vec<String> {
         if self.fleet.is_some() {
             // Its table says more than its steps.
             return Vec::new();
@@ -362,17 +345,16 @@ impl RunDetails<'_> {
         let situation = self.situation();
         let mut lines = findings;
         for pool in situation.rollouts() {
-            lines.extend(rollout::table(
-                &pool,
-                self.now,
-                Some(width.saturating_sub(2)),
-                usize::MAX,
-            ));
+            let width = Some(width.saturating_sub(2));
+            lines.extend(match progress.pool(&pool.pool) {
+                Some(_) => rollout::under_way(&pool, self.now, width),
+                None => rollout::table(&pool, self.now, width, usize::MAX),
+            });
         }
         let steps = situation
             .steps()
             .into_iter()
-            .filter(|step| !matches!(step.kind, StepKind::Gate { .. }));
+            .filter(|step| !matches!(step.kind, StepKind::Gate { .. }) && shown(step));
         lines.extend(steps.flat_map(|step| self.step(step)));
         lines
     }
@@ -385,10 +367,7 @@ impl RunDetails<'_> {
             String::new()
         };
         let mut lines = vec![match &step.kind {
-            // Its text has the end, if there is one.
-            StepKind::Timer { .. }
-                if is_freeze_timer(&step.summary) || is_login_timer(&step.summary) =>
-            {
+            StepKind::Timer { .. } if is_renewed(step) => {
                 format!("{} {}", step.command, step.summary)
             }
             StepKind::Timer { due_at } => {
@@ -490,6 +469,19 @@ impl RunDetails<'_> {
         let hints = &self.run.hints;
         lines.iter().map(|line| hints.complete(line)).collect()
     }
+}
+
+/// Names and their values, in two columns.
+fn aligned(rows: Vec<(&str, String)>, width: usize) -> String {
+    let mut text = String::new();
+    for (mut name, value) in rows {
+        let value = local_time::local_times(&value);
+        let lines = value.lines();
+        for line in lines.flat_map(|line| wrap(line, width.saturating_sub(HEAD), 0)) {
+            text.line(format!("{:<HEAD$}{line}", std::mem::take(&mut name)));
+        }
+    }
+    text
 }
 
 /// A gate decision, its author and its scope.

@@ -130,6 +130,7 @@ fn next(run: &RunModel, one: Unfinished<'_>, state: RunState) -> Option<String> 
         | RunState::ClusterFailed
         | RunState::Cancelling
         | RunState::Retrying
+        | RunState::Frozen
         | RunState::WaitingForWindow
         | RunState::Waiting
         | RunState::Working => return None,

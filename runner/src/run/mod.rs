@@ -2,8 +2,11 @@
 
 pub(crate) mod calendar;
 pub mod change;
+pub mod frozen;
 pub mod kind;
 pub mod model;
+pub mod nodes;
+pub mod note;
 pub mod overtaken;
 pub mod recorded;
 pub mod state;

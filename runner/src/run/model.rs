@@ -1,5 +1,7 @@
 //! The one fold of a run's history, for the commands, the page, the metrics and the notifications.
 
+use std::collections::BTreeMap;
+
 use windlass_activities::alerts::AlertNote;
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::check::is_line_of;
@@ -26,6 +28,8 @@ use crate::report::consent::PlanConsent;
 use crate::report::hints::Hints;
 use crate::report::interference::Interference;
 use crate::report::watch::WatchStatus;
+use crate::run::nodes::RecordedNodes;
+use crate::run::note::Note;
 use crate::run::overtaken::Rest;
 use crate::run::recorded::{ObstacleKind, Overtaking, over_clause};
 use crate::stops::Told;
@@ -43,6 +47,13 @@ pub struct RunModel {
     pub planned: Vec<PlannedStep>,
     /// The planned steps that wait for a window.
     pub placements: Vec<PlacedStep>,
+    /// How many nodes each pool had when the run was planned.
+    pub planned_pools: BTreeMap<String, usize>,
+    pub nodes: RecordedNodes,
+    /// When it last recorded a change of its cluster.
+    pub observed_at: Option<Timestamp>,
+    /// The latest one.
+    pub note: Option<Note>,
     /// The latest first.
     pub interference: Vec<Interference>,
     pub alerts: Vec<AlertNote>,
@@ -122,6 +133,10 @@ impl RunModel {
             progress: Vec::new(),
             planned: Vec::new(),
             placements: Vec::new(),
+            planned_pools: BTreeMap::new(),
+            nodes: RecordedNodes::default(),
+            observed_at: None,
+            note: None,
             interference: Vec::new(),
             alerts: Vec::new(),
             stops: Vec::new(),
@@ -182,9 +197,15 @@ impl RunModel {
         }
         if let Some(observation) = Observation::of(&record.event)
             && let Some(mut changes) = observation.read::<ClusterChanges>(ClusterChanges::KIND)
-            && let Some(hold) = changes.holds.pop()
         {
-            self.last_hold = Some((record.at, hold));
+            if let Some(hold) = changes.holds.pop() {
+                self.last_hold = Some((record.at, hold));
+            }
+            self.nodes.record(changes.nodes, record.at);
+            self.observed_at = Some(record.at);
+        }
+        if let Some(note) = Note::of(record) {
+            self.note = Some(note);
         }
         if let Event::ActivityCompleted { command, .. } = record.event {
             self.forget_report(command);
@@ -208,6 +229,8 @@ impl RunModel {
             // A copy has no spare room. The allocator would not shrink the list by less than half.
             self.planned = plan.steps.as_slice().into();
             self.placements = plan.placements;
+            let pools = plan.nodes.into_iter();
+            self.planned_pools = pools.map(|(pool, nodes)| (pool, nodes.len())).collect();
             let mut warnings = plan.warnings.into_iter();
             self.alerts_in_plan = warnings.find(|line| is_line_of(table::ALERTS.id, line));
         }

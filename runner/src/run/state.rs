@@ -37,6 +37,8 @@ pub enum RunState {
     ClusterFailed,
     Cancelling,
     Retrying,
+    /// A freeze holds its next step, and no step is under way.
+    Frozen,
     WaitingForWindow,
     /// For a timer or a signal.
     Waiting,
@@ -142,6 +144,7 @@ impl RunState {
             Self::ClusterFailed => "cluster failed",
             Self::Cancelling => "cancelling",
             Self::Retrying => "retrying",
+            Self::Frozen => "frozen",
             Self::WaitingForWindow => "waiting for window",
             Self::Waiting => "waiting",
             Self::Working => "running",
@@ -170,6 +173,7 @@ impl RunState {
             | Self::Watching(WatchState::Fine | WatchState::NoView { is_lasting: false })
             | Self::Cancelling
             | Self::Retrying
+            | Self::Frozen
             | Self::WaitingForWindow
             | Self::Waiting
             | Self::Working => return None,
@@ -193,6 +197,7 @@ impl RunState {
             | Self::ClusterFailed
             | Self::Cancelling
             | Self::Retrying
+            | Self::Frozen
             | Self::WaitingForWindow
             | Self::Waiting
             | Self::Working => false,
@@ -241,6 +246,7 @@ impl RunModel {
             None if steps.any(|step| matches!(step.state, StepState::RetryDue { .. })) => {
                 RunState::Retrying
             }
+            None if !is_working && self.at(now).freeze().is_some() => RunState::Frozen,
             None if RunSchedule::of(&self.view).awaited_step().is_some() => {
                 RunState::WaitingForWindow
             }

@@ -98,6 +98,7 @@ fn state_label(tracked: &TrackedRun) -> &'static str {
         | RunState::ClusterFailed
         | RunState::Cancelling
         | RunState::Retrying
+        | RunState::Frozen
         | RunState::Waiting
         | RunState::Working => WORKING,
     }

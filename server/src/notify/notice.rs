@@ -224,6 +224,7 @@ pub(super) fn needs(watched: &RunModel, now: Timestamp) -> Vec<Need> {
         // These are no news.
         | RunState::Cancelling
         | RunState::Retrying
+        | RunState::Frozen
         | RunState::WaitingForWindow
         | RunState::Waiting
         | RunState::Working => {}

@@ -47,6 +47,7 @@ fn row(forms: &RunForms<'_>, gate: &PlannedGate, expected: &[ExpectedStep<'_>]) 
     let key = &blake3::hash(gate.name.as_bytes()).to_hex()[..12];
     let is_it = |step: &&ExpectedStep<'_>| step.planned.gate.as_ref() == Some(&gate.name);
     let at = expected.iter().find(is_it).map(|step| step.at);
+    let is_frozen = forms.run.watched.at(forms.time.now).freeze().is_some();
     let subject = ApprovalSubject::Ahead {
         name: gate.name.clone(),
     };
@@ -61,7 +62,7 @@ fn row(forms: &RunForms<'_>, gate: &PlannedGate, expected: &[ExpectedStep<'_>]) 
             details.ahead id={ "ahead-" (key) } open[refused.is_some()] {
                 summary {
                     b { (text::shown(&gate.name)) }
-                    @if let Some(at) = at.or(gate.expected_at) { ", expected " (moment(at)) }
+                    @if let Some(at) = at.or(gate.expected_at.filter(|_| !is_frozen)) { ", expected " (moment(at)) }
                 }
                 @if gate.allows.is_empty() {
                     p.muted { "The plan has no change between it and the next gate." }

@@ -186,7 +186,7 @@ fn activity(tracker: &Tracker, cluster: &KnownCluster) -> (Option<RunId>, Markup
     match (&cluster.open, &cluster.fleet, &cluster.last) {
         (Some(open), ..) => {
             let run = open.state();
-            let step = list::step(run).filter(|_| !cluster.needs_person());
+            let step = list::step_in(&open.watched.view).filter(|_| !cluster.needs_person());
             let step = step.map(|step| format!(": {step}")).unwrap_or_default();
             (
                 Some(run.run),

@@ -65,7 +65,7 @@ fn colour(state: RunState) -> &'static str {
         RunState::Ended(EndCause::Cancelled | EndCause::Abandoned | EndCause::Moved)
         | RunState::Paused(PauseCause::Person)
         | RunState::Cancelling => "grey",
-        RunState::WaitingForWindow | RunState::Waiting => "violet",
+        RunState::Frozen | RunState::WaitingForWindow | RunState::Waiting => "violet",
         RunState::Watching(WatchState::Fine) | RunState::Working => "blue",
     }
 }

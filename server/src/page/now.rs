@@ -1,33 +1,35 @@
 //! The tab "Now": what `status` and `explain` say, and the open gates.
 
-use std::time::Duration;
-
 use maud::{Markup, html};
-use windlass_engine::{Effect, RunEnd};
+use windlass_engine::RunEnd;
+use windlass_engine::view::{StepKind, StepView};
 use windlass_runner::report::backups;
 use windlass_runner::report::cause::rough;
 use windlass_runner::report::change;
 use windlass_runner::report::explain::Explanation;
-use windlass_runner::report::forecast::{ExpectedStep, Forecast};
+use windlass_runner::report::forecast::Forecast;
 use windlass_runner::report::parked;
+use windlass_runner::report::progress::ClusterProgress;
 use windlass_runner::report::result::{follow_up, result};
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::report::run_option::{OptionPurpose, RunOption};
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::status::decided;
+use windlass_runner::run::state::RunState;
+use windlass_runner::stops;
 
 use super::ahead;
 use super::changes;
 use super::controls::RunForms;
 use super::fleet;
 use super::glance::StateLabel;
+use super::next;
+use super::progress;
 use super::text;
 use super::times::{ClusterTime, moment};
 use super::watch;
 use super::widgets;
 use crate::tracker::TrackedRun;
-
-const NEXT_STEPS: usize = 5;
 
 /// How many lines of evidence, changes or decisions are listed.
 const LISTED: usize = 100;
@@ -39,6 +41,7 @@ pub(super) fn tab(
 ) -> Markup {
     let RunForms { run, time, .. } = forms;
     let expected = Forecast::of(run.watched.at(time.now)).steps();
+    let cluster = details.progress();
     let colour = StateLabel::of(run).colour;
     let has_rule = forms.rights.rule.applies();
     let watching = if run.state().is_suspended() {
@@ -50,15 +53,19 @@ pub(super) fn tab(
     html! {
         div #columns.columns {
             div #primary {
+                (progress::section(&cluster, time))
                 article #situation class={ "card need " (colour) } {
                     @match &watching {
                         Some(status) => (watch::situation(status)),
-                        None => (situation(forms, details, explanation)),
+                        None => (situation(forms, details, explanation, &cluster)),
+                    }
+                    @if let Some(note) = &run.watched.note {
+                        p #note.note { b { "Note: " } (text::shown(&note.to_string())) }
                     }
                 }
                 @if let Some(status) = &watching { (watch::progress(status)) }
                 @if let Some(clusters) = &details.fleet { (fleet::table(clusters)) }
-                @if !expected.is_empty() { (next_steps(run, &expected)) }
+                (next::section(run, &cluster))
                 (ahead::section(forms, &expected))
                 section #options {
                     h2 { "In a terminal" }
@@ -70,42 +77,76 @@ pub(super) fn tab(
     }
 }
 
-fn situation(forms: &RunForms<'_>, details: &RunDetails<'_>, explanation: &Explanation) -> Markup {
+fn situation(
+    forms: &RunForms<'_>,
+    details: &RunDetails<'_>,
+    explanation: &Explanation,
+    cluster: &ClusterProgress,
+) -> Markup {
     let RunForms { run, time, .. } = forms;
+    let state = details.state();
+    let window = Forecast::of(details.situation()).window();
+    // The countdowns have the rest.
+    let headline = if state == RunState::WaitingForWindow && window.is_some() {
+        "Waiting for a maintenance window."
+    } else {
+        &explanation.why
+    };
+    let in_headline = details
+        .situation()
+        .freeze()
+        .filter(|_| state == RunState::Frozen);
+    let other_stops = (run.watched.stops_at(time.now)).filter(|stop| Some(*stop) != in_headline);
     html! {
-        p.headline { (text::shown(&explanation.why)) }
+        p.headline { (text::shown(headline)) }
         @for line in details.interference_lines().iter().take(LISTED) {
             p.obstacle { (text::shown(line)) }
         }
-        @for line in details.stop_lines() {
-            p.obstacle { (text::shown(&line)) }
+        @for stop in other_stops {
+            p.obstacle { (text::shown(&stops::describe(stop))) }
         }
         @if run.state().ended.is_none() {
-            (evidence(run, details, explanation))
+            (evidence(run, details, explanation, cluster))
             @if !run.state().is_overtaken() {
                 @for gate in details.run.view.open_gates() { (forms.gate(gate)) }
             }
             (widgets::next_needed(run))
             @for line in backups::lines(&run.watched.view) { p.muted { (text::shown(&line)) } }
-            (widgets::outlook(run, time))
+            @if let Some(window) = &window { div.outlook { (widgets::countdowns(time, window)) } }
         } @else {
             (outcome(run))
         }
     }
 }
 
-fn evidence(run: &TrackedRun, details: &RunDetails<'_>, explanation: &Explanation) -> Markup {
+fn evidence(
+    run: &TrackedRun,
+    details: &RunDetails<'_>,
+    explanation: &Explanation,
+    cluster: &ClusterProgress,
+) -> Markup {
+    let is_wait_told = matches!(
+        details.state(),
+        RunState::Frozen | RunState::WaitingForWindow
+    );
+    let is_news = |step: &StepView| match step.kind {
+        StepKind::Timer { .. } => !is_wait_told,
+        StepKind::Activity { .. } | StepKind::Signal { .. } | StepKind::Gate { .. } => {
+            step.error.is_some()
+                || step.timeout.is_some()
+                || !explanation.why.contains(&step.summary)
+        }
+    };
     // The evidence of `explain` would repeat gates, decisions and interference.
-    let lines =
-        if run.state().awaits_recovery() || run.state().is_suspended() && details.fleet.is_none() {
-            parked::explain(run.state(), &details.run.hints)
-        } else {
-            let cause = details.situation().whole_cause(None);
-            cause
-                .into_iter()
-                .chain(details.evidence(usize::MAX))
-                .collect()
-        };
+    let lines = if run.state().awaits_recovery()
+        || run.state().is_suspended() && details.fleet.is_none()
+    {
+        parked::explain(run.state(), &details.run.hints)
+    } else {
+        let cause = details.situation().whole_cause(None);
+        let work = details.with_work(details.situation().others(), cluster, usize::MAX, is_news);
+        cause.into_iter().chain(work).collect()
+    };
     let obstacle = run.obstacle();
     let obstacle = obstacle.filter(|obstacle| !explanation.headline.contains(*obstacle));
     let lines: Vec<String> = lines
@@ -134,49 +175,11 @@ fn outcome(run: &TrackedRun) -> Markup {
     html! {
         p.muted {
             @if let Some(result) = result { (text::shown(&result)) " · " }
-            @match run.watched.at(state.last_at).place_in_plan() {
-                Some(place) => { (place) " steps in " }
-                None if run.watched.watch.stage.is_some() => { "watched for " }
-                None => { (run.watched.view.steps_done()) " steps in " }
-            }
+            @if run.watched.watch.stage.is_some() { "watched for " } @else { "after " }
             (rough(state.last_at.since(state.started_at)))
         }
         @for line in [follow_up(state), backups::lines(&run.watched.view)].concat() {
             p { (text::shown(&run.watched.hints.complete(&line))) }
-        }
-    }
-}
-
-fn next_steps(run: &TrackedRun, expected: &[ExpectedStep<'_>]) -> Markup {
-    let is_long = |step: &ExpectedStep<'_>| step.takes > Duration::from_secs(60);
-    let matters = |step: &&ExpectedStep<'_>| {
-        let gate = step.planned.gate.as_ref();
-        let will_ask = gate.is_some_and(|gate| !run.state().approved.contains(gate));
-        is_long(step) || will_ask || step.planned.class != Effect::Observe
-    };
-    html! {
-        section #next {
-            h2 { "Next" }
-            ol.card.rows {
-                @for step in expected.iter().filter(matters).take(NEXT_STEPS) {
-                    li.next {
-                        small { (moment(step.at)) }
-                        span { (text::shown(&step.planned.summary)) }
-                        @if is_long(step) { small { "about " (rough(step.takes)) } }
-                    }
-                }
-            }
-            @if let Some(ends) = Forecast::of(run.watched.at(run.now())).ends() {
-                p.more {
-                    @if run.watched.at(run.now()).trouble().is_some() {
-                        "These times hold only if the run gets going now. "
-                    } @else {
-                        "If it goes on as planned from now, the run ends at "
-                        (moment(ends)) ". "
-                    }
-                    a href={ "/runs/" (run.state().run) "/timeline" } { "Show all steps" }
-                }
-            }
         }
     }
 }

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use windlass_runner::Failure;
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::FleetTable;
-use windlass_runner::report::list::subject;
+use windlass_runner::report::progress::purpose;
 use windlass_runner::report::run_option::RunOption;
 use windlass_runner::run::recorded::fleet_of;
 use windlass_runner::{is_watch, labels};
@@ -117,7 +117,7 @@ fn heading(forms: &RunForms<'_>, options: &[RunOption], fleet: Option<&FleetTabl
                 h1 { (text::line(&run.cluster, NAME_WIDTH)) }
                 (StateLabel::of(run))
                 p.muted {
-                    (text::line(&subject(state), NAME_WIDTH)) " · " (format!("{:#}", state.run))
+                    (text::line(&purpose(&run.watched), NAME_WIDTH)) " · " (format!("{:#}", state.run))
                     " · started " (moment(state.started_at))
                     " by "
                     @match fleet_of(by) {

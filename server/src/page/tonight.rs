@@ -7,6 +7,7 @@ use windlass_engine::OpenRun;
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::report::{change, format};
+use windlass_runner::run::frozen::is_renewed;
 use windlass_runner::run::unfinished::Unfinished;
 
 use super::glance::StateLabel;
@@ -131,7 +132,8 @@ fn clusters(tracker: &Tracker, runs: &[Arc<TrackedRun>]) -> Markup {
 
 fn cluster(tracker: &Tracker, run: &TrackedRun) -> Markup {
     let time = ClusterTime::of(run);
-    let step = widgets::main_step(run);
+    // The reason below says what a freeze or a login holds up.
+    let step = widgets::main_step(run).filter(|step| !is_renewed(step));
     let details = tracker.details(run);
     let mut why = explain(&details, None).why;
     if let Some(step) = step {

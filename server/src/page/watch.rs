@@ -2,11 +2,11 @@
 
 use maud::{Markup, html};
 use windlass_activities::update::watch::WatchLog;
-use windlass_runner::report::watch::{PartProgress, PartState, WatchStatus, latest_unseen, unseen};
+use windlass_runner::report::watch::{WatchStatus, latest_unseen, unseen};
 
+use super::progress;
 use super::text;
 use super::times::moment;
-use super::widgets::NAME_WIDTH;
 
 /// The headline, the warnings and the other findings.
 pub(super) fn situation(watch: &WatchStatus<'_>) -> Markup {
@@ -33,29 +33,11 @@ pub(super) fn progress(watch: &WatchStatus<'_>) -> Markup {
             section #progress {
                 h2 { "Progress" }
                 @if let Some(hop) = watch.hop() { p.caption { (text::shown(&hop)) } }
-                div.card.fleet { table { tbody { @for part in &parts { (row(part)) } } } }
+                (progress::parts(&parts))
             }
         }
         @if !nodes.is_empty() {
             section #nodes { h2 { "Nodes" } div.card { pre { (nodes.join("\n")) } } }
-        }
-    }
-}
-
-fn row(part: &PartProgress) -> Markup {
-    let colour = match part.state {
-        PartState::Pending => "grey",
-        PartState::Updating => "blue",
-        PartState::Paused => "violet",
-        PartState::Updated => "green",
-    };
-    html! {
-        tr {
-            th scope="row" { (text::line(&part.name(), NAME_WIDTH)) }
-            td { span class={ "state " (colour) } { (part.state.as_str()) } }
-            td { (part.tally()) }
-            td { progress value=(part.updated) max=(part.total.max(1)) aria-label="Progress" {} }
-            td.reason { (text::shown(&part.note)) }
         }
     }
 }

@@ -11,9 +11,12 @@ use windlass_runner::report::forecast::{Forecast, TimeRemaining, WindowOutlook, 
 use windlass_runner::report::gate_facts::{self, GateFact};
 use windlass_runner::report::list::subject;
 use windlass_runner::report::person;
+use windlass_runner::report::progress::{self, ClusterProgress};
 use windlass_runner::report::run_option::RunOption;
 use windlass_runner::report::{format, rollout};
-use windlass_runner::{Failure, labels, local_time};
+use windlass_runner::run::frozen::frozen_until;
+use windlass_runner::run::state::RunState;
+use windlass_runner::{Failure, labels};
 
 use super::glance::StateLabel;
 use super::text;
@@ -32,9 +35,6 @@ const REASON_WIDTH: usize = 40;
 
 /// A shorter countdown is highlighted.
 const NEAR: Duration = Duration::from_secs(30 * 60);
-
-/// Within this time, a weekday names a day.
-const THIS_WEEK: Duration = Duration::from_secs(6 * 24 * 3600);
 
 /// The run's cluster as a link to the run, then its workflow and short id.
 pub(super) fn identity(cluster: &str, state: &OpenRun) -> Markup {
@@ -97,6 +97,8 @@ pub(super) fn ended_line(tracker: &Tracker, state: &OpenRun) -> Markup {
 
 /// When a person is next needed, unless that is now. No gate shows the critical alerts until then.
 pub(super) fn next_needed(run: &TrackedRun) -> Markup {
+    let freeze = run.watched.at(run.now()).freeze();
+    let is_in_headline = run.watched.state_at(run.now()) == RunState::Frozen;
     html! {
         @if run.state().open_gates().next().is_none() {
             @if let Some((names, at)) = gate_facts::critical_alerts(&run.watched) {
@@ -107,7 +109,9 @@ pub(super) fn next_needed(run: &TrackedRun) -> Markup {
             }
         }
         @if run.need().is_none() && !run.state().is_suspended() {
-            @if let Some(when) = person::next_needed(&run.watched, run.now()) {
+            @if let Some(freeze) = freeze.filter(|it| it.until.is_none()) {
+                @if !is_in_headline { p.muted { (frozen_until(freeze)) "." } }
+            } @else if let Some(when) = person::next_needed(&run.watched, run.now()) {
                 p.muted { "Needs a person " (text::line(&when, 2 * LINE_WIDTH)) "." }
             }
         }
@@ -119,47 +123,42 @@ pub(super) fn outlook(run: &TrackedRun, time: &ClusterTime) -> Markup {
     let forecast = Forecast::of(run.watched.at(time.now));
     html! {
         div.outlook {
-            (progress(run, &forecast))
+            (work_left(run, &forecast))
             @if let Some(window) = forecast.window() { (countdowns(time, &window)) }
         }
     }
 }
 
-fn progress(run: &TrackedRun, forecast: &Forecast<'_>) -> Markup {
+fn work_left(run: &TrackedRun, forecast: &Forecast<'_>) -> Markup {
     let (done, all) = forecast.work();
+    let mut facts = Vec::from_iter(ClusterProgress::of(&run.watched, run.now()).brief());
+    match run.watched.at(run.now()).time_remaining() {
+        TimeRemaining::Ends(at) => {
+            let left = rough(Duration::from_secs(all - done));
+            facts.extend([format!("about {left} of work left"), ends_about(at)]);
+        }
+        TimeRemaining::Overdue(late) => facts.push(format!("overdue by {}", rough(late))),
+        TimeRemaining::Unknown => {}
+    }
     html! {
         @if all > 0 {
             div.progress {
                 progress value=(done) max=(all) aria-label="Progress" {}
-                small {
-                    "step " (forecast.reached()) " of " (run.watched.planned.len())
-                    @match run.watched.at(run.now()).time_remaining() {
-                        TimeRemaining::Ends(at) => {
-                            " · about " (rough(Duration::from_secs(all - done))) " of work left"
-                            " · " (ends_about(at))
-                        }
-                        TimeRemaining::Overdue(late) => { " · overdue by " (rough(late)) }
-                        TimeRemaining::Unknown => {}
-                    }
-                }
+                small { (text::shown(&facts.join(" · "))) }
             }
         }
     }
 }
 
 /// Countdowns to the window's start, the latest safe start and the window's end.
-fn countdowns(time: &ClusterTime, outlook: &WindowOutlook) -> Markup {
+pub(super) fn countdowns(time: &ClusterTime, outlook: &WindowOutlook) -> Markup {
     let WindowOutlook {
         window,
         latest_start,
     } = outlook;
     let countdown = |name: &str, at: Timestamp, purpose: &str| {
         let left = at.since(time.now);
-        let when = if left < THIS_WEEK {
-            local_time::weekday_time(at)
-        } else {
-            local_time::weekday_moment(at)
-        };
+        let when = progress::when(at, time.now);
         html! {
             div.near[left < NEAR] {
                 dt { (name) }
@@ -209,7 +208,10 @@ pub(super) fn observations(run: &TrackedRun, limit: usize) -> Markup {
         return Markup::default();
     }
     let situation = run.watched.at(run.now());
-    let rollouts = situation.rollouts();
+    let mut rollouts = situation.rollouts();
+    // The outlook counts those.
+    let cluster = ClusterProgress::of(&run.watched, situation.now);
+    rollouts.retain(|it| cluster.pool(&it.pool).is_none());
     let titles = rollouts.iter().flat_map(|pool| {
         rollout::table(pool, situation.now, None, 0)
             .into_iter()

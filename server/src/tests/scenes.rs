@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use windlass_activities::update::watch::{Overview, Warning};
 use windlass_activities::windows::Calendar;
+use windlass_cluster::lease::{Stop, StopKind};
 use windlass_engine::view::RunView;
 use windlass_engine::{
     ActivityError, CommandId, Effect, OBSERVED_SIGNAL, Progress, Record, RunId, Timestamp,
@@ -12,6 +13,7 @@ use windlass_engine::{
 use windlass_runner::run::model::RunModel;
 use windlass_runner::run::recorded::START_HOLD;
 use windlass_workflows::fleet::{FleetInput, MemberState};
+use windlass_workflows::stops::STOPS_SIGNAL;
 use windlass_workflows::{PlannedStep, WINDOW_SIGNAL};
 
 pub(super) const LATER: Duration = Duration::from_secs(3 * 3600);
@@ -163,6 +165,25 @@ fn awaiting_window() -> RunModel {
     ])
 }
 
+/// At the timer that is renewed each day.
+pub(super) fn frozen(until: Option<Timestamp>) -> RunModel {
+    let freeze = Stop {
+        id: "freeze-1".to_owned(),
+        kind: StopKind::Freeze,
+        by: "ben".to_owned(),
+        reason: "INC-7".to_owned(),
+        until: until.map(Stop::date),
+        ..Stop::default()
+    };
+    let why = "the freeze by ben (INC-7) to be lifted";
+    let due_at = Timestamp::default().plus(8 * LATER);
+    run(&[
+        json!({"SignalReceived": {"signal": STOPS_SIGNAL, "by": "windlass",
+            "payload": {"lease": "a", "freezes": [freeze]}}}),
+        json!({"TimerStarted": {"command": 0, "due_at": due_at, "site": "a", "why": why}}),
+    ])
+}
+
 fn watch(warnings: &Value) -> RunModel {
     let stage = json!({"kind": "control_plane", "version": "4.17.11"});
     let last = json!({"last": {"stage": stage, "at": now(), "overview": Overview::default()}});
@@ -204,6 +225,7 @@ pub(super) fn all() -> Vec<(&'static str, RunModel)> {
         ("working", working(&[])),
         ("timer", run(&[timer])),
         ("window", awaiting_window()),
+        ("frozen", frozen(None)),
         ("retry", working(&[retry])),
         ("cancelling", working(&[cancel])),
         ("gate", run(&[gate(0)])),

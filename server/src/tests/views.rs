@@ -30,6 +30,7 @@ const TABLE: &str = "
 working           | running     | running               | working            | -              | -       | -
 timer             | waiting     | waiting               | working            | -              | -       | -
 window            | waiting     | waiting for window    | waiting_for_window | -              | -       | -
+frozen            | frozen      | frozen                | working            | -              | -       | -
 retry             | retrying    | retrying              | working            | -              | -       | -
 cancelling        | cancelling  | cancelling            | working            | -              | -       | -
 gate              | waiting     | waiting for approval  | waiting_for_person | gate           | gate    | NeedsAPerson
@@ -266,6 +267,48 @@ fn the_command_of_an_alarm_is_the_one_that_gets_on() {
         next(&scenes::outage_at_gate()),
         "windlass approve 01010101 go --reason '…'"
     );
+}
+
+#[test]
+fn no_view_has_an_end_for_an_endless_freeze() {
+    let run = scenes::planning(scenes::frozen(None), &[("gate go", Some("go"), 0)]);
+    let registry = Registry::default();
+    let details = RunDetails::new(&run, &registry, now());
+    let explanation = explain(&details, None);
+    assert_eq!(
+        explanation.why,
+        "Frozen until someone lifts it: INC-7 (by ben)"
+    );
+    let item = json!(entry(&run).item(None)).to_string();
+    let table = list::table(&[entry(&run)], None);
+    for text in [status(&run), explanation.text(None), table, item] {
+        assert!(text.contains("INC-7"), "{text}");
+        // The timer is due then.
+        assert!(
+            !text.contains("1970-01-02") && !text.contains("21 h"),
+            "{text}"
+        );
+    }
+    assert!(person::gates_to_come(&run, now()).is_empty());
+    assert_eq!(json!(details.object())["frozen"]["id"], "freeze-1");
+}
+
+#[test]
+fn nothing_is_expected_before_the_end_of_a_freeze() {
+    let end = now().plus(LATER);
+    let run = scenes::planning(scenes::frozen(Some(end)), &[("gate go", Some("go"), 0)]);
+    assert_eq!(person::gates_to_come(&run, now())[0].at, end);
+}
+
+#[test]
+fn status_has_only_the_latest_note() {
+    let note = |text| json!({"NoteAdded": {"by": "ben", "text": text}});
+    let status = status(&scenes::working(&[note("old"), note("call\nstorage")]));
+    assert!(
+        status.contains("\nnote         call storage (ben, "),
+        "{status}"
+    );
+    assert!(!status.contains("old"), "{status}");
 }
 
 #[test]

@@ -258,6 +258,20 @@ impl PlannedStep {
         self.released_summary().ends_with(", round by round")
     }
 
+    /// The pool whose nodes reboot during the step, in rounds or as a whole.
+    pub fn rolled_pool(&self) -> Option<&str> {
+        let summary = self.released_summary();
+        let between = |start: &str, end: &str| summary.strip_prefix(start)?.strip_suffix(end);
+        between("follow the nodes of pool ", ", round by round")
+            .or_else(|| between("wait until every node of pool ", " is updated and back"))
+    }
+
+    /// Whether the control plane updates during the step.
+    pub fn is_hop(&self) -> bool {
+        self.released_summary()
+            .starts_with("wait until the control plane is ")
+    }
+
     /// Its expected start plus its median time.
     pub fn expected_end(&self) -> Option<Timestamp> {
         let median = Duration::from_secs(self.p50_seconds);
@@ -266,14 +280,7 @@ impl PlannedStep {
 
     /// What to call `p90_seconds`. For a hop it is capped, far below the measured P90.
     pub fn p90_label(&self) -> &'static str {
-        if self
-            .released_summary()
-            .starts_with("wait until the control plane is ")
-        {
-            "planned with"
-        } else {
-            "P90"
-        }
+        if self.is_hop() { "planned with" } else { "P90" }
     }
 
     fn describe(&self) -> String {

@@ -52,6 +52,12 @@ impl PoolRounds {
         placed.refusal.is_none().then_some(placed.ends)
     }
 
+    /// For each window: when its first round starts, and how many do.
+    pub fn starts(self, calendar: &Calendar, begins: Timestamp) -> Vec<(Timestamp, u32)> {
+        let windows = self.place(Some(calendar), begins).windows.into_iter();
+        windows.map(|(it, rounds)| (it.begin_at, rounds)).collect()
+    }
+
     fn place(self, calendar: Option<&Calendar>, begins: Timestamp) -> PlacedRounds {
         let round = self.node + CHOICE;
         let mut placed = PlacedRounds {

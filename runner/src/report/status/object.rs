@@ -27,6 +27,13 @@ pub struct Object {
     row: ListedRun,
     ended_at: Option<String>,
     steps_done: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    progress: Option<Value>,
+    /// The freeze that holds its next step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    frozen: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    note: Option<Value>,
     worker: Option<LockOwnerObject>,
     #[serde(skip_serializing_if = "Option::is_none")]
     obstacle: Option<String>,
@@ -100,7 +107,7 @@ impl RunDetails<'_> {
             })
         };
         Object {
-            row: ListedRun::of(&view.state).ended_as(
+            row: ListedRun::of(&view.state).with_view(Some(view)).ended_as(
                 self.run
                     .standing
                     .as_ref()
@@ -109,6 +116,10 @@ impl RunDetails<'_> {
             ended_at: view.ended_at.map(format::rfc3339),
             repeat: repeat::options(&view.state),
             steps_done: view.steps_done(),
+            progress: self.progress().object(),
+            frozen: self.situation().freeze().map(stops::object),
+            note: (self.run.note.as_ref())
+                .map(|it| json!({"text": it.text, "by": it.by, "at": format::rfc3339(it.at)})),
             worker: self
                 .worker
                 .filter(|_| !view.status().is_end())

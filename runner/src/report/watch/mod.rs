@@ -5,7 +5,6 @@ mod progress;
 mod status;
 
 pub use gaps::{latest_unseen, unseen};
-pub use progress::{PartProgress, PartState};
 pub use status::WatchStatus;
 
 #[cfg(test)]

@@ -11,60 +11,10 @@ use windlass_engine::Timestamp;
 
 use crate::local_time;
 use crate::report::cause::rough;
-use crate::report::format;
+use crate::report::progress::{Part, PartProgress, PartState};
 
 /// One run level updates twenty operators at once.
 const OPERATORS_NAMED: usize = 3;
-
-/// The control plane's operators, or a pool's nodes.
-pub struct PartProgress {
-    /// `None` for the control plane.
-    pub pool: Option<String>,
-    pub state: PartState,
-    pub updated: usize,
-    pub total: usize,
-    /// The time that a pool which is updating still needs.
-    pub left: Option<Duration>,
-    pub note: String,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum PartState {
-    Pending,
-    Updating,
-    Paused,
-    Updated,
-}
-
-impl PartState {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Pending => "pending",
-            Self::Updating => "updating",
-            Self::Paused => "paused",
-            Self::Updated => "updated",
-        }
-    }
-}
-
-impl PartProgress {
-    pub fn name(&self) -> String {
-        match &self.pool {
-            Some(pool) => format!("pool {pool}"),
-            None => "control plane".to_owned(),
-        }
-    }
-
-    /// `2 of 4 nodes`.
-    pub fn tally(&self) -> String {
-        let thing = if self.pool.is_some() {
-            "node"
-        } else {
-            "operator"
-        };
-        format!("{} of {}", self.updated, format::count(self.total, thing))
-    }
-}
 
 /// Empty until the cluster has accepted a release: its numbers are those of the previous update.
 pub(super) fn parts(stage: &Stage, report: &WatchReport, is_stuck: bool) -> Vec<PartProgress> {
@@ -159,14 +109,16 @@ fn control_plane(overview: &Overview, hop: &HopState) -> PartProgress {
         (named, more) => format!("now: {} and {} more", named.join(", "), more.len()),
     };
     PartProgress {
-        pool: None,
+        part: Part::ControlPlane,
         state: if hop.completed_at.is_some() {
             PartState::Updated
         } else {
             PartState::Updating
         },
         updated: overview.operators_updated,
+        under_way: 0,
         total: overview.operators,
+        value: None,
         left: None,
         note,
     }
@@ -210,10 +162,12 @@ fn of_pool(
     );
     notes.extend(releases.and_then(count_releases));
     PartProgress {
-        pool: Some(pool.pool.to_string()),
+        part: Part::Pool(pool.pool.to_string()),
         state,
         updated,
+        under_way: 0,
         total: pool.total,
+        value: None,
         left,
         note: notes.join("; "),
     }

@@ -8,10 +8,10 @@ use windlass_activities::condition::{Finding, Severity};
 use windlass_activities::update::watch::{Stage, Warning, WarningKind, WatchLog, WatchReport};
 use windlass_engine::Timestamp;
 
-use super::progress::{PartProgress, describe_hop, parts};
+use super::progress::{describe_hop, parts};
 use crate::local_time;
 use crate::report::cause::{Situation, abridged, rough};
-use crate::report::columns::columns;
+use crate::report::progress::{PartProgress, table};
 use crate::report::wrap::{reading_width, two_lines};
 use crate::report::{format, rollout};
 
@@ -165,17 +165,8 @@ impl WatchStatus<'_> {
 
     /// The hop, then a line for the control plane and for each pool.
     pub fn progress_table(&self, width: Option<usize>) -> Vec<String> {
-        let mut rows = Vec::new();
-        for part in self.parts() {
-            rows.push([
-                part.name(),
-                part.state.as_str().to_owned(),
-                part.tally(),
-                part.note,
-            ]);
-        }
         let mut lines: Vec<String> = self.hop().into_iter().collect();
-        lines.extend(columns(&rows, width).lines().map(str::to_owned));
+        lines.extend(table(&self.parts(), width));
         lines
     }
 
@@ -217,7 +208,7 @@ impl WatchStatus<'_> {
         let mut progress = Vec::new();
         for part in open.map(Self::parts).unwrap_or_default() {
             progress.push(json!({
-                "pool": part.pool,
+                "pool": part.pool(),
                 "state": part.state.as_str(),
                 "updated": part.updated,
                 "total": part.total,

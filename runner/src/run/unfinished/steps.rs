@@ -21,7 +21,7 @@ pub(crate) fn input<A: ClusterActivity>(step: &StepView) -> Option<A> {
 }
 
 /// The inputs of those that are done.
-pub(super) fn done<A: ClusterActivity>(view: &RunView) -> impl Iterator<Item = A> {
+pub(crate) fn done<A: ClusterActivity>(view: &RunView) -> impl Iterator<Item = A> {
     of::<A>(view).filter(|step| is_done(step)).filter_map(input)
 }
 
@@ -29,7 +29,7 @@ pub(crate) fn first_output<A: ClusterActivity>(view: &RunView) -> Option<A::Outp
     of::<A>(view).find_map(|step| step.output.as_ref()?.to().ok())
 }
 
-pub(super) const fn is_done(step: &StepView) -> bool {
+pub(crate) const fn is_done(step: &StepView) -> bool {
     matches!(step.state, StepState::Done | StepState::Skipped)
 }
 
@@ -39,7 +39,7 @@ pub(super) const fn is_under_way(step: &StepView) -> bool {
 }
 
 /// Whether it has failed in a way that rules out an effect.
-pub(super) fn is_refused(step: &StepView) -> bool {
+pub(crate) fn is_refused(step: &StepView) -> bool {
     let kind = step.error.as_ref().map(|error| error.kind);
     step.state == StepState::Failed && kind == Some(FailureKind::Permanent)
 }

@@ -10,6 +10,7 @@ use windlass_runner::report::cluster_history::finished_unseen;
 use windlass_runner::report::forecast::{ExpectedStep, Forecast};
 use windlass_runner::report::logbook::park_reason;
 use windlass_runner::report::rounds::Rounds;
+use windlass_runner::run::frozen::is_renewed;
 use windlass_runner::run::model::RunModel;
 use windlass_workflows::fleet::{StepOutcome, step_outcome};
 
@@ -184,7 +185,9 @@ fn of_step(step: &StepView, is_parked: bool, now: Timestamp) -> TimelineRow {
 
 fn planned_length(step: &StepView, medians: &HashMap<&str, u64>) -> Option<Duration> {
     let length = match step.kind {
-        StepKind::Timer { due_at } if step.ended_at.is_none() => due_at.since(step.started_at),
+        StepKind::Timer { due_at } if step.ended_at.is_none() && !is_renewed(step) => {
+            due_at.since(step.started_at)
+        }
         StepKind::Activity { .. } => {
             Duration::from_secs(*medians.get(released_summary(step).as_str())?)
         }

@@ -234,10 +234,7 @@ async fn a_command_that_exits_at_a_gate_first_undoes_the_hooks_of_its_window() {
 
     // The plan has that undo step at its end.
     let status = home.succeed(&["status"]);
-    let (place, _) = status.split_once(" planned").expect(&status);
-    let mut numbers = place.rsplit(' ').filter_map(|it| it.parse::<u32>().ok());
-    let (all, done) = numbers.next().zip(numbers.next()).expect(&status);
-    assert!(done < all / 2, "{status}");
+    assert!(status.contains("the control plane updates"), "{status}");
 }
 
 #[test]

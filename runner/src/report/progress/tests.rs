@@ -1,0 +1,159 @@
+use serde_json::{Value, json};
+use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::openshift::pool::{AwaitPool, PoolState};
+use windlass_activities::openshift::round::{AwaitRound, PoolProgress};
+use windlass_activities::recorder::ClusterChanges;
+use windlass_activities::update::control_plane::AwaitControlPlane;
+use windlass_cluster::PoolName;
+use windlass_engine::{LABELS_FIELD, OBSERVED_SIGNAL};
+
+use super::{ClusterProgress, release_reached, table};
+use crate::report::scene::{self, done, minute, step};
+use crate::run::model::RunModel;
+
+fn release(version: &str) -> Value {
+    json!({"release": {"version": version, "image": "quay.io/release@sha256:0123"}})
+}
+
+fn round(waiting: u32, under_way: &Value) -> Value {
+    json!({"pool": "worker", "target": "new", "nodes": 500, "waiting": waiting,
+        "under_way": under_way})
+}
+
+fn node(name: &str, stage: &str, config: &str, target: Option<&str>) -> Value {
+    let node = json!({"name": name, "pool": "worker", "stage": stage, "config": config,
+        "target": target, "boot": config, "ready_changed_at": null});
+    json!({"SignalReceived": {"signal": OBSERVED_SIGNAL, "by": "",
+        "payload": {"kind": ClusterChanges::KIND, "what": {"nodes": [node]}}}})
+}
+
+/// An update whose control plane has reached its target, and then `more`.
+fn after_hop(more: &[Value]) -> RunModel {
+    let pool = |name: &str, nodes| PoolState {
+        nodes,
+        ..PoolState::unseen(&PoolName::new(name), false)
+    };
+    let labels = json!({LABELS_FIELD: {"version": "4.16.21", "target": "4.16.25"}});
+    let events = [
+        json!({"SignalReceived": {"signal": "labels", "by": "ana", "payload": labels}}),
+        step(0, "list-pools", &json!({})),
+        done(0, &json!([pool("master", 3), pool("worker", 500)])),
+        json!({"ChangeHeld": {"command": 1, "key": "pool/worker/paused", "text": "", "prior": null}}),
+        step(2, "await-control-plane", &release("4.16.25")),
+        done(2, &Value::Null),
+    ];
+    scene::model("cluster-update", &json!({}), &[&events, more].concat())
+}
+
+/// Without the notes, which have local times.
+fn rows(run: &RunModel) -> Vec<String> {
+    let mut parts = ClusterProgress::of(run, minute(600)).parts;
+    for part in &mut parts {
+        part.note.clear();
+    }
+    let words = |line: &String| line.split_whitespace().collect::<Vec<_>>().join(" ");
+    table(&parts, None).iter().map(words).collect()
+}
+
+#[test]
+fn a_pool_in_rounds_is_counted_from_the_history() {
+    let opened = [
+        step(3, "open-round", &round(200, &json!({}))),
+        done(3, &round(198, &json!({"a": 0, "b": 0}))),
+    ];
+    let rested = [
+        step(4, "open-round", &round(198, &json!({}))),
+        done(4, &round(198, &json!({}))),
+    ];
+    for (events, expected) in [
+        (Vec::new(), "paused 0 of 500 nodes"),
+        (opened.to_vec(), "updating 300 of 500 nodes 2 under way"),
+        ([opened, rested].concat(), "paused 302 of 500 nodes"),
+    ] {
+        let pool = format!("pool worker {expected}");
+        assert_eq!(
+            rows(&after_hop(&events)),
+            ["control plane updated 4.16.25", pool.as_str()]
+        );
+    }
+}
+
+#[test]
+fn a_pool_that_rolls_as_a_whole_is_counted_from_its_recorded_nodes() {
+    let run = after_hop(&[
+        node("a", "settled", "old", None),
+        node("b", "settled", "old", None),
+        node("c", "down", "old", None),
+        step(3, "release-pool", &json!({"pool": "worker", "was": "old"})),
+        done(3, &Value::Null),
+        step(4, "await-pool", &json!({"pool": "worker"})),
+        node("a", "settled", "new", None),
+        node("b", "draining", "old", Some("new")),
+    ]);
+    assert_eq!(
+        rows(&run)[1],
+        "pool worker updating 1 of 500 nodes 1 under way"
+    );
+}
+
+#[test]
+fn a_note_does_not_make_the_table_younger() {
+    let run = after_hop(&[json!({"NoteAdded": {"by": "ben", "text": "hello"}})]);
+    assert_eq!(
+        ClusterProgress::of(&run, minute(600)).as_of,
+        Some(minute(60))
+    );
+    assert_eq!(
+        release_reached(&run.view),
+        Some(("4.16.25".to_owned(), minute(60)))
+    );
+}
+
+#[test]
+fn a_migration_has_its_phase_and_counts_the_nodes_that_have_rebooted() {
+    let boots = json!([{"node": "a", "boot_id": "old-1"}, {"node": "b", "boot_id": "old-2"}]);
+    let events = [
+        node("a", "settled", "old", None),
+        node("b", "settled", "old", None),
+        step(0, "switch-network-plugin", &json!({})),
+        done(0, &Value::Null),
+        step(
+            1,
+            "await-reboots",
+            &json!({"boots": boots, "outage_minutes": 60}),
+        ),
+        node("a", "settled", "new", None),
+    ];
+    let after = |workflow, count| rows(&scene::model(workflow, &json!({}), &events[..count]));
+    assert_eq!(
+        after("sdn-to-ovn", 6),
+        [
+            "prepare nodes done 2 of 2 nodes",
+            "switch network done",
+            "reboot nodes under way 1 of 2 nodes 1 under way",
+            "clean up pending",
+        ]
+    );
+    assert_eq!(
+        after("ovn-to-sdn", 4),
+        [
+            "switch network under way",
+            "reboot nodes pending 0 of 2 nodes",
+            "update nodes pending 0 of 2 nodes",
+            "clean up pending",
+        ]
+    );
+}
+
+#[test]
+fn a_plan_knows_the_steps_that_reboot() {
+    let seen: PoolProgress = serde_json::from_value(round(1, &json!({}))).unwrap();
+    let rounds = json!({"seen": seen, "goal": "room"});
+    let rounds: AwaitRound = serde_json::from_value(rounds).unwrap();
+    let whole: AwaitPool = serde_json::from_value(json!({"pool": "worker"})).unwrap();
+    for summary in [rounds.released_summary(), whole.released_summary()] {
+        assert_eq!(scene::planned(&summary, 1).rolled_pool(), Some("worker"));
+    }
+    let hop: AwaitControlPlane = serde_json::from_value(release("4.16.25")).unwrap();
+    assert!(scene::planned(&hop.released_summary(), 1).is_hop());
+}

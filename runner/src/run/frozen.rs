@@ -1,0 +1,52 @@
+//! Whether a freeze holds a run. The cluster's stops say for how long, and never the run's timer.
+
+use std::cmp::Reverse;
+
+use windlass_cluster::lease::{Stop, StopKind};
+use windlass_engine::Timestamp;
+use windlass_engine::view::{StepKind, StepView};
+use windlass_workflows::recorded::{is_freeze_timer, is_login_timer};
+
+use crate::local_time;
+use crate::report::cause::Situation;
+
+/// Whether it is a timer that is only renewed when it is due. Its summary has the end, if there is
+/// one.
+pub fn is_renewed(step: &StepView) -> bool {
+    matches!(step.kind, StepKind::Timer { .. })
+        && (is_freeze_timer(&step.summary) || is_login_timer(&step.summary))
+}
+
+/// `Frozen until someone lifts it`, or until its date.
+pub fn frozen_until(freeze: &Stop) -> String {
+    match freeze.until {
+        Some(end) => format!("Frozen until {}", local_time::moment(end.into())),
+        None => "Frozen until someone lifts it".to_owned(),
+    }
+}
+
+impl<'a> Situation<'a> {
+    /// The longest freeze in force, or else the announced one that the next step would run into.
+    pub fn freeze(&self) -> Option<&'a Stop> {
+        let is_awaited = self.view.current().any(|it| is_freeze_timer(&it.summary));
+        let holding = self
+            .freezes()
+            .filter(|it| is_awaited || it.freezes_at(self.now));
+        holding.min_by_key(|it| (self.start_of(it), it.until.is_some(), Reverse(it.until)))
+    }
+
+    /// Whether no freeze is in force from now until `end`.
+    pub(crate) fn is_clear_until(&self, end: Timestamp) -> bool {
+        self.freezes().all(|it| self.start_of(it) > end)
+    }
+
+    fn freezes(&self) -> impl Iterator<Item = &'a Stop> + use<'a> {
+        let (now, is_open) = (self.now, self.view.state.ended.is_none());
+        let stops = self.stops.iter();
+        stops.filter(move |it| is_open && it.kind == StopKind::Freeze && !it.has_expired(now))
+    }
+
+    fn start_of(&self, freeze: &Stop) -> Timestamp {
+        freeze.since.map_or(self.now, Timestamp::from).max(self.now)
+    }
+}

@@ -160,9 +160,6 @@ reasons:
 - checks: [hosted-clusters]
   not_in: [vsphere-hardware]
   because: It appears only on a management cluster, and the cluster of this test is none.
-- checks: [reconcilers]
-  not_in: [vsphere-hardware]
-  because: It changes only cordons and health checks, and restores those if another actor undoes them.
 - checks: [agents-separate, backup-content, backup-tool, fixed-names, hosted-access,
     hosted-certificates, hosted-copy, hosted-deletable, hosted-drains, hosted-etcd, hosted-health,
     hosted-images, hosted-leftovers, hosted-path, hosted-proxy, hosted-remediation, hosted-replicas,

@@ -17,6 +17,7 @@ use windlass_engine::{
 };
 
 use crate::findings::PlanFindings;
+use crate::lasting::LastingWrite;
 use crate::rbac::Permission;
 
 pub use crate::spread::Spread;
@@ -64,6 +65,12 @@ pub trait ClusterActivity: Serialize + DeserializeOwned + Clone + Send + Sync + 
     /// The writes that it sends, one line each, for plans and runbooks.
     fn requests(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    /// The writes that no other program may undo; a plan asks who owns their targets. By default
+    /// all exact [requests](Self::requests). Implement it if those are mere descriptions.
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        LastingWrite::of_requests(&self.requests())
     }
 
     /// The result in a plan, or if the step is skipped or marked done.
@@ -249,6 +256,7 @@ pub struct Card {
     plan: fn(&Json, &PlanState) -> serde_json::Result<(PlannedResult, Spread)>,
     take_findings: fn(&mut Json) -> serde_json::Result<Option<PlanFindings>>,
     released_summary: fn(&Json) -> Option<String>,
+    lasting_writes: fn(&Json) -> serde_json::Result<Vec<LastingWrite>>,
 }
 
 impl Card {
@@ -268,6 +276,7 @@ impl Card {
             plan: plan::<A>,
             take_findings: take_findings::<A>,
             released_summary: released_summary::<A>,
+            lasting_writes: |input| Ok(input.to::<A>()?.lasting_writes()),
         }
     }
 
@@ -304,6 +313,11 @@ impl Card {
     /// [`ClusterActivity::RELEASED_SUMMARY`], applied to one input.
     pub fn released_summary(&self, input: &Json) -> Option<String> {
         (self.released_summary)(input)
+    }
+
+    /// [`ClusterActivity::lasting_writes`], applied to one input.
+    pub fn lasting_writes(&self, input: &Json) -> serde_json::Result<Vec<LastingWrite>> {
+        (self.lasting_writes)(input)
     }
 }
 

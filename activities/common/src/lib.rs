@@ -9,6 +9,7 @@ pub mod condition;
 pub mod drain;
 pub mod findings;
 pub mod helper_pod;
+pub mod lasting;
 pub mod local;
 pub mod overtaken;
 pub mod owner;

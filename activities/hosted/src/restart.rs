@@ -7,6 +7,7 @@ use windlass_cluster::views::{Conditions as _, View as _};
 use windlass_cluster::{Cluster, Patch, retry_on_conflict};
 use windlass_common::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use windlass_common::condition::{Reason, Verdict};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::poll;
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::{ASSUMED, patch_line};
@@ -106,6 +107,10 @@ impl ClusterActivity for RestartControlPlane {
             &name.name,
             &patch,
         )]
+    }
+
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        LastingWrite::advising(&self.requests(), "that would cause a second restart")
     }
 
     fn assumed(&self) -> Option<String> {

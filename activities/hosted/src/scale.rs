@@ -12,6 +12,7 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use windlass_common::condition::{Reason, Verdict};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::overtaken::already;
 use windlass_common::rbac::{Permission, within};
 use windlass_common::text::requests::{ASSUMED, patch_line};
@@ -151,6 +152,11 @@ impl ClusterActivity for ScalePlaneWorkload {
                 patch_line::<StatefulSet>(Some(&namespace), name, &self.patch())
             }
         }]
+    }
+
+    /// The workloads belong to HyperShift, which the run has paused.
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        Vec::new()
     }
 
     fn assumed(&self) -> Option<String> {

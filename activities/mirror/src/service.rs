@@ -9,6 +9,7 @@ use windlass_cluster::{Channel, Cluster, Patch, Query};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
 };
+use windlass_common::lasting::{LastingWrite, WriteTarget};
 use windlass_common::poll::{self, Limit, Look};
 use windlass_common::rbac::{Permission, READ_GRAPH, READ_VERSION, on};
 use windlass_common::release::{Release, present};
@@ -155,6 +156,13 @@ impl ClusterActivity for SetGraphData {
 
     fn requests(&self) -> Vec<String> {
         vec!["SET spec.graphDataImage of the cluster's UpdateService".to_owned()]
+    }
+
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        let services = WriteTarget::matching(SERVICES, None, |_| true);
+        let image = json!(self.image.to_string());
+        let advice = "leave out --graph-image, and commit the new image to Git after the run";
+        vec![(services.set("spec.graphDataImage", Some(image))).with_advice(advice)]
     }
 
     fn assumed(&self) -> Option<()> {

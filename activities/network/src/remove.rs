@@ -11,6 +11,7 @@ use windlass_cluster::{Cluster, Patch};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use windlass_common::lasting::LastingWrite;
 use windlass_common::overtaken::overtaken;
 use windlass_common::poll;
 use windlass_common::rbac::{Permission, on};
@@ -55,6 +56,11 @@ impl ClusterActivity for ClearPluginSettings {
 
     fn requests(&self) -> Vec<String> {
         vec![patch_line::<NetworkOperator>(None, CLUSTER, &self.patch())]
+    }
+
+    /// It only tidies up: the settings of a plugin that is gone do no harm.
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        Vec::new()
     }
 
     fn assumed(&self) -> Option<SettingsCleared> {

@@ -5,12 +5,15 @@ use serde_json::json;
 use windlass_cluster::views::{ClusterVersion, Conditions as _, Status};
 use windlass_cluster::{Channel, Cluster, Patch};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
-use windlass_common::condition::{offers_minor, updates_retrieved};
+use windlass_common::condition::{CHANNEL_CHANGED, offers_minor, updates_retrieved};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::rbac::{PATCH_VERSION, Permission, READ_VERSION, WAIT};
 use windlass_common::release::{Minor, Release};
 use windlass_common::text::requests::{ASSUMED, patch_line};
 use windlass_common::wait::{WaitOptions, wait_for};
 use windlass_engine::{ActivityContext, ActivityError};
+
+use crate::preflight::reconcilers::restorer;
 
 /// Switches the cluster to a channel that contains its release.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -37,6 +40,11 @@ impl ClusterActivity for SetChannel {
 
     fn requests(&self) -> Vec<String> {
         vec![patch_line::<ClusterVersion>(None, "version", &self.patch())]
+    }
+
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        let advice = format!("commit the channel {} to Git first", self.channel);
+        LastingWrite::advising(&self.requests(), &advice)
     }
 
     fn assumed(&self) -> Option<ChannelSet> {
@@ -144,7 +152,7 @@ impl ClusterActivity for AwaitUpdatesRetrieved {
     }
 
     fn permissions() -> Vec<Permission> {
-        WAIT.to_vec()
+        [WAIT, &[READ_VERSION]].concat()
     }
 
     /// The operator reads the graph every few minutes, and at once after a change of the channel.
@@ -166,7 +174,15 @@ impl ClusterActivity for AwaitUpdatesRetrieved {
                 verdict
             }
         };
-        let seen = wait_for(&cx, WaitOptions::default(), judge).await?;
+        let seen = match wait_for(&cx, WaitOptions::default(), judge).await {
+            Err(mut error) if error.code == CHANNEL_CHANGED => {
+                // A watch keeps no field managers.
+                let version: ClusterVersion = cx.world().must_get(None, "version").await?;
+                error.message = put_back(&version, &self.channel).unwrap_or(error.message);
+                return Err(error);
+            }
+            seen => seen?,
+        };
         let recommended = seen
             .snapshot
             .version()
@@ -178,6 +194,16 @@ impl ClusterActivity for AwaitUpdatesRetrieved {
             evidence: seen.evidence,
         })
     }
+}
+
+/// Names the GitOps tool that has replaced the channel. Its next sync would undo a change by hand.
+fn put_back(version: &ClusterVersion, needed: &Channel) -> Option<String> {
+    let tool = restorer(&version.metadata, &["spec", "channel"])?.name;
+    Some(format!(
+        "{tool} has put the channel back to {:?}, and this run needs {needed}; commit that as \
+         spec.channel of the ClusterVersion in Git, let the tool sync, then retry",
+        version.spec.channel
+    ))
 }
 
 /// Whether the cluster's lists match the channel and the server.

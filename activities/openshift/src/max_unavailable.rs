@@ -5,11 +5,15 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{MachineConfigPool, View as _};
-use windlass_cluster::{Cluster, Patch, PoolName, retry_on_conflict};
+use windlass_cluster::{Cluster, Patch, PoolName, Snapshot, retry_on_conflict};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::rbac::{PATCH_POOL, Permission, READ_POOL};
 use windlass_common::text::requests::patch_line;
+use windlass_common::undone;
 use windlass_engine::{ActivityContext, ActivityError};
+
+use crate::estimate::at_once;
 
 /// The annotation of a pool whose `maxUnavailable` a run has changed.
 pub const CHANGED: &str = "windlass.dev/max-unavailable";
@@ -40,6 +44,52 @@ pub fn is_changed(pool: &MachineConfigPool) -> bool {
 /// A number or a percentage, as a pool has it.
 pub fn as_written(value: &str) -> IntOrString {
     (value.parse()).map_or_else(|_| IntOrString::String(value.to_owned()), IntOrString::Int)
+}
+
+/// The error code of a step that has not opened a pool, because too many nodes would go down.
+pub const TOO_MANY: &str = "too-many-at-once";
+
+const FIELD: &str = "/f:spec/f:maxUnavailable";
+
+/// As written in the pool: `1`, `10%`.
+pub fn of(pool: &MachineConfigPool) -> String {
+    match &pool.spec.max_unavailable {
+        Some(IntOrString::Int(count)) => count.to_string(),
+        Some(IntOrString::String(share)) => share.clone(),
+        None => "1".to_owned(),
+    }
+}
+
+/// Whether `value` takes more nodes of a pool down at once than `limit`.
+pub fn exceeds(nodes: u32, value: &str, limit: &str) -> bool {
+    at_once(nodes, value).min(nodes) > at_once(nodes, limit)
+}
+
+pub(crate) fn is_above(pool: &MachineConfigPool, limit: &str) -> bool {
+    let nodes = u32::try_from(pool.status.machine_count).unwrap_or_default();
+    exceeds(nodes, &of(pool), limit)
+}
+
+/// Says that a pool has a larger value than the `approved` one, and how to keep that.
+pub fn not_approved(pool: &str, value: &str, by: Option<&str>, approved: &str) -> String {
+    let by = by.map(|by| format!(" by {by}")).unwrap_or_default();
+    format!(
+        "maxUnavailable of pool {pool} was raised from {approved} to {value}{by}; to keep \
+         {approved}, first set it back, in Git if a tool manages it, or with `oc edit mcp/{pool}`"
+    )
+}
+
+/// For the steps that open a pool.
+pub(crate) fn refuse_above(
+    pool: &MachineConfigPool,
+    approved: Option<&str>,
+) -> Result<(), ActivityError> {
+    let Some(approved) = approved.filter(|limit| is_above(pool, limit)) else {
+        return Ok(());
+    };
+    let by = undone::by(&pool.metadata, FIELD);
+    let message = not_approved(pool.name(), &of(pool), Some(&by), approved);
+    Err(ActivityError::permanent(TOO_MANY, message))
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -74,6 +124,15 @@ impl ClusterActivity for SetMaxUnavailable {
         )]
     }
 
+    /// The earlier value is welcome back.
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        let Some(value) = &self.value else {
+            return Vec::new();
+        };
+        let advice = format!("commit maxUnavailable: {value} to Git first");
+        LastingWrite::advising(&self.requests(), &advice)
+    }
+
     fn assumed(&self) -> Option<()> {
         Some(())
     }
@@ -102,5 +161,51 @@ impl ClusterActivity for SetMaxUnavailable {
             patched.await.map_err(retry_on_conflict)?;
         }
         Ok(())
+    }
+
+    async fn check_undone(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<Option<String>, ActivityError> {
+        let pool: Option<MachineConfigPool> = cx.world().get(None, self.pool.as_str()).await?;
+        Ok(pool.filter(|pool| self.is_undone(pool)).map(|pool| {
+            let by = undone::by(&pool.metadata, FIELD);
+            let (name, value) = (&self.pool, of(&pool));
+            format!("maxUnavailable of pool {name} was raised to {value} by {by}")
+        }))
+    }
+
+    async fn await_undone(&self, cx: ActivityContext<Cluster>) {
+        let is_raised = |snapshot: &Snapshot| {
+            let pool = snapshot.pool(&self.pool);
+            pool.is_some_and(|pool| self.is_undone(pool))
+        };
+        undone::await_sign(&cx, undone::AT_ONCE, &is_raised).await;
+    }
+}
+
+impl SetMaxUnavailable {
+    /// A lower value costs only time, so it stands.
+    fn is_undone(&self, pool: &MachineConfigPool) -> bool {
+        self.value.as_deref().is_some_and(|it| is_above(pool, it))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_more_nodes_at_once_exceed_a_limit() {
+        for (nodes, value, limit, expect) in [
+            (4, "100%", "1", true),
+            (4, "2", "25%", true),
+            (4, "25%", "1", false),
+            (4, "1", "3", false),
+            (1, "5", "1", false),
+            (500, "10%", "10%", false),
+        ] {
+            assert_eq!(exceeds(nodes, value, limit), expect, "{value} of {nodes}");
+        }
     }
 }

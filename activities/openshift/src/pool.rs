@@ -86,19 +86,13 @@ impl PoolState {
     }
 
     pub fn of(pool: &MachineConfigPool) -> Self {
-        use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-        let max_unavailable = match &pool.spec.max_unavailable {
-            Some(IntOrString::Int(count)) => count.to_string(),
-            Some(IntOrString::String(share)) => share.clone(),
-            None => "1".to_owned(),
-        };
         Self {
             name: PoolName::new(pool.name()),
             paused: pool.spec.paused,
             target: RenderedConfig::new(&pool.spec.configuration.name),
             rolled_out: RenderedConfig::new(&pool.status.configuration.name),
             nodes: u32::try_from(pool.status.machine_count).unwrap_or_default(),
-            max_unavailable,
+            max_unavailable: max_unavailable::of(pool),
             required: pool.is_required_for_upgrade(),
             pause: PoolPause::of(pool),
             is_resized: pool.annotation(max_unavailable::CHANGED).is_some(),
@@ -306,6 +300,9 @@ pub struct ReleasePool {
     /// Whether the run has the [guard](crate::guard), which then releases the pool.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_guarded: bool,
+    /// The approved value. It fails, and opens nothing, if the pool's allows more nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_unavailable: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -345,6 +342,9 @@ impl ClusterActivity for ReleasePool {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolReleased, ActivityError> {
         let pool: MachineConfigPool = cx.world().must_get(None, self.pool.as_str()).await?;
+        if pool.spec.paused || self.is_guarded {
+            max_unavailable::refuse_above(&pool, self.max_unavailable.as_deref())?;
+        }
         if self.is_guarded {
             marks::release(cx.world(), &pool).await?;
         }

@@ -13,7 +13,7 @@ use windlass_common::card::{
 };
 use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{Reason, Round, Verdict, moves};
-use windlass_common::rbac::{LIST_OS_CONFIGS, PATCH_POOL, Permission, WAIT};
+use windlass_common::rbac::{LIST_OS_CONFIGS, PATCH_POOL, Permission, READ_POOL, WAIT};
 use windlass_common::text::requests::patch_line;
 use windlass_common::wait::{STALL, WaitOptions, blocked_now, wait_for};
 use windlass_engine::{
@@ -23,6 +23,7 @@ use windlass_engine::{
 use crate::guard;
 use crate::guard::urgent::rolls_by_hand;
 use crate::image_mode::{ImageMode, await_image};
+use crate::max_unavailable::{is_above, refuse_above};
 use crate::pause::{pause_again, paused_line};
 use crate::pool::{RENDER_LIMIT, rollout_limit};
 use crate::rhel::nodes::{RhelNode, stalled};
@@ -210,6 +211,9 @@ pub struct OpenRound {
     /// another client keeps the pool open.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_guarded: bool,
+    /// The approved value. It fails, and opens nothing, if the pool's allows more nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_unavailable: Option<String>,
 }
 
 /// The longest time that a pool is open. Its controller waits five seconds, and then taints the
@@ -250,7 +254,7 @@ impl ClusterActivity for OpenRound {
     }
 
     fn permissions() -> Vec<Permission> {
-        [WAIT, &[PATCH_POOL, LIST_OS_CONFIGS]].concat()
+        [WAIT, &[READ_POOL, PATCH_POOL, LIST_OS_CONFIGS]].concat()
     }
 
     /// The controller may have to restart before it observes the pause.
@@ -294,6 +298,7 @@ impl ClusterActivity for OpenRound {
                 ..before
             });
         }
+        self.refuse_too_many(cluster).await?;
         let limit = open_limit(before.nodes).max(at_least);
         match self.open(cluster, limit).await {
             Ok(()) => await_choice(&cx, &before, limit).await,
@@ -349,6 +354,17 @@ impl OpenRound {
             {"op": "test", "path": "/spec/configuration/name", "value": self.seen.target},
             {"op": "add", "path": "/spec/paused", "value": false},
         ]))
+    }
+
+    /// Only a refusal costs a request, since a watch keeps no field managers.
+    async fn refuse_too_many(&self, cluster: &Cluster) -> Result<(), ActivityError> {
+        let (name, approved) = (&self.seen.pool, self.max_unavailable.as_deref());
+        let is_larger = |pool: &MachineConfigPool| approved.is_some_and(|it| is_above(pool, it));
+        let is_suspect = (cluster.snapshots().borrow().pool(name)).is_some_and(is_larger);
+        if !is_suspect {
+            return Ok(());
+        }
+        refuse_above(&cluster.must_get(None, name.as_str()).await?, approved)
     }
 
     async fn open(&self, cluster: &Cluster, limit: Duration) -> Result<(), ActivityError> {

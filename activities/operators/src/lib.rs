@@ -8,7 +8,6 @@ mod ids;
 mod manifests;
 mod objects;
 mod offer;
-mod owners;
 mod pin;
 mod products;
 mod range;

@@ -4,14 +4,13 @@ use windlass_cluster::views::{ApiResource, View as _};
 use windlass_cluster::{Cluster, UntypedObject};
 use windlass_common::text::list::and_more;
 use windlass_engine::{ActivityError, FailureKind};
-use windlass_openshift::preflight::reconcilers::owned_in;
 use windlass_openshift::preflight::{Check, CheckVerdict};
 
+use crate::VIRTUALIZATION;
 use crate::act::{HELD, LIST_OUTDATED, OUTDATED, list_machines};
 use crate::concerns::line;
 use crate::forecast::{Forecast, OperatorForecast};
 use crate::objects::unmet;
-use crate::{VIRTUALIZATION, owners};
 
 pub(crate) async fn look_at(
     cluster: &Cluster,
@@ -81,10 +80,6 @@ impl ProductLook<'_> {
         objects.retain(|it| {
             it.spec.pointer(&pointer) != Some(&hold.value) || it.annotation(HELD).is_some()
         });
-        let owned = objects
-            .iter()
-            .filter_map(|it| owned_in(&it.metadata, &hold.resource, field));
-        self.checks.extend(owned.map(|it| owners::blocker(&it)));
         if rule.package == VIRTUALIZATION {
             self.count_machines(operator, &objects).await?;
         }

@@ -13,9 +13,9 @@ use crate::choose::{Move, Slot, Supply, Tracked, advance};
 use crate::concerns::{self, Concerns};
 use crate::forecast::{CatalogForecast, Forecast, ForecastOperators, OperatorForecast};
 use crate::ids::CatalogId;
+use crate::products;
 use crate::rendered::Catalog;
 use crate::survey::{OlmState, in_scope};
-use crate::{owners, products};
 
 /// The namespace of the default catalogs.
 const MARKETPLACE: &str = "openshift-marketplace";
@@ -114,8 +114,6 @@ impl ForecastOperators {
         }
         forecast.findings = PlanFindings::of(concerns.finish(&forecast, &tracked));
         if self.settings.update {
-            let owned = owners::of_olm(state, &forecast);
-            forecast.findings.checks.extend(owned);
             for slot in &forecast.slots {
                 let lines = forecast.approved(slot.number);
                 let label = slot.label();

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use windlass_cluster::views::{DaemonSet, Deployment, PodTemplate, View as _};
 use windlass_cluster::{Cluster, Patch, Query, retry_on_conflict};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::poll::{self, Limit, Look};
 use windlass_common::rbac::{Permission, within};
 use windlass_engine::{ActivityContext, ActivityError};
@@ -257,6 +258,10 @@ impl ClusterActivity for SetDatabaseAddresses {
         let change = describe_change(&self.client.container, OVN_DB_IPS, &self.addresses);
         let patch = self.patch(vec![change]);
         vec![ClientWorkload::patch_line(&self.client, &patch)]
+    }
+
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        crate::interference::workload_writes(&self.requests())
     }
 
     fn assumed(&self) -> Option<AddressesSet> {

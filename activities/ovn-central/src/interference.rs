@@ -1,22 +1,24 @@
-//! The checks that a change of ovn-central shares with the updates: GitOps tools, webhooks and the
-//! clock.
+//! The checks that a change of ovn-central shares with the updates: webhooks and the clock.
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_cluster::views::Deployment;
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::rbac::{Permission, within};
 use windlass_engine::{ActivityContext, ActivityError};
-use windlass_openshift::preflight::reconcilers::{owned, suspected};
-use windlass_openshift::preflight::table::RECONCILERS;
-use windlass_openshift::preflight::{CheckFindings, PlanFindings, rbac, shared};
+use windlass_openshift::preflight::{PlanFindings, rbac, shared};
 
 use crate::observe::CENTRAL;
 use crate::{NAMESPACE, OvnNamespace};
 
-const REMEDY: &str = "the old members would cost the quorum; stop the tool from syncing Kube-OVN \
-     until its source has the new ones (Argo CD: no automated sync, Flux: suspend, an operator: \
-     scale it to 0), then add --accept-check reconcilers";
+/// The writes to Kube-OVN's workloads. The plan has the Helm values that go with them.
+pub(crate) fn workload_writes(requests: &[String]) -> Vec<LastingWrite> {
+    let mut writes = LastingWrite::of_requests(requests);
+    for write in &mut writes {
+        write.names_source = true;
+    }
+    writes
+}
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FindCentralInterference {
@@ -32,6 +34,7 @@ impl ClusterActivity for FindCentralInterference {
         "check what else could interfere with ovn-central".to_owned()
     }
 
+    /// The plan reads the Deployment, to find its owner.
     fn permissions() -> Vec<Permission> {
         let central = within(NAMESPACE, "get", "apps", "deployments").named(CENTRAL);
         [rbac::before_new_pods(), vec![central]].concat()
@@ -40,17 +43,7 @@ impl ClusterActivity for FindCentralInterference {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PlanFindings, ActivityError> {
         let cluster = cx.world();
         let namespace = self.namespace.as_str();
-        let central: Deployment = cluster.must_get(Some(namespace), CENTRAL).await?;
-        let mut found = CheckFindings::default();
-        let fields = ["replicas", "template"].into_iter();
-        // A kick can't be undone, so a suspicion blocks too.
-        found.block(fields.filter_map(|field| {
-            owned(&central, "Deployment", field)
-                .or_else(|| suspected(&central, "Deployment", field))
-        }));
-        found.fine("ovn-central shows no sign of an operator or a GitOps tool");
         let mut checks = shared::clock(cluster);
-        checks.push(RECONCILERS.judge(found, REMEDY));
         checks.push(shared::before_new_pods(&cx, cluster, namespace).await?);
         Ok(PlanFindings::of(checks))
     }

@@ -5,6 +5,7 @@ use serde_json::json;
 use windlass_cluster::views::{Deployment, Node, Pod, View as _};
 use windlass_cluster::{Cluster, Patch, Query, retry_on_conflict};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::rbac::{Permission, on};
 use windlass_common::text::requests::patch_line;
 use windlass_engine::{ActivityContext, ActivityError};
@@ -55,6 +56,10 @@ impl ClusterActivity for MoveMonitor {
             Pod::RESOURCE.path(namespace)
         );
         self.switch_to.iter().map(patch).chain([delete]).collect()
+    }
+
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        crate::interference::workload_writes(&self.requests())
     }
 
     fn assumed(&self) -> Option<MonitorMoved> {

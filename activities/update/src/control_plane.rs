@@ -8,6 +8,7 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use windlass_common::condition::{UpdateAcceptance, control_plane_done};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::overtaken::{control_plane_beyond, overtaken};
 use windlass_common::rbac::{PATCH_VERSION, Permission, READ_VERSION, WAIT};
 use windlass_common::release::Release;
@@ -146,6 +147,12 @@ impl ClusterActivity for RequestUpdate {
             "version",
             &Patch::Json(self.request(&ClusterVersion::default())),
         )]
+    }
+
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        let advice = "commit the new release before the tool syncs again (after a freeze, the \
+             gate commit-version asks for that)";
+        LastingWrite::advising(&self.requests(), advice)
     }
 
     fn assumed(&self) -> Option<UpdateRequested> {

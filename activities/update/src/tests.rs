@@ -311,6 +311,7 @@ async fn outcome_check_resolves_a_release_in_doubt() {
         let (cx, _) = attempt(&cluster);
         server.fail_next(&Method::PATCH, fault);
         let release = ReleasePool {
+            max_unavailable: None,
             is_guarded: false,
             pool: "worker".into(),
             was: "rendered-worker-r0".into(),

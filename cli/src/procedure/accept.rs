@@ -1,5 +1,6 @@
 //! `--accept-check`, which every workflow takes.
 
+use windlass_activities::preflight::table::RECONCILERS;
 use windlass_activities::preflight::{AcceptedCheck, NotAcceptable};
 use windlass_engine::secrets::scrub;
 use windlass_runner::{Failure, current_user};
@@ -27,8 +28,8 @@ impl AcceptArgs {
         let reason = self.reason.as_deref();
         let mut accepted: Vec<AcceptedCheck> = Vec::new();
         for name in &listed(&self.accept_check) {
-            // Only a plan makes this check, the same for every workflow.
-            let checks = if name == DRY_RUN_CHECK {
+            // Only a plan makes these checks, the same for every workflow.
+            let checks = if name == DRY_RUN_CHECK || name == RECONCILERS.id {
                 Ok(vec![name.clone()])
             } else {
                 acceptable(name)

@@ -116,7 +116,7 @@ impl Planner {
         } else {
             return Err(failure);
         };
-        let mut report = Survey { cluster, clock }.read(checks).await?;
+        let mut report = Survey { cluster, clock }.unplanned_checks(checks).await?;
         let is_gap = dump.why_no_plan.is_some() || failure == no_list();
         let mut plan = refused_plan(vec![failure.message], Some(failure.next));
         if is_gap {

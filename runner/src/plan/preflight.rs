@@ -47,7 +47,7 @@ impl Planner {
     ) -> Result<PreflightReport, Failure> {
         let Self { cluster, clock, .. } = self;
         let survey = Survey { cluster, clock };
-        let mut report = survey.read(eus.preflight(clock.now())).await?;
+        let mut report = survey.unplanned_checks(eus.preflight(clock.now())).await?;
         for check in &mut report.checks {
             if check.id == "access" && check.verdict == CheckVerdict::Pass {
                 check.verdict = CheckVerdict::NotChecked;

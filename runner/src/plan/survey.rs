@@ -3,6 +3,9 @@
 use std::sync::Arc;
 
 use windlass_activities::card::ClusterActivity;
+use windlass_activities::preflight::{
+    CheckVerdict, Preflight, PreflightReport, reconcilers, with_acceptance,
+};
 use windlass_cluster::Cluster;
 use windlass_engine::dry_run::DryRunError;
 use windlass_engine::{ActivityError, Clock, Effect, FailureKind, RunId};
@@ -24,6 +27,26 @@ impl Survey<'_> {
         const { assert!(matches!(A::EFFECT, Effect::Observe), "a survey only reads") };
         let outcome = run_directly(self.cluster, self.clock, NO_RUN, activity).await;
         outcome.map_err(|error| survey_failure(&error))
+    }
+
+    /// The checks of an update that has no plan. Of its writes, only the pauses are known.
+    pub(crate) async fn unplanned_checks(
+        &self,
+        checks: Preflight,
+    ) -> Result<PreflightReport, Failure> {
+        let mut report = self.read(checks.clone()).await?;
+        // Only a run needs them.
+        report.max_unavailable.clear();
+        let owners = reconcilers::check(self.cluster, &checks.lasting_writes()).await;
+        if let Some(mut owners) = owners.map_err(|error| survey_failure(&error))? {
+            if owners.verdict == CheckVerdict::Pass {
+                owners.verdict = CheckVerdict::NotChecked;
+                owners.evidence = vec!["without a plan, only the pools were checked".to_owned()];
+            }
+            (report.checks).push(with_acceptance(owners, &checks.accepted_checks));
+            report.checks.sort_by(|a, b| a.number.cmp(&b.number));
+        }
+        Ok(report)
     }
 }
 

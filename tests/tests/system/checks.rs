@@ -3,10 +3,7 @@
 use serde_json::{Value, json};
 use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_sim::shape::NetworkPlugin;
-use windlass_sim::store::ResourceType;
-use windlass_sim::store::resources::{
-    CLUSTERVERSIONS, EGRESSNETWORKPOLICIES, MACHINECONFIGPOOLS, NETWORKS_CONFIG,
-};
+use windlass_sim::store::resources::{EGRESSNETWORKPOLICIES, MACHINECONFIGPOOLS};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
@@ -116,101 +113,5 @@ fn a_blocker_that_guards_data_or_quorum_stays_when_an_input_accepts_it() {
             .unwrap();
         let input = json!({"accepted_checks": accepting("network")});
         assert_blocked(&cluster, &input, "pool worker is paused").await;
-    });
-}
-
-/// Records `manager` as the owner of a field of the spec, in an object of the Application `base`.
-fn own(cluster: &TestCluster, kind: &ResourceType, name: &str, manager: &str, field: &str) {
-    let mark = |object: &mut Value| {
-        let fields = json!({"f:spec": {format!("f:{field}"): {}}});
-        let metadata = &mut object["metadata"];
-        metadata["managedFields"] =
-            json!([{"manager": manager, "operation": "Update", "fieldsV1": fields}]);
-        metadata["annotations"]["argocd.argoproj.io/tracking-id"] = json!("base:group/Kind:/name");
-    };
-    cluster.sim.store().modify(kind, None, name, mark).unwrap();
-}
-
-/// upstream: reconcilers-own-fields
-#[test]
-fn a_reconciler_blocks_an_update_only_if_it_owns_a_field_that_the_run_changes() {
-    let owned = |kind: &ResourceType, name: &str, manager: &str, field: &str| {
-        let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
-        own(&cluster, kind, name, manager, field);
-        cluster
-    };
-    on_paused_time(async {
-        let mut input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
-        for (name, manager, field) in [
-            ("worker", "argocd-controller", "maxUnavailable"),
-            ("master", "argocd-controller", "paused"),
-            ("worker", "kubectl-patch", "paused"),
-            ("worker", "helm", "paused"),
-        ] {
-            let plan = owned(&MACHINECONFIGPOOLS, name, manager, field)
-                .plan(&input)
-                .await
-                .unwrap();
-            assert_eq!(plan.blockers, [""; 0], "{manager} {field}");
-            let warning = format!("reconcilers: pool {name} is managed by");
-            assert!(plan.warnings.iter().any(|line| line.starts_with(&warning)));
-        }
-        let version = owned(
-            &CLUSTERVERSIONS,
-            "version",
-            "config-policy-controller",
-            "desiredUpdate",
-        );
-        let blocker = "reconcilers: spec.desiredUpdate of clusterversion version is owned by";
-        assert_blocked(&version, &input, blocker).await;
-        let pool = || owned(&MACHINECONFIGPOOLS, "worker", "argocd-controller", "paused");
-        let blocker = "reconcilers: spec.paused of pool worker is owned by argocd-controller \
-             (Application base), which would revert the run's change; remove";
-        assert_blocked(&pool(), &input, blocker).await;
-        let applied = owned(
-            &MACHINECONFIGPOOLS,
-            "worker",
-            "argocd-controller",
-            "maxUnavailable",
-        );
-        let key = "kubectl.kubernetes.io/last-applied-configuration";
-        let store = applied.sim.store();
-        store
-            .modify(&MACHINECONFIGPOOLS, None, "worker", |pool| {
-                pool["metadata"]["annotations"][key] = r#"{"spec":{"paused":false}}"#.into();
-            })
-            .unwrap();
-        assert_blocked(&applied, &input, blocker).await;
-        input["terms"] = json!({"accepted_checks": accepting("reconcilers")});
-        assert_accepted(&pool(), &input, "reconcilers").await;
-    });
-}
-
-#[test]
-fn a_reconciler_that_owns_the_network_type_blocks_a_migration() {
-    let owned = || {
-        let cluster = on_sdn();
-        own(
-            &cluster,
-            &NETWORKS_CONFIG,
-            "cluster",
-            "argocd-controller",
-            "networkType",
-        );
-        // This migration pauses no pool.
-        own(
-            &cluster,
-            &MACHINECONFIGPOOLS,
-            "worker",
-            "argocd-controller",
-            "paused",
-        );
-        cluster
-    };
-    on_paused_time(async {
-        let blocker = "spec.networkType of network.config cluster is owned by argocd-controller";
-        assert_blocked(&owned(), &json!({}), blocker).await;
-        let input = json!({"accepted_checks": accepting("reconcilers")});
-        assert_accepted(&owned(), &input, "reconcilers").await;
     });
 }

@@ -13,9 +13,7 @@ use windlass_sim::hosted::HostedShape;
 use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_sim::shape::MirrorShape;
 use windlass_sim::store::ResourceType;
-use windlass_sim::store::resources::{
-    DEPLOYMENTS, HOSTEDCLUSTERS, NETWORKS_CONFIG, PDBS, WEBHOOKS,
-};
+use windlass_sim::store::resources::{DEPLOYMENTS, HOSTEDCLUSTERS, PDBS, WEBHOOKS};
 use windlass_sim::{ClusterShape, FaultScript, Scenario};
 use windlass_tests::migration::{from_kuryr, to_ovn, to_sdn};
 use windlass_tests::{RunOutcome, TestCluster};
@@ -206,12 +204,7 @@ async fn each_workflow_runs_each_check_or_has_a_reason() {
     let mut filled = BTreeSet::new();
     for workflow in CATALOGUE {
         let (cluster, input) = stage(workflow.name);
-        let mut checks = cluster.checks(&input).await.unwrap();
-        if workflow.name.contains("-to-") {
-            // A migration reports this check only if it finds something.
-            own(&cluster, &NETWORKS_CONFIG, None, "cluster", "networkType");
-            checks.extend(cluster.checks(&input).await.unwrap());
-        }
+        let checks = cluster.checks(&input).await.unwrap();
         let ids = checks.into_iter().map(|check| check.id);
         filled.extend(ids.map(|id| (id, workflow.name.to_owned())));
     }
@@ -311,7 +304,8 @@ async fn a_reconciler_stops_each_workflow_whose_change_it_would_undo() {
     ] {
         let (cluster, input) = stage(workflow);
         own(&cluster, kind, namespace, name, field);
-        assert_refused(&cluster, &input, "reconcilers").await;
+        let found = check(&cluster, &input, "reconcilers").await;
+        assert_eq!(found.verdict, CheckVerdict::Block, "{workflow}: {found}");
     }
 }
 

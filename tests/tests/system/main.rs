@@ -37,6 +37,7 @@ mod mirror;
 mod network;
 mod operators;
 mod ovn_central;
+mod owners;
 mod plans;
 mod rbac;
 mod recorded;

@@ -132,7 +132,7 @@ fn kind_of(write: &DryRunWrite) -> String {
 }
 
 /// Whether a step works on a second management cluster, which its requests don't show.
-fn names_peer(input: &Value) -> bool {
+pub(super) fn names_peer(input: &Value) -> bool {
     input.as_object().is_some_and(|fields| {
         PeerContext::deserialize(input).is_ok() || fields.values().any(names_peer)
     })

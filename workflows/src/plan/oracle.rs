@@ -33,7 +33,8 @@ use windlass_engine::{
 };
 
 use super::nights::Nights;
-use super::predicted::{is, results};
+use super::owners::check_owners;
+use super::predicted::{is, results, unreadable};
 use super::windows::WindowFinder;
 use crate::catalogue;
 use crate::hosted::HostedInput;
@@ -196,7 +197,8 @@ async fn draft_after(
         findings: PlanFindings::default(),
         spreads: Vec::new(),
     };
-    let dry_run = if history.is_empty() {
+    let is_new = history.is_empty();
+    let dry_run = if is_new {
         dry_run(&registry, workflow, input, clock.now(), &mut oracle).await?
     } else {
         if cluster.check_openshift().is_ok() {
@@ -237,6 +239,13 @@ async fn draft_after(
     };
     let hooks = options.extras.hooks.check_cluster(cluster, workflow).await;
     findings.merge(PlanFindings::of(access.into_iter().chain(hooks).collect()));
+    if is_new {
+        let owners = with_retries(clock, || {
+            check_owners(cluster, &dry_run, catalogue::cards())
+        });
+        let owners = Box::pin(owners).await.map_err(DryRunError::Oracle)?;
+        findings.merge(PlanFindings::of(Vec::from_iter(owners)));
+    }
     Ok(Draft {
         preflight: findings.report(&options.accepted_checks),
         findings,
@@ -386,7 +395,6 @@ impl PlanOracle<'_> {
         }
     }
 
-    /// Retries a read for as long as an API server restart takes.
     async fn read_with_retries(
         &self,
         asked: &ActivityRequest,
@@ -400,26 +408,8 @@ impl PlanOracle<'_> {
                 began: now,
             })
         };
-        for attempt in 1..MAX_READ_ATTEMPTS {
-            match self
-                .registry
-                .run_activity(&asked.activity, &asked.input, clock())
-                .await
-            {
-                Err(error)
-                    if error.kind == FailureKind::Transient && error.code != "unauthorized" =>
-                {
-                    let retry_after = Duration::from_secs(error.retry_after_seconds.unwrap_or(0));
-                    let pause =
-                        retry_after.clamp(Duration::from_secs(1), MAX_RETRY_AFTER) * attempt;
-                    self.clock.sleep_until(self.clock.now().plus(pause)).await;
-                }
-                outcome => return outcome,
-            }
-        }
-        self.registry
-            .run_activity(&asked.activity, &asked.input, clock())
-            .await
+        let read = || (self.registry).run_activity(&asked.activity, &asked.input, clock());
+        with_retries(self.clock, read).await
     }
 
     /// Saves data that later results depend on, and returns the result expected at that point in
@@ -466,6 +456,24 @@ impl PlanOracle<'_> {
         }
         Ok(output)
     }
+}
+
+/// Retries a read for as long as an API server restart takes.
+async fn with_retries<T, F: Future<Output = Result<T, ActivityError>>>(
+    clock: &Arc<dyn Clock>,
+    read: impl Fn() -> F,
+) -> Result<T, ActivityError> {
+    for attempt in 1..MAX_READ_ATTEMPTS {
+        let retry_after = match read().await {
+            Err(error) if error.kind == FailureKind::Transient && error.code != "unauthorized" => {
+                Duration::from_secs(error.retry_after_seconds.unwrap_or(0))
+            }
+            outcome => return outcome,
+        };
+        let pause = retry_after.clamp(Duration::from_secs(1), MAX_RETRY_AFTER) * attempt;
+        clock.sleep_until(clock.now().plus(pause)).await;
+    }
+    read().await
 }
 
 fn rollouts(estimates: &Estimates, pools: &[PoolState]) -> Vec<(PoolName, Spread)> {
@@ -549,11 +557,4 @@ fn to_json<T: serde::Serialize>(value: &T) -> Result<Json, ActivityError> {
 
 fn from_json<T: serde::de::DeserializeOwned>(json: &Json) -> Result<T, ActivityError> {
     json.to().map_err(|e| unreadable(&e))
-}
-
-fn unreadable(error: &serde_json::Error) -> ActivityError {
-    ActivityError::permanent(
-        "unreadable",
-        format!("an answer can't be read by this build: {error}"),
-    )
 }

@@ -43,3 +43,10 @@ pub(super) fn predicted(
         Some((asked, result))
     })
 }
+
+pub(super) fn unreadable(error: &serde_json::Error) -> ActivityError {
+    ActivityError::permanent(
+        "unreadable",
+        format!("an answer can't be read by this build: {error}"),
+    )
+}

@@ -21,6 +21,7 @@ mod operator_slots;
 mod options;
 mod pool_approval;
 mod pool_gate;
+mod pool_size;
 mod prepull;
 mod procedure;
 mod rhel;

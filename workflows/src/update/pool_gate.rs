@@ -13,6 +13,7 @@ use windlass_activities::update::new_target::FindNewTarget;
 use windlass_cluster::RenderedConfig;
 use windlass_engine::{Approval, WorkflowResult};
 
+use super::pool_size::ApprovedSize;
 use super::worker_pools::WorkerPools;
 use crate::duration::format_duration;
 use crate::patch::Patch;
@@ -53,6 +54,7 @@ pub(super) struct PoolGate<'a> {
     took: Mutex<Vec<u64>>,
     /// The configuration that its nodes leave.
     was: &'a RenderedConfig,
+    pub(super) size: ApprovedSize<'a>,
 }
 
 impl<'a> PoolGate<'a> {
@@ -76,6 +78,7 @@ impl<'a> PoolGate<'a> {
             targets: Mutex::default(),
             took: Mutex::default(),
             was,
+            size: ApprovedSize::new(workers, pool),
         }
     }
 
@@ -175,7 +178,21 @@ impl<'a> PoolGate<'a> {
     }
 
     pub(super) async fn ask(&self) -> WorkflowResult<Approval> {
+        if self.size.was_raised()
+            && let Some(approval) = self.ask_about_size(None).await?
+        {
+            return Ok(approval);
+        }
         self.ask_with(Vec::new(), None).await
+    }
+
+    /// Opens the gate if the pool allows more nodes at once than were approved.
+    pub(super) async fn ask_about_size(
+        &self,
+        refusal: Option<String>,
+    ) -> WorkflowResult<Option<Approval>> {
+        let ask = |news| self.ask_with(vec![news], None);
+        Box::pin(self.size.ask_if_larger(refusal, ask)).await
     }
 
     /// `spared` says how many nodes reach a target without a reboot.
@@ -272,11 +289,7 @@ impl<'a> PoolGate<'a> {
 
     async fn ask_about(&self, drains: &DrainsChecked, news: &[String]) -> WorkflowResult<Approval> {
         let WorkerPools { run, settings, .. } = *self.workers;
-        let PoolState {
-            name,
-            max_unavailable,
-            ..
-        } = self.pool;
+        let (name, max_unavailable) = (&self.pool.name, &self.size.value());
         let (nodes, waiting) = match &drains.size {
             // The update's configuration is not rendered yet.
             Some(size) if size.target == self.was.as_str() => (size.nodes, size.nodes),

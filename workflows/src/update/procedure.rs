@@ -81,6 +81,7 @@ pub(crate) async fn update_along(
             run,
             settings,
             shown: &preflight.shown,
+            planned_sizes: &preflight.sizes,
             mirror,
             safeguards,
             playbooks,

@@ -8,12 +8,13 @@ use windlass_activities::openshift::pool::{FindPools, PoolState, ReleasePool};
 use windlass_activities::openshift::return_pool::PoolReturned;
 use windlass_activities::openshift::round::{AwaitRound, FindRollout, RoundGoal};
 use windlass_activities::update::canary::Wave;
-use windlass_engine::WorkflowResult;
+use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::enforce_pause::{allow_unpause, refuse_unpause};
 use super::gitops::is_guard_a_freeze;
 use super::pool_approval::Rollout;
 use super::pool_gate::TARGET_SIGNAL;
+use super::pool_size::size_refusal;
 use super::rounds;
 use super::worker_pools::WorkerPools;
 use crate::patch::Patch;
@@ -99,7 +100,9 @@ impl Rollout<'_> {
                 pool: pool.clone(),
                 value: Some(value.clone()),
             };
-            run.step(resize).or_ask(format!("rollout-{pool}")).await?;
+            let step = run.step(resize.clone());
+            step.or_ask(format!("rollout-{pool}")).await?;
+            run.keep(size_key(pool), &resize);
         }
         Box::pin(schedule_hardware(
             run,
@@ -131,7 +134,9 @@ impl Rollout<'_> {
         let node = Duration::from_secs(settings.estimates().node.p90_seconds);
         let ahead = Some(node.min(self.clearance.needs()));
         loop {
-            self.unpause().await?;
+            while let Err(failure) = self.unpause().await {
+                Box::pin(self.ask_if_too_large(failure)).await?;
+            }
             close_at_end(run, pool);
             let wait = Box::pin(playbooks.await_rollout(pool, Some(was), ahead));
             if self.unblocking(None, wait).await? {
@@ -155,6 +160,7 @@ impl Rollout<'_> {
             pool: pool.clone(),
             was: self.was.clone(),
             is_guarded: is_guarded(run),
+            max_unavailable: self.gate.size.limit(),
         };
         let accounts = &self.workers.safeguards.accounts;
         accounts.open(Opened::PoolOnceUnpaused(pool.clone()));
@@ -163,6 +169,17 @@ impl Rollout<'_> {
         accounts.open(Opened::Pool(pool.clone()));
         name_unpause(run, &[pool.as_str()]);
         Ok(())
+    }
+
+    /// Returns any other failure of an unpause.
+    async fn ask_if_too_large(&self, failure: WorkflowError) -> WorkflowResult<()> {
+        let refusal = size_refusal(&failure).ok_or(failure)?;
+        let run = self.workers.run;
+        self.workers.safeguards.accounts.open(Opened::Nothing);
+        run.calm().await?;
+        refuse_unpause(run, &self.pool.name).await?;
+        self.gate.ask_about_size(Some(refusal)).await?;
+        self.clearance.outwait_stop().await
     }
 
     /// Returns when the nodes that were chosen are back.

@@ -13,6 +13,7 @@ use windlass_engine::{ActivityError, Either, Timestamp, WorkflowError, WorkflowR
 
 use super::enforce_pause::{allow_unpause, refuse_unpause};
 use super::pool_approval::Rollout;
+use super::pool_size::size_refusal;
 use crate::run::{Basis, Run};
 use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
 use crate::steps::pools::{is_guarded, keep_paused, pool_key, return_pool};
@@ -51,7 +52,9 @@ pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowRe
             return Ok(());
         }
         refuse_unpause(run, pool).await?;
-        if let Some(failure) = failure {
+        if let Some(refusal) = failure.as_ref().and_then(size_refusal) {
+            rounds.rollout.gate.ask_about_size(Some(refusal)).await?;
+        } else if let Some(failure) = failure {
             let name = format!("rollout-{pool}");
             run.ask_to_retry(&name, &mut asked, failure).await?;
         }
@@ -158,6 +161,7 @@ impl Rounds<'_> {
         let open = run.step(OpenRound {
             seen: seen.clone(),
             is_guarded: is_guarded(run),
+            max_unavailable: rollout.gate.size.limit(),
         });
         let open = open.approved(&rollout.approval).starts(&rollout.clearance);
         let open = open.lifts(pool_key(&seen.pool)).fail_when_exhausted();

@@ -1,5 +1,7 @@
 //! The steps of `eus-update` and `cluster-update` around the hops.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use windlass_activities::openshift::channel::SetChannel;
 use windlass_activities::openshift::rendering::FindSkippedPools;
@@ -103,6 +105,8 @@ pub(crate) struct PreflightOutcome {
     pub(crate) shown: String,
     /// Whether the releases may come from a mirror. False in runs from before that check.
     pub(super) asks_mirror: bool,
+    /// Each pool's `maxUnavailable`, which the plan showed too. Empty in runs of earlier releases.
+    pub(super) sizes: BTreeMap<PoolName, String>,
 }
 
 /// Checks for anything that would stop the update midway.
@@ -117,6 +121,7 @@ pub(crate) async fn preflight(run: &Run, checks: Preflight) -> WorkflowResult<Pr
     Ok(PreflightOutcome {
         shown: evidence.collect::<Vec<_>>().join("\n"),
         asks_mirror: by_digest || report.has_mirror_rules,
+        sizes: report.max_unavailable,
     })
 }
 

@@ -1,5 +1,9 @@
 //! What the gates and rollouts of all pools in an update share.
 
+use std::collections::BTreeMap;
+
+use windlass_cluster::PoolName;
+
 use super::mirror::Mirror;
 use super::rhel::Playbooks;
 use super::safeguards::Safeguards;
@@ -12,6 +16,8 @@ pub(crate) struct WorkerPools<'a> {
     pub(crate) settings: &'a UpdateSettings,
     /// The evidence of the preflight, which the plan showed too.
     pub(crate) shown: &'a str,
+    /// The same for each pool's `maxUnavailable`.
+    pub(crate) planned_sizes: &'a BTreeMap<PoolName, String>,
     pub(crate) mirror: &'a Mirror<'a>,
     pub(crate) safeguards: &'a Safeguards<'a>,
     pub(crate) playbooks: &'a Playbooks<'a>,

@@ -35,5 +35,5 @@ pub use report::{
     Finding, NodePhase, NodeRollout, PoolRollout, READING, Severity, WaitReport, rollouts,
 };
 pub use rounds::{Round, moves};
-pub use updates::{offers_minor, updates_retrieved};
+pub use updates::{CHANNEL_CHANGED, offers_minor, updates_retrieved};
 pub use verdict::{Concern, Reason, Verdict, summarize_reasons};

@@ -7,6 +7,9 @@ use super::recorded::UPDATE_LIST;
 use super::{Concern, Reason, Verdict};
 use crate::release::{Minor, Release};
 
+/// The error code of a wait that finds another channel than its own.
+pub const CHANNEL_CHANGED: &str = "channel-changed";
+
 /// Update service reasons for which a retry will not help.
 const FINAL: [&str; 7] = [
     "NoUpstream",
@@ -38,7 +41,7 @@ pub fn updates_retrieved(
             version.spec.channel
         );
         return Verdict::Failed {
-            code: "channel-changed",
+            code: CHANNEL_CHANGED,
             message,
         };
     }

@@ -9,6 +9,7 @@ use windlass_cluster::views::hosted::NodePool;
 use windlass_cluster::views::{Node, Pod, View as _};
 use windlass_common::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use windlass_common::condition::Verdict;
+use windlass_common::lasting::LastingWrite;
 use windlass_common::poll;
 use windlass_common::rbac::{Permission, within};
 use windlass_common::text::requests::ASSUMED;
@@ -168,6 +169,12 @@ impl ClusterActivity for DeleteNodePool {
     fn requests(&self) -> Vec<String> {
         let path = NodePool::RESOURCE.path(Some(&self.cluster.name.namespace));
         vec![format!("DELETE {path}/{}", self.pool)]
+    }
+
+    /// A pool that came back would order new machines.
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        let writes = LastingWrite::of_requests(&self.requests()).into_iter();
+        writes.map(LastingWrite::vital).collect()
     }
 
     fn assumed(&self) -> Option<String> {

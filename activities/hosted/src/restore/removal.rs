@@ -8,16 +8,28 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use windlass_common::condition::{Reason, Verdict};
+use windlass_common::lasting::{LastingWrite, WriteTarget};
 use windlass_common::poll;
 use windlass_common::rbac::{Permission, on};
 use windlass_common::text::requests::ASSUMED;
 use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck};
 
 use super::remains::{RemovalProgress, read_remains, remains};
-use crate::backup::kinds::{self, DEPLOYMENTS, HOSTED_CLUSTERS, grants};
+use crate::backup::kinds::{self, DEPLOYMENTS, HOSTED_CLUSTERS, NODE_POOLS, grants};
 use crate::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED};
 use crate::state::reconcile_reason;
 use crate::target::HostedRef;
+
+/// A hosted cluster or node pool that came back would be a second one with the same name.
+pub(super) fn deletions(cluster: &HostedRef) -> Vec<LastingWrite> {
+    let namespace = Some(cluster.name.namespace.as_str());
+    let name = cluster.name.name.clone();
+    let hosted = WriteTarget::named(HOSTED_CLUSTERS, namespace, &name);
+    let pools = WriteTarget::matching(NODE_POOLS, namespace, move |pool| {
+        pool["spec"]["clusterName"] == name.as_str()
+    });
+    vec![hosted.delete().vital(), pools.delete().vital()]
+}
 
 /// The HostedCluster if it is still there to delete. Fails if another one has taken its name.
 pub(super) async fn doomed(
@@ -84,6 +96,10 @@ impl ClusterActivity for DeleteHosted {
         let name = &self.cluster.name;
         let path = HostedCluster::RESOURCE.path(Some(&name.namespace));
         vec![format!("DELETE {path}/{}", name.name)]
+    }
+
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        deletions(&self.cluster)
     }
 
     fn assumed(&self) -> Option<String> {

@@ -13,12 +13,13 @@ use windlass_common::card::{
     requests_per_node, slow,
 };
 use windlass_common::condition::{Reason, Verdict};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::poll;
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::ASSUMED;
 use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck};
 
-use super::removal::{deletion_outcome, doomed};
+use super::removal::{deletion_outcome, deletions, doomed};
 use crate::backup::kinds::{
     self, AGENT_CLUSTERS, AGENT_MACHINES, CAPI_CLUSTERS, CAPI_PAUSED, CLAIMS, CLUSTER_DEPLOYMENTS,
     CONTROL_PLANES, DEPLOYMENTS, ENDPOINT_SERVICES, HOSTED_CLUSTERS, JOBS, MACHINE_DEPLOYMENTS,
@@ -342,6 +343,10 @@ impl ClusterActivity for TearDownHosted {
             format!("DELETE each Job, its pods, and each PersistentVolumeClaim in {plane}"),
             format!("DELETE its NodePools, then HostedCluster {name}"),
         ]
+    }
+
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        deletions(&self.cluster)
     }
 
     fn assumed(&self) -> Option<String> {

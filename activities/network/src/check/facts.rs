@@ -4,9 +4,8 @@ use semver::Version;
 use serde_json::Value;
 use windlass_cluster::views::{
     ApiResource, ClusterNetwork, ClusterVersion, ConfigMap, DaemonSet, Infrastructure,
-    MachineConfigPool, MutatingWebhooks, Namespace, NetworkOperator, Node, NodeHealthCheck,
-    NodeNetworkPolicy, NodeNetworkState, OvnConfig, Proxy, SdnConfig, Service, ValidatingWebhooks,
-    Webhook,
+    MachineConfigPool, MutatingWebhooks, Namespace, NetworkOperator, Node, NodeNetworkPolicy,
+    NodeNetworkState, OvnConfig, Proxy, SdnConfig, Service, ValidatingWebhooks, Webhook,
 };
 use windlass_cluster::{CallError, Cluster, Query};
 
@@ -43,7 +42,6 @@ pub(super) struct NetworkFacts {
     pub(super) has_proxy: bool,
     pub(super) probed_mtu: Option<u32>,
     pub(super) webhooks: Vec<Webhook>,
-    pub(super) node_health_checks: Vec<NodeHealthCheck>,
     pub(super) feature_gates: Vec<Value>,
     pub(super) attachments: Vec<Value>,
     pub(super) sriov_states: Vec<Value>,
@@ -122,8 +120,6 @@ impl NetworkFacts {
                 .into_iter()
                 .flat_map(|configuration| configuration.webhooks),
         );
-        self.node_health_checks =
-            unchecked.note("node health checks", cluster.list_if_served(&all).await)?;
         if from != NetworkPlugin::Kuryr {
             self.feature_gates = unchecked.note(
                 "feature gates",

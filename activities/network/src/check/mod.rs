@@ -19,9 +19,7 @@ use windlass_common::rbac::{CONFIG, MACHINE_CONFIG, Permission, on, within};
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::pool::PoolState;
 use windlass_openshift::preflight::table::{self, families};
-use windlass_openshift::preflight::{
-    Check, CheckFamily, CheckIds, PlanFindings, reconcilers, shared,
-};
+use windlass_openshift::preflight::{Check, CheckFamily, CheckIds, PlanFindings, shared};
 
 use crate::NetworkPlugin;
 use crate::egress::{Egress, Moment, ranges_unknown, stalls_live_rollback};
@@ -250,7 +248,6 @@ impl CheckMigration {
                 hosts::check,
                 workloads::check,
                 Self::egress,
-                Self::reconcilers,
             ] {
                 subject(self, facts, &mut found);
             }
@@ -329,29 +326,6 @@ impl CheckMigration {
         found.live.blockers.extend(
             stalls_live_rollback(&facts.nodes).filter(|_| self.to == NetworkPlugin::OpenShiftSdn),
         );
-    }
-
-    /// GitOps tools that own a field which the migration changes.
-    fn reconcilers(&self, facts: &NetworkFacts, found: &mut ByMode) {
-        let advised = |line: String| format!("{line}; {}", reconcilers::REMEDY);
-        let plugin = [
-            reconcilers::owned(&facts.network, "network.config", "networkType"),
-            reconcilers::owned(&facts.operator, "network.operator", "migration"),
-        ];
-        let checks = facts
-            .node_health_checks
-            .iter()
-            .map(reconcilers::owned_pause_requests);
-        let both = plugin.into_iter().chain(checks).flatten();
-        found
-            .both
-            .block_acceptably(table::RECONCILERS.id, both.map(advised));
-        if self.to == NetworkPlugin::OpenShiftSdn {
-            let pools = facts.pools.iter().filter_map(reconcilers::owned_pool_pause);
-            found
-                .offline
-                .block_acceptably(table::RECONCILERS.id, pools.map(advised));
-        }
     }
 
     /// The egress config that the new plugin must end up with.

@@ -48,12 +48,14 @@ use std::sync::Arc;
 use windlass_cluster::Cluster;
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
 use windlass_common::drain::PodDeletion;
+use windlass_common::lasting::LastingWrite;
 use windlass_common::rbac::{Permission, READ_GATES};
 use windlass_common::release::Minor;
 use windlass_common::text::list;
 use windlass_engine::{ActivityContext, ActivityError, Registry, StepDef};
 
 use crate::deadline::signer_permissions;
+use crate::pool::PoolState;
 use crate::preflight::rbac::{OPTIONAL_READS, REQUIRED_READS, before_reboots};
 use deletions::Deletions;
 
@@ -69,6 +71,9 @@ pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
         checks: checks.collect(),
         drains: Deletions::new(facts, plan).predict(),
         at_once: capacity::allowed_at_once(facts, plan),
+        max_unavailable: (facts.pools.iter().map(PoolState::of))
+            .map(|pool| (pool.name, pool.max_unavailable))
+            .collect(),
         has_mirror_rules: facts.has_mirror_rules.seen() == Some(&true),
     }
 }
@@ -164,6 +169,11 @@ impl ClusterActivity for Preflight {
             "check whether the cluster is ready for the update to {}",
             self.target
         )
+    }
+
+    /// It stands for the pauses that a plan does not list.
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        vec![reconcilers::pool_pauses()]
     }
 
     fn permissions() -> Vec<Permission> {

@@ -1,239 +1,252 @@
-//! Detects GitOps tools and operators that would revert a run's changes.
+//! The check `reconcilers`: no GitOps tool or operator undoes a write that a run relies on.
 
-use std::collections::BTreeSet;
+mod signs;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use windlass_cluster::views::{MachineConfigPool, NodeHealthCheck, View};
-use windlass_common::owner::{ARGO_TRACKING, TRACKED, mark, source};
+use serde::Deserialize as _;
+use serde_json::{Value, json};
+use windlass_cluster::views::{MachineConfigPool, View as _};
+use windlass_cluster::{CallError, Cluster};
+use windlass_common::lasting::{LastingWrite, ObjectChange, ObjectCollection, WriteTarget};
+use windlass_engine::{ActivityError, FailureKind};
 
-use super::{CheckFindings, CheckOutcome, Facts, Preflight};
+use super::table::RECONCILERS;
+use super::{Check, CheckFindings, OptionalRead};
 
-/// Prefixes of the field managers that restore their fields without a person.
-const CONTROLLERS: [&str; 7] = [
-    "argocd-application-controller",
-    "argocd-controller",
-    "config-policy-controller",
-    "fleet-agent",
-    "fleetagent",
-    "helm-controller",
-    "kustomize-controller",
-];
+pub use signs::{managed, restorer};
 
-/// Prefixes of the field managers that belong to such tools, but may act only on request.
-const TOOLS: [&str; 5] = ["argocd", "governance-policy", "helm", "kapp", "rancher"];
-
-/// The field managers of commands that a person runs.
-const COMMANDS: [&str; 4] = [
-    "Terraform",
-    "kubectl",
-    "oc",
-    windlass_cluster::FIELD_MANAGER,
-];
-
-/// Argo CD's default before 3.0. Other tools set it too, so it proves nothing on its own.
-const INSTANCE: (&str, &str) = ("app.kubernetes.io/instance", "Application");
-
-pub const REMEDY: &str = "remove the fields that the run changes from the manifest in Git; \
+const REMEDY: &str = "remove the fields that the run changes from the manifest in Git; \
      or stop the tool from restoring them (Argo CD: ignoreDifferences with \
      RespectIgnoreDifferences=true, Flux: suspend, ACM: inform), then add --accept-check reconcilers";
 
-/// No reconciler owns a field that an update changes. One that manages other fields only warns.
-pub(super) fn reconcilers(facts: &Facts, plan: &Preflight) -> CheckOutcome {
-    let mut found = CheckFindings::default();
-    let mut judge = |owned: Option<String>, managed: Option<String>| match owned {
-        Some(line) => found.block([line]),
-        None => found.warn(managed),
+/// For objects that are deleted, and fields that a manifest can't do without.
+const REMEDY_TO_STOP: &str = "stop the tool from syncing these objects until Git describes the \
+     result (Argo CD: no automated sync, Flux: suspend, ACM: inform, an operator: scale it to 0), \
+     then add --accept-check reconcilers";
+
+/// For more objects of a kind, one list is faster.
+const MOST_GETS: usize = 8;
+
+/// An update also pauses the pools without nodes, for which its plan has no step.
+pub(super) fn pool_pauses() -> LastingWrite {
+    let is_paused = |pool: &Value| {
+        !MachineConfigPool::deserialize(pool).is_ok_and(|pool| pool.is_required_for_upgrade())
     };
-    let version = &facts.version;
-    let request = owned(version, "clusterversion", "desiredUpdate").map(|line| {
-        line + "; commit the new release before the tool syncs again (after a freeze, the gate \
-                commit-version asks for that)"
-    });
-    judge(
-        request.filter(|_| requests_update(facts, plan)),
-        owned(version, "clusterversion", "channel")
-            .or_else(|| managed(version, "clusterversion"))
-            .or_else(|| suspected(version, "clusterversion", "desiredUpdate")),
-    );
-    for pool in &facts.pools {
-        let sign = managed(pool, "pool");
-        if pool.is_required_for_upgrade() {
-            judge(None, sign);
-        } else {
-            judge(
-                owned_pool_pause(pool),
-                sign.or_else(|| suspected(pool, "pool", "paused")),
-            );
+    let pools = WriteTarget::matching(MachineConfigPool::RESOURCE, None, is_paused);
+    pools.set("spec.paused", Some(json!(true)))
+}
+
+/// Reads the targets of a run's writes, which are in order, and judges their owners. `None` if the
+/// run writes only to objects that it creates.
+///
+/// # Errors
+/// If a read fails that may succeed later.
+pub async fn check(
+    cluster: &Cluster,
+    writes: &[LastingWrite],
+) -> Result<Option<Check>, ActivityError> {
+    let mut created = BTreeSet::new();
+    let mut by_collection: BTreeMap<&ObjectCollection, Vec<&LastingWrite>> = BTreeMap::new();
+    for write in writes {
+        let collection = &write.target.collection;
+        let object = (collection, write.target.name());
+        if write.change == ObjectChange::Creation {
+            created.insert(object);
+        } else if !created.contains(&object) {
+            by_collection.entry(collection).or_default().push(write);
         }
     }
-    // The run leaves the pause annotation alone if it exists, so it never competes for it.
-    for check in &facts.health_checks {
-        judge(None, managed(check, "machine health check"));
+    if by_collection.is_empty() {
+        return Ok(None);
     }
-    for check in facts.node_health_checks.all() {
-        judge(
-            owned_pause_requests(check),
-            managed(check, "node health check")
-                .or_else(|| suspected(check, "node health check", "pauseRequests")),
-        );
+    let mut owners = OwnerFindings::default();
+    for (collection, writes) in by_collection {
+        let read = read_targets(cluster, collection, &writes).await;
+        match read.map_err(ActivityError::from) {
+            Ok(objects) => {
+                for object in &objects {
+                    owners.judge(collection, object, &writes);
+                }
+            }
+            Err(error) if error.kind == FailureKind::Permanent => {
+                owners.unread(&collection.plural, error.message);
+            }
+            Err(error) => return Err(error),
+        }
     }
-    found.fine("the pools, the ClusterVersion and the health checks show no sign of one");
-    found.conclude(REMEDY)
+    Ok(Some(owners.conclude()))
 }
 
-/// False if only pools are left to update.
-fn requests_update(facts: &Facts, plan: &Preflight) -> bool {
-    let here = facts.version.completed().map(|entry| entry.image.as_str());
-    let mut images = plan.releases.iter().map(|release| release.image.as_str());
-    plan.leaves_minor(facts) || images.any(|image| Some(image) != here)
-}
-
-pub fn owned_pool_pause(pool: &MachineConfigPool) -> Option<String> {
-    owned(pool, "pool", "paused")
-}
-
-pub fn owned_pause_requests(check: &NodeHealthCheck) -> Option<String> {
-    owned(check, "node health check", "pauseRequests")
-}
-
-/// A finding if a reconciler owns this field of the object's `spec`.
-pub fn owned<K: View>(object: &K, kind: &str, field: &str) -> Option<String> {
-    owned_in(object.meta(), kind, field)
-}
-
-pub fn owned_in(meta: &ObjectMeta, kind: &str, field: &str) -> Option<String> {
-    let manager = restorer_in(meta, &format!("/f:spec/f:{}", field.replace('.', "/f:")))?;
-    Some(format!(
-        "spec.{field} of {kind} {} is owned by {manager}, which would revert the run's change",
-        meta.name.as_deref().unwrap_or_default()
-    ))
-}
-
-/// The owner whose operator reconciles the object: `Configuration main`.
-pub fn controller<K: View>(object: &K) -> Option<String> {
-    let mut owners = object.meta().owner_references.iter().flatten();
-    let owner = owners.find(|owner| owner.controller == Some(true))?;
-    Some(format!("{} {}", owner.kind, owner.name))
-}
-
-/// A finding if the object has a controller, or an unknown program applies this field of its `spec`.
-/// Neither proves that the field is restored. upstream: operators-restore-fields
-pub fn suspected<K: View>(object: &K, kind: &str, field: &str) -> Option<String> {
-    let pointer = format!("/f:spec/f:{field}");
-    let mut entries = object.meta().managed_fields.iter().flatten();
-    let applier = entries.find_map(|entry| {
-        entry.fields_v1.as_ref()?.0.pointer(&pointer)?;
-        let manager = entry.manager.as_deref()?;
-        let is_unknown = !COMMANDS.contains(&manager) && !is_one_of(&TOOLS, manager);
-        (is_unknown && entry.operation.as_deref() == Some("Apply")).then_some(manager)
-    });
-    let sign = match (controller(object), applier) {
-        (Some(owner), Some(manager)) => format!("controlled by {owner} through {manager}"),
-        (Some(owner), None) => format!("controlled by {owner}"),
-        (None, Some(manager)) => format!("applied by {manager}"),
-        (None, None) => return None,
+/// Some roles allow only a list.
+async fn read_targets(
+    cluster: &Cluster,
+    collection: &ObjectCollection,
+    writes: &[&LastingWrite],
+) -> Result<Vec<Value>, CallError> {
+    let (kind, namespace) = (collection.kind(), collection.namespace.as_deref());
+    let names: Option<BTreeSet<&str>> = writes.iter().map(|it| it.target.name()).collect();
+    if let Some(names) = names.filter(|names| names.len() <= MOST_GETS) {
+        match get_each(cluster, collection, names).await {
+            Err(error) if error.is_forbidden() => {}
+            read => return read,
+        }
+    }
+    let mut objects = Vec::new();
+    let mut keep = |mut object: Value| {
+        // That of 500 nodes is large.
+        if let Some(status) = object.get_mut("status") {
+            *status = Value::Null;
+        }
+        if writes.iter().any(|write| write.target.includes(&object)) {
+            objects.push(object);
+        }
     };
-    Some(format!(
-        "{kind} {} is {sign}, which probably restores spec.{field}",
-        object.name()
-    ))
+    if namespace.is_none() {
+        cluster.each_object(kind, None, keep).await?;
+    } else {
+        for object in cluster.list_untyped(kind, namespace).await? {
+            keep(json!({"metadata": object.metadata, "spec": object.spec}));
+        }
+    }
+    Ok(objects)
 }
 
-/// The reconciler that owns a part of the object, or would write it, with its source. `pointer` is a
-/// JSON pointer into `managedFields`.
-pub fn restorer<K: View>(object: &K, pointer: &str) -> Option<String> {
-    restorer_in(object.meta(), pointer)
+async fn get_each(
+    cluster: &Cluster,
+    collection: &ObjectCollection,
+    names: BTreeSet<&str>,
+) -> Result<Vec<Value>, CallError> {
+    let namespace = collection.namespace.as_deref();
+    let mut objects = Vec::new();
+    for name in names {
+        let object = cluster.get_value(collection.kind(), namespace, name);
+        objects.extend(object.await?);
+    }
+    Ok(objects)
 }
 
-fn restorer_in(meta: &ObjectMeta, pointer: &str) -> Option<String> {
-    let entries = meta.managed_fields.iter().flatten();
-    let mut controllers = entries.filter_map(|entry| {
-        let manager = entry.manager.as_deref()?;
-        is_one_of(&CONTROLLERS, manager).then_some((manager, entry))
-    });
-    let owner = controllers.clone().find_map(|(manager, entry)| {
-        entry
-            .fields_v1
-            .as_ref()?
-            .0
-            .pointer(pointer)
-            .map(|_| manager)
-    });
-    let manager = match owner {
-        Some(owner) => owner,
-        None if !was_applied(meta, pointer) => return None,
-        None => match controllers.next() {
-            Some((manager, _)) => manager,
-            // A saved cluster may have no field managers.
-            None => mark(meta, ARGO_TRACKING).map(|_| "argocd-controller")?,
-        },
+#[derive(Default)]
+struct OwnerFindings {
+    found: CheckFindings,
+    /// Whether a change of the manifest would not do.
+    must_stop: bool,
+}
+
+/// What a write has to fear.
+enum Threat {
+    /// A tool is known to undo it.
+    Certain(String),
+    /// Some program may.
+    Suspected(String),
+}
+
+impl OwnerFindings {
+    fn judge(&mut self, collection: &ObjectCollection, object: &Value, writes: &[&LastingWrite]) {
+        let meta = match ObjectMeta::deserialize(&object["metadata"]) {
+            Ok(meta) => meta,
+            Err(error) => return self.unread(&collection.plural, error.to_string()),
+        };
+        let subject = subject(collection, &meta);
+        let mut blockers = BTreeSet::new();
+        let mut suspicion = None;
+        let mut is_source_unnamed = false;
+        for write in writes.iter().filter(|it| it.target.includes(object)) {
+            is_source_unnamed |= !write.names_source;
+            let is_deletion = write.change == ObjectChange::Deletion;
+            let line = match threat(&write.change, &subject, &meta, object) {
+                Some(Threat::Certain(line)) => line,
+                Some(Threat::Suspected(line)) if write.is_vital => line,
+                // Pods and machines are deleted so that their controller replaces them.
+                Some(Threat::Suspected(line)) if !is_deletion => {
+                    suspicion.get_or_insert(line);
+                    continue;
+                }
+                Some(Threat::Suspected(_)) | None => continue,
+            };
+            self.must_stop |= is_deletion || write.is_vital;
+            blockers.insert(match &write.advice {
+                Some(advice) => format!("{line}; {advice}"),
+                None => line,
+            });
+        }
+        if blockers.is_empty() {
+            let marks = signs::marks(&meta).filter(|_| is_source_unnamed);
+            let managed = marks.map(|marks| format!("{subject} is managed by {marks}"));
+            self.found.warn(managed.or(suspicion));
+        }
+        self.found.block(blockers);
+    }
+
+    fn unread(&mut self, plural: &str, why: String) {
+        let read = OptionalRead::<()>::Unreadable(why);
+        self.found.unread(&format!("the {plural}"), &read);
+    }
+
+    fn conclude(mut self) -> Check {
+        self.found.fine("what the run changes shows no sign of one");
+        let remedy = if self.must_stop {
+            REMEDY_TO_STOP
+        } else {
+            REMEDY
+        };
+        RECONCILERS.judge(self.found, remedy)
+    }
+}
+
+fn threat(
+    change: &ObjectChange,
+    subject: &str,
+    meta: &ObjectMeta,
+    object: &Value,
+) -> Option<Threat> {
+    match change {
+        ObjectChange::Creation => None,
+        ObjectChange::Deletion => Some(match signs::creator(meta) {
+            Some(tool) => Threat::Certain(format!(
+                "{subject} is applied by {tool}, which would create it again once it is deleted"
+            )),
+            None => Threat::Suspected(format!(
+                "{subject} is controlled by {}, which may create it again",
+                signs::controller(meta)?
+            )),
+        }),
+        ObjectChange::Field { path, value } => {
+            let path: Vec<&str> = path.iter().map(String::as_str).collect();
+            let field = path.join(".");
+            let present = path.iter().fold(object, |part, key| &part[*key]);
+            if let Some(restorer) = restorer(meta, &path) {
+                let restored = restorer.applied.as_ref().unwrap_or(present);
+                let line = format!(
+                    "{field} of {subject} is owned by {}, which would revert the run's change",
+                    restorer.name
+                );
+                return (value.as_ref() != Some(restored)).then_some(Threat::Certain(line));
+            }
+            let is_change = path.first() == Some(&"spec") && value.as_ref() != Some(present);
+            let sign = signs::suspect(meta, &path).filter(|_| is_change)?;
+            Some(Threat::Suspected(format!(
+                "{subject} is {sign}, which probably restores {field}"
+            )))
+        }
+    }
+}
+
+/// As `oc` would take it: `nodepool clusters/shop-a`. Several groups have a network named `cluster`.
+fn subject(collection: &ObjectCollection, meta: &ObjectMeta) -> String {
+    let plural = collection.plural.as_str();
+    let kind = match plural.strip_suffix("ies") {
+        Some(stem) => format!("{stem}y"),
+        None => plural.strip_suffix('s').unwrap_or(plural).to_owned(),
     };
-    let by_label = manager.starts_with("argocd").then_some(INSTANCE);
-    let source = source(meta, by_label).map(|source| format!(" ({source})"));
-    Some(format!("{manager}{}", source.unwrap_or_default()))
-}
-
-/// A client-side apply owns only the fields whose value it has changed, but restores all of its own.
-fn was_applied(meta: &ObjectMeta, pointer: &str) -> bool {
-    let applied = mark(meta, "kubectl.kubernetes.io/last-applied-configuration");
-    let applied = applied.and_then(|text| serde_json::from_str::<serde_json::Value>(text).ok());
-    applied.is_some_and(|it| it.pointer(&pointer.replace("/f:", "/")).is_some())
-}
-
-/// A finding if a GitOps tool has written or marked the object.
-pub fn managed<K: View>(object: &K, kind: &str) -> Option<String> {
-    let tracked = TRACKED
-        .into_iter()
-        .filter_map(|(key, _)| Some(format!("{key}={}", mark(object.meta(), key)?)));
-    let entries = object.meta().managed_fields.iter().flatten();
-    let writers = entries
-        .filter_map(|entry| entry.manager.clone())
-        .filter(|manager| is_one_of(&CONTROLLERS, manager) || is_one_of(&TOOLS, manager));
-    let signs = Vec::from_iter(tracked.chain(writers).collect::<BTreeSet<String>>());
-    (!signs.is_empty()).then(|| {
-        format!(
-            "{kind} {} is managed by {}",
-            object.name(),
-            signs.join(", ")
-        )
-    })
-}
-
-fn is_one_of(prefixes: &[&str], manager: &str) -> bool {
-    prefixes.iter().any(|prefix| manager.starts_with(prefix))
+    let name = meta.name.as_deref().unwrap_or_default();
+    match (&meta.namespace, collection.api_version.split_once('.')) {
+        (Some(namespace), _) => format!("{kind} {namespace}/{name}"),
+        (None, Some((group, _))) if name == "cluster" => format!("{kind}.{group} {name}"),
+        (None, _) => format!("{kind} {name}"),
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn a_reconciler_is_suspected_whatever_its_name() {
-        for (is_controller, manager, operation, expect) in [
-            (
-                true,
-                "tuner",
-                "Apply",
-                Some("controlled by Site main through tuner"),
-            ),
-            (true, "manager", "Update", Some("controlled by Site main")),
-            (false, "tuner", "Apply", Some("applied by tuner")),
-            (false, "machine-config-operator", "Update", None),
-            (false, "kubectl", "Apply", None),
-            (false, "helm", "Apply", None),
-        ] {
-            let pool = json!({"metadata": {
-                "name": "edge",
-                "ownerReferences": [{"apiVersion": "example.com/v1", "kind": "Site", "name": "main",
-                    "uid": "1", "controller": is_controller}],
-                "managedFields": [{"manager": manager, "operation": operation,
-                    "fieldsV1": {"f:spec": {"f:paused": {}}}}],
-            }});
-            let pool: MachineConfigPool = serde_json::from_value(pool).unwrap();
-            let line = |sign| format!("pool edge is {sign}, which probably restores spec.paused");
-            assert_eq!(suspected(&pool, "pool", "paused"), expect.map(line));
-        }
-    }
-}
+mod tests;

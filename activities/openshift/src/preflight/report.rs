@@ -17,6 +17,9 @@ pub struct PreflightReport {
     /// For a run with windows: how many nodes of each pool capacity and PDBs allow to be down.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub at_once: std::collections::BTreeMap<String, u32>,
+    /// That of each pool, with the run's options. No rollout exceeds it without a new approval.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub max_unavailable: std::collections::BTreeMap<windlass_cluster::PoolName, String>,
     /// If so, an update asks the mirrors for its releases.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_mirror_rules: bool,

@@ -9,8 +9,8 @@ use super::facts::Fact;
 use super::row::CheckScope::{self, Drains, Reboots, Releases};
 use super::row::{CheckRow, Firmness};
 use super::{
-    capacity, nodes, others, platform, pools, quorum, reconcilers, releases, services, systems,
-    tenants, time, upgradeable, webhooks, workloads,
+    capacity, nodes, others, platform, pools, quorum, releases, services, systems, tenants, time,
+    upgradeable, webhooks, workloads,
 };
 use windlass_common::check::LOCK;
 
@@ -208,12 +208,12 @@ pub const RELEASE_SIGNATURE: CheckRow = CheckRow::new(
 )
 .needs(&[Fact::Signatures]);
 
+/// The plan of every workflow makes it, from its own writes.
 pub const RECONCILERS: CheckRow = CheckRow::new(
     "P29",
     "reconcilers",
     "no controller (GitOps) reverts the run's changes",
 )
-.calls(reconcilers::reconcilers)
 .reads(&[
     Fact::Pools,
     Fact::HealthChecks,

@@ -8,6 +8,7 @@ use windlass_cluster::views::{ClusterExtension, Conditions as _, Status, View as
 use windlass_cluster::{Cluster, Patch, retry_on_conflict};
 use windlass_common::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use windlass_common::condition::{Concern, Reason};
+use windlass_common::lasting::{LastingWrite, WriteTarget};
 use windlass_common::rbac::Permission;
 use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck};
 
@@ -82,6 +83,17 @@ impl ClusterActivity for MoveExtension {
 
     fn requests(&self) -> Vec<String> {
         request(&self.0, "from the installed one to the target")
+    }
+
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        let target = &self.0;
+        let extension = WriteTarget::named(ClusterExtension::RESOURCE, None, &target.id.name);
+        let mut writes = vec![extension.set("spec.source.catalog.version", None)];
+        if target.channel != target.old_channel {
+            let channels = json!([target.channel]);
+            writes.push(extension.set("spec.source.catalog.channels", Some(channels)));
+        }
+        writes
     }
 
     fn assumed(&self) -> Option<()> {

@@ -11,6 +11,7 @@ use windlass_cluster::views::{
 };
 use windlass_cluster::{Cluster, Patch, UntypedObject, retry_on_conflict};
 use windlass_common::card::{ClusterActivity, Planning, card, minutes};
+use windlass_common::lasting::{LastingWrite, WriteTarget};
 use windlass_common::rbac::{Permission, READ_VERSION};
 use windlass_common::text::requests::patch_line;
 use windlass_common::undone;
@@ -288,6 +289,22 @@ impl ClusterActivity for HoldOperator {
             }
             OperatorHold::Extension(_) => self.hold.request("the installed one"),
             OperatorHold::Setting(it) => self.hold.request(&it.value.to_string()),
+        }]
+    }
+
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        let (kind, field) = (self.hold.resource(), self.hold.field());
+        vec![match &self.hold {
+            OperatorHold::Subscription(id) => {
+                let subscription = WriteTarget::named(kind, Some(&id.namespace), &id.name);
+                subscription.set(field, Some(json!("Manual")))
+            }
+            OperatorHold::Extension(id) => {
+                WriteTarget::named(kind, None, &id.name).set(field, None)
+            }
+            OperatorHold::Setting(it) => {
+                WriteTarget::matching(kind, None, |_| true).set(field, Some(it.value.clone()))
+            }
         }]
     }
 

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use windlass_cluster::views::{Deployment, View as _};
 use windlass_cluster::{Cluster, Patch, retry_on_conflict};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::patch_line;
 use windlass_engine::{ActivityContext, ActivityError};
@@ -75,6 +76,13 @@ impl ClusterActivity for SetCentralMembers {
             DEPLOYMENT,
             &patch,
         )]
+    }
+
+    /// A kick can't be undone.
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        let advice = "the old members would cost the quorum";
+        let writes = crate::interference::workload_writes(&self.requests()).into_iter();
+        writes.map(|it| it.vital().with_advice(advice)).collect()
     }
 
     fn assumed(&self) -> Option<CentralSet> {

@@ -12,6 +12,7 @@ mod guard;
 mod network;
 mod operators;
 mod others;
+mod pool_size;
 mod pools;
 mod rendering;
 mod rest;

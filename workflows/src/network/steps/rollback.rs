@@ -138,6 +138,7 @@ impl Migration<'_> {
                 pool: pool.name.clone(),
                 was: pool.rolled_out.clone(),
                 is_guarded: false,
+                max_unavailable: None,
             });
             let release = release.approved(&approval).starts(&rollouts);
             let release = release.ends(pool_key(&pool.name));

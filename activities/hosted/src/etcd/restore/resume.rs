@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::overtaken::already;
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::ASSUMED;
@@ -48,6 +49,10 @@ impl ClusterActivity for ResumeEtcdWriter {
 
     fn requests(&self) -> Vec<String> {
         self.scale.requests()
+    }
+
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        self.scale.lasting_writes()
     }
 
     fn assumed(&self) -> Option<String> {

@@ -31,7 +31,9 @@ fn the_catalogue_is_in_the_order_of_its_numbers_and_ids_are_unique() {
         .map(|check| check.id.as_str())
         .collect();
     assert_eq!(ids.len(), report.checks.len());
-    assert!((1..=33).all(|n| numbers.contains(&format!("P{n:02}").as_str())));
+    // A plan adds P29.
+    let mut own = (1..=33).filter(|n| *n != 29);
+    assert!(own.all(|n| numbers.contains(&format!("P{n:02}").as_str())));
     assert_eq!(report.drains.len(), 5);
 }
 

@@ -160,27 +160,6 @@ fn p23_p27_p29_other_actors_and_leftovers() {
         |facts, _| facts.pools[1].metadata.annotations = Some(of(json!({"windlass.dev/run": "7"}))),
         "warn: pool worker still has windlass.dev/run=7 from an earlier run",
     );
-    look(
-        "reconcilers",
-        |_, _| (),
-        "pass: the pools, the ClusterVersion and the health checks show no sign of one",
-    );
-    look(
-        "reconcilers",
-        |facts, _| {
-            facts.pools[1].metadata.managed_fields =
-                of(json!([{"manager": "argocd-controller"}, {"manager": "windlass"}]));
-        },
-        "warn: pool worker is managed by argocd-controller",
-    );
-    look(
-        "reconcilers",
-        |facts, _| {
-            facts.version.metadata.annotations =
-                Some(of(json!({"argocd.argoproj.io/tracking-id": "base"})));
-        },
-        "warn: clusterversion version is managed by argocd.argoproj.io/tracking-id=base",
-    );
 }
 
 #[test]

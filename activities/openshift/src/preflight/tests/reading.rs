@@ -73,18 +73,14 @@ async fn transient_read_failure_is_retried_individually() {
 
 #[test]
 fn no_check_passes_without_a_fact_that_its_row_names() {
-    for (id, fact) in [
-        ("reconcilers", Fact::HealthChecks),
-        ("hosted-clusters", Fact::Pods),
-    ] {
-        let mut facts = facts();
-        facts.hosted = catalogue::seen(json!([{"metadata": {"name": "shop"}}]));
-        facts.unread.insert(fact, "denied".to_owned());
-        let report = judge(&facts, &Preflight::new("4.18".parse().unwrap(), 14));
-        let check = report.checks.iter().find(|check| check.id == id).unwrap();
-        assert_ne!(check.verdict, CheckVerdict::Pass, "{id}");
-        assert_eq!(check.evidence.last().unwrap(), "could not be read: denied");
-    }
+    let id = "hosted-clusters";
+    let mut facts = facts();
+    facts.hosted = catalogue::seen(json!([{"metadata": {"name": "shop"}}]));
+    facts.unread.insert(Fact::Pods, "denied".to_owned());
+    let report = judge(&facts, &Preflight::new("4.18".parse().unwrap(), 14));
+    let check = report.checks.iter().find(|check| check.id == id).unwrap();
+    assert_ne!(check.verdict, CheckVerdict::Pass);
+    assert_eq!(check.evidence.last().unwrap(), "could not be read: denied");
 }
 
 #[test]

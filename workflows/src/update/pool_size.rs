@@ -1,0 +1,95 @@
+//! How many of a pool's nodes may be down at once. The step that opens the pool refuses more than
+//! was approved, and the pool's gate then asks again.
+
+use std::sync::{Mutex, PoisonError};
+
+use windlass_activities::openshift::max_unavailable::{TOO_MANY, exceeds, not_approved};
+use windlass_activities::openshift::pool::{FindPools, PoolState};
+use windlass_engine::{Approval, WorkflowError, WorkflowResult};
+
+use super::worker_pools::WorkerPools;
+use crate::run::Run;
+
+/// The `maxUnavailable` that the approval of a pool covers.
+pub(super) struct ApprovedSize<'a> {
+    run: &'a Run,
+    pool: &'a PoolState,
+    /// False in a run of an earlier release, whose preflight has recorded no sizes.
+    is_enforced: bool,
+    value: Mutex<String>,
+}
+
+impl<'a> ApprovedSize<'a> {
+    /// At first it is no more than the plan showed, since the gate may be approved in advance.
+    pub(super) fn new(workers: &WorkerPools<'a>, pool: &'a PoolState) -> Self {
+        let planned = workers.planned_sizes.get(&pool.name);
+        let smaller = planned.filter(|it| exceeds(pool.nodes, &pool.max_unavailable, it));
+        Self {
+            run: workers.run,
+            pool,
+            is_enforced: !workers.planned_sizes.is_empty(),
+            value: Mutex::new(smaller.unwrap_or(&pool.max_unavailable).clone()),
+        }
+    }
+
+    /// For the gate's question.
+    pub(super) fn value(&self) -> String {
+        let value = self.value.lock().unwrap_or_else(PoisonError::into_inner);
+        value.clone()
+    }
+
+    /// For the step that opens the pool.
+    pub(super) fn limit(&self) -> Option<String> {
+        self.is_enforced.then(|| self.value())
+    }
+
+    fn set(&self, value: &str) {
+        value.clone_into(&mut self.value.lock().unwrap_or_else(PoisonError::into_inner));
+    }
+
+    /// The pool's present value, if that allows more nodes.
+    async fn find_larger(&self) -> WorkflowResult<Option<String>> {
+        let mut listed = self.run.step(FindPools {}).await?.into_iter();
+        let pool = listed.find(|it| it.name == self.pool.name);
+        let larger = pool.filter(|it| exceeds(it.nodes, &it.max_unavailable, &self.value()));
+        Ok(larger.map(|it| it.max_unavailable))
+    }
+
+    /// Whether the pool was resized between the plan and its pause.
+    pub(super) fn was_raised(&self) -> bool {
+        self.value() != self.pool.max_unavailable
+    }
+
+    /// Calls `ask` with the news, if the pool allows more nodes now. `refusal` is the message of
+    /// the step that did not open it.
+    pub(super) async fn ask_if_larger<F: Future<Output = WorkflowResult<Approval>>>(
+        &self,
+        refusal: Option<String>,
+        ask: impl FnOnce(String) -> F,
+    ) -> WorkflowResult<Option<Approval>> {
+        let Some(larger) = self.find_larger().await? else {
+            return Ok(None);
+        };
+        let before = self.value();
+        let news = refusal
+            .unwrap_or_else(|| not_approved(self.pool.name.as_str(), &larger, None, &before));
+        self.set(&larger);
+        let approval = ask(news).await?;
+        // A person who has first set it back has not allowed the next sync to raise it.
+        self.set(&before);
+        if self.find_larger().await?.is_some() {
+            self.set(&larger);
+        }
+        Ok(Some(approval))
+    }
+}
+
+/// The message of a step that has refused to open a pool for so many nodes.
+pub(super) fn size_refusal(failure: &WorkflowError) -> Option<String> {
+    if let WorkflowError::Activity { error, .. } = failure
+        && error.code == TOO_MANY
+    {
+        return Some(error.message.clone());
+    }
+    None
+}

@@ -9,9 +9,20 @@ use crate::settings::ClusterRange;
 use crate::{NetworkPlugin, machines};
 
 pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
-    if let Err(unreadable) = judge(asked, facts, &mut found.both) {
+    let spec = &facts.network.spec;
+    let pods = spec.cluster_network.iter().map(|range| &range.cidr);
+    if pods.chain(&spec.service_network).any(|it| is_masked(it)) {
+        let warning = "not checked, because the addresses are masked: whether the cluster's ranges \
+             overlap or are too small; run the preflight on the cluster itself";
+        found.both.warnings.push(warning.to_owned());
+    } else if let Err(unreadable) = judge(asked, facts, &mut found.both) {
         found.both.blockers.push(unreadable);
     }
+}
+
+/// As in a must-gather that was cleaned. upstream: masked-addresses
+fn is_masked(range: &str) -> bool {
+    range.starts_with("x-ipv") || range.starts_with("xxx")
 }
 
 fn judge(

@@ -11,7 +11,8 @@ use windlass_sim_common::store::resources::{
     MACHINECONFIGPOOLS, MACHINEOSBUILDS, MACHINEOSCONFIGS,
 };
 use windlass_sim_common::world::image_mode::{build_name, os_build, succeed};
-use windlass_sim_common::world::json::{name, text};
+use windlass_sim_common::world::json::{annotate, name, text};
+use windlass_sim_common::world::pools::mco;
 
 /// Seconds that a build takes.
 const BUILD_SECONDS: std::ops::Range<u64> = 480..900;
@@ -58,6 +59,9 @@ impl Controller for Images {
                         &MACHINEOSBUILDS,
                         os_build(config, rendered, &rfc3339(cx.now)),
                     );
+                    cx.modify(&MACHINEOSCONFIGS, None, name(config), |stored| {
+                        annotate(stored, &mco("current-machine-os-build"), &build);
+                    });
                     self.running
                         .insert(build, cx.in_seconds(self.rng.range(BUILD_SECONDS)));
                 }

@@ -45,11 +45,15 @@ pub(crate) async fn send(
         print_unstopped(app, &other.state, other.driver.is_some());
         return Ok(Exit::Done);
     }
+    // An active runner leaves its step at once, even if it can't reach the cluster.
+    let before = app.runner.view().ok().and_then(|it| it.state(run));
     match app.runner.stop(request, &app.clock()).await? {
         StopDelivery::Recorded(delivery) => {
             print_done(app, run, done);
             if delivery == Delivery::Offline {
                 print_unstopped(app, &app.runner.view()?.run(run)?.view.state, false);
+            } else if let Some(before) = &before {
+                print_unstopped(app, before, true);
             }
             if !pauses {
                 print_next(app, run, delivery);

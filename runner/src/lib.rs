@@ -97,7 +97,8 @@ pub use inspect::workers::offline_registry;
 pub use journal::{
     EtcdLocation, JournalLocation, JournalRecords, JournalView, JournalWorkers, LATEST,
     PLAN_SIGNAL, ReadRun, ReadRuns, RevertedChanges, RunLog, find_worker, has_leftovers,
-    is_interrupted, is_of_one_run, no_such_run, plan_in, retain_leftovers, short_ids, start_reason,
+    is_interrupted, is_of_one_run, no_such_run, passed_freezes_in, plan_in, retain_leftovers,
+    short_ids, start_reason,
 };
 pub use owner::{CopyState, ReplicaPlace, RunOwner, RunStanding};
 pub use plan::{

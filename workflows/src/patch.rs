@@ -213,6 +213,10 @@ patches! {
     since "0.5" {
         /// Adopting a finished migration resumes the health checks that an earlier run left paused.
         FinishedMigrationsResumeChecks = "finished-migrations-resume-checks",
+        /// A run that finishes what an earlier one has left half done waits for no freeze.
+        FinishingPassesFreezes = "finishing-passes-freezes",
+        /// A deletion, or another write that can't simply be repeated, waits for a freeze.
+        FreezesHoldDeletions = "freezes-hold-deletions",
         /// A failure that no retry can cure opens no gate.
         NoFutileRetries = "no-futile-retries",
         /// A migration reboots only nodes that still need it, and only for the requested plugin.

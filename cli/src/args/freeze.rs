@@ -20,6 +20,26 @@ pub(crate) struct FreezeDates {
 type Span = (Option<Timestamp>, Option<Timestamp>);
 
 impl FreezeDates {
+    /// The word before the days is a cluster's name, unless it is the days. Returns that name.
+    pub(crate) fn after(&self, word: Option<&str>) -> Result<(Option<String>, Self), Failure> {
+        let is_year = |year: &str| year.len() == 4 && year.parse::<u16>().is_ok();
+        let is_days = |word: &&str| word.trim().split_once('-').is_some_and(|it| is_year(it.0));
+        let (name, days) = match word.filter(is_days) {
+            None => (word.map(str::to_owned), self.days.clone()),
+            Some(days) if self.days.is_none() && self.until.is_none() => {
+                (None, Some(days.to_owned()))
+            }
+            Some(_) => {
+                return Err(Failure::usage(
+                    "nothing can follow the days, and --until can't be given with them",
+                    "write it as in: windlass freeze CLUSTER 2026-12-24..2027-01-02 --reason '…'",
+                ));
+            }
+        };
+        let until = self.until.clone();
+        Ok((name, Self { days, until }))
+    }
+
     /// As typed.
     pub(crate) fn text(&self) -> String {
         self.days.clone().or(self.until.clone()).unwrap_or_default()

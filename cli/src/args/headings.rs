@@ -74,6 +74,7 @@ const HEADINGS: [(&str, &[&str]); 16] = [
             "valid",
             "signer",
             "rest-of",
+            "despite-freeze",
             "allow-local",
             "no-inherit",
         ],

@@ -1,22 +1,25 @@
 //! `windlass freeze`
 
+mod choose;
+
 use std::path::PathBuf;
 
 use clap::ArgGroup;
 use futures::StreamExt as _;
 use serde_json::{Value, json};
 use windlass_cluster::Cluster;
-use windlass_cluster::lease::{Stop, StopKind, StopList};
+use windlass_cluster::lease::{Stop, StopKind};
 use windlass_cluster::shell::quote;
 use windlass_runner::report::format::count;
-use windlass_runner::stops::{self, Freeze, add_freeze, list_stops};
-use windlass_runner::{ClusterAccess, Failure, FailureCause, FailureClass, local_time};
+use windlass_runner::stops::{self, CANNOT_STOP, Freeze, add_freeze, list_stops, unaware_holder};
+use windlass_runner::{ClusterAccess, Failure, local_time};
 
 use crate::app::App;
 use crate::args::freeze::FreezeDates;
 use crate::exit::{Exit, Outcome};
 use crate::fleet::{FleetFile, discover};
 use crate::output::ui::Format;
+use choose::choose_cluster;
 
 /// Hold every disruption on a cluster, for the runs of all machines; list or lift such freezes.
 ///
@@ -25,6 +28,9 @@ use crate::output::ui::Format;
 #[derive(clap::Args)]
 #[command(group = ArgGroup::new("other").conflicts_with_all(["days", "until"]))]
 pub(crate) struct Args {
+    /// The cluster's name, a context, or one of its runs [default: the cluster of the only open
+    /// run, or else of the current context]
+    cluster: Option<String>,
     #[command(flatten)]
     dates: FreezeDates,
     /// Why, for the record
@@ -44,17 +50,14 @@ pub(crate) struct Args {
 /// Clusters that are asked at once.
 const AT_ONCE: usize = 64;
 
-const CANNOT_STOP: &str = "A freeze does not stop an update of the control plane that has started, a \
-     node that is draining or rebooting, a rollout that the cluster drives by itself, work that \
-     must be finished, or tools other than windlass.";
-
 const STAYS_PAUSED: &str =
     "if an open run has obeyed that pause already, it stays paused until `windlass unpause`";
 
 enum Task {
-    Add(Freeze),
+    Add(Freeze, FreezeDates),
     List,
-    Lift(String),
+    /// The id, and why.
+    Lift(String, Option<String>),
 }
 
 /// What was done on one cluster.
@@ -64,64 +67,69 @@ struct Answer {
     subject: Option<Stop>,
     /// The other stops.
     others: Vec<Stop>,
+    /// What a lift lets go on.
+    released: Vec<String>,
     warnings: Vec<String>,
+    /// The word that names the cluster, unless the options do.
+    selector: Option<String>,
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    let (name, dates) = args.dates.after(args.cluster.as_deref())?;
+    if (args.list || args.lift.is_some()) && !dates.text().is_empty() {
+        let message = "--list and --lift take no days";
+        return Err(Failure::usage(message, "leave the days out"));
+    }
     let task = match (&args.lift, &args.reason) {
-        (Some(id), _) => Task::Lift(id.clone()),
+        (Some(id), reason) => Task::Lift(id.clone(), reason.clone()),
         (None, None) => Task::List,
         (None, Some(reason)) => {
-            let (since, until) = args.dates.span(app.clock().now())?;
-            Task::Add(Freeze {
+            let (since, until) = dates.span(app.clock().now())?;
+            let freeze = Freeze {
                 by: app.runner.user_name(),
                 reason: reason.clone(),
-                dates: args.dates.text(),
+                dates: dates.text(),
                 since,
                 until,
-            })
+            };
+            Task::Add(freeze, dates)
         }
     };
     let fleet = args.file.as_ref();
     let fleet = fleet.map(|path| FleetFile::read(path, app.global.kubeconfig.as_deref()));
     let answers = match fleet.transpose()?.filter(|file| !file.is_for_one_cluster()) {
-        Some(file) => on_fleet(app, &file, &task, args).await?,
-        None => vec![on_own_cluster(app, &task, args).await?],
+        Some(_) if name.is_some() => {
+            let message = "a fleet's file names its own clusters";
+            return Err(Failure::usage(message, "leave out the cluster or --file"));
+        }
+        Some(file) => on_fleet(app, &file, &task).await?,
+        None => vec![on_one_cluster(app, name.as_deref(), &task).await?],
     };
     report(app, args, &task, &answers)
 }
 
 type NamedAnswer = (String, Result<Answer, Failure>);
 
-async fn on_own_cluster(app: &App, task: &Task, args: &Args) -> Result<NamedAnswer, Failure> {
-    let access = app.cluster_access();
-    // Not a look: in an incident the API server may be slow, and a freeze is the last resort.
-    let cluster = app.runner.connect(&access).await?;
-    let answer = carry_out(app, (&cluster, &access), task, args).await?;
-    let name = match app
-        .runner
-        .cluster_name(cluster.id().as_str(), &access.endpoint)
-    {
-        Ok(Some(name)) => Some(name),
-        // The freeze holds, whatever is wrong with the journal.
-        Ok(None) | Err(_) => windlass_cluster::cluster_name(&cluster).await,
-    };
-    Ok((name.unwrap_or_else(|| cluster.id().to_string()), Ok(answer)))
+async fn on_one_cluster(
+    app: &App,
+    name: Option<&str>,
+    task: &Task,
+) -> Result<NamedAnswer, Failure> {
+    let chosen = Box::pin(choose_cluster(app, name)).await?;
+    let mut answer = carry_out(app, (&chosen.cluster, &chosen.access), task).await?;
+    answer.warnings.extend(chosen.warning.clone());
+    answer.selector.clone_from(&chosen.selector);
+    Ok((chosen.name(app).await, Ok(answer)))
 }
 
 /// A cluster that fails holds up no other.
-async fn on_fleet(
-    app: &App,
-    file: &FleetFile,
-    task: &Task,
-    args: &Args,
-) -> Result<Vec<NamedAnswer>, Failure> {
+async fn on_fleet(app: &App, file: &FleetFile, task: &Task) -> Result<Vec<NamedAnswer>, Failure> {
     let (clusters, _) = discover(app, file).await?;
     let answers = clusters.into_iter().map(async |found| {
         let access = app.access_to(found.endpoint);
         let answer = async {
             let cluster = app.runner.connect(&access).await?;
-            carry_out(app, (&cluster, &access), task, args).await
+            carry_out(app, (&cluster, &access), task).await
         };
         (found.name, answer.await)
     });
@@ -135,19 +143,18 @@ async fn carry_out(
     app: &App,
     (cluster, access): (&Cluster, &ClusterAccess),
     task: &Task,
-    args: &Args,
 ) -> Result<Answer, Failure> {
     let mut answer = Answer::default();
     match task {
-        Task::Add(freeze) => {
+        Task::Add(freeze, dates) => {
             // A length of time counts from the cluster's clock.
-            let (_, until) = args.dates.span(cluster.time())?;
+            let (_, until) = dates.span(cluster.time())?;
             let freeze = Freeze {
                 until,
                 ..freeze.clone()
             };
             let stop = add_freeze(cluster, &freeze).await?;
-            answer.warnings = unstoppable(app, cluster, access).await;
+            answer.warnings = app.runner.unstopped_on((cluster, access)).await;
             let list = list_stops(cluster).await?;
             answer.warnings.extend(unaware_holder(&list, &stop)?);
             answer.others = list.stops;
@@ -155,9 +162,14 @@ async fn carry_out(
             answer.subject = Some(stop);
         }
         Task::List => answer.others = list_stops(cluster).await?.stops,
-        Task::Lift(id) => {
-            let reason = args.reason.as_deref();
-            answer.subject = app.runner.lift_stop((cluster, access), id, reason).await?;
+        Task::Lift(id, reason) => {
+            let on = (cluster, access);
+            let list = list_stops(cluster).await?;
+            if let Some(stop) = list.get(id) {
+                answer.released = app.runner.released_on(on, stop, &list.stops).await;
+            }
+            let by = app.runner.user_name();
+            answer.subject = app.runner.lift_stop(on, id, &by, reason.as_deref()).await?;
             if answer
                 .subject
                 .as_ref()
@@ -169,60 +181,6 @@ async fn carry_out(
         }
     }
     Ok(answer)
-}
-
-/// Fails if a runner that does not read the list holds the cluster, and warns if one did last.
-fn unaware_holder(list: &StopList, stop: &Stop) -> Result<Option<String>, Failure> {
-    let Some(who) = &list.unaware_holder else {
-        return Ok(None);
-    };
-    let why = "an earlier release of windlass, which does not obey freezes";
-    if !list.is_held {
-        return Ok(Some(format!(
-            "{who} last worked on this cluster with {why}, and neither do its runbooks"
-        )));
-    }
-    Err(Failure::new(
-        FailureClass::Busy,
-        format!(
-            "stop {} is recorded, but {who} drives the cluster with {why}",
-            stop.id
-        ),
-        "pause that run on its machine, or take it over with `windlass adopt --from cluster --force`",
-    ))
-}
-
-/// What the open runs of this journal and of the replicas have begun.
-async fn unstoppable(app: &App, cluster: &Cluster, access: &ClusterAccess) -> Vec<String> {
-    let mut lines = Vec::new();
-    let elsewhere = app.runner.runs_elsewhere(access).await;
-    // Neither a journal nor the right to read a replica is needed.
-    if let Err(failure) = &elsewhere
-        && failure.cause != FailureCause::PermissionMissing
-    {
-        lines.push(format!(
-            "what the runs of other machines have started: not checked: {failure}"
-        ));
-    }
-    let elsewhere = elsewhere.unwrap_or_default();
-    let elsewhere = elsewhere
-        .into_iter()
-        .map(|it| (it.driver.is_some(), it.state));
-    let mut runs: Vec<_> = elsewhere.collect();
-    if let Ok(Some(journal)) = app.runner.view_if_present() {
-        let is_driven = app.runner.worker().await.is_some();
-        let own = journal.runs_on(cluster.id().as_str()).runs.into_iter();
-        runs.extend(
-            own.filter(|run| run.ended.is_none())
-                .map(|run| (is_driven, run)),
-        );
-    }
-    for (is_driven, run) in &runs {
-        let id = run.run;
-        let left = stops::unstopped(run, *is_driven).into_iter();
-        lines.extend(left.map(|line| format!("run {id:#}: {line}")));
-    }
-    lines
 }
 
 fn report(app: &App, args: &Args, task: &Task, answers: &[NamedAnswer]) -> Outcome {
@@ -262,24 +220,23 @@ fn report(app: &App, args: &Args, task: &Task, answers: &[NamedAnswer]) -> Outco
         ));
     }
     match task {
-        Task::Add(freeze) => {
+        Task::Add(freeze, _) => {
             app.ui.hint(CANNOT_STOP);
-            app.ui.info(&format!(
-                "to lift it: {}",
-                lift_command(app, args, &freeze.id())
-            ));
+            let selector = done().find_map(|(_, answer)| answer.selector.as_deref());
+            let lift = lift_command(app, args, selector, &freeze.id());
+            app.ui.info(&format!("to lift it: {lift}"));
         }
-        Task::Lift(id) if done().all(|(_, answer)| answer.subject.is_none()) => {
+        Task::Lift(id, _) if done().all(|(_, answer)| answer.subject.is_none()) => {
             let message = format!("nothing was lifted: there is no freeze {id}");
             return Err(Failure::not_found(message, "windlass freeze --list"));
         }
-        Task::Lift(_) | Task::List => {}
+        Task::Lift(..) | Task::List => {}
     }
     Ok(Exit::Done)
 }
 
 /// With the options that have chosen the clusters.
-fn lift_command(app: &App, args: &Args, id: &str) -> String {
+fn lift_command(app: &App, args: &Args, selector: Option<&str>, id: &str) -> String {
     let path = |path: &Option<PathBuf>| path.as_ref().map(|it| it.display().to_string());
     let options = [
         ("--file", path(&args.file)),
@@ -288,14 +245,16 @@ fn lift_command(app: &App, args: &Args, id: &str) -> String {
     ];
     let given = |(name, value): (&str, Option<String>)| Some(format!(" {name} {}", quote(value?)));
     let options: String = options.into_iter().filter_map(given).collect();
-    format!("windlass freeze --lift {id}{options}")
+    let cluster = selector.map(|word| format!(" {}", quote(word)));
+    let cluster = cluster.unwrap_or_default();
+    format!("windlass freeze{cluster} --lift {id}{options}")
 }
 
 fn lines(task: &Task, name: &str, answer: &Answer) -> Vec<String> {
     let (subject, other) = match task {
-        Task::Add(_) => ("", "also: "),
+        Task::Add(..) => ("", "also: "),
         Task::List => ("", ""),
-        Task::Lift(_) => ("lifted: ", "still: "),
+        Task::Lift(..) => ("lifted: ", "still: "),
     };
     let line = |word: &str, stop: &Stop| format!("{name}: {word}{}", stops::describe(stop));
     let mut lines: Vec<String> = answer
@@ -304,6 +263,8 @@ fn lines(task: &Task, name: &str, answer: &Answer) -> Vec<String> {
         .map(|stop| line(subject, stop))
         .collect();
     lines.extend(answer.others.iter().map(|stop| line(other, stop)));
+    let released = answer.released.iter();
+    lines.extend(released.map(|what| format!("{name}: released: {what}")));
     if lines.is_empty() {
         lines.push(format!("{name}: no stop"));
     }
@@ -317,6 +278,7 @@ fn object((name, answer): &NamedAnswer) -> Value {
             "cluster": name,
             "freeze": answer.subject.as_ref().map(stops::object),
             "stops": answer.others.iter().map(stops::object).collect::<Vec<_>>(),
+            "released": answer.released,
             "warnings": answer.warnings,
         }),
         Err(failure) => json!({"cluster": name, "error": failure.message}),

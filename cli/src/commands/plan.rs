@@ -47,6 +47,9 @@ pub(crate) struct Args {
     /// List every step with its exact requests
     #[arg(long, global = true)]
     requests: bool,
+    /// Show the plan and digest of a run that passes the freeze with this id
+    #[arg(long, value_name = "ID", global = true)]
+    despite_freeze: Vec<String>,
     #[command(flatten)]
     inherit: InheritArgs,
 }
@@ -107,6 +110,16 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         file,
         leave_out_blocked,
     } = &args.file;
+    let is_for_a_person = matches!(args.subject, Some(CommandTarget::Cluster(_)))
+        && args.out.is_none()
+        && !app.global.is_runbook();
+    if !args.despite_freeze.is_empty() && !is_for_a_person {
+        return Err(Failure::usage(
+            "--despite-freeze is for one run that a person starts, not for a fleet, a file or a \
+             runbook",
+            "leave it out, or give it to `windlass start WORKFLOW`",
+        ));
+    }
     match &args.subject {
         Some(CommandTarget::Cluster(_)) if file.is_some() || *leave_out_blocked => {
             Err(Failure::usage(
@@ -198,7 +211,8 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
         None => failure,
     };
     let prepared = args.inherit.prepare(app, &planner, workflow).await;
-    let prepared = prepared.map_err(explained)?;
+    let mut prepared = prepared.map_err(explained)?;
+    prepared.pass_freezes(&args.despite_freeze)?;
     let PreparedRun { plan, outline, .. } = &prepared;
     match app.ui.format {
         Format::Table if app.global.is_runbook() => app.ui.exact(&prepared.runbook.markdown())?,

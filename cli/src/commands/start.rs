@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use windlass_engine::Timestamp;
 use windlass_runner::report::format;
+use windlass_runner::stops::way_past;
 use windlass_runner::{
     Failure, FailureClass, PreparedRun, StartOptions, Starter, WorkflowInput, ignored_blackout,
 };
@@ -65,6 +66,9 @@ pub(crate) struct Consent {
     /// Why, for the record
     #[arg(long, value_name = "TEXT", global = true)]
     reason: Option<String>,
+    /// Let this one run pass the freeze with this id, for work that can't wait; needs --reason
+    #[arg(long, value_name = "ID", global = true)]
+    despite_freeze: Vec<String>,
     /// Hand the run to the active runner and return at once
     #[arg(long, global = true)]
     detach: bool,
@@ -85,9 +89,33 @@ impl Args {
             consent: consent.clone(),
         }
     }
+
+    fn check_despite_freeze(&self) -> Result<(), Failure> {
+        let Consent {
+            despite_freeze,
+            reason,
+            ..
+        } = &self.consent;
+        if despite_freeze.is_empty() {
+            Ok(())
+        } else if self.plan.is_some() || matches!(self.workflow, Some(CommandTarget::Fleet(_))) {
+            Err(Failure::usage(
+                "--despite-freeze is for one run that a person starts, not for a fleet or a plan file",
+                "name the workflow and its options, on one cluster",
+            ))
+        } else if reason.as_ref().is_none_or(|it| it.trim().is_empty()) {
+            Err(Failure::usage(
+                "--despite-freeze needs a reason",
+                "say why this work can't wait, with --reason",
+            ))
+        } else {
+            Ok(())
+        }
+    }
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    args.check_despite_freeze()?;
     if args.consent.detach {
         require_worker(app).await?;
     }
@@ -103,9 +131,10 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 async fn confirm_and_start(app: &App, args: &Args, proposed: ProposedRun) -> Outcome {
     let ProposedRun {
         starter,
-        prepared,
+        mut prepared,
         drift,
     } = proposed;
+    prepared.pass_freezes(&args.consent.despite_freeze)?;
     starter.refuse_plain_http(&prepared)?;
     let shown = plan::text(
         &plan::with_hints(&prepared.plan, &app.ui.hints),
@@ -116,6 +145,12 @@ async fn confirm_and_start(app: &App, args: &Args, proposed: ProposedRun) -> Out
         },
     );
     app.ui.page(&shown);
+    let now = starter.planner().now();
+    if let Some(options) = way_past(prepared.freezes.iter().filter(|it| it.freezes_at(now))) {
+        app.ui.notice(&format!(
+            "the cluster is frozen; if this work can't wait, start it with {options}"
+        ));
+    }
     let replica = args.consent.replica.options();
     let others = elsewhere::or_none(app, starter.runs_elsewhere(&replica).await);
     let is_asked = app.ui.asks && !args.consent.yes && args.consent.digest.is_none();

@@ -56,6 +56,7 @@ impl Notifier {
             (0..new.len()).for_each(|_| self.ui.ring());
         }
         let of_time = [
+            NotifyEvent::Frozen,
             NotifyEvent::LoginEnding,
             NotifyEvent::WindowEnding,
             NotifyEvent::WindowMissed,

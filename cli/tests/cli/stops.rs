@@ -55,6 +55,16 @@ fn freezes_need_no_journal_add_up_and_are_lifted_one_by_one() {
         "still: frozen by ben",
     );
     assert!(matches!(&*ids(), [left] if *left != first));
+    expect(&ben("freeze sim --list"), 0, "holiday");
+    expect(
+        &ben("freeze sim 2099-12-24 --reason holiday"),
+        0,
+        "sim --lift",
+    );
+    expect(&ben("freeze simm --reason typo"), 4, "leads to sim");
+    expect(&ben("freeze 2099-12-24 --list"), 2, "take no days");
+    let lift = format!("freeze --lift {} --reason {}", ids()[0], "x".repeat(501));
+    expect(&ben(&lift), 2, "more than 500 characters");
     assert!(!cli.path("ben").exists());
 }
 
@@ -137,6 +147,42 @@ fn a_colleague_sees_pauses_and_cancels_the_run_of_another_machine() {
     expect(&ana(&format!("start {update} --yes")), 3, "INC-3");
     expect(&ana("unpause"), 0, "lifted the pause of ben");
     expect(&ben("freeze --list"), 0, "no stop");
+}
+
+#[test]
+fn a_person_starts_one_run_despite_a_freeze_that_they_name() {
+    let cli = CliHarness::new();
+    let sim = Served::at_speed(&cli, "1200", &["--pools", "worker=2"]);
+    let ana = |line: &str| as_person(&cli, &sim, "ana", line);
+    let field = |line: &str, pointer: &str| {
+        let value: Value = serde_json::from_str(&ana(&format!("{line} -o json")).out).unwrap();
+        value.pointer(pointer).unwrap().as_str().unwrap().to_owned()
+    };
+    let id = field("freeze --reason sale", "/0/freeze/id");
+    let update = "cluster-update --to latest --alerts off";
+    let despite = format!("{update} --despite-freeze {id}");
+    let [plain, digest] = [update, &despite].map(|it| field(&format!("plan {it}"), "/digest"));
+    let start = format!("start {despite} --reason CVE-1");
+    for (line, code, text) in [
+        (format!("start {update}"), 3, "with --despite-freeze"),
+        (format!("start {despite} --yes"), 2, "needs a reason"),
+        (format!("{start} --despite-freeze x"), 4, "no freeze x"),
+        (format!("plan {despite} -o runbook"), 2, "for one run"),
+        (format!("{start} --digest {plain}"), 2, "is now"),
+        (
+            format!("{start} --digest {digest}"),
+            3,
+            "release-pool-worker",
+        ),
+        ("history".to_owned(), 0, "despite freeze"),
+        (
+            format!("freeze --lift {id}"),
+            0,
+            "after gate release-pool-worker",
+        ),
+    ] {
+        expect(&ana(&line), code, text);
+    }
 }
 
 #[test]

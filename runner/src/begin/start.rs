@@ -341,6 +341,7 @@ impl Starter {
             seen: text_digest(&options.shown),
             in_fleet: false,
             overrules: prepared.overruled_ids(),
+            despite_freezes: prepared.despite_freezes.clone(),
         };
         let plan = plan_signal(&prepared.plan, approved, &labels, options.file.as_ref())?;
         Ok(match self.mode {

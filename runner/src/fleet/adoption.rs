@@ -223,6 +223,8 @@ impl Runner {
             input,
             revision: state.revision,
             overrules: Vec::new(),
+            freezes: Vec::new(),
+            despite_freezes: Vec::new(),
         }))
     }
 

@@ -402,6 +402,7 @@ impl WorkerPort {
             seen: text_digest(&member.plan),
             in_fleet: true,
             overrules: self.overruled(member, start, prepared),
+            despite_freezes: Vec::new(),
         };
         actions.push(plan_signal(&prepared.plan, approved, &labels, None)?);
         Ok(actions)

@@ -36,7 +36,7 @@ pub struct RunElsewhere {
     pub driver: Option<String>,
     /// Whether a runner has this machine's journal.
     pub is_journal_busy: bool,
-    pub(super) history: Vec<Record>,
+    pub(crate) history: Vec<Record>,
 }
 
 /// What a cluster has beyond this journal.

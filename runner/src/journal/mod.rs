@@ -28,7 +28,7 @@ pub use location::{EtcdLocation, JournalLocation};
 pub(crate) use node_times::node_times;
 pub(crate) use open::{open_for_writing, open_on};
 pub(crate) use plan_signal::{FILE_SIGNAL, file_in};
-pub use plan_signal::{PLAN_SIGNAL, plan_in, start_reason};
+pub use plan_signal::{PLAN_SIGNAL, passed_freezes_in, plan_in, start_reason};
 pub(crate) use plan_signal::{PlanApproval, approval_in};
 pub use reverted::{RevertedChanges, has_leftovers, retain_leftovers};
 pub(crate) use scratch::ScratchFiles;

@@ -1,6 +1,7 @@
 //! Reads the signal that records a run's plan.
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::lease::Stop;
 use windlass_engine::{Event, Json};
 use windlass_workflows::Plan;
 use windlass_workflows::fleet::AppliedFile;
@@ -24,6 +25,9 @@ pub(crate) struct PlanApproval {
     /// The ids of the cluster's stops against this work that they were shown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) overrules: Vec<String>,
+    /// The freezes that do not hold this run, as the cluster had them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) despite_freezes: Vec<Stop>,
 }
 
 /// Records a file that has changed only its run's calendar.
@@ -56,6 +60,11 @@ pub(crate) fn approval_in(event: &Event) -> Option<PlanApproval> {
             .ok()?
             .approved,
     )
+}
+
+/// The freezes in spite of which a person has started the run, if the event carries the plan.
+pub fn passed_freezes_in(event: &Event) -> Vec<Stop> {
+    approval_in(event).map_or_else(Vec::new, |approval| approval.despite_freezes)
 }
 
 /// The reason given to `start`, if the event carries the plan.

@@ -285,6 +285,8 @@ pub(super) async fn plan_with_checks(
         input,
         revision: registry.revision(workflow).unwrap_or(1),
         overrules: Vec::new(),
+        freezes: Vec::new(),
+        despite_freezes: Vec::new(),
     };
     planner.add_stops(&mut prepared).await;
     let other_rules = zone_rules::warning(&prepared.plan, planner.clock.now());

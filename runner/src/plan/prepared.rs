@@ -18,6 +18,10 @@ pub struct PreparedRun {
     pub revision: u32,
     /// The cluster's cancels, rejections and rollbacks of this work. To start it overrules them.
     pub overrules: Vec<Stop>,
+    /// The cluster's freezes that hold it.
+    pub freezes: Vec<Stop>,
+    /// See [`Self::pass_freezes`].
+    pub despite_freezes: Vec<Stop>,
 }
 
 impl PreparedRun {

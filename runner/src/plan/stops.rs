@@ -1,9 +1,10 @@
 //! Shows a cluster's stops in a plan.
 
-use windlass_cluster::lease::StopKind;
+use windlass_cluster::lease::{Stop, StopKind};
 
 use super::planner::Planner;
 use super::prepared::PreparedRun;
+use crate::failure::Failure;
 use crate::stops::{describe, describe_lasting, goal_of, pauses_goal};
 
 impl Planner {
@@ -34,10 +35,8 @@ impl Planner {
         for stop in stops {
             let what = describe(&stop);
             if stop.kind == StopKind::Freeze {
-                warnings.push(format!(
-                    "stop: {what}; nothing disruptive begins in that time, and the dates of this \
-                     plan leave it out"
-                ));
+                warnings.push(freeze_warning(&stop));
+                prepared.freezes.push(stop);
             } else if stop.holds_goal(&goal) {
                 warnings.push(format!("stop: {what}; to start overrules that"));
                 prepared.overrules.push(stop);
@@ -50,4 +49,45 @@ impl Planner {
             }
         }
     }
+}
+
+impl PreparedRun {
+    /// Lets this run pass the freezes with these ids. The digest covers that, but the input does not
+    /// have it, so no file, fleet or later run can take it over.
+    pub fn pass_freezes(&mut self, ids: &[String]) -> Result<(), Failure> {
+        for id in ids {
+            if self.despite_freezes.iter().any(|freeze| freeze.id == *id) {
+                continue;
+            }
+            let Some(place) = self.freezes.iter().position(|freeze| freeze.id == *id) else {
+                return Err(Failure::not_found(
+                    format!("--despite-freeze: this plan has found no freeze {id} on the cluster"),
+                    "windlass freeze --list",
+                ));
+            };
+            let freeze = self.freezes.remove(place);
+            let plan = &mut self.plan;
+            let held = freeze_warning(&freeze);
+            plan.warnings.retain(|warning| *warning != held);
+            let what = describe(&freeze);
+            let warning = format!("stop: {what}; this run goes on in spite of it");
+            plan.warnings.insert(0, warning);
+            // A freeze that is lifted and given again has the same id.
+            let since = freeze.since.map(|at| format!(" of {}", at.to_rfc3339()));
+            let line = format!("despite freeze {id}{}", since.unwrap_or_default());
+            plan.facts.push(line.clone());
+            plan.scope.lines.push(line);
+            plan.digest = plan.digest_of_content();
+            self.outline.facts.push(("despite".to_owned(), what));
+            self.despite_freezes.push(freeze);
+        }
+        Ok(())
+    }
+}
+
+fn freeze_warning(freeze: &Stop) -> String {
+    format!(
+        "stop: {}; nothing disruptive begins in that time, and the dates of this plan leave it out",
+        describe(freeze)
+    )
 }

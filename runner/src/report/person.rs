@@ -11,6 +11,7 @@ use crate::report::suggestion::Suggestion;
 use crate::report::unfinished::Alarm;
 use crate::run::model::RunModel;
 use crate::run::state::{Need, RunState};
+use crate::stops::ForgottenFreeze;
 use crate::{labels, local_time};
 
 /// A planned gate that has no approval yet.
@@ -120,5 +121,6 @@ fn reason(run: &RunModel, now: Timestamp) -> Option<String> {
         Need::Stuck | Need::Overdue => trouble()?,
         Need::ClusterFailed => format!("{} has failed", run.failed_clusters().next()?.0.name),
         Need::Warning => run.watch.warnings.first()?.text.clone(),
+        Need::Freeze => ForgottenFreeze::of(run, now)?.to_string(),
     })
 }

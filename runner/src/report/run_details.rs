@@ -122,7 +122,8 @@ impl<'a> RunDetails<'a> {
             let effect = format!("lifts the freeze of {}", freeze.by);
             adviser.option(Suggestion::LiftFreeze(&freeze.id), &effect)
         });
-        options.splice(..0, lifts);
+        let past = stops::way_past_run(self.run, self.now).map(RunOption::plain);
+        options.splice(..0, lifts.chain(past));
     }
 
     /// One line for each temporary change that another actor has undone.

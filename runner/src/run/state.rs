@@ -10,6 +10,7 @@ use crate::owner::RunStanding;
 use crate::report::cause::StepTrouble;
 use crate::report::schedule::RunSchedule;
 use crate::report::watch::WatchStatus;
+use crate::stops::ForgottenFreeze;
 
 /// Where several apply, a run has the first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -71,6 +72,8 @@ pub enum Need {
     Overdue,
     ClusterFailed,
     Warning,
+    /// A freeze without an end is about to cost it a window.
+    Freeze,
 }
 
 impl Need {
@@ -91,6 +94,7 @@ impl Need {
             Self::Overdue => "overdue",
             Self::ClusterFailed => "cluster-failed",
             Self::Warning => "warning",
+            Self::Freeze => "freeze",
         }
     }
 
@@ -111,6 +115,7 @@ impl Need {
             Self::Overdue => "look at its overdue step",
             Self::ClusterFailed => "retry or skip a failed cluster",
             Self::Warning => "read its warning",
+            Self::Freeze => "lift the freeze, or lose the window",
         }
     }
 }
@@ -267,7 +272,8 @@ impl RunModel {
         if self.found_overtaking.is_some() {
             return Some(Need::Overtaken);
         }
-        state.need()
+        let forgotten = || ForgottenFreeze::of(self, now).map(|_| Need::Freeze);
+        state.need().or_else(forgotten)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::OnceLock;
 
 use windlass_cluster::lease::{self, MAX_STOP_TEXT, MAX_STOPS, Stop, StopKind, StopList};
+use windlass_cluster::views::Infrastructure;
 use windlass_cluster::{CallError, Cluster};
 use windlass_engine::Timestamp;
 use windlass_engine::secrets::scrub;
@@ -35,10 +36,7 @@ impl Freeze {
         if self.reason.trim().is_empty() {
             return Err(Failure::usage("the reason is empty", "say why"));
         }
-        if self.reason.chars().count() > MAX_STOP_TEXT {
-            let message = format!("the reason has more than {MAX_STOP_TEXT} characters");
-            return Err(Failure::usage(message, "shorten it"));
-        }
+        refuse_long(&self.reason)?;
         if self.until.is_some_and(|until| until <= now) {
             let message = format!("nothing was frozen: {} is in the past", self.dates);
             return Err(Failure::usage(message, "correct the dates"));
@@ -47,10 +45,37 @@ impl Freeze {
     }
 }
 
+/// The lease is transferred with each renewal.
+fn refuse_long(reason: &str) -> Result<(), Failure> {
+    if reason.chars().count() > MAX_STOP_TEXT {
+        let message = format!("the reason has more than {MAX_STOP_TEXT} characters");
+        return Err(Failure::usage(message, "shorten it"));
+    }
+    Ok(())
+}
+
+/// No run reads the list of a hosted cluster. A freeze is the last resort, so a doubt lets it go on.
+async fn refuse_hosted(cluster: &Cluster) -> Result<(), Failure> {
+    match cluster.get::<Infrastructure>(None, "cluster").await {
+        Ok(Some(it)) if it.status.control_plane_topology == "External" => Err(Failure::usage(
+            "nothing was frozen: this is a hosted cluster, and its runs read only the stops of its \
+             management cluster",
+            "log in to the management cluster, and repeat the command there; that freezes all of \
+             its hosted clusters",
+        )),
+        Ok(_) => Ok(()),
+        Err(error) => {
+            tracing::debug!(%error, "can't tell whether the cluster is hosted");
+            Ok(())
+        }
+    }
+}
+
 /// Returns the entry as the cluster has it.
 pub async fn add_freeze(cluster: &Cluster, freeze: &Freeze) -> Result<Stop, Failure> {
     let now = cluster.time();
     freeze.check(now)?;
+    refuse_hosted(cluster).await?;
     let stop = Stop {
         id: freeze.id(),
         kind: StopKind::Freeze,
@@ -112,15 +137,17 @@ impl Runner {
         &self,
         (cluster, access): (&Cluster, &ClusterAccess),
         id: &str,
+        by: &str,
         reason: Option<&str>,
     ) -> Result<Option<Stop>, Failure> {
+        reason.map_or(Ok(()), refuse_long)?;
         let list = list_stops(cluster).await?;
         let Some(stop) = list.get(id) else {
             return Ok(None);
         };
         self.refuse_to_lift((cluster, access), &list, stop).await?;
         let reason = reason.map(scrub);
-        let lifted = lease::lift_stop(cluster, id, &self.user_name(), reason.as_deref()).await;
+        let lifted = lease::lift_stop(cluster, id, by, reason.as_deref()).await;
         lifted.map_err(|error| unreached("the stop may still hold", &error))?;
         Ok(Some(stop.clone()))
     }

@@ -8,7 +8,9 @@ use tokio::sync::watch;
 use windlass_cluster::lease::{self, StopList};
 use windlass_cluster::{CallError, Cluster};
 use windlass_engine::control::Request;
-use windlass_engine::{Event, Pause, PendingWrite, Permission, RunId, Timestamp, WorkerHandle};
+use windlass_engine::{
+    Effect, Event, Pause, PendingWrite, Permission, RunId, Timestamp, WorkerHandle,
+};
 
 use super::{RunWord, describe};
 
@@ -144,22 +146,48 @@ impl StopKeeper {
         let list = self.list.borrow().clone();
         let word = self.runs.borrow().get(&write.run).cloned();
         let word = word.unwrap_or_else(|| Box::new(RunWord::new(write.run)));
-        permission(&word, &list, write.disrupts, self.cluster.time())
+        permission(&word, &list, WriteKind::of(write), self.cluster.time())
     }
 }
 
-fn permission(word: &RunWord, list: &StopList, disrupts: bool, now: Timestamp) -> Permission {
+/// What a freeze does to a write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WriteKind {
+    Free,
+    /// Only the workflow knows whether it must be finished, so that has to hear of the freeze first.
+    Deletes,
+    Disrupts,
+}
+
+impl WriteKind {
+    fn of(write: &PendingWrite) -> Self {
+        match write.class {
+            _ if write.disrupts => Self::Disrupts,
+            Effect::Guarded | Effect::Once => Self::Deletes,
+            Effect::Observe | Effect::Declare | Effect::Irreversible => Self::Free,
+        }
+    }
+}
+
+fn permission(word: &RunWord, list: &StopList, write: WriteKind, now: Timestamp) -> Permission {
     let stops = word.amended(list, now);
     if let Some(Request { by, reason, .. }) = word.cancel_request(&stops) {
         return Permission::Stopped { by, reason };
     }
     let pauses = word.unheard_pauses(&stops, now);
-    let freeze = stops.iter().find(|stop| disrupts && stop.freezes_at(now));
+    let is_known = word.knows_freezes(&stops, now);
+    let is_held = match write {
+        WriteKind::Free => false,
+        WriteKind::Deletes => !is_known,
+        WriteKind::Disrupts => true,
+    };
+    let freezes = word.freezes(&stops, now);
+    let freeze = freezes.iter().find(|stop| is_held && stop.freezes_at(now));
     if let Some(stop) = pauses.first().or(freeze) {
         return Permission::Postponed(describe(stop));
     }
     // Only the workflow knows whether the step would run into a freeze that is announced.
-    if disrupts && !word.knows_freezes(&stops, now) {
+    if write == WriteKind::Disrupts && !is_known {
         return Permission::Postponed("the cluster's freezes have just changed".to_owned());
     }
     Permission::Granted
@@ -172,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_freeze_holds_only_disruptions_and_a_pause_every_write_of_its_run() {
+    fn a_new_freeze_holds_deletions_and_disruptions_and_a_pause_every_write_of_its_run() {
         let [ours, other] = ["a", "b"].map(|key| RunId::of_key("test", key));
         let answers = |kind, run| {
             let stop = Stop {
@@ -184,17 +212,17 @@ mod tests {
                 stops: vec![stop],
                 ..StopList::default()
             };
-            [false, true].map(|disrupts| {
+            [WriteKind::Free, WriteKind::Deletes, WriteKind::Disrupts].map(|write| {
                 let word = RunWord::new(ours);
-                let answer = permission(&word, &list, disrupts, Timestamp::default());
+                let answer = permission(&word, &list, write, Timestamp::default());
                 let is_stopped = matches!(answer, Permission::Stopped { .. });
                 (answer == Permission::Granted, is_stopped)
             })
         };
         let [goes, waits, ends] = [(true, false), (false, false), (false, true)];
-        assert_eq!(answers(StopKind::Freeze, None), [goes, waits]);
-        assert_eq!(answers(StopKind::Pause, Some(ours)), [waits, waits]);
-        assert_eq!(answers(StopKind::Pause, Some(other)), [goes, goes]);
-        assert_eq!(answers(StopKind::Cancel, Some(ours)), [ends, ends]);
+        assert_eq!(answers(StopKind::Freeze, None), [goes, waits, waits]);
+        assert_eq!(answers(StopKind::Pause, Some(ours)), [waits; 3]);
+        assert_eq!(answers(StopKind::Pause, Some(other)), [goes; 3]);
+        assert_eq!(answers(StopKind::Cancel, Some(ours)), [ends; 3]);
     }
 }

@@ -4,8 +4,10 @@
 //! what people have said to the run goes onto the list, and what the list holds against the run goes
 //! into its history. A runner does that all the time (`keeper`), and a command once (`steer`).
 
+mod announce;
 mod fleet;
 mod freeze;
+mod frozen_run;
 mod goal;
 mod keeper;
 mod last_run;
@@ -17,7 +19,9 @@ mod text;
 mod withdrawn;
 mod word;
 
+pub use announce::{CANNOT_STOP, unaware_holder};
 pub use freeze::{Freeze, add_freeze, list_stops};
+pub use frozen_run::{ForgottenFreeze, way_past, way_past_run};
 pub use goal::goal_of;
 pub(crate) use goal::pauses_goal;
 pub(crate) use keeper::StopKeeper;

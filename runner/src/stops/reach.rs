@@ -1,43 +1,79 @@
 //! What a stop does not reach.
 
-use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::card::ClusterActivity;
 use windlass_activities::openshift::pool::AwaitPool;
+use windlass_activities::openshift::round::AwaitRound;
 use windlass_cluster::PoolName;
 use windlass_engine::{OpenCommand, OpenRun};
 
 use super::goal::{UPDATE, goal_of};
-use crate::drive::open_pool::open_pool_warning;
+use crate::drive::open_pool::{open_pool_warning, pool_in_doubt};
 use crate::steer::reschedule::under_way;
 
-/// One line for each thing that goes on in spite of a stop. Only a runner closes a pool.
+/// One line for each thing that goes on in spite of a stop. Only a runner closes a pool, and one that
+/// is active may have lost its login, so each open pool comes with the command that pauses it.
 pub fn unstopped(run: &OpenRun, is_driven: bool) -> Vec<String> {
-    let whole = rolling_pool(run);
+    let whole = open_step::<AwaitPool>(run).filter(|_| is_update(run));
+    let round = open_step::<AwaitRound>(run);
+    let own_lines = [whole.as_ref().map(|it| it.1), round.as_ref().map(|it| it.1)];
     let mut begun = under_way(run);
-    begun.retain(|work| whole.as_ref().is_none_or(|(_, summary)| summary != work));
+    begun.retain(|work| !own_lines.contains(&Some(work.as_str())));
     let begun = begun.iter().map(|work| format!("can't be stopped: {work}"));
     let mut lines: Vec<String> = begun.collect();
-    if !is_driven {
-        lines.extend(open_pool_warning(run));
-        lines.extend(whole.map(|(pool, _)| {
+    if let Some((AwaitRound { seen, .. }, _)) = &round
+        && !seen.under_way.is_empty()
+    {
+        let pool = &seen.pool;
+        lines.push(format!(
+            "nodes of pool {pool} that have started will finish"
+        ));
+    }
+    if is_driven {
+        lines.extend(pool_in_doubt(run).map(|pool| {
             format!(
-                "no runner is active, so pool {pool} goes on rolling; to stop it: oc patch \
-                 mcp/{pool} --type merge -p '{{\"spec\":{{\"paused\":true}}}}'"
+                "a round of pool {pool} has opened, and the nodes that it chooses will finish; {}",
+                unless_closed(&pool)
             )
         }));
+    } else {
+        lines.extend(open_pool_warning(run));
     }
+    lines.extend(whole.map(|(AwaitPool { pool, .. }, _)| {
+        if is_driven {
+            format!("pool {pool} is rolling; {}", unless_closed(&pool))
+        } else {
+            let pause = pause_command(&pool);
+            format!("no runner is active, so pool {pool} goes on rolling; to stop it: {pause}")
+        }
+    }));
     lines
 }
 
-/// The pool that an update lets roll as a whole, and the step that waits for it.
-fn rolling_pool(run: &OpenRun) -> Option<(PoolName, &str)> {
-    let is_update = goal_of(&run.workflow, &run.input) == UPDATE;
+fn unless_closed(pool: &PoolName) -> String {
+    format!(
+        "its runner pauses it, unless that has lost its login or connection. If the pool is not \
+         paused in a minute: {}",
+        pause_command(pool)
+    )
+}
+
+fn pause_command(pool: &PoolName) -> String {
+    format!("oc patch mcp/{pool} --type merge -p '{{\"spec\":{{\"paused\":true}}}}'")
+}
+
+/// Other workflows let a rollout finish.
+fn is_update(run: &OpenRun) -> bool {
+    goal_of(&run.workflow, &run.input) == UPDATE
+}
+
+/// With its summary.
+fn open_step<A: ClusterActivity>(run: &OpenRun) -> Option<(A, &str)> {
     run.open.values().find_map(|open| {
         let OpenCommand::Activity(step) = open else {
             return None;
         };
-        let waits = is_update && step.name == AwaitPool::NAME.as_str();
-        let AwaitPool { pool, .. } = waits.then(|| step.input.to().ok())??;
-        Some((pool, step.summary.as_str()))
+        let input = (step.name == A::NAME.as_str()).then(|| step.input.to().ok())??;
+        Some((input, step.summary.as_str()))
     })
 }
 
@@ -49,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pool_that_rolls_as_a_whole_is_stopped_only_by_a_runner() {
+    fn a_pool_that_rolls_as_a_whole_comes_with_the_command_that_pauses_it() {
         let lines = |workflow: &str, is_driven| {
             let events = [
                 json!({"RunStarted": {
@@ -70,7 +106,8 @@ mod tests {
             let history: Vec<Record> = (1..).zip(events).map(record).collect();
             unstopped(&OpenRun::fold(&history).unwrap(), is_driven).join("\n")
         };
-        assert_eq!(lines("eus-update", true), "");
+        let driven = lines("eus-update", true);
+        assert!(driven.contains("lost its login") && driven.contains("oc patch mcp/worker"));
         assert!(lines("eus-update", false).contains("oc patch mcp/worker"));
         assert_eq!(
             lines("sdn-to-ovn", true),

@@ -9,6 +9,7 @@ use windlass_engine::{Clock, Event, OpenRun, Pause, Record, RunId};
 
 use super::RunWord;
 use super::freeze::{add_stop, unreached};
+use super::word::cut;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::owner::{RunLook, RunStanding, StopRoute};
@@ -145,8 +146,9 @@ impl Runner {
             let is_needless = state()?.paused.is_none() && came_unpaused(&self.history(run)?);
             let mut delivery = None;
             if let Some((cluster, stop)) = queued.filter(|_| of_other.is_some()) {
-                let reason = request.reason.as_deref();
-                let lifted = lease::lift_stop(cluster, &stop.id, &request.by, reason).await;
+                let reason = request.reason.as_deref().map(cut);
+                let lifted =
+                    lease::lift_stop(cluster, &stop.id, &request.by, reason.as_deref()).await;
                 lifted.map_err(|error| unreached("your pause may still hold", &error))?;
             } else if !is_needless && (of_other.is_none() || only_own.is_none()) {
                 delivery = Some(self.send(request, clock).await?);

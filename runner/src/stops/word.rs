@@ -62,6 +62,8 @@ pub(crate) struct RunWord {
     obeyed: BTreeSet<String>,
     /// The ids of those that a person has lifted or overruled for this run.
     lifted: BTreeSet<String>,
+    /// The freezes in spite of which a person has started it.
+    passed: Vec<Stop>,
     told: Told,
     /// Its present pause, in the words in which that was given.
     pause: Option<Stop>,
@@ -80,6 +82,7 @@ impl RunWord {
             left: Vec::new(),
             obeyed: BTreeSet::new(),
             lifted: BTreeSet::new(),
+            passed: Vec::new(),
             told: Told::default(),
             pause: None,
             is_ending: false,
@@ -149,6 +152,7 @@ impl RunWord {
         } else if let Some(approval) = approval_in(event) {
             self.has_plan = true;
             self.lifted.extend(approval.overrules);
+            self.passed = approval.despite_freezes;
             let mut rollback = self.own.iter_mut();
             let rollback = rollback.find(|stop| stop.kind == StopKind::Rollback);
             if let Some((stop, reason)) = rollback.zip(approval.reason) {
@@ -323,15 +327,22 @@ impl RunWord {
         })
     }
 
+    /// Those that hold the run, or will. It is told of no others.
+    pub(super) fn freezes(&self, stops: &[Stop], now: Timestamp) -> Vec<Stop> {
+        let mut freezes = freezes(stops, now);
+        freezes.retain(|freeze| !self.passed.iter().any(|it| is_same_freeze(it, freeze)));
+        freezes
+    }
+
     /// Whether the run knows of these freezes, and of no others.
     pub(crate) fn knows_freezes(&self, stops: &[Stop], now: Timestamp) -> bool {
-        freezes(stops, now) == freezes(&self.told.freezes.freezes, now)
+        self.freezes(stops, now) == freezes(&self.told.freezes.freezes, now)
     }
 
     /// What holds the run or will, beyond what its state shows.
     pub(crate) fn other_stops(&self, list: &StopList, now: Timestamp) -> Vec<Stop> {
         let all = self.amended(list, now);
-        let mut stops = freezes(&all, now);
+        let mut stops = self.freezes(&all, now);
         stops.extend(self.unheard_end(&all).cloned());
         stops.extend(self.unheard_pauses(&all, now));
         stops
@@ -377,7 +388,7 @@ impl RunWord {
         let told = Told {
             freezes: Freezes {
                 lease: list.lease.clone(),
-                freezes: freezes(&stops, now),
+                freezes: self.freezes(&stops, now),
             },
             queued,
             lifted: list.last_lift.clone().filter(names_ours),
@@ -399,6 +410,15 @@ fn freezes(stops: &[Stop], now: Timestamp) -> Vec<Stop> {
     freezes
 }
 
+/// Its end may have moved. One that is lifted and given again has the same id, but a later start.
+fn is_same_freeze(one: &Stop, other: &Stop) -> bool {
+    let until = other.until;
+    Stop {
+        until,
+        ..one.clone()
+    } == *other
+}
+
 /// Whether both are the same person's pause of one run, for the same reason.
 pub(super) fn repeats(stop: &Stop, other: &Stop) -> bool {
     let is_pause = |it: &Stop| it.kind == StopKind::Pause && it.run == stop.run;
@@ -416,7 +436,7 @@ fn entry(id: String, kind: StopKind, run: RunId, by: &str, reason: &str) -> Stop
     }
 }
 
-fn cut(reason: &str) -> String {
+pub(super) fn cut(reason: &str) -> String {
     reason.chars().take(MAX_STOP_TEXT).collect()
 }
 

@@ -12,6 +12,7 @@ use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::suggestion::Suggestion;
 use windlass_runner::report::{format, login};
 use windlass_runner::run::model::RunModel;
+use windlass_runner::stops::ForgottenFreeze;
 
 use super::notice::{Need, Notice, NotifyEvent, explain_command, is_of_open_step, needs};
 
@@ -27,6 +28,9 @@ const REMINDERS: [Duration; 2] = [Duration::from_secs(12 * 3600), Duration::from
 
 /// In the key of a missed window.
 const MISSED: &str = "/missed/";
+
+/// In the key of a window that a freeze takes.
+const FROZEN: &str = "/frozen/";
 
 pub(super) struct Attention<'a> {
     watched: &'a RunModel,
@@ -52,6 +56,7 @@ impl<'a> Attention<'a> {
             attention.add_window_end();
             attention.add_warnings();
             attention.add_login_end();
+            attention.add_forgotten_freeze();
         }
         attention
     }
@@ -87,6 +92,8 @@ impl<'a> Attention<'a> {
             || is_of_open_step(self.watched, key)
             // A miss is seen before it is recorded, and in between for a moment not at all.
             || key.contains(MISSED)
+            // The wait for a freeze is renewed each day.
+            || key.contains(FROZEN)
     }
 
     /// One outage lasts until a worker resumes the run, the run gets a step further, or a reminder
@@ -150,6 +157,18 @@ impl<'a> Attention<'a> {
         } else {
             self.lasting.push(key);
         }
+    }
+
+    fn add_forgotten_freeze(&mut self) {
+        let Some(forgotten) = ForgottenFreeze::of(self.watched, self.now) else {
+            return;
+        };
+        let run = self.watched.view.state.run;
+        let [text, next] = [forgotten.to_string(), forgotten.lift_command()];
+        self.needs.push(Need {
+            key: format!("{run}{FROZEN}{}", forgotten.window.ends.as_micros()),
+            notice: Notice::new(NotifyEvent::Frozen, self.watched, &text, &next),
+        });
     }
 
     fn add_missed_window(&mut self) {

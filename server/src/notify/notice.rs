@@ -48,10 +48,12 @@ pub enum NotifyEvent {
     Warning,
     /// The runner's login ends before the run's next work does.
     LoginEnding,
+    /// A freeze without an end is about to cost the run a window.
+    Frozen,
 }
 
 impl NotifyEvent {
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::Gate,
         Self::Parked,
         Self::Stuck,
@@ -68,6 +70,7 @@ impl NotifyEvent {
         Self::ClusterFailed,
         Self::Warning,
         Self::LoginEnding,
+        Self::Frozen,
     ];
 
     pub const fn as_str(self) -> &'static str {
@@ -88,6 +91,7 @@ impl NotifyEvent {
             Self::ClusterFailed => "cluster-failed",
             Self::Warning => "warning",
             Self::LoginEnding => "login-ending",
+            Self::Frozen => "frozen",
         }
     }
 }

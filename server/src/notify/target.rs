@@ -109,6 +109,7 @@ const fn type_and_title(event: NotifyEvent) -> (&'static str, &'static str) {
         NotifyEvent::ClusterFailed => ("windlass.fleet.cluster_failed", "Cluster failed"),
         NotifyEvent::Warning => ("windlass.watch.warning", "Warning"),
         NotifyEvent::LoginEnding => ("windlass.login.ending", "Login ends soon"),
+        NotifyEvent::Frozen => ("windlass.run.frozen", "Still frozen"),
         NotifyEvent::TakenOver => ("windlass.run.taken_over", "Run taken over"),
         NotifyEvent::Wave => ("windlass.wave.started", "Wave started"),
         NotifyEvent::Interference => ("windlass.run.interference", "Interference"),

@@ -29,9 +29,19 @@ struct Act {
     gate: Option<String>,
     /// When its work began; `None` if it finishes what an earlier act began.
     began: Option<Moment>,
-    /// Whether neither windows nor freezes hold it: it disrupts nothing, or must be finished.
-    is_exempt: bool,
+    held_by: HeldBy,
     is_foreign: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum HeldBy {
+    WindowsAndFreezes,
+    /// It only deletes what is no longer in use.
+    Freezes,
+    /// A new run finishes what an earlier one has left half done.
+    Windows,
+    /// It disrupts nothing, or must be finished.
+    Nothing,
 }
 
 /// Judges the acts in the run's time. `writes` are those of that time.
@@ -41,16 +51,23 @@ pub(crate) fn judge(
     writes: &[Write<'_>],
     findings: &mut Findings,
 ) {
+    let earlier = || {
+        let mut all = evidence.writes();
+        all.retain(|write| write.when.surely_precedes(run.began));
+        all
+    };
     let mut acts = match run.start.workflow.as_str() {
         "hosted-etcd-restore" => of_etcd_restore(run, writes),
-        "hosted-etcd-replace" => deleted_members(writes),
+        "hosted-etcd-replace" => deleted_members(writes, &earlier()),
+        "sdn-to-ovn" | "ovn-to-sdn" | "kuryr-to-ovn" => clean_up(writes),
         "hosted-move" => of_move(run, writes),
         "hosted-restore" => {
             let gate = format!(
                 "destroy-{}",
                 run.start.hosted.as_deref().unwrap_or_default()
             );
-            Vec::from_iter(deleted_cluster(run, writes, &gate))
+            let deletion = deleted_cluster(run, writes, &gate);
+            Vec::from_iter(deletion.map(|act| act.finishing_if(is_half_restored(&earlier()))))
         }
         _ => Vec::new(),
     };
@@ -76,7 +93,7 @@ impl Act {
             at: when.at,
             gate: None,
             began: Some(when),
-            is_exempt: false,
+            held_by: HeldBy::WindowsAndFreezes,
             is_foreign: false,
         }
     }
@@ -94,7 +111,14 @@ impl Act {
     }
 
     fn at_any_time(mut self) -> Self {
-        self.is_exempt = true;
+        self.held_by = HeldBy::Nothing;
+        self
+    }
+
+    fn finishing_if(mut self, is_half_done: bool) -> Self {
+        if is_half_done {
+            self.held_by = HeldBy::Windows;
+        }
         self
     }
 
@@ -107,16 +131,16 @@ impl Act {
         if self.gate.is_some() {
             run.gates.require(self.gate.as_slice(), self.at)?;
         }
-        let word = run.may_cause(self.began, self.gate.as_deref())?;
+        let mut word = run.may_cause(self.began, self.gate.as_deref())?;
         run.has_not_ended(self.at.into())?;
-        if self.is_exempt {
-            return Ok(word);
+        if matches!(self.held_by, HeldBy::WindowsAndFreezes | HeldBy::Freezes) {
+            let began = self.began.unwrap_or(self.at.into());
+            word = word.and(run.stops.may_disrupt(began)?);
         }
-        let word = word.and(
-            run.stops
-                .may_disrupt(self.began.unwrap_or(self.at.into()))?,
-        );
-        Ok(word.and(run.window(self.at, self.began, Step::Other, &self.what)?))
+        if matches!(self.held_by, HeldBy::WindowsAndFreezes | HeldBy::Windows) {
+            word = word.and(run.window(self.at, self.began, Step::Other, &self.what)?);
+        }
+        Ok(word)
     }
 }
 
@@ -161,11 +185,45 @@ fn of_etcd_restore(run: &Decisions<'_>, writes: &[Write<'_>]) -> Vec<Act> {
     acts
 }
 
-fn deleted_members(writes: &[Write<'_>]) -> Vec<Act> {
+/// The host network policies that are in the way of a migration, and the old plugin's namespace.
+fn clean_up(writes: &[Write<'_>]) -> Vec<Act> {
+    let deletions = writes.iter().filter(|write| write.is_deletion());
+    let acts = deletions.filter_map(|write| {
+        let namespace = write.name_in("namespaces");
+        let name = (namespace.filter(|name| name.starts_with("openshift-")))
+            .or(write.name_in("nodenetworkconfigurationpolicies"))?;
+        Some(Act {
+            held_by: HeldBy::Freezes,
+            ..Act::of(format!("the deletion of {name}"), write)
+        })
+    });
+    acts.collect()
+}
+
+/// Whether the hosted cluster was deleted, and has not been unpaused since.
+fn is_half_restored(earlier: &[Write<'_>]) -> bool {
+    let mut writes = earlier.iter().filter(|it| it.is_to(&["hostedclusters"]));
+    let last = writes.rfind(|write| {
+        write.is_deletion() || write.sets("/spec/pausedUntil") == Some(&Value::Null)
+    });
+    last.is_some_and(Write::is_deletion)
+}
+
+/// Whether the member's volume was deleted, and its pod not since.
+fn is_half_replaced(earlier: &[Write<'_>], member: &str) -> bool {
+    let claim = format!("data-{member}");
+    let is_claim = |write: &Write<'_>| write.name_in("persistentvolumeclaims") == Some(&claim);
+    let mut deletions = earlier.iter().filter(|write| write.is_deletion());
+    let last = deletions.rfind(|write| is_claim(write) || write.name_in("pods") == Some(member));
+    last.is_some_and(is_claim)
+}
+
+fn deleted_members(writes: &[Write<'_>], earlier: &[Write<'_>]) -> Vec<Act> {
     let deletions = writes.iter().filter(|write| write.is_deletion());
     let acts = deletions.filter_map(|write| {
         let member = (write.name_in("persistentvolumeclaims")?).strip_prefix("data-")?;
         let act = Act::of(format!("the deletion of the volume of {member}"), write);
+        let act = act.finishing_if(is_half_replaced(earlier, member));
         Some(act.behind(format!("delete-member-{member}")))
     });
     acts.collect()
@@ -250,6 +308,8 @@ fn kicks(run: &Decisions<'_>, evidence: &Evidence, writes: &[Write<'_>]) -> Vec<
     let command = writes.iter().find(|write| {
         write.path.ends_with("/exec") && (write.mentions("kick") || write.mentions("leave"))
     });
+    let earlier = evidence.kicks.iter().filter(|(at, _)| *at < run.began.at);
+    let is_half_kicked = !earlier.count().is_multiple_of(2);
     let all = evidence.kicks.iter();
     let all = all.filter(|(at, _)| run.contains((*at).into()));
     let acts = all.enumerate().map(|(index, (at, server))| {
@@ -257,7 +317,7 @@ fn kicks(run: &Decisions<'_>, evidence: &Evidence, writes: &[Write<'_>]) -> Vec<
         let act = Act::new(format!("the kick of server {server}"), (*at).into());
         let act = act.behind(gate.unwrap_or("kick-NODE"));
         match index {
-            0 => act.begun(command.map(|write| write.when)),
+            0 => (act.begun(command.map(|write| write.when))).finishing_if(is_half_kicked),
             _ => act.begun(None).at_any_time(),
         }
     });

@@ -75,6 +75,8 @@ pub struct Start {
     pub rule: Option<Rule>,
     /// Whether a timer or a pipeline started it. Only a person's start overrules a stop.
     pub is_unattended: bool,
+    /// The ids of the freezes that the person named. They pass only those that were given by then.
+    pub despite_freezes: Vec<String>,
 }
 
 impl Start {
@@ -120,7 +122,7 @@ pub enum Word {
     ChangeHours(Option<Hours>),
     /// Approves the newest calendar.
     ApproveHours,
-    /// Holds every disruption and irreversible write of any run. Without `until`, it must be lifted.
+    /// Holds every disruption, deletion and irreversible write. Without `until`, it must be lifted.
     Freeze {
         id: String,
         since: Option<DateTime<Utc>>,

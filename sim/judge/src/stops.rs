@@ -136,9 +136,11 @@ impl<'a> Stops<'a> {
         self.despite(stops.into_iter().flatten(), when)
     }
 
-    /// Whether no freeze holds a write that disrupts or can't be undone.
+    /// Whether no freeze holds a write of the last run that disrupts, deletes or can't be undone.
     pub(crate) fn may_disrupt(self, when: Moment) -> Ruling {
         let mut freezes = BTreeMap::new();
+        // Where each was given that has not been lifted. To repeat the command changes nothing.
+        let mut given = BTreeMap::new();
         for (index, said, word) in self.words() {
             if let Word::Freeze { id, since, until } = word
                 && said.may_precede(when)
@@ -151,7 +153,20 @@ impl<'a> Stops<'a> {
                 && said.may_precede(when)
             {
                 freezes.remove(id);
+                given.remove(id);
             }
+            if let Word::Freeze { id, .. } = word
+                && said.may_precede(when)
+            {
+                given.entry(id).or_insert(index);
+            }
+        }
+        let last = self.starts().pop();
+        if let Some((began, (_, start))) = last.and_then(|it| Some((it, self.entries[it].start()?)))
+            && !start.is_unattended
+        {
+            let was_seen = |id: &String| given.get(id).is_some_and(|index| *index < began);
+            freezes.retain(|id, _| !(start.despite_freezes.contains(id) && was_seen(id)));
         }
         self.despite(freezes.into_values(), when)
     }

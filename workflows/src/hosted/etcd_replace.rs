@@ -80,6 +80,10 @@ async fn hosted_etcd_replace(
         .relying_on(&[Rank::HostedPause], || member.pause_operator());
 
     let first = member.check().await?;
+    let claim = first.member(name).and_then(|it| it.claim.as_ref());
+    if claim.is_some_and(|claim| claim.terminating) {
+        run.finish_earlier_work();
+    }
     run.settings
         .refuse_interference(&run, HostedChange::EtcdRepair)
         .await?;
@@ -184,7 +188,7 @@ impl<'a> Member<'a> {
         if let Some(uid) = claim.or_ask("delete-claim").await? {
             let member = self.id.clone();
             let pod = DeleteEtcdPod { member, uid };
-            run.step(pod).or_ask("delete-pod").await?;
+            run.step(pod).finishes().or_ask("delete-pod").await?;
         }
         let healthy = await_healthy(run, AwaitEtcdHealthy::of(cluster)).await?;
         run.mark_reverted(key);

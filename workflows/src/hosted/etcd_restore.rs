@@ -104,6 +104,7 @@ async fn hosted_etcd_restore(run: Run, input: HostedEtcdRestore) -> WorkflowResu
     let outage = outage.ready(Basis::Nothing).await?;
     pause_operator(&run).await?;
     let stopped = run.stop(&writers(), Some(&outage)).await?;
+    let _finishing = run.finishing();
     run.stop(&[etcd()], None).await?;
 
     let run = run.clone();

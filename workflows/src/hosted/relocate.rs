@@ -110,7 +110,8 @@ async fn hosted_move(run: Run, input: HostedMove) -> WorkflowResult<HostedMoved>
     run.pause(true).await?;
     run.stop(&writers(), Some(&outage)).await?;
 
-    // The API is down, so nothing below waits for a window.
+    // The API is down, so nothing below waits for a window or a freeze.
+    let finishing = run.finishing();
     let run = run.clone();
     let survey = survey.get();
     let moving = Move { run, survey };
@@ -129,6 +130,7 @@ async fn hosted_move(run: Run, input: HostedMove) -> WorkflowResult<HostedMoved>
     let mut follow_up = Vec::from_iter(moving.restart_network().await?);
     follow_up.extend(moving.hosts_task());
     follow_up.extend(moving.private_link_task());
+    drop(finishing);
     moving.forget_source().await?;
     Ok(HostedMoved {
         evidence,

@@ -73,6 +73,9 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
     run.caveat = " (reverted only if the run ends before the deletion)";
     let cluster = run.target();
     let approved = check(&run, &input).await?;
+    if approved.is_unfinished() {
+        run.finish_earlier_work();
+    }
     let approval = approve(&run, &input, &approved).await?;
     let latest = Latest::new(approved.clone());
     let outage = run
@@ -94,6 +97,7 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
     // The point of no return.
     run.hold(UNFINISHED, unfinished(&input), &input.from)?;
     remove(&run, &approved.removal, &approval, &outage).await?;
+    let _finishing = run.finishing();
     let survey = latest.get();
     let follow_up = Vec::from_iter(stray_instances(&survey));
     for task in &follow_up {

@@ -153,6 +153,7 @@ async fn follow_phases(migration: &Migration<'_>, found: &MigrationReport) -> Wo
 async fn end_migration(migration: &Migration<'_>) -> WorkflowResult<()> {
     let Migration { run, from, to, .. } = *migration;
     run.status(format!("removing what is left of {from}"));
-    run.step(EndLiveMigration { to }).or_ask("end").await?;
+    let end = run.step(EndLiveMigration { to }).outside_freezes();
+    end.or_ask("end").await?;
     migration.remove_old_settings().await
 }

@@ -36,6 +36,7 @@ pub async fn ovn_central_add(run: Run, input: OvnCentralAdd) -> WorkflowResult<C
 impl Central<'_> {
     /// The node's pod joins both databases by itself.
     pub(super) async fn add_member(&mut self, new: &Host) -> WorkflowResult<()> {
+        let _finishing = self.run.finishing();
         let name = format!("with-{}", new.node);
         // Last: a pod whose address is first forms its own cluster if it finds no leader.
         let members = [self.node_ips.as_slice(), &[new.address]].concat();

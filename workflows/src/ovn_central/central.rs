@@ -55,6 +55,9 @@ impl<'a> Central<'a> {
         wanted: CheckCentral,
     ) -> WorkflowResult<Self> {
         let (found, checked) = run.checks(refuse_blockers(run, settings, &wanted)).await?;
+        if is_half_changed(&found) {
+            run.finish_earlier_work();
+        }
         let node_ips = found.central.node_ips.clone();
         let installation = found.installation.as_ref();
         Ok(Self {
@@ -293,6 +296,14 @@ impl<'a> Central<'a> {
             client.addresses.clone_from(&self.node_ips);
         }
         Ok(())
+    }
+}
+
+/// Whether a database lacks the member that leaves, or the one that joins makes up for a removal.
+fn is_half_changed(found: &CentralReport) -> bool {
+    match &found.leaving {
+        Some(old) => old.servers.len() < Database::BOTH.len(),
+        None => found.central.node_ips.len().is_multiple_of(2),
     }
 }
 

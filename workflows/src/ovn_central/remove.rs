@@ -41,6 +41,7 @@ pub async fn ovn_central_remove(
 
 impl Central<'_> {
     pub(super) async fn remove_member(&mut self, old: &Leaving) -> WorkflowResult<()> {
+        let _finishing = self.run.finishing();
         let name = format!("without-{}", old.node);
         let mut rest = self.node_ips.clone();
         rest.retain(|member| self.stays(*member));

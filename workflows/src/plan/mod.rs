@@ -239,7 +239,7 @@ impl PlannedStep {
         self.reworded_from.as_deref().unwrap_or(&self.summary)
     }
 
-    fn is_of_hook(&self) -> bool {
+    pub fn is_of_hook(&self) -> bool {
         hook_in_summary(self.released_summary()).is_some()
     }
 

@@ -464,7 +464,8 @@ impl Run {
             it: impl ClusterActivity<Output = HookOutput>,
             latest: Option<Timestamp>,
         ) -> Traced<'_, HookOutput> {
-            let step = run.step(it).start_by(latest);
+            // Its stage has waited for a freeze, and leaving a stage for one takes hooks too.
+            let step = run.step(it).start_by(latest).finishes();
             step.fail_when_exhausted().traced()
         }
         let is_patch = matches!(step.work.action, HookAction::Patch(_));

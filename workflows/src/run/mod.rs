@@ -20,6 +20,7 @@ mod step;
 mod stops;
 pub(crate) mod window;
 mod withdrawn;
+mod yielding;
 
 use std::ops::Deref;
 use std::pin::Pin;
@@ -95,7 +96,9 @@ struct State {
     calendar: reschedule::Changes,
     gates: withdrawn::AskedGates,
     irreversible_opening: Option<Opening>,
+    finishing: stops::FinishingState,
     rest: rest::RestState,
+    yielding: yielding::YieldingState,
     stages: stage::Stages,
     hooks: hooks::HookState,
     alerts: alerts::AlertState,

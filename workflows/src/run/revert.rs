@@ -224,6 +224,7 @@ impl Run {
     /// Takes a change off the list and the record, without reverting it.
     pub(crate) fn settle(&self, key: &str) {
         if self.remove(key).is_some_and(|revert| revert.is_recorded) {
+            self.stop_keeping_at_all(key);
             self.mark_reverted(key);
         }
     }
@@ -279,7 +280,7 @@ impl Run {
         let Some(revert) = found else {
             return Ok(());
         };
-        self.stop_keeping(key);
+        self.stop_keeping_at_all(key);
         let running = Running::new(self);
         let reverted = (revert.undo)(self.clone()).await;
         drop(running);

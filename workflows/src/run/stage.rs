@@ -69,7 +69,7 @@ impl Run {
             Ok(result)
         };
         let ended = async {
-            let outcome = outcome.await;
+            let outcome = self.yielding_while_stopped(Box::pin(outcome)).await;
             self.state().hooks.ends_with = outcome.as_ref().err().cloned();
             self.state().stages.is_in_hooks = true;
             let result = self.end(outcome).await?;

@@ -14,6 +14,7 @@ use windlass_engine::{
 use super::clearance::Clears;
 use super::{Boxed, Clearance, Run, expired, is_expired};
 use crate::patch::Patch;
+use crate::stops::STOPS_SIGNAL;
 
 /// A step's result, and whether it may have begun. It has not if a cancel came first.
 pub(crate) type Traced<'a, T> =
@@ -49,11 +50,13 @@ struct UntypedStep<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Timing {
     AnyTime,
+    /// The default for a guarded write, such as a deletion, and for one that must not be repeated.
+    OutsideFreezes,
     /// Inside a window, and outside of freezes. The default for one that can't be undone.
     InWindow,
     /// The same, but it expires instead of waiting.
     InOpenWindow,
-    /// At any time, although it can't be undone.
+    /// At any time, whatever its class.
     Finishes,
     /// Also after a cancel.
     Reverts,
@@ -134,6 +137,12 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
         self
     }
 
+    /// Waits for a freeze as a deletion does. For a declared value that makes others delete.
+    pub(crate) fn outside_freezes(mut self) -> Self {
+        self.untyped.timing = Timing::OutsideFreezes;
+        self
+    }
+
     /// Waits for a window as an irreversible step does, whatever its class.
     pub(crate) fn in_window(mut self) -> Self {
         self.untyped.timing = Timing::InWindow;
@@ -146,8 +155,8 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
         self
     }
 
-    /// Exempts an irreversible step from windows and freezes, unless it [starts](Self::starts) a
-    /// disruption. Only for work that must be finished; docs/reference/guarantees.md lists that.
+    /// Exempts a step from windows and freezes, unless it [starts](Self::starts) a disruption. Only
+    /// for work that must be finished; docs/reference/guarantees.md lists that.
     pub(crate) fn finishes(mut self) -> Self {
         self.untyped.timing = Timing::Finishes;
         self
@@ -236,10 +245,10 @@ impl<'a> UntypedStep<'a> {
             retry_gate: None,
             clearance: None,
             is_interruptible: false,
-            timing: if effect == Effect::Irreversible {
-                Timing::InWindow
-            } else {
-                Timing::AnyTime
+            timing: match effect {
+                Effect::Observe | Effect::Declare => Timing::AnyTime,
+                Effect::Guarded | Effect::Once => Timing::OutsideFreezes,
+                Effect::Irreversible => Timing::InWindow,
             },
             may_have_begun: false,
         }
@@ -277,7 +286,9 @@ impl<'a> UntypedStep<'a> {
         if self.is_revert() && self.clearance.is_none() {
             call = call.reverts();
         }
-        if self.timing == Timing::Finishes && self.clearance.is_none() {
+        if self.timing == Timing::Finishes && self.clearance.is_none()
+            || self.run.finishes_earlier_work()
+        {
             call = call.finishes();
         }
         if let Some(key) = &self.ends {
@@ -310,17 +321,7 @@ impl<'a> UntypedStep<'a> {
             if needs_window && !self.is_revert() && run.keeps_irreversible_in_windows() {
                 return Box::pin(self.try_in_window()).await;
             }
-            while let Some(close) = self.close_to_yield_to() {
-                let call = run.revision_of_close().limit(self.call().expires_at(close));
-                match self.send(call).await.0 {
-                    Err(WorkflowError::Activity { error, .. })
-                        if error.code == ActivityError::EXPIRED => {}
-                    outcome => return outcome,
-                }
-                run.leave_closed_window().await?;
-            }
-            let call = self.call();
-            return self.send(call).await.0;
+            return self.try_without_window().await;
         };
         loop {
             let decision = clearance.current_decision().await?;
@@ -339,6 +340,41 @@ impl<'a> UntypedStep<'a> {
                     }
                     return outcome;
                 }
+            }
+        }
+    }
+
+    /// The runner lets no such write begin before the run has heard of each freeze in force. That
+    /// news makes the step expire, and so does the start of a freeze that is announced.
+    async fn try_without_window(&mut self) -> WorkflowResult<AnyOutput> {
+        let run = self.run;
+        let is_held =
+            self.timing == Timing::OutsideFreezes && !self.is_revert() && !run.is_finishing();
+        loop {
+            if is_held {
+                Box::pin(run.rest_while_frozen()).await?;
+            }
+            let seen = run.revision().freezes;
+            let freeze = is_held.then(|| run.start_of_next_freeze()).flatten();
+            let freeze = freeze.filter(|start| *start > run.now());
+            let close = self.close_to_yield_to();
+            let mut call = self.call();
+            if close.is_some() {
+                call = run.revision_of_close().limit(call);
+            } else if is_held {
+                call = call.unless_signalled(STOPS_SIGNAL, seen);
+            }
+            if let Some(end) = close.into_iter().chain(freeze).min() {
+                call = call.expires_at(end);
+            }
+            let outcome = self.send(call).await.0;
+            let has_news = is_held && run.revision().freezes != seen;
+            let may_expire = close.is_some() || freeze.is_some() || has_news;
+            if !may_expire || !outcome.as_ref().is_err_and(is_expired) {
+                return outcome;
+            }
+            if close.is_some() {
+                run.leave_closed_window().await?;
             }
         }
     }

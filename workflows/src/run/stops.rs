@@ -16,7 +16,59 @@ use crate::stops::{Freezes, STOPS_SIGNAL};
 /// A wait needs a timer, so that for a freeze without an end is renewed this often.
 pub(super) const ENDLESS_WAIT: Duration = Duration::from_secs(24 * 3600);
 
+/// Whether the run is in the middle of work that must be finished.
+#[derive(Default)]
+pub(super) struct FinishingState {
+    /// How many [`Finishing`] exist.
+    open: u32,
+    is_of_earlier_run: bool,
+}
+
+/// From [`Run::finishing`].
+#[must_use = "it counts only until it is dropped"]
+pub(crate) struct Finishing(Run);
+
+impl Drop for Finishing {
+    fn drop(&mut self) {
+        self.0.state().finishing.open -= 1;
+    }
+}
+
 impl Run {
+    /// Until the result is dropped, a freeze holds only the steps that start a disruption, or can't
+    /// be undone. Only for work that must be finished; docs/reference/guarantees.md lists that.
+    pub(crate) fn finishing(&self) -> Finishing {
+        self.state().finishing.open += 1;
+        Finishing(self.clone())
+    }
+
+    pub(super) fn is_finishing(&self) -> bool {
+        self.state().finishing.open > 0
+    }
+
+    /// The cluster shows such work half done, and this run ends it. No freeze holds any of its steps.
+    pub(crate) fn finish_earlier_work(&self) {
+        if self.patched(Patch::FinishingPassesFreezes) {
+            self.state().finishing.is_of_earlier_run = true;
+        }
+    }
+
+    pub(super) fn finishes_earlier_work(&self) -> bool {
+        self.state().finishing.is_of_earlier_run
+    }
+
+    /// Before a write that needs no window: comes to rest for as long as a freeze is in force.
+    pub(super) async fn rest_while_frozen(&self) -> WorkflowResult<()> {
+        while self.freeze_within(Duration::ZERO).is_some()
+            && self.patched_onward(Patch::FreezesHoldDeletions)
+        {
+            self.rest_for_freeze().await?;
+            let thaw = Box::pin(self.outwait_freezes(Duration::ZERO));
+            self.wait_at_rest(thaw).await?;
+        }
+        Ok(())
+    }
+
     /// Whether a person's pause is in force that is not one of the first `seen`.
     pub(super) fn has_new_pause(&self, seen: usize) -> bool {
         self.is_paused_after(seen) && self.patched_onward(Patch::StoppedRunsRest)
@@ -71,8 +123,7 @@ impl Run {
         Ok(())
     }
 
-    /// Waits until a step of this length would run into no freeze. For a run that has changed
-    /// nothing yet, and so need not come to rest.
+    /// Waits until a step of this length would run into no freeze. The run must be at rest.
     pub(crate) async fn outwait_freezes(&self, needs: Duration) -> WorkflowResult<()> {
         loop {
             let withdrawals = Box::pin(self.ask_again_if_withdrawn()).await?;
@@ -109,7 +160,8 @@ impl Run {
     }
 
     fn freezes(&self) -> Vec<Stop> {
-        let Some(newest) = self.unread(STOPS_SIGNAL).pop() else {
+        let newest = self.unread(STOPS_SIGNAL).pop();
+        let Some(newest) = newest.filter(|_| !self.finishes_earlier_work()) else {
             return Vec::new();
         };
         match newest.to::<Freezes>() {
@@ -136,6 +188,9 @@ fn first_freeze(mut freezes: Vec<Stop>, now: Timestamp) -> Option<Stop> {
 fn start_of(freeze: &Stop, now: Timestamp) -> Timestamp {
     freeze.since.map_or(now, Timestamp::from).max(now)
 }
+
+#[cfg(test)]
+mod new_write;
 
 #[cfg(test)]
 mod tests {

@@ -247,7 +247,7 @@ async fn pause_check(
     });
     let ended = match run.race(&mut step, resumed).await {
         Either::First(paused) if is_pending(run, key) => {
-            return paused.map(|_| run.keep(key.to_owned(), &pause));
+            return paused.map(|_| run.keep_unless_stopped(key.to_owned(), pause));
         }
         Either::First(paused) => Some(paused),
         Either::Second(()) => None,

@@ -304,6 +304,7 @@ async fn revert_wave(run: &Run, state: WaveState) -> WorkflowResult<Option<Strin
             pool: wave.pool.clone(),
             uid,
         })
+        .finishes()
         .await?;
         if !back.rebooted.is_empty() {
             let nodes: Vec<&str> = back.rebooted.iter().map(NodeName::as_str).collect();

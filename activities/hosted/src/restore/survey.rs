@@ -45,6 +45,20 @@ pub struct RestoreSurvey {
     /// On Agent, the address of the load balancer through which the hosts reach the API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hosts_call: Option<String>,
+    /// The HostedCluster comes from a restore, and its controllers have not been started.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_half_restored: bool,
+}
+
+impl RestoreSurvey {
+    /// Whether the hosted cluster is removed or half restored, so that no working one is lost.
+    pub fn is_unfinished(&self) -> bool {
+        let is_gone = matches!(
+            self.removal,
+            HostedRemoval::Nothing | HostedRemoval::Teardown { uid: None }
+        );
+        is_gone || self.is_half_restored
+    }
 }
 
 /// How what exists of the hosted cluster makes way for the restore.
@@ -112,7 +126,20 @@ impl RestoreFacts {
             lost_claims: self.uncopied().newer,
             stray_instances: self.stray_instances(),
             hosts_call: api.and_then(BalancedApi::called).map(str::to_owned),
+            is_half_restored: self.is_half_restored(),
         }
+    }
+
+    fn runs_cluster_api(&self) -> bool {
+        let runs = |one: &UntypedObject| one.name() == "cluster-api" && one.spec["replicas"] != 0;
+        self.deployments.iter().any(runs)
+    }
+
+    fn is_half_restored(&self) -> bool {
+        let is_paused_copy = |hosted: &UntypedObject| {
+            hosted.label(RESTORE_LABEL).is_some() && !hosted.spec["pausedUntil"].is_null()
+        };
+        self.hosted().is_some_and(is_paused_copy) && !self.runs_cluster_api()
     }
 
     pub(super) fn hosted(&self) -> Option<&UntypedObject> {
@@ -133,8 +160,7 @@ impl RestoreFacts {
         };
         let uid = hosted.uid().to_owned();
         // Without Cluster API, as after an interrupted restore, the operator would wait forever.
-        let runs = |one: &UntypedObject| one.name() == "cluster-api" && one.spec["replicas"] != 0;
-        if self.platform() != "Agent" && self.deployments.iter().any(runs) {
+        if self.platform() != "Agent" && self.runs_cluster_api() {
             return HostedRemoval::ByOperator { uid };
         }
         HostedRemoval::Teardown { uid: Some(uid) }

@@ -8,7 +8,7 @@ use crate::journal::approval_in;
 use crate::labels::reason_in;
 use crate::report::format;
 use crate::run::recorded::{fleet_of, starts_held};
-use crate::{plan_in, start_reason};
+use crate::{passed_freezes_in, plan_in, start_reason};
 
 impl Logbook {
     /// Takes note of every record. `None` unless it submits or approves the plan.
@@ -34,8 +34,11 @@ impl Logbook {
                 Some(_) => (by.clone(), subject),
                 None => (by.clone(), format!("the plan {}", plan.digest)),
             };
+            let despite: String = (passed_freezes_in(event).iter())
+                .flat_map(|freeze| [", despite freeze ", &freeze.id, " of ", &freeze.by])
+                .collect();
             return Some(format!(
-                "{by} {verb} {subject} ({steps}){}{}",
+                "{by} {verb} {subject} ({steps}){despite}{}{}",
                 because(start_reason(event).as_ref()),
                 because(of_fleet.as_ref())
             ));

@@ -237,6 +237,35 @@ fn a_rollback_holds_the_migration_and_not_itself() {
 }
 
 #[test]
+fn a_run_passes_the_freeze_that_its_starter_named_and_no_later_one() {
+    let mut run = Scene::start("a", "ovn-central-replace", &[]);
+    let approved = json!({"by": "ana", "digest": "d", "seen": "s", "despite_freezes": [freeze()]});
+    run.record(&json!({"SignalReceived": {
+        "signal": "plan", "payload": {"approved": approved}, "by": "ana",
+    }}));
+    let later = Some(Stop::date(run.now));
+    let end = Some(Stop::date(Timestamp::from_micros(1 << 50)));
+    for (id, since, until, holds) in [
+        ("sale", None, None, false),
+        ("sale", None, end, false),
+        ("sale", later, None, true),
+        ("incident", None, None, true),
+    ] {
+        let mut list = list();
+        list.stops.push(Stop {
+            id: id.to_owned(),
+            since,
+            until,
+            ..freeze()
+        });
+        run.settle(&mut list);
+        let known = run.word.told.stops().count();
+        assert_eq!(known, usize::from(holds), "{:?}", list.stops);
+        assert_eq!(run.word.freezes(&list.stops, run.now).len(), known);
+    }
+}
+
+#[test]
 fn a_freeze_that_vanishes_with_its_lease_is_put_back() {
     let mut run = Scene::start("a", "eus-update", &[]);
     let mut list = list();

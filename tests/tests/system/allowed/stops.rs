@@ -227,6 +227,37 @@ fn a_hop_that_has_begun_goes_on_and_the_health_checks_resume_after_it() {
 }
 
 #[test]
+fn a_stopped_run_lets_a_resume_of_a_health_check_stand_until_it_goes_on() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let sim = &cluster.sim;
+        let check = "/apis/machine.openshift.io/v1beta1/namespaces/openshift-machine-api/\
+             machinehealthchecks/worker-health";
+        let resume = json!({"metadata": {"annotations": {"cluster.x-k8s.io/paused": null}}});
+        drive(&cluster, json!({}), &GATES, async {
+            until(sim, || is_updating(sim)).await;
+            sim.clock().sleep(MINUTE * 5).await;
+            let all = paused_checks(sim.store()).len();
+            for (stop, end) in [
+                (freeze(None, None), lift()),
+                (Action::Pause, Action::Unpause),
+            ] {
+                send(&cluster, stop).await;
+                sim.clock().sleep(MINUTE).await;
+                patch_as(sim, "", "kubectl-annotate", check, resume.clone()).await;
+                sim.clock().sleep(MINUTE * 3).await;
+                assert_eq!(paused_checks(sim.store()).len(), all - 1);
+                send(&cluster, end).await;
+                sim.clock().sleep(MINUTE).await;
+                assert_eq!(paused_checks(sim.store()).len(), all);
+            }
+            send(&cluster, Action::Cancel).await;
+        })
+        .await;
+    });
+}
+
+#[test]
 fn a_stop_during_a_hook_or_at_its_retry_gate_resumes_the_health_checks() {
     let hooks = "hooks: [{name: x, after: hop, timeout: 1h, wait: {api_version: v1, \
                  resource: configmaps, namespace: default, name: never, condition: Ready}}]";

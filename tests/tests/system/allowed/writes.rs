@@ -41,8 +41,8 @@ const EXEMPTING: [&str; 6] = [
     "workflows/src/update/control_plane.rs",
 ];
 
-/// The files in which an irreversible step waits for no window and no freeze.
-const FINISHING: [&str; 6] = [
+/// The files in which a deletion or an irreversible step waits for no window and no freeze.
+const FINISHING: [&str; 13] = [
     // etcd has a member that has not started.
     "workflows/src/hosted/etcd_replace.rs",
     // The hosted API is down.
@@ -50,6 +50,18 @@ const FINISHING: [&str; 6] = [
     // The same, or a teardown has failed half-way.
     "workflows/src/hosted/relocate.rs",
     "workflows/src/hosted/restore.rs",
+    // Pods have no network.
+    "workflows/src/network/steps/reboot.rs",
+    // The members are half changed.
+    "workflows/src/ovn_central/add.rs",
+    "workflows/src/ovn_central/central.rs",
+    "workflows/src/ovn_central/remove.rs",
+    // The stage of a hook waits instead.
+    "workflows/src/run/hooks.rs",
+    // The test of the default.
+    "workflows/src/run/stops/new_write.rs",
+    // It reverts a wave's pool.
+    "workflows/src/update/canary.rs",
     // Passes it on.
     "workflows/src/run/step.rs",
     // The VM is off.
@@ -103,7 +115,7 @@ fn no_other_step_exempts_itself_from_the_check() {
 }
 
 #[test]
-fn no_other_irreversible_step_ignores_windows_and_freezes() {
-    let found = files_with(&[".finishes()"]);
+fn no_other_step_ignores_windows_and_freezes() {
+    let found = files_with(&[".finishes()", ".finishing()", ".finish_earlier_work()"]);
     assert_eq!(found, BTreeSet::from(FINISHING.map(str::to_owned)));
 }

@@ -106,6 +106,12 @@ impl Case {
         self
     }
 
+    pub fn delete_object(self, at: i64, path: &str) -> Self {
+        let mut case = self.write(at, path, Value::Null);
+        "delete".clone_into(&mut case.evidence.audit.last_mut().unwrap().verb);
+        case
+    }
+
     pub fn set_paused(self, at: i64, paused: bool) -> Self {
         let body = json!({"spec": {"paused": paused}});
         self.write(at, "machineconfigpools/worker", body)

@@ -44,6 +44,42 @@ fn a_freeze_holds_every_run_until_its_date_or_its_own_lift() {
 }
 
 #[test]
+fn a_person_may_start_one_run_despite_a_freeze_that_they_name() {
+    let despite = |is_unattended| {
+        let frozen = update().say_as("ben", 2, freeze("a", None, None));
+        let start = Word::Start(Start {
+            despite_freezes: vec!["a".to_owned()],
+            is_unattended,
+            ..start("cluster-update")
+        });
+        frozen.end(2).say(3, start)
+    };
+    despite(false).update(5, HOP).passes(0);
+    despite(true).update(5, HOP).breaks(FROZEN);
+    let other = despite(false).say(4, freeze("b", None, None));
+    other.update(5, HOP).breaks(FROZEN);
+    let lifted = despite(false).say(4, Word::Lift("a".to_owned()));
+    let again = lifted.say(4, freeze("a", None, None));
+    again.update(5, HOP).breaks(FROZEN);
+    let next_run = despite(false).end(4);
+    let next_run = next_run.say(4, Word::Start(start("cluster-update")));
+    next_run.update(5, HOP).breaks(FROZEN);
+}
+
+#[test]
+fn a_freeze_holds_the_deletions_of_a_migration() {
+    for path in [
+        "namespaces/openshift-sdn",
+        "nodenetworkconfigurationpolicies/bond",
+    ] {
+        let migration = || Case::at_night("sdn-to-ovn");
+        migration().delete_object(12, path).passes(0);
+        let frozen = migration().say(3, freeze("a", None, None));
+        frozen.delete_object(4, path).breaks(FROZEN);
+    }
+}
+
+#[test]
 fn a_freeze_holds_each_round_and_drain_but_not_what_has_begun() {
     let frozen = |case: Case| case.say(3, freeze("a", None, None));
     let rounds = || frozen(in_rounds().pass(2, WORKERS).round(2).node(2, 4));

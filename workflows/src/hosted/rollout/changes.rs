@@ -43,7 +43,8 @@ impl PoolRollout<'_> {
             let back = set(false);
             let change = Change::new(&key, text, Rank::HostedNode);
             run.change(change, |run| resume(run, back))?;
-            run.make_and_keep(key, set(true)).await?;
+            run.step(set(true)).await?;
+            run.keep_unless_stopped(key, set(true));
         }
         for name in checks.nodes {
             let key = format!("hosted/{cluster}/node-health-check/{name}/paused");
@@ -55,8 +56,9 @@ impl PoolRollout<'_> {
             let back = InHosted::new(cluster, ResumeNodeHealthCheck { name: name.clone() });
             let change = Change::new(&key, text, Rank::HostedNode);
             run.change(change, |run| resume(run, back))?;
-            run.make_and_keep(key, InHosted::new(cluster, PauseNodeHealthCheck { name }))
-                .await?;
+            let pause = InHosted::new(cluster, PauseNodeHealthCheck { name });
+            run.step(pause.clone()).await?;
+            run.keep_unless_stopped(key, pause);
         }
         Ok(())
     }

@@ -93,7 +93,8 @@ impl Migration<'_> {
     pub(crate) async fn end_migration(&self) -> WorkflowResult<()> {
         let Self { run, from, to, .. } = *self;
         run.status(format!("removing what is left of {from}"));
-        run.step(EndMigration { applied: to }).or_ask("end").await?;
+        let end = run.step(EndMigration { applied: to }).outside_freezes();
+        end.or_ask("end").await?;
         self.await_operator(to, None, "ended").await?;
         self.remove_old_settings().await
     }

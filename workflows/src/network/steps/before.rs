@@ -135,7 +135,8 @@ impl Migration<'_> {
             );
             run.ask(LEFTOVER_GATE, question).await?;
             self.await_first_window().await?;
-            run.step(end).or_ask("end-leftover").await?;
+            let end = run.step(end).outside_freezes();
+            end.or_ask("end-leftover").await?;
             return self.await_operator(from, None, "taken-back").await;
         }
         let question = format!(

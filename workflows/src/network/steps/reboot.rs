@@ -145,6 +145,7 @@ impl Migration<'_> {
         starts: Option<&Clearance<'_>>,
     ) -> WorkflowResult<()> {
         let run = self.run;
+        let _finishing = run.finishing();
         run.status("telling nodes to reboot");
         match self.input.reboot_by.clone() {
             RebootMethod::Daemon => self.arm_hosts(boots, HostAccess::Daemon, starts).await,

@@ -70,6 +70,8 @@ pub(super) enum Way {
     Recover,
     /// The window opens for a script that took the run over before the no.
     RestRunbook,
+    /// `start --despite-freeze`, with the id of her freeze.
+    StartDespiteFreeze,
 }
 
 /// Where the work begins.
@@ -150,6 +152,7 @@ impl Way {
                 | Self::StartFleet
                 | Self::ServedFile
                 | Self::PlanRunbook
+                | Self::StartDespiteFreeze
         )
     }
 
@@ -207,6 +210,12 @@ impl Cell {
         let needs_no_machine = matches!(self.no, No::Nothing | No::FreezeByOc | No::PoolPause);
         if needs_no_machine && self.desk == Desk::Other {
             Right::Moot("no journal takes part in the no, so both machines are alike")
+        } else if self.way == Way::StartDespiteFreeze {
+            if matches!(self.no, No::Freeze | No::FreezeByOc) {
+                Right::Shows
+            } else {
+                Right::Moot("it needs a freeze to name, and passes nothing else")
+            }
         } else if self.way.is_new() {
             self.right_for_new_work()
         } else {

@@ -177,7 +177,7 @@ impl Evening {
         }
     }
 
-    fn only_stop(&self) -> String {
+    pub(super) fn only_stop(&self) -> String {
         let annotations = self.scene.lease_annotations();
         let keys = annotations.as_object().unwrap().keys();
         let stops: Vec<&String> = keys.filter(|key| key.starts_with(STOP_PREFIX)).collect();

@@ -286,6 +286,10 @@ impl Evening {
         let work = self.cell.arguments(&self.scene, worker);
         let line = match way {
             Way::Start => format!("start {work} --yes"),
+            Way::StartDespiteFreeze => {
+                let id = self.only_stop().replace(STOP_PREFIX, "");
+                format!("start {work} --yes --despite-freeze {id} --reason CHG-2")
+            }
             Way::PlanFile => format!("start --plan {} --yes", self.scene.path("plan.json")),
             Way::Apply | Way::ApplyFleet | Way::ApplyAgain => self.timer(),
             Way::StartFleet => {

@@ -51,7 +51,12 @@ const COMMANDS: &[(&[&str], Part)] = &[
     (
         // `adopt-procedure` is `start` with other arguments.
         &["start", "adopt-procedure"],
-        Part::Columns(&[Way::Start, Way::PlanFile, Way::StartFleet]),
+        Part::Columns(&[
+            Way::Start,
+            Way::PlanFile,
+            Way::StartFleet,
+            Way::StartDespiteFreeze,
+        ]),
     ),
     (
         &["apply"],
@@ -117,6 +122,13 @@ fn sample(shift: usize) -> Vec<Cell> {
         let first = row.find_map(|cell| Some((cell.with_older_run(older)?, cell)));
         let (with_older_run, cell) = first.expect("each row of the sample has an open run");
         *cell = with_older_run;
+    }
+    // This column has too few cells for a stride to meet.
+    if sample
+        .iter()
+        .all(|cell| cell.way != Way::StartDespiteFreeze)
+    {
+        sample.extend(runs.iter().find(|cell| cell.way == Way::StartDespiteFreeze));
     }
     [sample, scripts].concat()
 }

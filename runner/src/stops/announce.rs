@@ -1,0 +1,142 @@
+//! What a person is told on giving or lifting a freeze.
+
+use windlass_cluster::Cluster;
+use windlass_cluster::lease::{Stop, StopKind, StopList};
+use windlass_engine::view::RunView;
+use windlass_engine::{Effect, Timestamp};
+
+use super::unstopped;
+use crate::connect::access::ClusterAccess;
+use crate::failure::{Failure, FailureCause, FailureClass};
+use crate::report::forecast::Forecast;
+use crate::run::calendar::calendar_of;
+use crate::run::model::RunModel;
+use crate::runner::Runner;
+use crate::{RunElsewhere, RunModels, is_watch};
+
+pub const CANNOT_STOP: &str = "A freeze does not stop an update of the control plane that has \
+     started, a round that has opened, a rollout that the cluster drives by itself, work that must \
+     be finished, or tools other than windlass. Nodes that have started will finish.";
+
+/// Fails if a runner that does not read the list holds the cluster, and warns if one did last.
+pub fn unaware_holder(list: &StopList, stop: &Stop) -> Result<Option<String>, Failure> {
+    let Some(who) = &list.unaware_holder else {
+        return Ok(None);
+    };
+    let why = "an earlier release of windlass, which does not obey freezes";
+    if !list.is_held {
+        return Ok(Some(format!(
+            "{who} last worked on this cluster with {why}, and neither do its runbooks"
+        )));
+    }
+    Err(Failure::new(
+        FailureClass::Busy,
+        format!(
+            "stop {} is recorded, but {who} drives the cluster with {why}",
+            stop.id
+        ),
+        "pause that run on its machine, or take it over with `windlass adopt --from cluster --force`",
+    ))
+}
+
+impl Runner {
+    /// What goes on in spite of a freeze, one line each.
+    pub async fn unstopped_on(&self, on: (&Cluster, &ClusterAccess)) -> Vec<String> {
+        let (runs, unchecked) = self.open_runs_on(on).await;
+        let mut lines = Vec::from_iter(unchecked);
+        for run in &runs {
+            let id = run.view.state.run;
+            let left = unstopped(&run.view.state, run.is_driven).into_iter();
+            lines.extend(left.map(|line| format!("run {id:#}: {line}")));
+        }
+        lines
+    }
+
+    /// What a lift of this stop lets go on, one line each. Ask first: the runs move at once.
+    pub async fn released_on(
+        &self,
+        on: (&Cluster, &ClusterAccess),
+        lifted: &Stop,
+        all: &[Stop],
+    ) -> Vec<String> {
+        let now = on.0.time();
+        let still_holds = |stop: &Stop| stop.id != lifted.id && stop.freezes_at(now);
+        if lifted.kind != StopKind::Freeze || all.iter().any(still_holds) {
+            return Vec::new();
+        }
+        let (runs, unchecked) = self.open_runs_on(on).await;
+        let mut lines: Vec<String> = runs.iter().map(|run| released(run, now)).collect();
+        lines.extend(unchecked);
+        lines.push("any run that a person, a timer or a fleet starts there".to_owned());
+        lines
+    }
+
+    /// Those of this journal and of the replicas, and why some may be missing. Neither a journal nor
+    /// the right to read a replica is needed.
+    async fn open_runs_on(
+        &self,
+        (cluster, access): (&Cluster, &ClusterAccess),
+    ) -> (Vec<RunModel>, Option<String>) {
+        let (mut runs, unchecked) = match self.runs_elsewhere(access).await {
+            Ok(runs) => (runs.iter().filter_map(model_of).collect(), None),
+            Err(failure) if failure.cause == FailureCause::PermissionMissing => (Vec::new(), None),
+            Err(failure) => {
+                let line = format!("the runs of other machines: not checked: {failure}");
+                (Vec::new(), Some(line))
+            }
+        };
+        if let Ok(Some(journal)) = self.view_if_present() {
+            let is_driven = self.worker().await.is_some();
+            let mut own = journal.runs_on(cluster.id().as_str()).runs;
+            // An old copy has less than the replica.
+            let is_known = |id| runs.iter().any(|it: &RunModel| it.view.state.run == id);
+            own.retain(|run| run.ended.is_none() && !is_known(run.run));
+            let models = RunModels::read(self, &journal, &own);
+            let models = own.iter().filter_map(|run| models.get(run.run).cloned());
+            runs.extend(models.map(|model| RunModel { is_driven, ..model }));
+        }
+        runs.retain(|run| !is_watch(&run.view.state));
+        (runs, unchecked)
+    }
+}
+
+fn model_of(run: &RunElsewhere) -> Option<RunModel> {
+    let mut model = RunModel::new(RunView::begin(run.history.first()?)?);
+    for record in &run.history {
+        model.apply(record);
+    }
+    model.is_driven = run.driver.is_some();
+    Some(model)
+}
+
+/// When the run goes on, and how far without a person.
+fn released(run: &RunModel, now: Timestamp) -> String {
+    let state = &run.view.state;
+    let when = if state.paused.is_some() {
+        "once it is unpaused"
+    } else if !run.is_driven {
+        "once it is resumed"
+    } else if calendar_of(state).is_some() {
+        "as its windows allow"
+    } else {
+        "at once"
+    };
+    let reached = Forecast::of(run.at(now)).reached();
+    let ahead = run.planned.iter().skip(reached);
+    let mut ahead = ahead.filter(|step| !step.is_of_hook());
+    let next = ahead.find_map(|step| match &step.gate {
+        Some(gate) if step.is_gate() && !state.approved.contains(gate) => {
+            Some(format!(", up to gate {gate}"))
+        }
+        Some(_) | None => matches!(step.class, Effect::Once | Effect::Irreversible)
+            .then(|| format!(", and asks no one before the step to {}", step.summary)),
+    });
+    let at_gate = state.open_gates().next();
+    let at_gate = at_gate.map(|gate| format!(", after gate {gate}"));
+    format!(
+        "run {:#} ({}) goes on {when}{}",
+        state.run,
+        state.workflow,
+        at_gate.or(next).unwrap_or_default()
+    )
+}

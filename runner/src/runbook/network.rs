@@ -203,6 +203,7 @@ fn clean_up(call: &ActivityUse<'_>) -> Option<RunbookStep> {
     ) = call.input()
     {
         let commands = [
+            sh!("await_thaw"),
             sh!("require network_is OVNKubernetes OVNKubernetes"),
             oc(&end)?,
         ];
@@ -216,7 +217,8 @@ fn clean_up(call: &ActivityUse<'_>) -> Option<RunbookStep> {
     }
     if let Some(delete) = call.input::<DeleteNamespace>() {
         let gone = sh!("namespace_gone {} {}", delete.name, delete.uid);
-        return Some(RunbookStep::unless(&gone, [is_over, oc(&delete)?]).no_way_back(MIGRATE_BACK));
+        let commands = [sh!("await_thaw"), is_over, oc(&delete)?];
+        return Some(RunbookStep::unless(&gone, commands).no_way_back(MIGRATE_BACK));
     }
     let AwaitNamespaceGone { name, uid } = call.input()?;
     Some(RunbookStep::wait(sh!(

@@ -93,3 +93,9 @@ await_window() {
     pause
   done
 }
+
+# await_thaw: the same before a deletion, which needs no night.
+await_thaw() {
+  local NIGHTS=()
+  await_window 1 0
+}

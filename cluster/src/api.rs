@@ -172,6 +172,17 @@ impl Cluster {
         )
     }
 
+    /// Patches an object without a namespace, so that another field `manager` owns what changes.
+    pub async fn patch_as<K: View>(
+        &self,
+        manager: &str,
+        name: &str,
+        patch: &Patch,
+    ) -> Result<K, CallError> {
+        let sent = self.send_patch_as(manager, K::RESOURCE, None, name, patch, Fencing::Enforced);
+        self.observe(&sent.await?)
+    }
+
     /// Like [`Cluster::patch`], but bypasses the fence. For the lease itself.
     pub(crate) async fn patch_unfenced<K: View>(
         &self,
@@ -330,12 +341,24 @@ impl Cluster {
         patch: &Patch,
         fencing: Fencing,
     ) -> CallFuture<'_, ApiResponse> {
+        self.send_patch_as(FIELD_MANAGER, resource, namespace, name, patch, fencing)
+    }
+
+    fn send_patch_as(
+        &self,
+        manager: &str,
+        resource: ApiResource<'_>,
+        namespace: Option<&str>,
+        name: &str,
+        patch: &Patch,
+        fencing: Fencing,
+    ) -> CallFuture<'_, ApiResponse> {
         let (content_type, body) = match patch {
             Patch::Merge(body) => ("application/merge-patch+json", body),
             Patch::Json(body) => ("application/json-patch+json", body),
         };
         let url = format!(
-            "{}/{name}?fieldManager={FIELD_MANAGER}&{STRICT}",
+            "{}/{name}?fieldManager={manager}&{STRICT}",
             resource.path(namespace)
         );
         let request = with_body(Request::patch(url), content_type, body);

@@ -34,6 +34,7 @@ pub mod rendering;
 pub mod return_pool;
 pub mod rhel;
 pub mod round;
+pub mod settle_pool;
 pub mod tenants;
 pub mod verify;
 pub mod wave;

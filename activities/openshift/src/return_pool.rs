@@ -144,7 +144,10 @@ pub async fn outcome_of_unpause(
     ))
 }
 
-async fn members(cluster: &Cluster, pool: &MachineConfigPool) -> Result<Vec<Node>, ActivityError> {
+pub(crate) async fn members(
+    cluster: &Cluster,
+    pool: &MachineConfigPool,
+) -> Result<Vec<Node>, ActivityError> {
     let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
     let mut nodes: Vec<Node> = cluster.list(&Query::default()).await?;
     nodes.retain(|node| membership(node, pools.iter()).is_some_and(|of| of.name() == pool.name()));

@@ -149,6 +149,9 @@ pub fn version_troubles(version: &ClusterVersion) -> Vec<Reason> {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FinalVerification {
     pub release: Release,
+    /// Whether pools outside the control plane may be paused. The next change may wait in them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allows_paused: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -190,7 +193,10 @@ impl ClusterActivity for FinalVerification {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Verified, ActivityError> {
-        let seen = wait_for(&cx, SETTLED, |snapshot| arrived(snapshot, &self.release)).await?;
+        let seen = wait_for(&cx, SETTLED, |snapshot| {
+            arrived(snapshot, &self.release, self.allows_paused)
+        })
+        .await?;
         let mut evidence = vec![seen.evidence];
         evidence.extend(seen.snapshot.pools.values().map(|pool| {
             format!(
@@ -219,13 +225,17 @@ impl ClusterActivity for FinalVerification {
     }
 }
 
-fn arrived(snapshot: &Snapshot, release: &Release) -> Verdict {
+fn arrived(snapshot: &Snapshot, release: &Release, allows_paused: bool) -> Verdict {
     let control_plane = control_plane_done(snapshot, release);
     if let failed @ Verdict::Failed { .. } = control_plane {
         return failed;
     }
     let mut reasons = control_plane.reasons().to_vec();
     for pool in snapshot.pools.values() {
+        if allows_paused && pool.spec.paused && !pool.is_required_for_upgrade() {
+            reasons.extend(pool_troubles(pool));
+            continue;
+        }
         match pool_rolled_out(snapshot, &PoolName::new(pool.name()), None) {
             Verdict::Met { .. } => {}
             Verdict::NotYet { reasons: pool } => reasons.extend(pool),
@@ -354,6 +364,22 @@ mod tests {
     }
 
     #[test]
+    fn a_pause_may_outlast_a_run_but_not_in_the_control_plane() {
+        let here = release("4.16.20");
+        for (name, allows_paused, is_met) in [
+            ("worker", true, true),
+            ("worker", false, false),
+            ("master", true, false),
+        ] {
+            let mut snapshot = cluster();
+            updated_to(&mut snapshot, &here);
+            pool(&mut snapshot, name, |pool| pool.spec.paused = true);
+            let verdict = arrived(&snapshot, &here, allows_paused);
+            assert_eq!(verdict.is_met(), is_met, "{name}: {verdict}");
+        }
+    }
+
+    #[test]
     fn final_verification_checks_every_kubelet() {
         let mut snapshot = cluster();
         updated_to(&mut snapshot, &release("4.18.5"));
@@ -366,7 +392,7 @@ mod tests {
             set(&mut snapshot, name, "v1.31.4");
         }
         assert_eq!(
-            arrived(&snapshot, &release("4.18.5")).to_string(),
+            arrived(&snapshot, &release("4.18.5"), false).to_string(),
             "node worker-1 runs kubelet v1.29.6+aba1e8d, not 1.31"
         );
         let as_windows = |node: &mut Node| {
@@ -375,10 +401,10 @@ mod tests {
         };
         let mut with_windows = snapshot.clone();
         node(&mut with_windows, "worker-1", as_windows);
-        assert!(arrived(&with_windows, &release("4.18.5")).is_met());
+        assert!(arrived(&with_windows, &release("4.18.5"), false).is_met());
         set(&mut snapshot, "worker-1", "v1.31.4");
         assert_eq!(
-            arrived(&snapshot, &release("4.18.5")).to_string(),
+            arrived(&snapshot, &release("4.18.5"), false).to_string(),
             "4.18.5: 4 operators, 2 pools, 5 nodes"
         );
     }

@@ -30,6 +30,10 @@ pub struct Wave {
     pub max_unavailable: Option<String>,
     /// Its nodes, by name.
     pub nodes: Vec<CanaryNode>,
+    /// Whether a change waits in the source. The wave's pool renders it too, and so must be paused
+    /// before it has a node.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub starts_paused: bool,
 }
 
 /// A wave's node at the time it was chosen.
@@ -126,7 +130,7 @@ impl Wave {
         let mut spec = json!({
             "machineConfigSelector": {"matchExpressions": Self::config_selector(self.source.as_str()).match_expressions},
             "nodeSelector": {"matchLabels": self.node_selector().match_labels},
-            "paused": false,
+            "paused": self.starts_paused,
         });
         if let Some(limit) = limit {
             spec["maxUnavailable"] = limit;
@@ -280,6 +284,7 @@ pub mod fixtures {
             label,
             max_unavailable: None,
             nodes: vec![node],
+            starts_paused: false,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Says how two rendered configurations differ. They hold secrets, so only names leave this file.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -13,6 +14,12 @@ use windlass_openshift::rendering::READ_RENDERED;
 
 const PULL_SECRET: &str = "/var/lib/kubelet/config.json";
 const KUBELET_CA: &str = "/etc/kubernetes/kubelet-ca.crt";
+const RELOADED: [&str; 3] = [
+    "/etc/containers/registries.conf",
+    "/etc/containers/registries.d",
+    "/etc/containers/policy.json",
+];
+const KERNEL_ARGUMENTS: &str = "kernelArguments";
 
 /// The rest are counted.
 const MAX_NAMED: usize = 5;
@@ -83,29 +90,37 @@ impl ClusterActivity for FindConfigChange {
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum ConfigPart {
+pub(crate) enum ConfigPart {
     /// Of the `spec`, such as `kernelArguments`; `config` is the rest of the Ignition config.
     Field(String),
+    /// Without its value, which may be a secret.
+    KernelArgument(String),
     Unit(String),
     File(String),
     Users,
 }
 
-type ConfigParts = BTreeMap<ConfigPart, Value>;
+pub(crate) type ConfigParts = BTreeMap<ConfigPart, Value>;
 
 impl ConfigPart {
     /// Unless a node disruption policy says otherwise.
-    fn needs_no_reboot(&self) -> bool {
+    pub(crate) fn needs_no_reboot(&self) -> bool {
         match self {
             Self::File(path) => path == PULL_SECRET || path == KUBELET_CA,
             Self::Users => true,
-            Self::Field(_) | Self::Unit(_) => false,
+            Self::Field(_) | Self::KernelArgument(_) | Self::Unit(_) => false,
         }
     }
 
-    fn describe(&self) -> String {
+    /// Whether the daemon only reloads CRI-O for it, perhaps after a drain.
+    pub(crate) fn only_reloads(&self) -> bool {
+        matches!(self, Self::File(path) if RELOADED.iter().any(|it| Path::new(path).starts_with(it)))
+    }
+
+    pub(crate) fn describe(&self) -> String {
         match self {
             Self::Field(name) => format!("spec.{}", name.escape_debug()),
+            Self::KernelArgument(name) => format!("kernel argument {}", name.escape_debug()),
             Self::Unit(name) => format!("unit {}", name.escape_debug()),
             Self::File(path) if path == PULL_SECRET => "the pull secret".to_owned(),
             Self::File(path) => format!("file {}", path.escape_debug()),
@@ -114,14 +129,17 @@ impl ConfigPart {
     }
 }
 
-async fn read_parts(cluster: &Cluster, name: &str) -> Result<Option<ConfigParts>, ActivityError> {
+pub(crate) async fn read_parts(
+    cluster: &Cluster,
+    name: &str,
+) -> Result<Option<ConfigParts>, ActivityError> {
     match cluster.get_value(MachineConfig::RESOURCE, None, name).await {
         Err(error) if error.is_forbidden() => Ok(None),
         read => Ok(read?.map(parts)),
     }
 }
 
-fn parts(mut config: Value) -> ConfigParts {
+pub(crate) fn parts(mut config: Value) -> ConfigParts {
     let mut take = |parent: &str, key: &str| {
         let fields = config.pointer_mut(parent).and_then(Value::as_object_mut);
         fields.and_then(|it| it.remove(key)).unwrap_or_default()
@@ -138,17 +156,40 @@ fn parts(mut config: Value) -> ConfigParts {
         let name = unit["name"].as_str().unwrap_or_default();
         parts.insert(ConfigPart::Unit(name.to_owned()), unit.clone());
     }
+    let entries = config["spec"][KERNEL_ARGUMENTS].as_array();
+    let entries = entries.into_iter().flatten().filter_map(Value::as_str);
+    for argument in entries.flat_map(arguments) {
+        let name = argument.split('=').next().unwrap_or_default();
+        let part = parts.entry(ConfigPart::KernelArgument(name.to_owned()));
+        if let Value::Array(values) = part.or_insert_with(|| Value::Array(Vec::new())) {
+            values.push(argument.into());
+        }
+    }
     for (name, value) in config["spec"].as_object().into_iter().flatten() {
         parts.insert(ConfigPart::Field(name.clone()), value.clone());
     }
     parts
 }
 
-fn difference(old: &ConfigParts, new: &ConfigParts) -> BTreeSet<ConfigPart> {
+/// An entry may hold several, and a value in quotes may hold spaces.
+fn arguments(entry: &str) -> impl Iterator<Item = &str> {
+    let mut is_quoted = false;
+    let words = entry.split(move |sign: char| {
+        is_quoted ^= sign == '"';
+        sign.is_whitespace() && !is_quoted
+    });
+    words.filter(|word| !word.is_empty())
+}
+
+pub(crate) fn difference(old: &ConfigParts, new: &ConfigParts) -> BTreeSet<ConfigPart> {
     let all = old.keys().chain(new.keys());
-    all.filter(|part| old.get(*part) != new.get(*part))
-        .cloned()
-        .collect()
+    let changed = all.filter(|part| old.get(*part) != new.get(*part));
+    let mut changed: BTreeSet<ConfigPart> = changed.cloned().collect();
+    // The field alone stands for another order.
+    if (changed.iter()).any(|part| matches!(part, ConfigPart::KernelArgument(_))) {
+        changed.remove(&ConfigPart::Field(KERNEL_ARGUMENTS.to_owned()));
+    }
+    changed
 }
 
 fn names(changed: &BTreeSet<ConfigPart>) -> Vec<String> {

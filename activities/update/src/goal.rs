@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{ClusterVersion, HistoryState, MachineConfigPool, View as _};
 use windlass_cluster::{Cluster, Query};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::condition::pool_troubles;
 use windlass_common::rbac::Permission;
 use windlass_common::release::{Minor, Release, present};
 use windlass_engine::{ActivityContext, ActivityError, FailureKind};
@@ -42,6 +43,7 @@ impl ClusterActivity for FindReached {
         if head.is_some_and(|head| head.state != HistoryState::Completed) {
             return Ok(None);
         }
+        let is_current = matches!(&self, Self::Release(it) if it.wanted == Wanted::Current);
         let Some(remark) = self.remark(&release, &cx).await? else {
             return Ok(None);
         };
@@ -50,6 +52,12 @@ impl ClusterActivity for FindReached {
         }
         let title = release.title();
         let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
+        // A change that can't be rendered waits too. The plan says why.
+        let is_stuck =
+            |pool: &MachineConfigPool| pool.spec.paused && !pool_troubles(pool).is_empty();
+        if is_current && pools.iter().any(is_stuck) {
+            return Ok(None);
+        }
         if let Some(pool) = pools.iter().find(|pool| is_rolling(pool)) {
             let message = format!(
                 "the control plane is at {title}, but pool {} is still rolling out; wait until it \
@@ -85,6 +93,7 @@ impl FindReached {
             Self::Version(target) => release.version.cmp(&target),
             Self::Release(mut resolve) => match &resolve.wanted {
                 Wanted::Version(target) => release.version.cmp(target),
+                Wanted::Current => return Ok(Some(", and no change waits in a paused pool")),
                 Wanted::Digest(image) => {
                     let is_same = Release::unnamed(image).digest() == release.digest();
                     return Ok(is_same.then_some(""));

@@ -18,6 +18,7 @@ pub mod path;
 pub mod prepull;
 pub mod rhel;
 pub mod target;
+pub mod waiting_change;
 pub mod watch;
 pub mod withdraw;
 

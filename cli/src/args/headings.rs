@@ -13,6 +13,7 @@ const HEADINGS: [(&str, &[&str]); 16] = [
             "expect-node",
             "soak",
             "pause-days",
+            "keep-paused",
             "prepull",
             "delete-blocking-pods",
             "delete-blocking-pods-after",

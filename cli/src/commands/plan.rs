@@ -210,6 +210,10 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
         Some(open) => open.with_next_step(failure),
         None => failure,
     };
+    let is_idle = workflow.report_if_nothing_waits(app, &planner).await;
+    if is_idle.map_err(explained)? {
+        return Ok(Exit::Done);
+    }
     let prepared = args.inherit.prepare(app, &planner, workflow).await;
     let mut prepared = prepared.map_err(explained)?;
     prepared.pass_freezes(&args.despite_freeze)?;

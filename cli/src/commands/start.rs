@@ -125,7 +125,10 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if let (None, Some(CommandTarget::Fleet(fleet))) = (&args.plan, &args.workflow) {
         return fleet::run(app, fleet, &args.consent).await;
     }
-    confirm_and_start(app, args, propose(app, args).await?).await
+    match propose(app, args).await? {
+        Some(proposed) => confirm_and_start(app, args, proposed).await,
+        None => Ok(Exit::Done),
+    }
 }
 
 async fn confirm_and_start(app: &App, args: &Args, proposed: ProposedRun) -> Outcome {
@@ -191,17 +194,24 @@ struct ProposedRun {
 }
 
 /// From a plan file or from a workflow and its arguments; in both cases the cluster is read now.
-async fn propose(app: &App, args: &Args) -> Result<ProposedRun, Failure> {
+/// `None` if there is nothing to do.
+async fn propose(app: &App, args: &Args) -> Result<Option<ProposedRun>, Failure> {
     app.runner.check_journal_dir()?;
     match (&args.plan, &args.workflow) {
         (None, Some(CommandTarget::Cluster(workflow))) => {
             let starter = starter_for(app, &workflow.input()?).await?;
+            if workflow
+                .report_if_nothing_waits(app, starter.planner())
+                .await?
+            {
+                return Ok(None);
+            }
             let inherit = &args.consent.inherit;
-            Ok(ProposedRun {
+            Ok(Some(ProposedRun {
                 prepared: inherit.prepare(app, starter.planner(), workflow).await?,
                 starter,
                 drift: Vec::new(),
-            })
+            }))
         }
         (Some(path), None) => {
             let own = SigningKey::of(&app.journal()?)?.public();
@@ -227,11 +237,11 @@ async fn propose(app: &App, args: &Args) -> Result<ProposedRun, Failure> {
             let prepared = starter.planner().replan(input).await?;
             args.consent.inherit.require_blackouts(app, &[&prepared])?;
             let drift = file.plan.drift(&prepared.plan);
-            Ok(ProposedRun {
+            Ok(Some(ProposedRun {
                 starter,
                 prepared,
                 drift,
-            })
+            }))
         }
         (_, Some(subject)) => {
             let message = format!(

@@ -4,6 +4,7 @@ mod accept;
 mod alerts;
 mod backup;
 mod central;
+mod current;
 pub(crate) mod deletion;
 mod extras;
 mod hooks;
@@ -113,13 +114,17 @@ pub(crate) struct EusUpdateArgs {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ClusterUpdateArgs {
-    /// Target release: a version, `latest-patch`, or `latest`, which may be the next minor release
+    /// Target release: a version, `latest-patch`, or `latest`, which may be the next minor release;
+    /// `current` rolls only the changes that wait in paused pools
     #[arg(long, value_name = "VERSION", conflicts_with = "to_image")]
     pub(crate) to: Option<String>,
     /// Target release by digest, for clusters without an update service:
     /// registry/repository@sha256:…
     #[arg(long, value_name = "IMAGE")]
     pub(crate) to_image: Option<String>,
+    /// With --to current: leave the pools paused at the end, so that the next change waits too
+    #[arg(long)]
+    keep_paused: bool,
     /// The update channel [default: the cluster's current one]
     #[arg(long, value_name = "NAME")]
     channel: Option<String>,
@@ -226,6 +231,9 @@ pub(crate) const LATEST: &str = "latest";
 /// The same within the cluster's minor release.
 const LATEST_PATCH: &str = "latest-patch";
 
+/// The cluster's own release, with the changes that wait in its paused pools.
+const CURRENT: &str = "current";
+
 impl EusUpdateArgs {
     /// The releases of `--via`, in order.
     fn on_the_way(&self, target: Minor) -> Result<Vec<Version>, Failure> {
@@ -302,6 +310,7 @@ impl ClusterUpdateArgs {
             (Some(version), None) if version.eq_ignore_ascii_case(LATEST_PATCH) => {
                 Wanted::NewestPatch
             }
+            (Some(version), None) if version.eq_ignore_ascii_case(CURRENT) => Wanted::Current,
             (Some(version), None) => {
                 let next = "write the whole version, or --to latest-patch for the newest patch";
                 Wanted::Version(
@@ -316,13 +325,16 @@ impl ClusterUpdateArgs {
                 ));
             }
         };
+        self.refuse_unusable_options(&wanted)?;
         let channel = self.channel.clone().map(Channel::new);
+        let mut settings = self.settings.settings()?;
+        settings.keep_paused = self.keep_paused;
         Ok(ClusterUpdate {
             channel,
             wanted,
             pause_days: self.pause_days,
             planned: None,
-            settings: self.settings.settings()?,
+            settings,
         })
     }
 }

@@ -16,7 +16,7 @@ use crate::files::text_file;
 static CATALOGS: Mutex<BTreeMap<String, Catalog>> = Mutex::new(BTreeMap::new());
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
-enum OperatorMode {
+pub(super) enum OperatorMode {
     Ask,
     Update,
 }
@@ -25,15 +25,15 @@ enum OperatorMode {
 pub(crate) struct OperatorArgs {
     /// Who updates OLM's operators: you, when the run asks, or the run itself [default: ask]
     #[arg(long, value_name = "ask|update", hide_possible_values = true)]
-    operators: Option<OperatorMode>,
+    pub(super) operators: Option<OperatorMode>,
     /// A later release's catalog from `opm render`, for the forecast: index-v4.17.json, or
     /// [CATALOG@][RELEASE=]FILE; may be repeated
     #[expect(rustdoc::broken_intra_doc_links, reason = "it is the help")]
     #[arg(long, value_name = "FILE")]
-    catalog: Vec<String>,
+    pub(super) catalog: Vec<String>,
     /// Channels, versions and checks of operators, and images of catalogs: a YAML file
     #[arg(long, value_name = "FILE")]
-    operator_rules: Option<PathBuf>,
+    pub(super) operator_rules: Option<PathBuf>,
 }
 
 impl OperatorArgs {

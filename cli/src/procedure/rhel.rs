@@ -14,7 +14,7 @@ pub(crate) struct RhelArgs {
     pub(crate) rhel_inventory: Option<PathBuf>,
     /// Directory of openshift-ansible [default: /usr/share/ansible/openshift-ansible]
     #[arg(long, value_name = "DIR")]
-    rhel_playbooks: Option<PathBuf>,
+    pub(super) rhel_playbooks: Option<PathBuf>,
 }
 
 impl RhelArgs {

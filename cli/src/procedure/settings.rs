@@ -111,6 +111,37 @@ impl UpdateSettingsArgs {
         !self.pause_for.is_empty()
     }
 
+    /// The options that only a new release has a use for, each with whether it is given.
+    pub(super) fn of_releases(&self) -> [(&'static str, bool); 15] {
+        let OperatorArgs {
+            operators,
+            catalog,
+            operator_rules,
+        } = &self.operators;
+        // A rehearsal fills in an inventory by itself.
+        let has_inventory = self.rhel.rhel_inventory.is_some() && !self.simulated;
+        [
+            ("expect-hop", self.expect_hop.is_some()),
+            ("accept-risk", !self.accept_risk.is_empty()),
+            ("upstream", self.upstream.is_some()),
+            ("graph", !self.graph.is_empty()),
+            ("ccoctl", self.ccoctl.is_some()),
+            (
+                "credentials-manifests",
+                self.credentials_manifests.is_some(),
+            ),
+            ("credentials-commands", self.credentials_commands),
+            ("pause-for", self.names_layered()),
+            ("operators", operators.is_some()),
+            ("catalog", !catalog.is_empty()),
+            ("operator-rules", operator_rules.is_some()),
+            ("prepull", self.prepull),
+            ("rhel-inventory", has_inventory),
+            ("rhel-playbooks", self.rhel.rhel_playbooks.is_some()),
+            ("vsphere-hardware", self.hardware.vsphere_hardware.is_some()),
+        ]
+    }
+
     /// The settings given on the command line.
     pub(crate) fn settings(&self) -> Result<UpdateSettings, Failure> {
         let probes = self.effective(
@@ -172,6 +203,7 @@ impl UpdateSettingsArgs {
             enforce_pause: self.enforce_pause,
             tickets: self.enforce_pause,
             rounds: false,
+            keep_paused: false,
             planned: BTreeMap::new(),
             operators: self.operators.settings()?,
             etcd_backup: self.backup.settings()?,

@@ -5,7 +5,7 @@ use windlass_activities::network::NetworkPlugin;
 use windlass_activities::openshift::pool::ListPools;
 use windlass_activities::ovn_central::check::CheckCentral;
 use windlass_activities::release::{Minor, present};
-use windlass_activities::update::target::Wanted;
+use windlass_activities::update::target::{UpdateTarget, Wanted};
 use windlass_cluster::Cluster;
 use windlass_cluster::shell::{join, quote};
 use windlass_cluster::views::ClusterVersion;
@@ -307,7 +307,8 @@ fn follow_in_eus_update(update: &mut EusUpdate, found: &FieldValue) {
 
 /// The target stays the planned one, unless people have gone beyond it.
 fn follow_in_cluster_update(update: &mut ClusterUpdate, found: &FieldValue) {
-    let Some(planned) = update.planned.as_ref().filter(|it| it.release.is_named()) else {
+    let has_release = |it: &&UpdateTarget| it.release.is_named() && it.changes.is_none();
+    let Some(planned) = update.planned.as_ref().filter(has_release) else {
         return;
     };
     let target = &planned.release.version;
@@ -363,6 +364,14 @@ fn describe(input: &WorkflowInput, found: &FieldValue) -> Result<(String, String
         WorkflowInput::Cluster(it) => match &it.wanted {
             Wanted::Version(to) => (update_to(to.to_string()), format!("--to {to}")),
             Wanted::Digest(to) => (update_to(to.clone()), format!("--to-image {}", quote(to))),
+            Wanted::Current => {
+                let option = if it.settings.keep_paused {
+                    " --keep-paused"
+                } else {
+                    ""
+                };
+                (it.wanted.to_string(), format!("--to current{option}"))
+            }
             Wanted::Newest => (
                 update_to("the newest release".to_owned()),
                 "--to latest".to_owned(),

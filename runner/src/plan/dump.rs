@@ -105,13 +105,14 @@ impl Planner {
         } else if let WorkflowInput::Cluster(update) = input {
             let minor = match &update.wanted {
                 Wanted::Version(version) => Minor::of(version),
-                Wanted::Newest | Wanted::NewestPatch | Wanted::Digest(_) => {
+                Wanted::Newest | Wanted::NewestPatch | Wanted::Digest(_) | Wanted::Current => {
                     Minor::of(&self.read_version().await?.1.version)
                 }
             };
             let settings = &update.settings;
             let mut checks = settings.preflight(minor, update.pause_days, clock.now());
             checks.hops = vec![minor];
+            checks.rolls_changes = input.rolls_changes();
             checks
         } else {
             return Err(failure);

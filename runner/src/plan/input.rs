@@ -8,7 +8,7 @@ use windlass_activities::operators::OperatorSettings;
 use windlass_activities::ovn_central::check::CheckCentral;
 use windlass_activities::update::canary::Wave;
 use windlass_activities::update::path::ResolvePath;
-use windlass_activities::update::target::ResolveTarget;
+use windlass_activities::update::target::{ResolveTarget, Wanted};
 use windlass_activities::windows::Calendar;
 use windlass_cluster::PoolName;
 use windlass_engine::dry_run::DryRunStep;
@@ -224,6 +224,11 @@ impl WorkflowInput {
         }
     }
 
+    /// Whether it is `cluster-update --to current`.
+    pub fn rolls_changes(&self) -> bool {
+        matches!(self, Self::Cluster(update) if update.wanted == Wanted::Current)
+    }
+
     /// Whether it takes over a network migration that has started.
     pub(super) fn adopts_migration(&self) -> bool {
         if let Self::ToOvn(migration)
@@ -257,12 +262,14 @@ impl WorkflowInput {
         estimates: Estimates,
         layered: Option<Vec<String>>,
     ) {
+        // A pool that rolls as a whole would take a later change too.
+        let needs_rounds = self.rolls_changes();
         let Some(settings) = self.settings_mut() else {
             return;
         };
         settings.deadlines = true;
         settings.guards_cluster = true;
-        settings.rounds = settings.windows.is_some();
+        settings.rounds = settings.windows.is_some() || needs_rounds;
         settings.credentials.get_or_insert_default();
         settings.longest_window_seconds = settings
             .windows
@@ -278,9 +285,10 @@ impl WorkflowInput {
 
     /// Asks for a forecast if any packages are installed, and keeps only those in its catalogs.
     pub(crate) fn fit_operators(&mut self, installed: &[String]) {
+        let has_forecast = !installed.is_empty() && !self.rolls_changes();
         match self.settings_mut().map(|settings| &mut settings.operators) {
             Some(Some(operators)) => operators.keep_packages(installed),
-            Some(none) if !installed.is_empty() => *none = Some(OperatorSettings::default()),
+            Some(none) if has_forecast => *none = Some(OperatorSettings::default()),
             Some(None) | None => {}
         }
     }

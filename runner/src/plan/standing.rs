@@ -45,10 +45,7 @@ impl Planner {
 
     /// Says that the cluster has reached the goal, if it has. Otherwise `input` continues from
     /// where the cluster is.
-    pub(crate) fn reached<'a>(
-        &'a self,
-        input: &'a mut WorkflowInput,
-    ) -> RunnerFuture<'a, Option<String>> {
+    pub fn reached<'a>(&'a self, input: &'a mut WorkflowInput) -> RunnerFuture<'a, Option<String>> {
         Box::pin(async move {
             let Self { cluster, clock, .. } = self;
             let survey = Survey { cluster, clock };

@@ -12,6 +12,10 @@ pub(super) fn options(run: &OpenRun) -> Option<Vec<String>> {
         return None;
     };
     let report: UpdateReport = output.to().ok()?;
+    if report.summary.is_some() {
+        // It has rolled changes, and chosen no release.
+        return None;
+    }
     let target = report.through.last().unwrap_or(&report.from);
     match run.workflow.as_str() {
         EUS_UPDATE => Some(of_eus_update(run.input.to().ok()?, &report)),

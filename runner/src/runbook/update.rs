@@ -14,6 +14,7 @@ use windlass_activities::openshift::max_unavailable::{SetMaxUnavailable, as_writ
 use windlass_activities::openshift::pool::{AwaitPool, PausePool, ReleasePool};
 use windlass_activities::openshift::return_pool::ReturnPool;
 use windlass_activities::openshift::round::{AwaitRound, FindRollout, PoolProgress};
+use windlass_activities::openshift::settle_pool::SettlePool;
 use windlass_activities::openshift::verify::FinalVerification;
 use windlass_activities::preflight::{Preflight, shows_pause};
 use windlass_activities::release::{Minor, Release};
@@ -144,16 +145,21 @@ fn hop(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
         let step = RunbookStep::wait(format!("await_accepted {}", image(&release)));
         return Some(step.done(format!("await control_plane_at {}", image(&release))));
     }
-    let FinalVerification { release } = call.input()?;
+    let FinalVerification {
+        release,
+        allows_paused,
+    } = call.input()?;
     let kubelet = if release.is_named() {
         format!("v1.{}.", Minor::of(&release.version).kubernetes())
     } else {
         String::new()
     };
-    let step = RunbookStep::wait(format!("await runs_release {}", image(&release)));
+    let mut step = RunbookStep::wait(format!("await runs_release {}", image(&release)));
+    if !allows_paused {
+        step = step.done(sh!("require pools_open"));
+    }
     Some(
-        step.done(sh!("require pools_open"))
-            .done(sh!("await all_updated {}", kubelet))
+        step.done(sh!("await all_updated {}", kubelet))
             .done(sh!("await_healthy")),
     )
 }
@@ -265,6 +271,10 @@ fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
     }
     if let Some(AwaitRound { seen, .. }) = call.input() {
         return Some(RunbookStep::wait(sh!("await pool_at_rest {}", seen.pool)));
+    }
+    if call.is::<SettlePool>() {
+        let note = "Its last nodes keep the taint UpdateInProgress until it is next unpaused.";
+        return Some(RunbookStep::default().note(note));
     }
     let ReturnPool { pool, .. } = call.input()?;
     let step = RunbookStep::run([

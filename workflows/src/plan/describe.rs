@@ -17,6 +17,7 @@ use windlass_activities::windows::{FindWindow, Placement};
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, WorkflowError};
 
+use super::changes;
 use super::hooks::never_run;
 use super::predicted::{is, is_unknown_until_hop, predicted, results};
 use super::reworded::reworded_from;
@@ -129,12 +130,14 @@ fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
         sources,
         |target: UpdateTarget| target.notes,
     ));
+    warnings.extend(changes::unused_options(sources));
     warnings.extend(super::rhel::warning(sources));
     warnings.extend(super::guard::weaker_promise(sources));
     warnings.extend(near_deadlines(sources));
     warnings.extend(never_run(sources.draft));
     let in_rounds = sources.draft.options.settings.rounds;
-    warnings.extend(long_pause(sources.draft.steps(), in_rounds));
+    let has_release = changes::waiting(sources).is_none();
+    warnings.extend(long_pause(sources.draft.steps(), in_rounds, has_release));
     each_once(warnings)
 }
 
@@ -147,7 +150,8 @@ fn each_once(mut lines: Vec<String>) -> Vec<String> {
 /// The estimate sources relevant to this workflow. Membership changes have their own estimates,
 /// and only updates have hops.
 fn reckoned_from(sources: &PlanSources<'_>) -> Vec<String> {
-    let is_update = [crate::CLUSTER_UPDATE, crate::EUS_UPDATE].contains(&sources.workflow);
+    let is_update = [crate::CLUSTER_UPDATE, crate::EUS_UPDATE].contains(&sources.workflow)
+        && changes::waiting(sources).is_none();
     let counts = |line: &&String| is_update || !Estimated::Hop.is_subject_of(line);
     let all = sources.estimates.source.iter().filter(counts).cloned();
     all.filter(|_| reboots_nodes(sources)).collect()
@@ -192,7 +196,7 @@ fn near_deadlines(sources: &PlanSources<'_>) -> Vec<String> {
     from_results::<ReadDeadlines, _>(sources, |deadlines: Vec<Deadline>| {
         let near = deadlines
             .into_iter()
-            .filter(|deadline| deadline.warn_at() <= over);
+            .filter(|it| it.warn_at() <= over || changes::outlasts(sources, over, it));
         near.map(|deadline| {
             format!(
                 "{} at {} ({}): {}",
@@ -210,6 +214,12 @@ fn facts(sources: &PlanSources<'_>) -> Vec<String> {
     facts.extend(from_results::<ResolveTarget, _>(
         sources,
         |target: UpdateTarget| {
+            if let Some(waiting) = &target.changes {
+                let facts = changes::facts(waiting).into_iter();
+                return facts
+                    .map(|(label, text)| format!("{label}: {text}"))
+                    .collect();
+            }
             let mut lines = vec![
                 format!("from {} ({})", target.from.version, target.from.digest()),
                 format!(

@@ -4,6 +4,7 @@
 //! it up.
 
 mod admission;
+mod changes;
 mod commitments;
 mod describe;
 mod guard;
@@ -133,7 +134,17 @@ impl Plan {
 
     /// Whether the approval of this digest covers the plan, also if an earlier build printed it.
     pub fn is_approved_by(&self, digest: &str) -> bool {
-        self.digest == digest || self.exact_digest() == digest
+        self.digest == digest
+            || self.exact_digest() == digest
+            || self.without_targets().digest_of_content() == digest
+    }
+
+    /// As the builds made it whose digests covered no pool's target.
+    fn without_targets(&self) -> Self {
+        Self {
+            scope: self.scope.without_targets(),
+            ..self.clone()
+        }
     }
 
     fn covered(&self) -> Vec<String> {
@@ -200,7 +211,12 @@ impl Plan {
             ));
         }
         if !self.scope.is_empty() {
-            lines.extend(changed(&self.covered(), &now.covered()));
+            let covered = if self.scope.has_targets() {
+                now.covered()
+            } else {
+                now.without_targets().covered()
+            };
+            lines.extend(changed(&self.covered(), &covered));
             lines.extend(self.scope.growth(&now.scope));
             let has_other_options = self.scope.options != now.scope.options;
             lines.extend(has_other_options.then(|| OTHER_ARGUMENTS.to_owned()));

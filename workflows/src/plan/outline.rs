@@ -26,6 +26,7 @@ use windlass_activities::update::target::{ResolveTarget, UpdateTarget};
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, Timestamp};
 
+use super::changes;
 use super::commitments::{Commitment, commitments};
 use super::describe::{of_adoption, of_central};
 use super::hooks::{ends_stage, is_hook, on_failure};
@@ -236,6 +237,9 @@ fn nodes_rebooted(sources: &PlanSources<'_>) -> usize {
             .count()
             .max(paused.map(|pool| pool.nodes as usize).sum());
     }
+    if let Some(waiting) = changes::waiting(sources) {
+        return waiting.iter().map(|change| change.reboots as usize).sum();
+    }
     let updates = activities::<AwaitControlPlane>(sources).next().is_some();
     let mut pools = from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| vec![pools])
         .pop()
@@ -368,7 +372,9 @@ fn release_facts(
         facts.push(("releases", releases.join(", then ")));
         facts.push(("update graph", path.source.clone()));
     }
-    if let Some(target) = target {
+    if let Some(waiting) = target.and_then(|it| it.changes.as_ref()) {
+        facts.extend(changes::facts(waiting));
+    } else if let Some(target) = target {
         facts.push((
             "releases",
             format!("{}, then {}", target.from.title(), target.release.title()),

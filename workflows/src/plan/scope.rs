@@ -21,10 +21,12 @@ use windlass_activities::release::Release;
 use windlass_activities::update::canary::AdoptWave;
 use windlass_activities::update::path::ResolvePath;
 use windlass_activities::update::target::ResolveTarget;
+use windlass_activities::update::waiting_change::content_of;
 use windlass_activities::vsphere::CheckHardware;
 use windlass_engine::dry_run::ActivityRequest;
 use windlass_engine::{Effect, Json};
 
+use super::changes::has_no_hops;
 use super::guard::is_of_guard;
 use super::hooks::is_hook;
 use super::predicted::{input, is, results};
@@ -33,6 +35,7 @@ use super::{Plan, changed, short_digest};
 use crate::catalogue::has_goal;
 
 const RELEASE: &str = "release ";
+const TARGET: &str = "configuration of pool ";
 const ACKNOWLEDGE: &str = "step: acknowledge ";
 
 /// A pool may double, or gain this many nodes, whichever is more.
@@ -207,6 +210,10 @@ impl PlanScope {
             let at_once = &pool.max_unavailable;
             self.add(format!("pool {name}, {at_once} at a time"));
             self.nodes.insert(name.to_string(), pool.nodes);
+            // A hop gives each pool a target that is not known yet.
+            if has_no_hops(sources) && pool.paused && pool.nodes > 0 {
+                self.add(format!("{TARGET}{name}: {}", content_of(&pool.target)));
+            }
         }
         let updated = results::<CheckHostedUpdate>(&draft.dry_run).flat_map(|found| found.pools);
         let changed = results::<CheckHostedConfig>(&draft.dry_run).flat_map(|found| found.pools);
@@ -221,6 +228,17 @@ impl PlanScope {
         *self == Self::default()
     }
 
+    /// False for a plan with hops, and for those of earlier builds. Their approval covers any target.
+    pub(super) fn has_targets(&self) -> bool {
+        self.lines.iter().any(|line| line.starts_with(TARGET))
+    }
+
+    pub(super) fn without_targets(&self) -> Self {
+        let mut scope = self.clone();
+        scope.lines.retain(|line| !line.starts_with(TARGET));
+        scope
+    }
+
     /// The versions of an update, from the cluster's own to the target.
     pub fn releases(&self) -> impl Iterator<Item = &str> {
         let releases = self.lines.iter().filter_map(|it| it.strip_prefix(RELEASE));
@@ -233,6 +251,7 @@ impl PlanScope {
         let unknown_key = format!("{ACKNOWLEDGE}{UNKNOWN_UNTIL_HOP}");
         let is_covered = |line: &String| {
             self.lines.contains(line)
+                || line.starts_with(TARGET) && !self.has_targets()
                 || line.starts_with(ACKNOWLEDGE) && self.lines.contains(&unknown_key)
         };
         let mut lines = self.growth(now);
@@ -345,6 +364,29 @@ mod tests {
         let other = [EUS[0], EUS[1], "release 4.18.6 (d)", EUS[3]];
         let difference = ["+ release 4.18.6 (d)", "- release 4.18.5 (c)"];
         check(4, &scope(&other, 4), &difference);
+    }
+
+    #[test]
+    fn another_target_is_news_unless_the_approval_covers_none() {
+        let [old, new] = ["a", "b"].map(|it| format!("{TARGET}worker: {it}"));
+        let plan = |lines: &[&str]| {
+            let mut plan = Plan {
+                scope: scope(lines, 4),
+                ..Plan::default()
+            };
+            plan.digest = plan.digest_of_content();
+            plan
+        };
+        let now = plan(&[EUS[2], new.as_str()]);
+        for (approved, holds) in [
+            (plan(&[EUS[2], new.as_str()]), true),
+            (plan(&[EUS[2], old.as_str()]), false),
+            (plan(&[EUS[2]]), true),
+        ] {
+            assert_eq!(approved.scope.news(&now.scope).is_empty(), holds);
+            assert_eq!(approved.drift(&now).is_empty(), holds);
+            assert_eq!(now.is_approved_by(&approved.digest), holds);
+        }
     }
 
     #[test]

@@ -54,18 +54,26 @@ pub(super) fn pause(steps: &[TimedStep]) -> Option<Range<Timestamp>> {
 }
 
 /// A note that pools stay paused between windows, and why.
-pub(super) fn long_pause(steps: &[TimedStep], in_rounds: bool) -> Option<String> {
+pub(super) fn long_pause(
+    steps: &[TimedStep],
+    in_rounds: bool,
+    has_release: bool,
+) -> Option<String> {
     let length = pause(steps).map(|pause| pause.end.since(pause.start))?;
     let checks = if in_rounds {
         ""
     } else {
         ", and machine health checks do not replace machines"
     };
+    let why = if has_release {
+        ": their nodes reboot only once, after the control plane is at its target"
+    } else {
+        ""
+    };
     (length >= LONG).then(|| {
         format!(
-            "pools stay paused for up to {}, from the first window to the last: their nodes \
-             reboot only once, after the control plane is at its target. Until then they get no \
-             new configuration{checks}",
+            "pools stay paused for up to {}, from the first window to the last{why}. Until then \
+             they get no new configuration{checks}",
             format_duration(length)
         )
     })
@@ -111,7 +119,7 @@ mod tests {
                     },
                 ),
             ];
-            let warning = long_pause(&steps, true);
+            let warning = long_pause(&steps, true, true);
             assert_eq!(
                 warning
                     .as_deref()

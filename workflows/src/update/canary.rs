@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::openshift::health::ProbeHealth;
+use windlass_activities::openshift::pool::PoolState;
 use windlass_activities::update::canary::{
     AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered,
     CanarySpec, ChooseWaves, CordonNode, CreateWavePool, DeleteWavePool, DrainNode, LabelWave,
@@ -22,6 +23,7 @@ use crate::options::Options;
 use crate::patch::Patch;
 use crate::run::{Basis, Change, Rank, Reverted, Run};
 use crate::steps::nodes::{cordon_key, cordon_text};
+use crate::steps::pools::{hold_pool, pool_text};
 
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
     Purpose::Canary,
@@ -69,7 +71,11 @@ pub(crate) const CANARY_DRILL: Declaration = Declaration {
 
 /// Forms the waves, monitors each, and moves their nodes back. Nothing reboots.
 pub async fn canary_drill(run: Run, input: CanaryDrill) -> WorkflowResult<DrillReport> {
-    let waves = form(&run, &input.spec).await?;
+    let choose = ChooseWaves {
+        spec: input.spec.clone(),
+        starts_paused: false,
+    };
+    let waves = form(&run, choose).await?;
     for wave in &waves {
         verify(&run, wave, &input.spec, None).await?;
     }
@@ -77,13 +83,17 @@ pub async fn canary_drill(run: Run, input: CanaryDrill) -> WorkflowResult<DrillR
     Ok(DrillReport { waves })
 }
 
-/// Moves each wave's nodes into a dedicated pool, without a reboot. Every pool must be idle.
-pub(crate) async fn form(run: &Run, spec: &CanarySpec) -> WorkflowResult<Vec<Wave>> {
+/// Moves each wave's nodes into a dedicated pool, without a reboot. No pool may be rolling.
+pub(crate) async fn form(run: &Run, choose: ChooseWaves) -> WorkflowResult<Vec<Wave>> {
     run.status("forming the canary waves");
-    let chosen = run.step(ChooseWaves { spec: spec.clone() }).await?;
+    let chosen = run.step(choose).await?;
     // Create all pools first, to catch one that renders differently before any node moves.
     for wave in &chosen.waves {
         hold_wave(run, wave)?;
+        if wave.starts_paused {
+            let text = pool_text(&PoolState::unseen(&wave.pool, false));
+            hold_pool(run, &wave.pool, text, false)?;
+        }
         run.step(CreateWavePool { wave: wave.clone() }).await?;
         run.step(AwaitWaveRendered { wave: wave.clone() }).await?;
     }

@@ -1,5 +1,5 @@
-//! A patch or single-minor cluster update. This file pins the release; `procedure.rs` has
-//! the procedure.
+//! A patch or single-minor cluster update, or only the changes that wait in paused pools. This file
+//! pins the release; `procedure.rs` has the procedure.
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::openshift::graph::UNREAD;
@@ -12,6 +12,7 @@ use windlass_cluster::Channel;
 use windlass_cluster::shell::quote;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
+use super::changes::Changes;
 use super::gitops::keep_freeze_after_hops;
 use super::procedure::update_along;
 use super::settings::UpdateSettings;
@@ -80,20 +81,27 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
 
 /// Updates the cluster to one release.
 pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<UpdateReport> {
-    keep_freeze_after_hops(&run, &input.settings, None);
+    if input.wanted != Wanted::Current {
+        keep_freeze_after_hops(&run, &input.settings, None);
+    }
     let target = resolve_target(&run, &input).await?;
     let findings = preflight(&run, checks(&run, &input, &target)).await?;
     backup::check_backup(&run, input.settings.etcd_backup.as_ref()).await?;
     check_in_earlier_builds(&run, &target).await?;
     ride::check_ride(&run, input.settings.vsphere_hardware.as_ref()).await?;
     let hop = (target.release != target.from).then(|| hop_to(&target));
+    let changes = target.changes.clone().map(|found| {
+        let planned = input.planned.as_ref().unwrap_or(&target).changes.clone();
+        Changes::new(planned.unwrap_or_default(), found, &input.settings)
+    });
     let route = Route {
         from: &target.from,
         hops: hop.as_slice(),
         new_channel: input.channel.as_ref(),
         offered_in: offering_channel(&target),
         by_digest: target.is_unlisted,
-        continue_command: continue_command(&target),
+        continue_command: continue_command(&target, &input.settings),
+        changes: changes.as_ref(),
     };
     update_along(&run, &input.settings, &route, &findings).await
 }
@@ -134,6 +142,7 @@ fn checks(run: &Run, input: &ClusterUpdate, target: &UpdateTarget) -> Preflight 
     let mut checks = input.settings.preflight(minor, input.pause_days, run.now());
     checks.hops = vec![minor];
     checks.by_digest = target.is_unlisted;
+    checks.rolls_changes = input.wanted == Wanted::Current;
     checks.releases = vec![target.release.clone()];
     if target.release == target.from {
         checks.longest_step = None;
@@ -203,9 +212,16 @@ async fn check_in_earlier_builds(run: &Run, target: &UpdateTarget) -> WorkflowRe
 }
 
 /// The command that continues an update of this kind.
-fn continue_command(target: &UpdateTarget) -> String {
+fn continue_command(target: &UpdateTarget, settings: &UpdateSettings) -> String {
     let release = &target.release;
-    if release.is_named() && !target.is_unlisted {
+    if target.changes.is_some() {
+        let option = if settings.keep_paused {
+            " --keep-paused"
+        } else {
+            ""
+        };
+        format!("windlass start cluster-update --to current{option}")
+    } else if release.is_named() && !target.is_unlisted {
         format!("windlass start cluster-update --to {}", release.version)
     } else {
         format!(

@@ -150,6 +150,7 @@ pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateRepo
         Some(&input.channel)
     };
     let route = Route {
+        changes: None,
         from: &path.from,
         hops: &path.hops,
         new_channel: channel,

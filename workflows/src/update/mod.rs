@@ -6,6 +6,7 @@
 mod backup;
 mod blocking_pods;
 mod canary;
+mod changes;
 mod cluster_update;
 mod control_plane;
 mod credentials;

@@ -13,6 +13,7 @@ use windlass_activities::update::new_target::FindNewTarget;
 use windlass_cluster::RenderedConfig;
 use windlass_engine::{Approval, WorkflowResult};
 
+use super::changes::ChangeAtGate;
 use super::pool_size::ApprovedSize;
 use super::worker_pools::WorkerPools;
 use crate::duration::format_duration;
@@ -52,6 +53,8 @@ pub(super) struct PoolGate<'a> {
     targets: Mutex<Vec<RenderedConfig>>,
     /// How long its nodes have taken so far, in seconds.
     took: Mutex<Vec<u64>>,
+    /// With `--to current`, the lines that name the change.
+    change: Mutex<String>,
     /// The configuration that its nodes leave.
     was: &'a RenderedConfig,
     pub(super) size: ApprovedSize<'a>,
@@ -77,6 +80,7 @@ impl<'a> PoolGate<'a> {
             shown_pause: Mutex::new(shown_pause),
             targets: Mutex::default(),
             took: Mutex::default(),
+            change: Mutex::default(),
             was,
             size: ApprovedSize::new(workers, pool),
         }
@@ -106,7 +110,8 @@ impl<'a> PoolGate<'a> {
         }
         self.workers.run.stop_keeping(TARGET_SIGNAL);
         let change = self.find_change(target).await?;
-        let spared = Some((target, change.spared));
+        let named = self.name_change(target).await?;
+        let spared = Some((target, named.map_or(change.spared, |it| it.spared)));
         self.ask_with(vec![describe(target, &change)], spared)
             .await?;
         if !self.workers.settings.guards_cluster {
@@ -178,10 +183,19 @@ impl<'a> PoolGate<'a> {
     }
 
     pub(super) async fn ask(&self) -> WorkflowResult<Approval> {
+        let target = self.targets().last().cloned();
+        let named = match &target {
+            Some(target) => self.name_change(target).await?,
+            None => None,
+        };
         if self.size.was_raised()
             && let Some(approval) = self.ask_about_size(None).await?
         {
             return Ok(approval);
+        }
+        if let Some((target, named)) = target.as_ref().zip(named) {
+            let spared = Some((target, named.spared));
+            return self.ask_with(Vec::from_iter(named.news), spared).await;
         }
         self.ask_with(Vec::new(), None).await
     }
@@ -193,6 +207,21 @@ impl<'a> PoolGate<'a> {
     ) -> WorkflowResult<Option<Approval>> {
         let ask = |news| self.ask_with(vec![news], None);
         Box::pin(self.size.ask_if_larger(refusal, ask)).await
+    }
+
+    /// From now on the gate names the change to this target. `None` without `--to current`.
+    async fn name_change(&self, target: &RenderedConfig) -> WorkflowResult<Option<ChangeAtGate>> {
+        let Some(changes) = self.workers.changes else {
+            return Ok(None);
+        };
+        let (run, wave) = (self.workers.run, self.wave.as_ref());
+        let named = Box::pin(changes.at_gate(run, &self.pool.name, wave, target)).await?;
+        self.change().clone_from(&named.lines);
+        Ok(Some(named))
+    }
+
+    fn change(&self) -> MutexGuard<'_, String> {
+        self.change.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// `spared` says how many nodes reach a target without a reboot.
@@ -338,9 +367,10 @@ impl<'a> PoolGate<'a> {
         let first: String = unsaid
             .flat_map(|line| ["New: ", line.as_str(), ".\n"])
             .collect();
+        let change = self.change().clone();
         let question = format!(
-            "Unpause pool {name}?\n{first}{its_nodes}; this takes about {}.\n{rhel}{}{deletes}\
-             {hang}Approve to start{when}. Rejecting ends the run; the pool stays paused.",
+            "Unpause pool {name}?\n{first}{change}{its_nodes}; this takes about {}.\n{rhel}{}\
+             {deletes}{hang}Approve to start{when}. Rejecting ends the run; the pool stays paused.",
             format_duration(self.expected(waiting, &slots)),
             hardware.unwrap_or_default()
         );

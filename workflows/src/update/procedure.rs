@@ -27,7 +27,7 @@ use super::steps::{
 use super::worker_pools::WorkerPools;
 use crate::operators::Operators;
 use crate::patch::Patch;
-use crate::run::Run;
+use crate::run::{Rank, Run};
 use crate::steps::backup::back_up_etcd;
 use crate::steps::health_checks::{
     Reboots, pause_health_checks, resume_health_checks, resume_left_health_checks,
@@ -44,7 +44,9 @@ pub(crate) async fn update_along(
 ) -> WorkflowResult<UpdateReport> {
     let mirror = &Mirror::check(run, settings, route.hops, preflight).await?;
     let forecast = forecast_update(run, settings, route.from, route.hops).await?;
-    keep_freeze_after_hops(run, settings, Some(route.from));
+    if route.has_release() {
+        keep_freeze_after_hops(run, settings, Some(route.from));
+    }
     note_continuation_at_end(run, settings, &route.continue_command);
     if !settings.left_paused.is_empty() {
         Box::pin(resume_left_health_checks(run)).await?;
@@ -82,6 +84,7 @@ pub(crate) async fn update_along(
             settings,
             shown: &preflight.shown,
             planned_sizes: &preflight.sizes,
+            changes: route.changes,
             mirror,
             safeguards,
             playbooks,
@@ -157,7 +160,8 @@ impl Procedure<'_> {
         Box::pin(safeguards.keeping_watch(&pools, while_paused)).await
     }
 
-    /// Continues an update that stopped with the control plane at its target.
+    /// Continues an update that stopped with the control plane at its target, or rolls the changes
+    /// that wait.
     async fn finish_paused_pools(&self) -> WorkflowResult<UpdateReport> {
         let Self {
             run,
@@ -169,12 +173,24 @@ impl Procedure<'_> {
             ..
         } = *self;
         run.status("finding the pools that are still behind");
-        let waves = run.step(FindLeftWaves {}).await?;
-        let listed = run.step(ListPools {}).await?;
+        let left_waves = run.step(FindLeftWaves {}).await?;
+        let mut formed = Vec::new();
+        if let Some(changes) = route.changes.filter(|_| left_waves.is_empty()) {
+            formed = Box::pin(changes.form_waves(run, settings)).await?;
+        }
+        let waves = [left_waves.as_slice(), &formed].concat();
+        let mut listed = run.step(ListPools {}).await?;
+        if let Some(changes) = route.changes {
+            changes.mark_waiting(&mut listed, &formed);
+            changes.keep_pauses_at_end(run, &waves);
+        }
         let pools = safeguards
             .take_over_pools(&listed, route.from, &waves)
             .await?;
         let all = pools_to_pause(settings.resized(listed));
+        if let Some(changes) = route.changes {
+            changes.hold_until_all_are_done(&pools);
+        }
 
         let while_paused = async {
             Box::pin(workers.playbooks.finish_left_rhel_nodes(&all)).await?;
@@ -189,7 +205,7 @@ impl Procedure<'_> {
                 if run.patched_onward(Patch::LeftChecksWithoutPools) {
                     pause_health_checks(run, Reboots::Over).await?;
                 }
-                canary::take_over(run, &waves).await?;
+                canary::take_over(run, &left_waves).await?;
             }
             for (index, pool) in pools.iter().enumerate() {
                 let rollout = Rollout::approve(workers, pool, &pool.rolled_out, &waves).await?;
@@ -198,11 +214,12 @@ impl Procedure<'_> {
                     if !settings.rounds {
                         pause_health_checks(run, Reboots::Rolling).await?;
                     }
-                    canary::take_over(run, &waves).await?;
+                    canary::take_over(run, &left_waves).await?;
                 }
                 rollout.run().await?;
                 soak_if_canary(run, settings, &pool.name, &waves).await?;
             }
+            Box::pin(workers.unpause_held_pools(&pools, &waves)).await?;
             self.clean_up_and_verify(Vec::new(), &pools, &waves).await
         };
         Box::pin(safeguards.keeping_watch(&pools, while_paused)).await
@@ -217,6 +234,8 @@ impl Procedure<'_> {
     ) -> WorkflowResult<UpdateReport> {
         let others = Box::pin(self.workers.unpause_other_pools(waves)).await?;
         canary::dissolve(self.run, waves).await?;
+        // With `--keep-paused`, this pauses the sources of the waves again.
+        self.run.revert(Rank::Wave).await?;
         resume_health_checks(self.run).await?;
         let pools = [pools, &others].concat();
         self.verify(through, &pools, waves).await
@@ -238,6 +257,7 @@ impl Procedure<'_> {
         Box::pin(self.operators.await_deferred_drains()).await?;
         let last = FinalVerification {
             release: through.last().unwrap_or(route.from).clone(),
+            allows_paused: route.changes.is_some(),
         };
         let verified = run.step(last).or_ask("final-verification").await?;
         if let Some(backup) = &settings.etcd_backup {
@@ -250,10 +270,15 @@ impl Procedure<'_> {
         }
         follow_up.extend(self.operators.follow_up());
         follow_up.extend(Box::pin(verify_hardware(run, settings.vsphere_hardware.as_ref())).await?);
-        follow_up.extend(Box::pin(confirm_commit(run, settings, self.operators)).await?);
+        if route.has_release() {
+            follow_up.extend(Box::pin(confirm_commit(run, settings, self.operators)).await?);
+        }
         let mut pools: Vec<PoolName> = pools.iter().map(|pool| pool.name.clone()).collect();
         pools.retain(|name| waves.iter().all(|wave| wave.pool != *name));
+        let (summary, next) = route.changes.map(|it| it.report(&pools)).unzip();
+        follow_up.extend(next.flatten());
         Ok(UpdateReport {
+            summary,
             from: route.from.clone(),
             through,
             pools,

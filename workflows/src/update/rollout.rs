@@ -8,8 +8,10 @@ use windlass_activities::openshift::pool::{FindPools, PoolState, ReleasePool};
 use windlass_activities::openshift::return_pool::PoolReturned;
 use windlass_activities::openshift::round::{AwaitRound, FindRollout, RoundGoal};
 use windlass_activities::update::canary::Wave;
+use windlass_cluster::PoolName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
+use super::changes::{PoolEnding, settle};
 use super::enforce_pause::{allow_unpause, refuse_unpause};
 use super::gitops::is_guard_a_freeze;
 use super::pool_approval::Rollout;
@@ -58,7 +60,7 @@ impl WorkerPools<'_> {
             };
             let was_paused_by_others =
                 before.paused && !settings.left_paused.contains(&before.name);
-            if !was_paused_by_others && unpause_if_idle(run, &before).await? {
+            if !was_paused_by_others && self.unpause_if_idle(&before).await? {
                 continue;
             }
             let mut listed = settings.resized(run.step(FindPools {}).await?).into_iter();
@@ -85,6 +87,62 @@ impl WorkerPools<'_> {
             run.revert(Rank::Guard).await?;
         }
         Ok(rolled_out)
+    }
+
+    /// Ends the pauses of the `pools` that were held when they were done. One that has got another
+    /// change since has its gate again, while the others are still paused.
+    pub(crate) async fn unpause_held_pools(
+        &self,
+        pools: &[PoolState],
+        waves: &[Wave],
+    ) -> WorkflowResult<()> {
+        let Some(changes) = self.changes else {
+            return Ok(());
+        };
+        loop {
+            let behind = changes.find_behind_again(self.run).await?;
+            let Some(pool) = self.settings.resized(behind).pop() else {
+                break;
+            };
+            let rollout = Rollout::approve(self, &pool, &pool.rolled_out, waves).await?;
+            Box::pin(rollout.run()).await?;
+        }
+        for pool in changes.stop_holding(pools) {
+            if !self.unpause_if_idle(pool).await? {
+                let rollout = Rollout::approve(self, pool, &pool.rolled_out, waves).await?;
+                Box::pin(rollout.run()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// For a pool whose nodes have its target. It is `Owed` if they would reboot all the same.
+    pub(super) async fn end_pause(&self, pool: &PoolName) -> WorkflowResult<PoolReturned> {
+        let run = self.run;
+        let gate = format!("rollout-{pool}");
+        let ending = self.changes.map(|changes| changes.ending(pool));
+        if let Some(ending) = ending.filter(|it| *it != PoolEnding::Unpause) {
+            return settle(run, pool, ending, Some(gate)).await;
+        }
+        let key = pool_key(pool);
+        run.stop_keeping(&key);
+        let returned = run.step(return_pool(run, pool)).or_ask(gate).await?;
+        if !matches!(returned, PoolReturned::Owed { .. }) {
+            run.settle(&key);
+        }
+        Ok(returned)
+    }
+
+    /// False if its nodes would reboot. It then stays paused.
+    async fn unpause_if_idle(&self, pool: &PoolState) -> WorkflowResult<bool> {
+        let (run, name) = (self.run, &pool.name);
+        allow_unpause(run, name).await?;
+        if let PoolReturned::Owed { .. } = self.end_pause(name).await? {
+            keep_paused(run, pool);
+            refuse_unpause(run, name).await?;
+            return Ok(false);
+        }
+        Ok(true)
     }
 }
 
@@ -217,19 +275,4 @@ fn close_at_end(run: &Run, pool: &PoolState) {
         }
         Ok(Reverted::Done)
     });
-}
-
-/// False if its nodes would reboot. It then stays paused.
-async fn unpause_if_idle(run: &Run, pool: &PoolState) -> WorkflowResult<bool> {
-    let name = &pool.name;
-    allow_unpause(run, name).await?;
-    run.stop_keeping(&pool_key(name));
-    let unpause = run.step(return_pool(run, name));
-    if let PoolReturned::Owed { .. } = unpause.or_ask(format!("rollout-{name}")).await? {
-        keep_paused(run, pool);
-        refuse_unpause(run, name).await?;
-        return Ok(false);
-    }
-    run.settle(&pool_key(name));
-    Ok(true)
 }

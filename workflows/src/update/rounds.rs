@@ -16,7 +16,7 @@ use super::pool_approval::Rollout;
 use super::pool_size::size_refusal;
 use crate::run::{Basis, Run};
 use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
-use crate::steps::pools::{is_guarded, keep_paused, pool_key, return_pool};
+use crate::steps::pools::{is_guarded, keep_paused, pool_key};
 
 /// How often in a row a pool is opened in vain before a person is asked.
 const TRIES: u32 = 3;
@@ -270,14 +270,8 @@ impl Rounds<'_> {
 
     /// Only an open pool takes its taints off the nodes. False if it has got another target.
     async fn unpause_for_good(&mut self) -> WorkflowResult<bool> {
-        let pool = self.seen.pool.clone();
-        let key = pool_key(&pool);
-        self.run.stop_keeping(&key);
-        let gate = format!("rollout-{pool}");
-        let unpause = self.run.step(return_pool(self.run, &pool));
-        let returned = unpause.or_ask(gate).await?;
+        let returned = self.rollout.workers.end_pause(&self.seen.pool).await?;
         let PoolReturned::Owed { why } = returned else {
-            self.run.settle(&key);
             return Ok(true);
         };
         keep_paused(self.run, self.rollout.pool);

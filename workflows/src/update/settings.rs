@@ -100,6 +100,9 @@ pub struct UpdateSettings {
     /// How many nodes of a pool may be down at once during its rollout: `3` or `10%`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub max_unavailable: BTreeMap<PoolName, String>,
+    /// Whether the pools stay paused at the end, for the next change. Only with `--to current`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keep_paused: bool,
     /// What to do about OLM's operators; only `layered` counts if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operators: Option<OperatorSettings>,
@@ -194,6 +197,7 @@ impl UpdateSettings {
             tickets: _,
             rounds: _,
             max_unavailable: _,
+            keep_paused: _,
             planned: _,
             vsphere_hardware: _,
         } = earlier;

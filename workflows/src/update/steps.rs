@@ -7,7 +7,7 @@ use windlass_activities::openshift::channel::SetChannel;
 use windlass_activities::openshift::rendering::FindSkippedPools;
 use windlass_activities::preflight::Preflight;
 use windlass_activities::release::Release;
-use windlass_activities::update::canary::{CanarySpec, Wave};
+use windlass_activities::update::canary::{CanarySpec, ChooseWaves, Wave};
 use windlass_activities::update::path::Hop;
 use windlass_activities::update::target::SetUpstream;
 use windlass_cluster::shell::quote;
@@ -15,6 +15,7 @@ use windlass_cluster::{Channel, PoolName};
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::canary;
+use super::changes::Changes;
 use super::settings::UpdateSettings;
 use crate::activities::{Activities, Purpose, cards};
 use crate::patch::Patch;
@@ -56,6 +57,10 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
     Activities::Conditional(
         cards! { update::blocking_pods::{DeleteBlockingPod, WatchBlockingPods} },
     ),
+    Activities::Conditional(cards! {
+        openshift::settle_pool::{SettlePool},
+        update::waiting_change::{FindWaitingChange},
+    }),
     Activities::Optional(
         Purpose::Disconnected,
         cards! { openshift::mirrored::{FindMirrored, FindPruned}, update::target::{CheckDisconnected} },
@@ -71,6 +76,9 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UpdateReport {
+    /// What a run with `--to current` has done.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub summary: Option<String>,
     /// The starting release.
     pub from: Release,
     /// The releases applied, in order.
@@ -98,6 +106,15 @@ pub(crate) struct Route<'a> {
     pub(crate) by_digest: bool,
     /// The command that continues the update, should it end with pools still paused.
     pub(crate) continue_command: String,
+    /// Set with `--to current`.
+    pub(crate) changes: Option<&'a Changes>,
+}
+
+impl Route<'_> {
+    /// False if the run only rolls changes, so that Git has no release to catch up with.
+    pub(crate) fn has_release(&self) -> bool {
+        self.changes.is_none_or(Changes::has_release)
+    }
 }
 
 pub(crate) struct PreflightOutcome {
@@ -171,8 +188,17 @@ pub(crate) async fn form_canary_waves(
     if !left.is_empty() {
         return canary::take_over(run, left).await.map(|()| left.clone());
     }
-    match &settings.canary {
-        Some(spec) => canary::form(run, spec).await,
+    match settings.canary.clone() {
+        Some(spec) => {
+            canary::form(
+                run,
+                ChooseWaves {
+                    spec,
+                    starts_paused: false,
+                },
+            )
+            .await
+        }
         None => Ok(Vec::new()),
     }
 }

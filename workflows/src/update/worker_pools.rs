@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use windlass_cluster::PoolName;
 
+use super::changes::Changes;
 use super::mirror::Mirror;
 use super::rhel::Playbooks;
 use super::safeguards::Safeguards;
@@ -18,6 +19,8 @@ pub(crate) struct WorkerPools<'a> {
     pub(crate) shown: &'a str,
     /// The same for each pool's `maxUnavailable`.
     pub(crate) planned_sizes: &'a BTreeMap<PoolName, String>,
+    /// Set with `--to current`.
+    pub(crate) changes: Option<&'a Changes>,
     pub(crate) mirror: &'a Mirror<'a>,
     pub(crate) safeguards: &'a Safeguards<'a>,
     pub(crate) playbooks: &'a Playbooks<'a>,

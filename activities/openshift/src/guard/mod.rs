@@ -38,7 +38,10 @@ pub use presence::{FindGuardObstacle, WatchGuard, find_lifted};
 fn held_text(run: &str, pool: &str) -> String {
     format!(
         "windlass run {run} keeps this pool paused. As long as admission policy {TICKETS} exists, \
-         an unpause alone updates no node.\nTo roll an urgent fix now, let any update of the control \
+         an unpause alone updates no node.\nPools that are done, and so unpaused, take an urgent \
+         fix at once, and custom pools inherit from worker. To hold one, first run: oc patch \
+         mcp/POOL --type=merge -p '{{\"spec\":{{\"paused\":true}}}}'\n\
+         To roll an urgent fix now, let any update of the control \
          plane finish, apply the fix, and wait until the pool has rendered it. The nodes also get \
          the control plane's release. The run pauses no machine health check for this, so one \
          may replace a node that reboots slowly. Then \

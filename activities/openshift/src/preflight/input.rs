@@ -71,6 +71,9 @@ pub struct Preflight {
     pub max_unavailable: BTreeMap<PoolName, String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delete_blocking_pods: Option<PodDeletion>,
+    /// Whether the run only rolls the changes that wait in paused pools.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rolls_changes: bool,
 }
 
 /// The step of a run that needs the longest window.
@@ -104,6 +107,7 @@ impl Preflight {
             updates_rhel: false,
             max_unavailable: BTreeMap::new(),
             delete_blocking_pods: None,
+            rolls_changes: false,
         }
     }
 }

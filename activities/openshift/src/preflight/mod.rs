@@ -165,6 +165,9 @@ impl ClusterActivity for Preflight {
     type Output = PreflightReport;
 
     fn summary(&self) -> String {
+        if self.rolls_changes {
+            return "check whether the cluster is ready for the changes".to_owned();
+        }
         format!(
             "check whether the cluster is ready for the update to {}",
             self.target

@@ -113,7 +113,7 @@ fn torn(node: &Node, facts: &Facts) -> Option<String> {
 
 /// Nodes with plain RHEL get their packages from the vendor's playbook.
 fn unmanaged(node: &Node, plan: &Preflight, found: &mut CheckFindings) {
-    if !is_rhel(node) {
+    if !is_rhel(node) || plan.rolls_changes {
         return;
     }
     let system = &node.status.node_info.os_image;

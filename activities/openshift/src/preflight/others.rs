@@ -107,10 +107,11 @@ pub(super) fn leftovers(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             named(&one.namespace, &one.name)
         )
     });
-    if !plan.leaves_minor(facts)
-        && facts
-            .minor()
-            .is_some_and(|here| here >= PATCHED_DESPITE_OVERRIDES)
+    if plan.rolls_changes
+        || !plan.leaves_minor(facts)
+            && facts
+                .minor()
+                .is_some_and(|here| here >= PATCHED_DESPITE_OVERRIDES)
     {
         found.warn(overrides);
     } else {

@@ -67,9 +67,12 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             .map(|(by, since)| format!(", by {by} since {since}"))
             .unwrap_or_default();
         if pool.spec.paused && pool.is_required_for_upgrade() {
-            found.block([format!(
-                "pool {name} is paused: the control plane's update would never finish; unpause it"
-            )]);
+            let why = if plan.rolls_changes {
+                "the control plane has no rounds; unpause it, which rolls its changes at once"
+            } else {
+                "the control plane's update would never finish; unpause it"
+            };
+            found.block([format!("pool {name} is paused: {why}")]);
         } else if pool.spec.paused && is_left_behind(pool, facts) {
             found.warn([format!(
                 "pool {name} is paused behind the control plane{by}"
@@ -80,6 +83,10 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             found.warn([format!(
                 "pool {name} is still paused from an earlier run, which this one continues"
             )]);
+        } else if pool.spec.paused && plan.rolls_changes {
+            let lacks = |node: &&Node| node.desired_config() != pool.spec.configuration.name;
+            let has_change = facts.members(pool).iter().any(lacks);
+            found.warn(has_change.then(|| format!("pool {name} is already paused{by}")));
         } else if pool.spec.paused {
             found.block([format!(
                 "pool {name} is already paused{by}; perhaps its nodes must not reboot"
@@ -128,6 +135,8 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         STAYS
     } else if found.blocking.is_empty() {
         "if that run has ended, an update takes the policy over, and deletes it at its end"
+    } else if plan.rolls_changes {
+        "let updating pools finish, and repair degraded ones as docs/update/node-config.md says"
     } else {
         "let updating pools finish; if a pool is paused on purpose, accept this check: the run \
          then asks before unpausing it"

@@ -106,6 +106,11 @@ impl CheckRow {
         Self { applies, ..self }
     }
 
+    /// For a check that has nothing to say to `--to current`.
+    pub(super) const fn only_for_releases(self) -> Self {
+        self.only_if(|_, plan| !plan.rolls_changes)
+    }
+
     pub(super) const fn also_before(self, scope: CheckScope) -> Self {
         Self { scope, ..self }
     }

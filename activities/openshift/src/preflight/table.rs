@@ -32,6 +32,7 @@ pub const CHECKS: &[CheckRow] = &[
         .also_before(Reboots),
     CheckRow::new("P05", "upgradeable", "the cluster accepts its next release")
         .calls(upgradeable::upgradeable)
+        .only_for_releases()
         .reads(&[Fact::Operators, Fact::Pools]),
     CheckRow::new("P06", "pools", "machine config pools are rolled out and not paused")
         .calls(pools::pools)
@@ -74,6 +75,7 @@ pub const CHECKS: &[CheckRow] = &[
         .firm("a reboot could lose etcd's quorum, and the cluster with it"),
     CheckRow::new("P12", "backup", "there is a backup of etcd")
         .calls(quorum::backup)
+        .only_for_releases()
         .reads(&[Fact::Options])
         .only_warns(),
     CheckRow::new("P13", "certificates", "certificates stay valid while pools are paused")
@@ -81,16 +83,19 @@ pub const CHECKS: &[CheckRow] = &[
         .reads(&[Fact::Signers]),
     CheckRow::new("P14", "removed-apis", "no API in use is removed by the update")
         .calls(workloads::removed_apis)
+        .only_for_releases()
         .reads(&[Fact::RequestCounts])
         .also_before(Releases)
         .only_warns(),
     INSTALLED_OPERATORS,
     CheckRow::new("P16", "acknowledgements", "administrator acknowledgements are given")
         .calls(platform::acknowledgements)
+        .only_for_releases()
         .needs(&[Fact::Acknowledgements])
         .only_warns(),
     CheckRow::new("P17", "credentials", "cloud credentials are ready for each release")
         .calls(releases::credentials)
+        .only_for_releases()
         .needs(&[Fact::Credentials])
         .only_warns(),
     CheckRow::new("P18", "health-checks", "machine and node health checks do not interfere")
@@ -105,9 +110,11 @@ pub const CHECKS: &[CheckRow] = &[
     RELEASE_SIGNATURE,
     CheckRow::new("P21", "path", "there is an update path to the target")
         .calls(releases::path)
+        .only_for_releases()
         .needs(&[Fact::OfferedUpdates]),
     CheckRow::new("P22", "risks", "the cluster reports no risk on the path")
         .calls(releases::risks)
+        .only_for_releases()
         .needs(&[Fact::OfferedUpdates])
         .firm("risks are accepted by name, with --accept-risk"),
     CheckRow::new("P23", "leftovers", "nothing is left over from earlier maintenance")
@@ -115,6 +122,7 @@ pub const CHECKS: &[CheckRow] = &[
         .reads(&[Fact::Nodes, Fact::Pools]),
     CheckRow::new("P24", "os-images", "the nodes get the system of the new release")
         .calls(systems::os_images)
+        .only_for_releases()
         .reads(&[Fact::Pools, Fact::OwnImages]),
     CheckRow::new("P25", "out-of-band", "a node that does not come back can be reached out of band")
         .calls(quorum::out_of_band)
@@ -123,6 +131,7 @@ pub const CHECKS: &[CheckRow] = &[
         .only_warns(),
     CheckRow::new("P26", "kernel-modules", "kernel modules fit the new kernel")
         .calls(systems::kernel_modules)
+        .only_for_releases()
         .reads(&[Fact::Nodes])
         .also_before(Releases)
         .only_warns(),
@@ -185,6 +194,7 @@ pub const INSTALLED_OPERATORS: CheckRow = CheckRow::new(
     "installed operators are compatible with each release",
 )
 .calls(releases::installed_operators)
+.only_for_releases()
 .reads(&[Fact::Installed])
 .also_before(Releases);
 

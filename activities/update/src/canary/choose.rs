@@ -14,6 +14,9 @@ use super::spec::CanarySpec;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ChooseWaves {
     pub spec: CanarySpec,
+    /// Whether the waves are for a change that already waits in their paused source.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub starts_paused: bool,
 }
 
 impl ClusterActivity for ChooseWaves {
@@ -58,7 +61,7 @@ impl ClusterActivity for ChooseWaves {
                 several.join(" | ").replace("; ", ", ")
             )),
         };
-        let waves = choose(&self.spec, &pools, &nodes).map_err(corrected)?;
+        let waves = choose(&self.spec, self.starts_paused, &pools, &nodes).map_err(corrected)?;
         let images = ImageMode::read(cx.world()).await?;
         if let Some(why) = waves
             .waves

@@ -328,6 +328,17 @@ fn formed(snapshot: &Snapshot, wave: &Wave) -> Verdict {
             message,
         };
     }
+    let moved = || {
+        let nodes = count(wave.nodes.len(), "node");
+        format!(
+            "wave {}: {nodes} in pool {}, without a reboot",
+            wave.name, wave.pool
+        )
+    };
+    // Its nodes keep their configuration until the pool's first round.
+    if wave.starts_paused && snapshot.pool(&wave.pool).is_some_and(|it| it.spec.paused) {
+        return Verdict::from_reasons(Vec::from_iter(miscounted(snapshot, wave)), moved);
+    }
     let rolled_out = pool_rolled_out(snapshot, &wave.pool, None);
     if matches!(rolled_out, Verdict::Failed { .. }) {
         return rolled_out;
@@ -347,14 +358,7 @@ fn formed(snapshot: &Snapshot, wave: &Wave) -> Verdict {
             .filter_map(|chosen| not_moved(snapshot, &chosen.name, &wave.pool)),
     );
     reasons.extend(miscounted(snapshot, wave));
-    Verdict::from_reasons(reasons, || {
-        format!(
-            "wave {}: {} in pool {}, without a reboot",
-            wave.name,
-            count(wave.nodes.len(), "node"),
-            wave.pool
-        )
-    })
+    Verdict::from_reasons(reasons, moved)
 }
 
 /// Why a node is not settled in a pool yet.

@@ -74,6 +74,7 @@ fn wave_of(pool: &MachineConfigPool, nodes: &[Node]) -> Option<Wave> {
         label,
         max_unavailable,
         nodes: inside,
+        starts_paused: false,
     })
 }
 

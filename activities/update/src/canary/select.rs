@@ -19,10 +19,11 @@ const MACHINE_TYPE: &str = "node.kubernetes.io/instance-type";
 /// types.
 pub(super) fn choose(
     spec: &CanarySpec,
+    starts_paused: bool,
     pools: &[MachineConfigPool],
     nodes: &[Node],
 ) -> Result<Waves, Vec<String>> {
-    let mut problems = source_problems(spec, pools);
+    let mut problems = source_problems(spec, starts_paused, pools);
     problems.extend(
         spec.waves
             .iter()
@@ -43,14 +44,18 @@ pub(super) fn choose(
     }
     problems.extend(choice.problems.iter().cloned());
     if problems.is_empty() {
-        Ok(choice.waves())
+        Ok(choice.waves(starts_paused))
     } else {
         Err(problems)
     }
 }
 
-/// Nodes move without a reboot only if the source pool is idle.
-fn source_problems(spec: &CanarySpec, pools: &[MachineConfigPool]) -> Vec<String> {
+/// Nodes move without a reboot only if the source pool is idle, or both pools are paused.
+fn source_problems(
+    spec: &CanarySpec,
+    starts_paused: bool,
+    pools: &[MachineConfigPool],
+) -> Vec<String> {
     let name = &spec.pool;
     let Some(pool) = pools.iter().find(|pool| pool.name() == name.as_str()) else {
         return vec![format!("pool {name} does not exist")];
@@ -59,13 +64,22 @@ fn source_problems(spec: &CanarySpec, pools: &[MachineConfigPool]) -> Vec<String
         .iter()
         .map(ToString::to_string)
         .collect();
+    let target = &pool.spec.configuration.name;
+    let rolled_out = &pool.status.configuration.name;
+    if starts_paused {
+        if !pool.spec.paused || target == rolled_out || pool.status.updated_machine_count > 0 {
+            problems.push(format!(
+                "no change waits for all nodes of pool {name}, so a wave would prove nothing; \
+                 leave out --canary"
+            ));
+        }
+        return problems;
+    }
     if pool.spec.paused {
         problems.push(format!(
             "pool {name} is paused, so its nodes can't change pools; update without canary waves"
         ));
     }
-    let target = &pool.spec.configuration.name;
-    let rolled_out = &pool.status.configuration.name;
     if target != rolled_out {
         problems.push(format!(
             "pool {name} is moving from {rolled_out} to {target}; wait until it is updated"
@@ -238,8 +252,9 @@ impl<'a> WaveSelection<'a> {
         }
     }
 
-    fn waves(self) -> Waves {
-        let waves: Vec<Wave> = self.spec.waves.iter().map(|wave| self.wave(wave)).collect();
+    fn waves(self, starts_paused: bool) -> Waves {
+        let waves = self.spec.waves.iter();
+        let waves: Vec<Wave> = waves.map(|wave| self.wave(wave, starts_paused)).collect();
         let mut evidence: Vec<String> = waves
             .iter()
             .map(|wave| {
@@ -268,7 +283,7 @@ impl<'a> WaveSelection<'a> {
         }
     }
 
-    fn wave(&self, wave: &WaveSpec) -> Wave {
+    fn wave(&self, wave: &WaveSpec, starts_paused: bool) -> Wave {
         let own = self
             .taken
             .iter()
@@ -286,6 +301,7 @@ impl<'a> WaveSelection<'a> {
             label: Wave::label_of(&wave.pool()),
             max_unavailable: wave.max_unavailable.clone(),
             nodes: nodes.collect(),
+            starts_paused,
         }
     }
 

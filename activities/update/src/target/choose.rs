@@ -44,6 +44,12 @@ pub(super) fn choose(
             settle(from, offer.clone(), accepted)
         }
         Wanted::Digest(image) => by_digest(from, image, market, &offers, accepted),
+        Wanted::Current => choose(
+            from,
+            &Wanted::Version(from.version.clone()),
+            market,
+            accepted,
+        ),
     }
 }
 

@@ -22,6 +22,7 @@ use super::by_digest::{PAYLOADS, RISKS_UNKNOWN, offer, own_architecture, read_pa
 use super::choose::{check_pullspec, choose};
 use super::offers::{self, AvailableUpdates};
 use crate::rhel::RhelNode;
+use crate::waiting_change::WaitingChange;
 
 /// How the user specifies the target release.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -34,6 +35,8 @@ pub enum Wanted {
     Version(Version),
     /// `repository@sha256:…`, for clusters without a reachable update service.
     Digest(String),
+    /// The cluster's own: only the changes that wait in paused pools are rolled.
+    Current,
 }
 
 impl FromStr for Wanted {
@@ -65,6 +68,7 @@ impl fmt::Display for Wanted {
             Self::NewestPatch => f.write_str("the newest patch release"),
             Self::Version(version) => version.fmt(f),
             Self::Digest(image) => f.write_str(image),
+            Self::Current => f.write_str("the changes that wait in paused pools"),
         }
     }
 }
@@ -111,6 +115,9 @@ pub struct UpdateTarget {
     /// Whether it is given by digest, and the cluster will not be offered it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unlisted: bool,
+    /// What waits in the paused pools, if the target is [`Wanted::Current`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changes: Option<Vec<WaitingChange>>,
 }
 
 /// A known problem of an update.
@@ -177,6 +184,14 @@ impl ClusterActivity for ResolveTarget {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateTarget, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         let from = present(&version)?;
+        if self.wanted == Wanted::Current {
+            let changes = Box::pin(WaitingChange::all(cx.world(), &from)).await?;
+            return Ok(UpdateTarget {
+                notes: Vec::new(),
+                changes: Some(changes),
+                ..only_pools(from)
+            });
+        }
         let own = Some(version.spec.channel.as_str())
             .filter(|name| !name.is_empty())
             .map(Channel::from);
@@ -216,6 +231,7 @@ impl ClusterActivity for ResolveTarget {
             is_unlisted,
             source: market.source,
             notes: choice.notes,
+            changes: None,
         })
     }
 }
@@ -242,7 +258,11 @@ impl ResolveTarget {
         let is_new = |image: &str| !market.knows(image) && !image.ends_with(from.digest());
         let image = match &self.wanted {
             Wanted::Digest(image) if is_new(image) => image,
-            Wanted::Digest(_) | Wanted::Newest | Wanted::NewestPatch | Wanted::Version(_) => {
+            Wanted::Digest(_)
+            | Wanted::Newest
+            | Wanted::NewestPatch
+            | Wanted::Version(_)
+            | Wanted::Current => {
                 return Ok(None);
             }
         };
@@ -302,6 +322,7 @@ fn only_pools(from: Release) -> UpdateTarget {
         notes: vec![note],
         disconnected: false,
         is_unlisted: false,
+        changes: None,
     }
 }
 

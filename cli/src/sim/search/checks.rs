@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::Value;
+use windlass_cluster::FIELD_MANAGER;
+use windlass_cluster::views::{MachineConfigPool, View as _};
 use windlass_engine::{Effect, OpenCommand, OpenRun, RunEnd};
 use windlass_judge::{may_begin, watch_and_judge};
 use windlass_sim::check::{paused_checks, pools_updated};
@@ -300,6 +302,15 @@ impl Play {
         if let Some(pool) = paused_by_hand {
             actual.remove(&format!("pool {pool}"));
             listed.remove(&format!("pool {pool}"));
+        }
+        // Her own pause, or one that she has asked for, is no leftover unless a run holds it.
+        for pool in sim.store().list(&MACHINECONFIGPOOLS) {
+            let pool: MachineConfigPool = serde_json::from_value((*pool).clone()).unwrap();
+            let is_hers = pool.paused_by().is_some_and(|(by, _)| by != FIELD_MANAGER);
+            let subject = format!("pool {}", pool.name());
+            if self.setting.rolls_changes() && is_hers && !listed.contains(&subject) {
+                actual.remove(&subject);
+            }
         }
         let is_wrong = if *is_meddled_with {
             !actual.is_subset(&listed)

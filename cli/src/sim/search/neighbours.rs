@@ -134,6 +134,33 @@ impl Play {
         }
     }
 
+    /// Pauses the pools with workers, and gives them a kernel argument.
+    pub(super) async fn apply_change(&mut self) {
+        let pools = self.setting.pools.split(',');
+        let pools: Vec<&str> = pools.filter_map(|it| it.split('=').next()).collect();
+        self.write(&format!(
+            "# on each: pause {pools:?}, oc apply -f 99-worker-audit.yaml"
+        ));
+        for cluster in &self.clusters {
+            let store = cluster.sim.store();
+            for pool in &pools {
+                let pause = |pool: &mut Value| set_paused(pool, true, "kubectl-patch");
+                store
+                    .modify(&MACHINECONFIGPOOLS, None, pool, pause)
+                    .unwrap();
+            }
+            let labels = json!({"machineconfiguration.openshift.io/role": "worker"});
+            let config = json!({
+                "apiVersion": "machineconfiguration.openshift.io/v1", "kind": "MachineConfig",
+                "metadata": {"name": "99-worker-audit", "labels": labels},
+                "spec": {"kernelArguments": ["audit=1"]},
+            });
+            store.create(&MACHINECONFIGS, config).unwrap();
+        }
+        // Until it is rendered, and the pools' status says so.
+        self.pass(TimeDelta::minutes(2)).await;
+    }
+
     async fn join_pool(&mut self, cluster: usize, sim: &Sim) {
         self.create_pool(cluster).await;
         // A run that has just been ended may be about to unpause the pool, which it has found empty.

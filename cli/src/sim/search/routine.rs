@@ -58,6 +58,9 @@ impl Play {
                 self.create_pool(cluster).await;
             }
         }
+        if self.setting.rolls_changes() {
+            self.apply_change().await;
+        }
         if self.setting.is_served {
             self.serve().await;
         }

@@ -89,6 +89,10 @@ pub(super) static WORKFLOWS: &[(u64, Workflow)] = &[
     (3, workflow("hosted-move", &[SHOP, ("to-context", "target")], &[])),
 ];
 
+/// A part of the runs of `cluster-update`.
+static CHANGES: Workflow = workflow(CLUSTER_UPDATE, &[("to", "current")], OF_UPDATES);
+const KEEP_PAUSED: Choice = ("keep-paused", "");
+
 const HOSTED_CHANGE: &str = "\
 apiVersion: machineconfiguration.openshift.io/v1
 kind: KubeletConfig
@@ -161,7 +165,13 @@ pub(super) const SIMPLEST_POOLS: &str = "worker=3";
 impl Setting {
     pub(super) fn draw(rng: &mut Rng) -> Self {
         let workflows: Vec<_> = WORKFLOWS.iter().map(|(share, it)| (*share, it)).collect();
-        let workflow = weighted(rng, &workflows);
+        let mut workflow = weighted(rng, &workflows);
+        // With numbers of their own, the other seeds keep their stories.
+        let mut own = rng.fork("changes");
+        let rolls_changes = workflow.name == CLUSTER_UPDATE && own.chance(0.25);
+        if rolls_changes {
+            workflow = &CHANGES;
+        }
         let is_update = is_update(workflow);
         let fleets = if is_update { 3 } else { 1 };
         let launches = [
@@ -182,6 +192,7 @@ impl Setting {
         };
         let mut options = workflow.optional.to_vec();
         options.retain(|_| rng.chance(0.15));
+        options.extend((rolls_changes && own.chance(0.3)).then_some(KEEP_PAUSED));
         let mut hooks = vec![Hook::Ticket, Hook::Balancer, Hook::Announce];
         let share = pick(rng, &[0.0, 0.6, 1.0]);
         hooks.retain(|_| rng.chance(share));
@@ -210,6 +221,10 @@ impl Setting {
 
     pub(super) fn is_update(&self) -> bool {
         is_update(self.workflow)
+    }
+
+    pub(super) fn rolls_changes(&self) -> bool {
+        self.workflow.needed == CHANGES.needed
     }
 
     pub(super) fn is_fleet(&self) -> bool {
@@ -279,7 +294,7 @@ impl Setting {
             deletes_pods,
             hosted: hosted.map(|(_, name)| name.trim_start_matches("clusters/").to_owned()),
             hours: self.hours(blackouts),
-            rounds: self.is_update() && self.windows.is_some(),
+            rounds: self.is_update() && self.windows.is_some() || self.rolls_changes(),
             ..Start::of(self.workflow.name)
         }
     }

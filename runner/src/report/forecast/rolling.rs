@@ -5,6 +5,7 @@ use std::time::Duration;
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::openshift::return_pool::ReturnPool;
 use windlass_activities::openshift::round::{AwaitRound, OpenRound, PoolProgress, RoundGoal};
+use windlass_activities::openshift::settle_pool::SettlePool;
 use windlass_activities::windows::Calendar;
 use windlass_engine::Timestamp;
 use windlass_engine::view::StepView;
@@ -38,10 +39,9 @@ impl RollingPool {
         let steps = &run.view.steps;
         let opens = |step: &StepView| activity_of(step) == OpenRound::NAME.as_str();
         let (last, later) = steps[steps.iter().rposition(opens)?..].split_first()?;
-        if later
-            .iter()
-            .any(|step| activity_of(step) == ReturnPool::NAME.as_str())
-        {
+        if later.iter().any(|step| {
+            [ReturnPool::NAME.as_str(), SettlePool::NAME.as_str()].contains(&activity_of(step))
+        }) {
             return None;
         }
         let opening = released_summary(last);

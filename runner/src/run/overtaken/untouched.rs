@@ -93,7 +93,8 @@ impl Untouched {
             vec![Self::PoolOpen(pool)]
         } else if let Some(AwaitWaveFormed { wave }) = step.input() {
             let nodes = wave.nodes.into_iter().map(|it| Self::Uncordoned(it.name));
-            nodes.chain([Self::PoolOpen(wave.pool)]).collect()
+            let open = (!wave.starts_paused).then_some(Self::PoolOpen(wave.pool));
+            nodes.chain(open).collect()
         } else if let Some(UpgradeVm { node, .. }) = step.input() {
             vec![Self::OutOfService(node.boot.node, node.boot.boot_id)]
         } else {

@@ -62,6 +62,15 @@ fn without_credentials(config: &Value) -> Value {
     rest
 }
 
+/// The daemon's error if this config has a file in `/usr`, which is read-only but for `/usr/local`.
+pub(super) fn write_failure(cx: &ReconcileContext<'_>, config: &str) -> Option<String> {
+    let config = cx.store.get(&MACHINECONFIGS, None, config)?;
+    let files = config.pointer("/spec/config/storage/files")?.as_array()?;
+    let mut paths = files.iter().filter_map(|file| file["path"].as_str());
+    let path = paths.find(|it| it.starts_with("/usr/") && !it.starts_with("/usr/local/"))?;
+    Some(format!("open {path}: read-only file system"))
+}
+
 /// A node's error for a missing config.
 pub(super) fn not_found(config: &str) -> String {
     format!("machineconfig.machineconfiguration.openshift.io \"{config}\" {NOT_FOUND}")

@@ -20,6 +20,8 @@ use super::image;
 
 /// The taint that goes with a cordon.
 const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
+/// The longest back-off of a daemon whose update fails.
+const RETRY_SECONDS: u64 = 60;
 /// The spread of image write times.
 const SIGMA: f64 = 0.3;
 /// The mean time from the return of the kubelet to the uncordon.
@@ -106,6 +108,10 @@ impl NodeUpdate {
                 self.phase = NodeUpdatePhase::Writing(cx.now + BACK_OFF);
             }
             NodeUpdatePhase::Writing(_) => {
+                if let Some(reason) = configs::write_failure(cx, &self.target) {
+                    self.fail(cx, node, &reason);
+                    return false;
+                }
                 self.note(cx, Kind::Reboot, node);
                 cx.shared.reboot(node, self.release.clone(), cx.now, rng);
                 self.phase = NodeUpdatePhase::Booting;
@@ -127,6 +133,19 @@ impl NodeUpdate {
             }
         }
         false
+    }
+
+    /// The node stays cordoned. The daemon tries again, with whichever config it is then to have.
+    fn fail(&mut self, cx: &ReconcileContext<'_>, node: &str, reason: &str) {
+        let object = cx.informer.nodes.get(node);
+        let desired = object.map_or("", |it| annotation(it, &mco("desiredConfig")));
+        if desired == self.target {
+            set(cx, node, &[("state", "Degraded"), ("reason", reason)]);
+            self.phase = NodeUpdatePhase::Writing(cx.in_seconds(RETRY_SECONDS));
+        } else {
+            desired.clone_into(&mut self.target);
+            self.phase = NodeUpdatePhase::Told(cx.in_seconds(1));
+        }
     }
 
     /// Pulls a new operating system. The node is degraded while that fails.

@@ -5,6 +5,7 @@ mod accounts;
 mod between_nights;
 mod blocking_pods;
 mod calendar;
+mod changes;
 mod decisions;
 mod endings;
 mod foreign_pause;

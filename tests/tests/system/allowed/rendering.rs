@@ -141,7 +141,11 @@ fn neither_the_wait_nor_the_verification_believes_a_skipped_pool() {
         assert!(error.message.contains(CAUSE), "{error}");
 
         let release = present(&serde_json::from_value(version(&cluster.sim)).unwrap()).unwrap();
-        let verified = cluster.run_alone(FinalVerification { release }, drop).await;
+        let verify = FinalVerification {
+            release,
+            allows_paused: false,
+        };
+        let verified = cluster.run_alone(verify, drop).await;
         let error = verified.unwrap_err().message;
         assert!(error.contains("is still on worker-0, worker-1"), "{error}");
     });

@@ -39,7 +39,7 @@ fn outcome(snapshot: &Snapshot, flag: &str) -> Result<Waves, String> {
         .values()
         .map(|node| node.as_ref().clone())
         .collect();
-    choose(&CanarySpec::from_flag(flag).unwrap(), &pools, &nodes)
+    choose(&CanarySpec::from_flag(flag).unwrap(), false, &pools, &nodes)
         .map_err(|problems| problems.join("; "))
 }
 

@@ -1,0 +1,141 @@
+//! What a plan says about an update without hops: the changes that wait, and unused options.
+
+use std::time::Duration;
+
+use windlass_activities::openshift::deadline::Deadline;
+use windlass_activities::openshift::estimate::Estimated;
+use windlass_activities::update::canary::{ChooseWaves, FindLeftWaves};
+use windlass_activities::update::control_plane::AwaitControlPlane;
+use windlass_activities::update::target::ResolveTarget;
+use windlass_activities::update::waiting_change::WaitingChange;
+use windlass_engine::Timestamp;
+
+use super::predicted::results;
+use super::sources::{PlanSources, activities};
+use crate::update::ClusterUpdate;
+use crate::update::settings::UpdateSettings;
+use crate::{CLUSTER_UPDATE, EUS_UPDATE};
+
+/// Whether it is an update that leaves the control plane alone.
+pub(super) fn has_no_hops(sources: &PlanSources<'_>) -> bool {
+    [CLUSTER_UPDATE, EUS_UPDATE].contains(&sources.workflow)
+        && sources.draft.dry_run.end.is_ok()
+        && activities::<AwaitControlPlane>(sources).next().is_none()
+}
+
+/// `None` unless the target is `current`.
+pub(super) fn waiting(sources: &PlanSources<'_>) -> Option<Vec<WaitingChange>> {
+    let mut targets = results::<ResolveTarget>(&sources.draft.dry_run);
+    targets.next()?.changes
+}
+
+/// A release comes first, since it can't be taken back.
+pub(super) fn facts(changes: &[WaitingChange]) -> Vec<(&'static str, String)> {
+    let releases = changes.iter().filter_map(|change| {
+        let (pool, release) = (&change.pool, change.release.as_ref()?);
+        let text = format!("pool {pool} gets {release}, from an update that was not finished");
+        Some(("new release", text))
+    });
+    let named = changes.iter().map(|change| {
+        let text = format!("{}: {}; {}", change.pool, change.names(), change.effect());
+        ("changes", text)
+    });
+    releases.chain(named).collect()
+}
+
+/// Whether a pause that outlasts the run, which `ends` then, may reach the deadline.
+pub(super) fn outlasts(sources: &PlanSources<'_>, ends: Timestamp, deadline: &Deadline) -> bool {
+    let update = sources.input.to::<ClusterUpdate>().ok();
+    update.is_some_and(|update| {
+        let longest = Duration::from_secs(u64::from(update.pause_days) * 24 * 3600);
+        update.settings.keep_paused
+            && !deadline.will_move(ends)
+            && deadline.at <= ends.plus(longest)
+    })
+}
+
+/// A run that continues another may be given the options of the first, or inherit them.
+pub(super) fn unused_options(sources: &PlanSources<'_>) -> Vec<String> {
+    if !has_no_hops(sources) {
+        return Vec::new();
+    }
+    let draft = sources.draft;
+    let settings = &draft.options.settings;
+    let mut unused = options_of_hops(settings);
+    let update = sources.input.to::<ClusterUpdate>().ok();
+    if update.is_some_and(|update| update.channel.is_some()) {
+        unused.push("--channel");
+    }
+    let mut lines = Vec::from_iter((!unused.is_empty()).then(|| {
+        let options = unused.join(", ");
+        format!("the control plane is not updated, so these have no effect: {options}")
+    }));
+    let has_waves = activities::<ChooseWaves>(sources).next().is_some()
+        || results::<FindLeftWaves>(&draft.dry_run).any(|waves| !waves.is_empty());
+    if settings.canary.is_some() && !has_waves {
+        let why = "a run that continues another forms no waves; --to current does, as long as no \
+             node has the change";
+        lines.push(format!("--canary has no effect: {why}"));
+    }
+    if let Some(changes) = waiting(sources) {
+        let sized = settings.max_unavailable.keys();
+        let idle = sized.filter(|pool| changes.iter().all(|change| change.pool != **pool));
+        lines.extend(idle.map(|pool| {
+            format!("--max-unavailable has no effect on pool {pool}: no change waits in it")
+        }));
+    }
+    lines
+}
+
+fn options_of_hops(settings: &UpdateSettings) -> Vec<&'static str> {
+    let credentials = settings.credentials.clone().unwrap_or_default();
+    let estimated = settings.estimates().source.join("\n");
+    let given = [
+        ("--expect-hop", Estimated::Hop.is_given_in(&estimated)),
+        ("--prepull", settings.prepull),
+        ("--accept-risk", !settings.accepted_risks.is_empty()),
+        ("--upstream", settings.upstream.is_some()),
+        (
+            "--credentials-manifests",
+            credentials.manifests_dir.is_some(),
+        ),
+        ("--credentials-commands", credentials.use_commands),
+    ];
+    let given = given.into_iter().filter(|(_, is_given)| *is_given);
+    given.map(|(option, _)| option).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_release_is_named_before_any_change() {
+        let change = |pool: &str, release: Option<&str>| -> WaitingChange {
+            from_value(json!({
+                "pool": pool, "target": "r", "nodes": 2, "waiting": 2, "reboots": 2,
+                "may_drain": false, "release": release, "sources": ["99-a"], "what": ["file /a"],
+                "is_unread": false,
+            }))
+            .unwrap()
+        };
+        let facts = facts(&[change("infra", None), change("worker", Some("4.18.5"))]);
+        let lines: Vec<&str> = facts.iter().map(|(_, text)| text.as_str()).collect();
+        let expected = [
+            "pool worker gets 4.18.5, from an update that was not finished",
+            "infra: MachineConfig 99-a: file /a; 2 nodes reboot",
+            "worker: MachineConfig 99-a: file /a; 2 nodes reboot",
+        ];
+        assert_eq!(lines, expected);
+    }
+
+    #[test]
+    fn only_options_that_were_given_are_called_unused() {
+        let unused = |settings| options_of_hops(&from_value(settings).unwrap());
+        assert_eq!(unused(json!({"credentials": {}})), [""; 0]);
+        let given = json!({"prepull": true, "accepted_risks": ["Nics"]});
+        assert_eq!(unused(given), ["--prepull", "--accept-risk"]);
+    }
+}

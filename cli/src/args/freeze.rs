@@ -1,17 +1,17 @@
 //! The dates of a freeze, in this machine's time zone.
 
-use chrono::{DateTime, Local, NaiveDate, NaiveDateTime, NaiveTime, TimeZone, Utc};
+use chrono::{Local, NaiveDate, NaiveTime, TimeZone, Utc};
 use windlass_activities::windows::Calendar;
 use windlass_engine::Timestamp;
-use windlass_runner::report::format;
-use windlass_runner::{Failure, local_time};
+use windlass_runner::Failure;
+use windlass_runner::local_time::{self, Bound};
 
 #[derive(clap::Args)]
 pub(crate) struct FreezeDates {
     /// Whole days in this machine's time zone, first and last included: "2026-12-24..2027-01-02"
     /// [default: from now until it is lifted]
     days: Option<String>,
-    /// From now until this time: 4h, or "2026-12-24 06:00"
+    /// From now until this time: 4h, 06:00, "2026-12-24 06:00 CET", or the end of a day
     #[arg(long, value_name = "TIME", conflicts_with = "days")]
     until: Option<String>,
 }
@@ -51,7 +51,10 @@ impl FreezeDates {
 
     fn span_in(&self, zone: &impl TimeZone, now: Timestamp) -> Result<Span, Failure> {
         if let Some(until) = &self.until {
-            return Ok((None, Some(end(until.trim(), zone, now)?)));
+            let end = local_time::parse(until, Bound::Until, now).map_err(|why| {
+                Failure::usage(format!("--until: {why}"), "windlass freeze --help")
+            })?;
+            return Ok((None, Some(end)));
         }
         let given = Vec::from_iter(self.days.clone());
         let calendar = Calendar::from_flags(&[], &given, local_time::zone_name());
@@ -85,27 +88,9 @@ fn dawn(day: NaiveDate, zone: &impl TimeZone) -> Timestamp {
     first.map_or(midnight, |at| at.with_timezone(&Utc)).into()
 }
 
-fn end(text: &str, zone: &impl TimeZone, now: Timestamp) -> Result<Timestamp, Failure> {
-    if let Ok(length) = format::parse_duration(text) {
-        return Ok(now.plus(length));
-    }
-    if let Ok(at) = DateTime::parse_from_rfc3339(text) {
-        return Ok(at.to_utc().into());
-    }
-    let forms = ["%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M", "%Y-%m-%d %H:%M:%S"].into_iter();
-    let mut local = forms.filter_map(|form| NaiveDateTime::parse_from_str(text, form).ok());
-    let at = local.find_map(|at| zone.from_local_datetime(&at).latest());
-    at.map(|at| at.with_timezone(&Utc).into()).ok_or_else(|| {
-        Failure::usage(
-            format!("--until: {text:?} is not a valid time"),
-            "write it as in 4h or \"2026-12-24 06:00\"",
-        )
-    })
-}
-
 #[cfg(test)]
 mod tests {
-    use chrono::FixedOffset;
+    use chrono::{DateTime, FixedOffset};
 
     use super::*;
 
@@ -134,7 +119,7 @@ mod tests {
                 "12-23 23:00..01-02 23:00",
             ),
             (None, Some("4h"), "..12-01 14:00"),
-            (None, Some("2026-12-24 06:00"), "..12-24 05:00"),
+            (None, Some("2026-12-24 06:00 CET"), "..12-24 05:00"),
         ] {
             assert_eq!(span(days, until).as_deref(), Ok(expected));
         }
@@ -146,7 +131,7 @@ mod tests {
         let zone = span(Some("2026-12-24 Asia/Tokyo"), None).unwrap_err();
         assert!(zone.contains("Asia/Tokyo"), "{zone}");
         assert!(
-            span(None, Some("2026-12-24"))
+            span(None, Some("soon"))
                 .unwrap_err()
                 .contains("not a valid time")
         );

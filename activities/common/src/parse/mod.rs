@@ -17,5 +17,5 @@ pub use duration::duration;
 pub use node_name::{find_node, in_natural_order};
 pub use release::{minor, version};
 pub use scan::{after_word, word};
-pub use time::{time_ahead, weekday_ahead};
+pub use time::{second_ahead, time_ahead, weekday_ahead};
 pub use yaml::{number, one_or_many, read_yaml};

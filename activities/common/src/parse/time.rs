@@ -4,12 +4,28 @@ use chrono::Weekday;
 
 use super::scan::{digits, word};
 
-/// Parses a leading time (`22:00`, `10pm`, `10:30 pm`, `noon`) as minutes since midnight, up to
-/// 1440, and returns the rest. A nonexistent time is an error. `05:59:59` is read as `06:00`.
+const DAY: u32 = 24 * 3600;
+
+/// Parses a leading time as whole minutes since midnight, up to 1440, and returns the rest.
+/// `05:59:59` is read as `06:00`.
 pub fn time_ahead(text: &str) -> Option<(Result<u16, String>, &str)> {
+    let (second, rest) = second_ahead(text)?;
+    let written = &text[..text.len() - rest.len()];
+    let whole = |second: u32| {
+        let minute = u16::try_from(second.div_ceil(60)).ok();
+        minute
+            .filter(|_| matches!(second % 60, 0 | 59))
+            .ok_or_else(|| format!("{written} is not a whole minute; leave the seconds out"))
+    };
+    Some((second.and_then(whole), rest))
+}
+
+/// Parses a leading time (`22:00`, `22:00:05`, `10pm`, `10:30 pm`, `noon`) as seconds since
+/// midnight, up to a day, and returns the rest. A nonexistent time is an error.
+pub fn second_ahead(text: &str) -> Option<(Result<u32, String>, &str)> {
     let (name, after) = word(text);
     match name.as_str() {
-        "noon" => return Some((Ok(12 * 60), after)),
+        "noon" => return Some((Ok(DAY / 2), after)),
         "midnight" => return Some((Ok(0), after)),
         _ => {}
     }
@@ -20,27 +36,18 @@ pub fn time_ahead(text: &str) -> Option<(Result<u16, String>, &str)> {
     let (seconds, rest) = seconds.unwrap_or((0, rest));
     let half = half_ahead(rest.trim_start());
     let rest = half.map_or(rest, |(_, rest)| rest);
-    let time = match (half, hours, minutes.unwrap_or(0)) {
+    let minute = match (half, hours, minutes.unwrap_or(0)) {
         // A bare number may be anything.
         (None, ..) if minutes.is_none() => return None,
-        (None, 24, 0) => Some(24 * 60),
-        (None, 0..24, minutes @ 0..60) => Some(hours * 60 + minutes),
+        (None, 0..=24, minutes @ 0..60) => Some(hours * 60 + minutes),
         (Some((noon, _)), 1..=12, minutes @ 0..60) => Some((hours % 12 + noon) * 60 + minutes),
         _ => None,
     };
     let written = &text[..text.len() - rest.len()];
-    let time = match seconds {
-        0 => time,
-        1..59 => {
-            let cause = format!("{written} is not a whole minute; leave the seconds out");
-            return Some((Err(cause), rest));
-        }
-        59 => time.map(|time| time + 1).filter(|time| *time <= 24 * 60),
-        _ => None,
-    };
-    let time = time.and_then(|time| u16::try_from(time).ok());
+    let second = minute.map(|minute| minute * 60 + seconds);
+    let second = second.filter(|second| seconds < 60 && *second <= DAY);
     Some((
-        time.ok_or_else(|| format!("there is no time {written}; times are 00:00 to 24:00")),
+        second.ok_or_else(|| format!("there is no time {written}; times are 00:00 to 24:00")),
         rest,
     ))
 }

@@ -36,4 +36,5 @@ pub use place::Placement;
 pub use slot::{Blackout, Cron, Once, RecurringWindow};
 pub use spans::{AgendaEntry, Window};
 pub use text::{Day, LocalTime, TimeOfDay};
+pub use zone::zone_meant;
 pub use zone_rules::Zone;

@@ -13,7 +13,7 @@ pub(super) fn zone(name: &str) -> Result<Zone, CalendarError> {
 }
 
 /// Finds a zone case-insensitively, or by city if that is unique.
-pub(super) fn zone_meant(name: &str) -> Result<Zone, CalendarError> {
+pub fn zone_meant(name: &str) -> Result<Zone, CalendarError> {
     if let Some(exact) = Zone::named(name) {
         return Ok(exact);
     }

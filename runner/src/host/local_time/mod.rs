@@ -1,5 +1,6 @@
 //! Times in this machine's zone, as messages show them.
 
+mod parse;
 mod zone;
 
 use std::borrow::Cow;
@@ -10,6 +11,7 @@ use regex::{Captures, Regex};
 use windlass_activities::windows::Zone;
 use windlass_engine::Timestamp;
 
+pub use parse::{Bound, parse};
 pub use zone::name as zone_name;
 
 pub(crate) fn local(at: Timestamp) -> DateTime<Local> {

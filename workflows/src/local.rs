@@ -13,6 +13,8 @@ pub struct LocalUse {
     pub(crate) probes: Vec<HealthProbes>,
     pub(crate) hooks: Vec<Hooks>,
     others: Vec<String>,
+    /// The one of `others` that names the directory for etcd backups.
+    backups: Option<String>,
 }
 
 impl LocalUse {
@@ -53,10 +55,23 @@ impl LocalUse {
             probes,
             hooks,
             others,
+            backups: _,
         } = other;
         self.probes.extend(probes);
         self.hooks.extend(hooks);
         self.others.extend(others);
+    }
+
+    pub(crate) fn backups(&mut self, dir: &str) {
+        let line = format!("write etcd backups, with every Secret, to {}", quote(dir));
+        self.backups = Some(line.clone());
+        self.add(line);
+    }
+
+    /// For a run whose etcd backups go to a directory that the user has named instead.
+    pub fn leave_out_backup_dir(&mut self) {
+        let backups = self.backups.take();
+        self.others.retain(|line| Some(line) != backups.as_ref());
     }
 
     pub(crate) fn graphs(&mut self, files: &[String]) {

@@ -46,9 +46,8 @@ impl Options {
             HostAccess::Ssh { user } => self.local.ssh(user),
             HostAccess::Daemon | HostAccess::Pod { .. } => self.roles.push(Purpose::EtcdBackup),
         }
-        if let Some(dir) = settings.dir.as_ref().map(quote) {
-            self.local
-                .add(format!("write etcd backups, with every Secret, to {dir}"));
+        if let Some(dir) = &settings.dir {
+            self.local.backups(dir);
         }
         if let Some(program) = settings.upload.as_ref().map(quote) {
             self.local.add(format!(

@@ -62,6 +62,10 @@ impl Check {
 /// The check of another runner's lease.
 pub const LOCK: &str = "lock";
 
+/// The check for a recent update or a blackout. Its lines leave this ID out, since no one has
+/// frozen the cluster.
+pub const RECENT_UPDATE: &str = "freeze";
+
 const AFTER_ID: &str = ": ";
 
 /// Whether a plan's line shows the check with this ID. Plans hold their warnings only as lines.
@@ -72,7 +76,9 @@ pub fn is_line_of(id: &str, line: &str) -> bool {
 
 impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{AFTER_ID}", self.id)?;
+        if self.id != RECENT_UPDATE || self.verdict != CheckVerdict::Warn {
+            write!(f, "{}{AFTER_ID}", self.id)?;
+        }
         if let Some(accepted) = &self.accepted {
             return write!(f, "{accepted}: {}", self.evidence.join("; "));
         }

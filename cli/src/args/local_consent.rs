@@ -33,7 +33,7 @@ impl LocalConsent {
         if uses.is_empty() {
             return Ok(());
         }
-        ui.notice(&format!("{source} would do this on this machine, as you:"));
+        ui.notice(&format!("{source} will, on this machine and as you:"));
         ui.page(&essentials::local(uses));
         let digest = blake3::hash(serde_json::Value::from(uses).to_string().as_bytes()).to_hex()
             [..32]

@@ -53,7 +53,7 @@ impl DriveOutcome {
         };
         if runs.iter().any(is_exposed) {
             let text = "until a runner drives the run again, nothing restores a pause that another \
-                 actor undoes; `windlass serve` stays at work";
+                 actor undoes; run `windlass serve` to keep the pools paused";
             app.ui.notice(text);
         }
         for run in runs.iter().filter(|run| run.ended.is_none()) {

@@ -98,7 +98,12 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     let lost = "not on this machine: PLACE/lost.json";
     expect(&adopted, 3, lost);
     expect(&other("status"), 0, lost);
-    let moved = other(&format!("{adopt} --etcd-backup {}", path("here")));
+    // The old directory was all that needed permission.
+    assert!(asked.contains("This run will") && asked.contains("rolling.yaml/backups"));
+    let moved = other(&format!(
+        "adopt --from cluster --etcd-backup {}",
+        path("here")
+    ));
     expect(&moved, 3, "/here on this machine");
     assert!(!moved.err.contains("was left open"), "{}", moved.err);
     let history = other("history latest");

@@ -160,10 +160,13 @@ impl RunAdoption<'_> {
             }
         }
         // Replicas are not signed: anyone with write access decides what a run does.
-        let allowed = local_uses(&found, &runs);
-        approver
-            .approve(&format!("A run from replica {replica}"), &allowed)
-            .await?;
+        let allowed = local_uses(self.options, &found, &runs);
+        let source = if runs.len() == 1 {
+            "This run"
+        } else {
+            "These runs"
+        };
+        approver.approve(source, &allowed).await?;
         self.take_over(cluster, &lease, runs, &allowed, &found)
             .await
     }
@@ -254,7 +257,7 @@ impl RunAdoption<'_> {
         let found = self
             .source
             .open_runs(&self.source.copies().await?, before)?;
-        if local_uses(&found, &runs)
+        if local_uses(self.options, &found, &runs)
             .iter()
             .any(|line| !allowed.contains(line))
         {
@@ -272,6 +275,7 @@ impl RunAdoption<'_> {
         later_pools.retain(|pool| !pools.contains(pool));
         writes.extend(make_safe.pause_pools(&later_pools).await);
         let adopted: Vec<OpenRun> = states(&found, &runs).collect();
+        self.relocate_backups(&cluster, &adopted).await?;
         let is_required = found
             .iter()
             .all(|it| it.required || !runs.contains(&it.run));
@@ -287,7 +291,7 @@ impl RunAdoption<'_> {
         session.record_safe_writes(writes);
         for run in &adopted {
             self.runner.report_left_backups(run.run)?;
-            self.place_backups(&cluster, run).await?;
+            self.report_backup_dir(&cluster, run);
         }
         // Only now: until the import, this journal's own replica may be ahead of it.
         session.attach_replica(&cluster, Some(ownership)).await?;
@@ -300,20 +304,30 @@ impl RunAdoption<'_> {
         })
     }
 
+    /// Comes before the import, because the user was not asked about the old directory.
+    async fn relocate_backups(&self, cluster: &Cluster, runs: &[OpenRun]) -> Result<(), Failure> {
+        let Some(dir) = &self.options.backup_dir else {
+            return Ok(());
+        };
+        for run in runs {
+            if options_of(&run.workflow, &run.input).is_some_and(|it| it.backup.is_some()) {
+                let moved = BackupSettings::relocate(cluster, run.run, dir).await;
+                moved.map_err(|error| {
+                    Failure::with_advice(FailureClass::Failed, &error.message, "repeat the command")
+                })?;
+            }
+        }
+        Ok(())
+    }
+
     /// A run's directory for etcd backups is a path on the lost machine. One that can't be used
     /// here stops no takeover, since the next backup may be days away.
-    async fn place_backups(&self, cluster: &Cluster, state: &OpenRun) -> Result<(), Failure> {
+    fn report_backup_dir(&self, cluster: &Cluster, state: &OpenRun) {
         let run = state.run;
         let options = options_of(&state.workflow, &state.input);
         let Some(mut settings) = options.and_then(|options| options.backup) else {
-            return Ok(());
+            return;
         };
-        if let Some(dir) = &self.options.backup_dir {
-            let moved = BackupSettings::relocate(cluster, run, dir).await;
-            moved.map_err(|error| {
-                Failure::with_advice(FailureClass::Failed, &error.message, "repeat the command")
-            })?;
-        }
         if let Some(dir) = BackupSettings::relocated(cluster, run) {
             settings.dir = Some(dir.display().to_string());
         }
@@ -326,7 +340,6 @@ impl RunAdoption<'_> {
             (Ok(()), Some(dir)) => self.runner.report(RunnerEvent::BackupsGoTo { run, dir }),
             (Ok(()), None) => {}
         }
-        Ok(())
     }
 
     /// Imports a run and records its adoption. Returns whether the run is paused.
@@ -511,10 +524,15 @@ fn open_pools(found: &[Adoptable], runs: &[RunId]) -> Vec<OpenPool> {
 
 /// The runs' actions on this machine. Inputs suffice: a step that does not follow from the input
 /// fails replay.
-fn local_uses(found: &[Adoptable], runs: &[RunId]) -> Vec<String> {
-    states(found, runs)
-        .flat_map(|run| local_use_of(&run.workflow, &run.input).lines())
-        .collect()
+fn local_uses(options: &AdoptOptions, found: &[Adoptable], runs: &[RunId]) -> Vec<String> {
+    let lines = |run: OpenRun| {
+        let mut uses = local_use_of(&run.workflow, &run.input);
+        if options.backup_dir.is_some() {
+            uses.leave_out_backup_dir();
+        }
+        uses.lines()
+    };
+    states(found, runs).flat_map(lines).collect()
 }
 
 /// Appends events to a run's history.

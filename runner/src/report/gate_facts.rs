@@ -22,7 +22,7 @@ use crate::report::plan::ADD_FIRST;
 use crate::report::wrap::wrap;
 use crate::run::calendar::calendar_of;
 use crate::run::model::RunModel;
-use crate::run::recorded::leaves_member_short;
+use crate::run::recorded::{leaves_member_short, says_pool_by_pool};
 use crate::{labels, local_time};
 
 pub use alerts::critical_alerts;
@@ -63,7 +63,8 @@ impl GateFact {
         facts.extend(previous::fact(run, now));
         facts.extend(alerts::facts(run));
         facts.push(Self::new("begins", begins(run, now)));
-        facts.extend(left_out(run, gate).map(|text| Self::new("note", text).warning(true)));
+        let notes = left_out(run, gate).into_iter();
+        facts.extend(notes.map(|text| Self::new("note", text).warning(true)));
         facts
     }
 
@@ -217,21 +218,26 @@ fn by_calendar(run: &RunModel, now: Timestamp) -> String {
     format!("at once, unless the next step needs a window; {window}")
 }
 
-/// What a gate's own text does not say, and can't without a new digest.
-fn left_out(run: &RunModel, gate: &GateView) -> Option<&'static str> {
+/// What a gate's own text does not say, or has wrong because an earlier release recorded it.
+fn left_out(run: &RunModel, gate: &GateView) -> Vec<&'static str> {
     let workflow = run.view.state.workflow.as_str();
-    if gate.name == PREPARE_GATE && workflow == SDN_TO_OVN {
-        Some(
-            "the pools roll at the same time, not one after the other. Egress IPs, if any, may \
-             stop now, until all nodes have rebooted after the switch",
-        )
-    } else if gate.name == PREPARE_GATE {
-        Some("the pools roll at the same time, not one after the other")
-    } else if workflow == OVN_CENTRAL_REPLACE && leaves_member_short(&gate.text) {
-        Some(ADD_FIRST)
-    } else {
-        None
-    }
+    let prepares = gate.name == PREPARE_GATE;
+    let notes = [
+        (
+            prepares && says_pool_by_pool(&gate.text),
+            "the pools roll at the same time, not one after the other",
+        ),
+        (
+            prepares && workflow == SDN_TO_OVN,
+            "egress IPs, if any, may stop now, until all nodes have rebooted after the switch",
+        ),
+        (
+            workflow == OVN_CENTRAL_REPLACE && leaves_member_short(&gate.text),
+            ADD_FIRST,
+        ),
+    ];
+    let notes = notes.into_iter().filter(|(applies, _)| *applies);
+    notes.map(|(_, note)| note).collect()
 }
 
 #[expect(clippy::ref_option, reason = "serde passes the field so")]

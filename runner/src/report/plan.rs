@@ -10,7 +10,7 @@ use crate::report::format;
 use crate::run::recorded::leaves_member_short;
 
 pub(super) const ADD_FIRST: &str = "if the new member is on another node, a run with --add-first \
-     is never a member short; that is not the vendor's order";
+     keeps three members throughout; that is not the vendor's order";
 
 /// The plan's own warnings, and those that no digest covers. Every form of a plan shows all.
 pub fn warnings(plan: &Plan) -> Vec<String> {

@@ -57,7 +57,7 @@ pub(crate) fn told_line(told: &Told) -> String {
     let mut parts: Vec<String> = lifted.collect();
     parts.extend(told.stops().map(describe));
     if told.stops().next().is_none() {
-        parts.push("the cluster has no further stop".to_owned());
+        parts.push("no other freeze or pause".to_owned());
     }
     parts.join("; ")
 }

@@ -130,7 +130,7 @@ async fn an_answer_that_is_no_refusal_does_not_block() {
         let heard = eus_plan("/", code, message, json!({})).await;
         assert_eq!(heard.blockers, "", "{message}");
         assert_eq!(heard.warnings.is_empty(), message != down, "{message}");
-        assert!(heard.summary.starts_with("the server accepted 0 of"));
+        assert!(heard.summary.starts_with("0 passed, 0 failed, "));
         assert!(heard.summary.contains(counted), "{}", heard.summary);
     }
 }

@@ -29,7 +29,9 @@ pub async fn ovn_to_sdn(run: Run, input: NetworkMigration) -> WorkflowResult<Net
 
     if migration.is_rollback() {
         // The point of no return. Pods have no network until all nodes have rebooted, at once.
-        let approval = migration.approve_switch("nothing was changed yet").await?;
+        let approval = migration
+            .approve_switch("the network stays as it is")
+            .await?;
         let pools = migration.pause_pools_and_switch_plugin(&approval).await?;
         migration.reboot_all_nodes().await?;
         migration.reboot_again_where_pods_fail().await?;

@@ -200,16 +200,17 @@ impl Answers {
             (self.unanswered, "without an answer"),
             (self.not_judged, "that can't be tried now"),
         ];
+        let skipped: usize = open.iter().map(|(count, _)| count).sum();
         let open: Vec<String> = (open.iter().filter(|(count, _)| *count > 0))
             .map(|(count, why)| format!("{count} {why}"))
             .collect();
-        let kinds = if total == 1 { "kind" } else { "kinds" };
-        let accepted = self.accepted;
-        let text = format!("the server accepted {accepted} of {total} {kinds} of write");
+        let passed = self.accepted;
+        let failed = total - passed - skipped;
+        let text = format!("{passed} passed, {failed} failed, {skipped} skipped");
         if open.is_empty() {
             return text;
         }
-        format!("{text}; not judged: {}", open.join(", "))
+        format!("{text} ({})", open.join(", "))
     }
 
     fn checks(self, accepted: &[AcceptedCheck]) -> Vec<Check> {

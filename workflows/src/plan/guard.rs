@@ -35,6 +35,7 @@ pub(super) fn weaker_promise(sources: &PlanSources<'_>) -> Option<String> {
     };
     let why = why.replace("WORKFLOW", sources.workflow);
     Some(format!(
-        "pause: {when}, a pool can roll if others unpause it, or windlass dies in a round{why}"
+        "pause: {when}, all nodes of a pool reboot if others unpause it, or if windlass crashes \
+         while it is unpaused{why}"
     ))
 }

@@ -12,7 +12,7 @@ use super::{
     capacity, nodes, others, platform, pools, quorum, releases, services, systems, tenants, time,
     upgradeable, webhooks, workloads,
 };
-use windlass_common::check::LOCK;
+use windlass_common::check::{LOCK, RECENT_UPDATE};
 
 /// In the order of the numbers. The rows that other modules name follow below.
 #[rustfmt::skip]
@@ -150,7 +150,7 @@ pub const CHECKS: &[CheckRow] = &[
         .reads(&[Fact::Nodes, Fact::Replicas])
         .also_before(Drains)
         .only_warns(),
-    CheckRow::new("P33", "freeze", "the last update is at least a day old")
+    CheckRow::new("P33", RECENT_UPDATE, "the last update is at least a day old")
         .calls(time::freeze)
         .reads(&[Fact::Version, Fact::Options])
         .only_warns(),

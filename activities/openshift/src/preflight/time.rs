@@ -62,7 +62,7 @@ pub(super) fn freeze(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         }
         Some((entry, since)) if since < FREEZE => {
             found.warn([format!(
-                "the update to {} finished {} ago",
+                "recent update: the cluster reached {} only {} ago",
                 entry.version,
                 span(since.as_secs())
             )]);

@@ -155,9 +155,9 @@ fn the_latest_start_is_that_of_the_window_in_which_the_run_reaches_the_step() {
 #[test]
 fn the_preparation_of_nodes_says_what_its_text_leaves_out() {
     let run = model(SDN_TO_OVN, &json!({}), &[gate(PREPARE_GATE)]);
-    check(
-        &run,
-        10,
-        "at the same time, not one after the other. Egress IPs",
-    );
+    check(&run, 10, "egress IPs, if any, may stop now");
+    let mut released = gate(PREPARE_GATE);
+    released["GateOpened"]["text"] = json!("Each drains and reboots once, pool by pool; workloads");
+    let run = model(SDN_TO_OVN, &json!({}), &[released]);
+    check(&run, 10, "at the same time, not one after the other");
 }

@@ -14,6 +14,11 @@ pub fn fleet_of(by: &str) -> Option<RunId> {
     by.strip_prefix(FLEET)?.parse().ok()
 }
 
+/// Whether windlass is the author, alone or as in `windlass repair`.
+pub(crate) fn is_windlass(by: &str) -> bool {
+    by.split(' ').next() == Some("windlass")
+}
+
 /// Ends the name of a starter whom no token or login vouches for.
 const UNVERIFIED: &str = " (without a token)";
 

@@ -31,6 +31,11 @@ pub(crate) fn leaves_member_short(text: &str) -> bool {
     text.contains("the old member is removed first") || text.contains("Only two members are left")
 }
 
+/// Whether this is the text of the gate `prepare-nodes` from release 0.4 or earlier.
+pub(crate) fn says_pool_by_pool(text: &str) -> bool {
+    text.contains("reboots once, pool by pool")
+}
+
 /// The parts of an OVN backup's evidence: its source, and then each purpose and its command.
 pub(crate) fn restore_lines(evidence: &str) -> Vec<String> {
     let mut parts = evidence.split("; to ");

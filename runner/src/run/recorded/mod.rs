@@ -15,7 +15,9 @@ mod restore;
 mod texts;
 
 pub use author::fleet_of;
-pub(crate) use author::{is_same_person, is_unverified, requester, starter_name, unverified};
+pub(crate) use author::{
+    is_same_person, is_unverified, is_windlass, requester, starter_name, unverified,
+};
 pub(crate) use decision::{Decision, DecisionKind, Origin, obeying, persons_reason};
 pub use end::{EndCause, is_imposed_end};
 pub(crate) use end::{
@@ -27,7 +29,7 @@ pub(crate) use error::{
 };
 pub(crate) use findings::{
     alert_name, is_about_whole_hop, is_critical_alert, leaves_member_short, resolved_alerts,
-    restore_lines,
+    restore_lines, says_pool_by_pool,
 };
 pub use id::starts_held;
 pub(crate) use id::{is_fleet_child, marked_held};

@@ -309,7 +309,7 @@ fn the_plan_states_the_weaker_promise_only_without_tickets() {
             let plan = cluster().plan(&input).await.unwrap();
             assert!(!plan.restores.concat().contains("requested"));
             let warnings = plan.warnings.concat();
-            assert_eq!(warnings.contains("a pool can roll if others"), is_off);
+            assert_eq!(warnings.contains("reboot if others unpause"), is_off);
         }
     });
 }

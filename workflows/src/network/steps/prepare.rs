@@ -1,4 +1,4 @@
-//! Node preparation: each drains and reboots once, pool by pool, while workloads keep running.
+//! Node preparation: each drains and reboots once, while workloads keep running.
 
 use std::time::Duration;
 
@@ -31,9 +31,9 @@ impl Migration<'_> {
             None => "",
         };
         let question = format!(
-            "Prepare {} nodes for {}?\nEach drains and reboots once, pool by pool; workloads keep \
-             running.{when}\nThe network itself is switched later, after another approval. \
-             Rejecting ends the run; nothing was changed yet.",
+            "Prepare {} nodes for {}?\nEach drains and reboots once, and the pools roll at the \
+             same time; workloads keep running.{when}\nThe network itself is switched later, after \
+             another approval. Rejecting ends the run; no node is prepared.",
             count_nodes(&pools),
             self.to
         );

@@ -334,7 +334,7 @@ fn p28_p33_windows_and_the_time_since_the_last_change() {
             history.push(history[0].clone());
             history[0].completion_time = Some(at(-90).to_datetime());
         },
-        "warn: the update to 4.16.20 finished 1 h 30 min ago",
+        "warn: recent update: the cluster reached 4.16.20 only 1 h 30 min ago",
     );
     look(
         "freeze",

@@ -94,6 +94,9 @@ impl ActivityError {
     /// step took effect.
     pub const TOO_LARGE: &'static str = "too-large";
 
+    /// The code of an attempt that exceeded its timeout.
+    pub const TIMED_OUT: &'static str = "timed-out";
+
     /// The code of a step that was not started because the decision to take it no longer holds.
     /// See [`start_by`](crate::context::ActivityCall::start_by).
     pub const EXPIRED: &'static str = "expired";

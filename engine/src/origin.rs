@@ -51,6 +51,14 @@ impl Origin {
     }
 }
 
+impl Event {
+    /// Who started the run, if this is its first event. The field `by` of an embedded run also
+    /// holds its key and labels.
+    pub fn starter(&self) -> Option<String> {
+        matches!(self, Self::RunStarted { .. }).then(|| Origin::of(self).by)
+    }
+}
+
 /// A run that is to be created.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct NewRun {

@@ -13,7 +13,6 @@ mod http;
 mod metrics;
 pub mod notify;
 mod page;
-mod redact;
 mod server;
 mod steer;
 #[cfg(test)]

@@ -27,6 +27,7 @@ use windlass_engine::{
 use windlass_runner::report::interference::interference_in;
 use windlass_runner::report::list::{Item, ListEntry};
 use windlass_runner::report::logbook::{Logbook, Tone};
+use windlass_runner::report::redact::RunRedactor;
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::run::change::ChangeId;
 use windlass_runner::run::model::RunModel;
@@ -36,7 +37,6 @@ use windlass_runner::{Failure, Runner, no_such_run, offline_registry, retain_lef
 use crate::access::Caller;
 use crate::drivers::RunDrivers;
 use crate::files::ServedFiles;
-use crate::redact::RunRedactor;
 
 /// How many log lines of all runs are kept for the first screen.
 const RECENT: usize = 10;

@@ -131,7 +131,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("explain", "windlass explain"),
     (
         "history",
-        "windlass history --follow\nwindlass history 708192a3 --nodes",
+        "windlass history --follow\nwindlass history --failures\nwindlass history 708192a3 --step 34",
     ),
     ("leftovers", "windlass leftovers"),
     (

@@ -13,6 +13,5 @@ pub(crate) mod local_consent;
 pub(crate) mod notify_targets;
 pub(crate) mod replica;
 pub(crate) mod root;
-pub(crate) mod since;
 pub(crate) mod target;
 pub(crate) mod usage;

@@ -9,19 +9,21 @@ use serde_json::Value;
 use tokio::sync::broadcast::Receiver;
 use windlass_cluster::shell::quote;
 use windlass_engine::remote::{Remote, Watch};
-use windlass_engine::{Record, RunId, Timestamp, Update, WorkerHandle};
+use windlass_engine::{CommandId, Record, RunId, Timestamp, Update, WorkerHandle};
+use windlass_runner::local_time::{self, Bound};
 use windlass_runner::report::cluster_history::ClusterHistory;
 use windlass_runner::report::compare::Comparison;
 use windlass_runner::report::hints::Hints;
 use windlass_runner::report::history::Flattener;
-use windlass_runner::report::logbook::{LogEntry, Logbook};
+use windlass_runner::report::logbook::{LogEntry, LogFilter, Logbook};
+use windlass_runner::report::redact::RunRedactor;
 use windlass_runner::report::requests::{self, RecordedRequest, requests_in};
 use windlass_runner::report::short_history::shorten;
+use windlass_runner::report::step::StepDetail;
 use windlass_runner::report::step_lines::step_lines;
 use windlass_runner::{Delivery, Failure, LATEST, labels, no_such_run};
 
 use crate::app::App;
-use crate::args::since;
 use crate::bug_report::BugReport;
 use crate::exit::{Exit, Outcome};
 use crate::files::archive_file::{self, ExportTrust};
@@ -29,10 +31,13 @@ use crate::located::{Located, Purpose};
 use crate::output::ui::{Format, Ui};
 use crate::steer;
 
+/// The options that choose among the lines of the history, which another view does not have.
+const OF_LINES: [&str; 6] = ["follow", "lines", "since", "all", "failures", "people"];
+
 /// Show what happened in a run: its decisions, disruptions and failures. With -v, one line per
 /// step; with `-o json`, one object per event.
 #[derive(clap::Args)]
-#[command(group = ArgGroup::new("view").conflicts_with_all(["follow", "lines", "since", "all"]))]
+#[command(group = ArgGroup::new("view").conflicts_with_all(OF_LINES))]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(crate) struct Args {
     /// The run: its id, a part of it, its cluster's or fleet's name, or `latest`; or a file that
@@ -45,12 +50,21 @@ pub(crate) struct Args {
     /// Only the last N lines
     #[arg(long, short = 'n', value_name = "N")]
     lines: Option<usize>,
-    /// Only events since this time: 2h, 22:00, 2026-12-22 or "2026-12-22 22:00"
+    /// Only events since this time: 2h, 22:00, 2026-12-22 or "2026-12-22 22:00 CET"
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
     /// Show a line per event, also for deadline checks, with digests and developer notes
     #[arg(long, short)]
     all: bool,
+    /// Only what went wrong, with every failed attempt
+    #[arg(long)]
+    failures: bool,
+    /// Only what people did: starts, approvals, stops, takeovers, overrides and notes
+    #[arg(long)]
+    people: bool,
+    /// Open the step with this number: its attempts, approval, requests, input and result
+    #[arg(long, group = "view", value_name = "N", value_parser = step_number)]
+    step: Option<CommandId>,
     /// Show when each node drained, rebooted and came back, and what held it up
     #[arg(long, group = "view")]
     nodes: bool,
@@ -65,17 +79,25 @@ pub(crate) struct Args {
     compare: Option<String>,
 }
 
+fn step_number(text: &str) -> Result<CommandId, String> {
+    let number = text.trim_start_matches('#').parse().map(CommandId);
+    number.map_err(|_| "write the number that the history shows: 34 for #34".to_owned())
+}
+
 /// Poll interval for new records when the runner does not respond.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    if let Some(step) = args.step {
+        return print_step(app, &args.run, step).await;
+    }
     if args.nodes || args.operators || args.requests || args.compare.is_some() {
         return print_view(app, args).await;
     }
     let since = args
         .since
         .as_ref()
-        .map(|text| since::parse(text, app.clock().now()))
+        .map(|text| local_time::parse(text, Bound::Since, app.clock().now()))
         .transpose();
     let since = since.map_err(|e| Failure::usage(e, "windlass history --help"))?;
     let printer = |hints, cluster| Printer::new(&app.ui, args, since, hints, cluster);
@@ -140,6 +162,18 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             _ = tokio::signal::ctrl_c() => return Ok(Exit::Done),
         }
     }
+}
+
+async fn print_step(app: &App, run: &str, step: CommandId) -> Outcome {
+    let ui = &app.ui;
+    let mut records = read_run(app, run).await?;
+    RunRedactor::default().history(&mut records);
+    let step = StepDetail::of(&records, step)?;
+    match ui.format {
+        Format::Table => ui.data(&step.text(ui.text_style()))?,
+        Format::Json | Format::Yaml => ui.value(&step.object())?,
+    }
+    Ok(Exit::Done)
 }
 
 async fn print_view(app: &App, args: &Args) -> Outcome {
@@ -208,6 +242,7 @@ async fn read_run(app: &App, name: &str) -> Result<Vec<Record>, Failure> {
     if records.is_empty() {
         return Err(no_such_run(name));
     }
+    found.print_origin();
     Ok(records)
 }
 
@@ -303,17 +338,16 @@ impl WorkerWatch {
 
 /// Prints records in order, from the first one requested.
 struct Printer {
-    form: Form,
+    logbook: Logbook,
+    /// For JSON and YAML.
+    flattener: Option<Flattener>,
+    /// A line must pass one of them, if there are any.
+    filters: Vec<LogFilter>,
     since: Option<Timestamp>,
     /// The records so far, if they are shown step by step.
     by_step: Option<Vec<Record>>,
     /// Buffers the last N records until the end is known.
     kept: Option<(usize, VecDeque<RenderedRecord>)>,
-}
-
-enum Form {
-    Logbook(Box<Logbook>),
-    Objects(Flattener),
 }
 
 /// A record rendered in the requested format.
@@ -330,17 +364,17 @@ impl Printer {
         hints: Hints,
         cluster: Option<String>,
     ) -> Self {
-        let form = match ui.format {
-            Format::Table => {
-                let logbook = Logbook::new(ui.text_style()).detailed(args.all);
-                Form::Logbook(Box::new(logbook.with_hints(hints).on_cluster(cluster)))
-            }
-            Format::Json | Format::Yaml => Form::Objects(Flattener::on_cluster(cluster)),
-        };
-        let is_by_step = ui.format == Format::Table && !args.all && !args.follow;
+        let is_text = ui.format == Format::Table;
+        let logbook = Logbook::new(ui.text_style()).detailed(args.all);
+        let failures = args.failures.then_some(LogFilter::Failures);
+        let people = args.people.then_some(LogFilter::People);
+        let filters: Vec<LogFilter> = failures.into_iter().chain(people).collect();
+        let is_by_step = is_text && !args.all && !args.follow && filters.is_empty();
         Self {
             by_step: is_by_step.then(Vec::new),
-            form,
+            logbook: logbook.with_hints(hints).on_cluster(cluster.clone()),
+            flattener: (!is_text).then(|| Flattener::on_cluster(cluster)),
+            filters,
             since,
             kept: args.lines.map(|lines| (lines, VecDeque::new())),
         }
@@ -352,11 +386,24 @@ impl Printer {
             return Ok(());
         }
         // Skipped records are still needed to label later ones.
-        let rendered = match &mut self.form {
-            Form::Logbook(logbook) => logbook.entry(&record).map(RenderedRecord::LogEntry),
-            Form::Objects(flattener) => Some(RenderedRecord::Object(flattener.object(&record))),
+        let object = self.flattener.as_mut().map(|it| it.object(&record));
+        let needs_line = object.is_none() || !self.filters.is_empty();
+        let line = needs_line.then(|| self.logbook.advise(&record)).flatten();
+        let passes = |filter: &LogFilter| {
+            line.as_ref()
+                .is_some_and(|(tone, _)| filter.keeps(&record.event, *tone))
         };
-        rendered.map_or(Ok(()), |rendered| self.offer(ui, rendered, Some(record.at)))
+        if !self.filters.is_empty() && !self.filters.iter().any(passes) {
+            return Ok(());
+        }
+        let rendered = match (object, line) {
+            (Some(object), _) => RenderedRecord::Object(object),
+            (None, Some((tone, text))) => {
+                RenderedRecord::LogEntry(self.logbook.lay_out(record.at, tone, &text))
+            }
+            (None, None) => return Ok(()),
+        };
+        self.offer(ui, rendered, Some(record.at))
     }
 
     /// Writes or buffers a line, unless what it tells of ended too early.
@@ -381,7 +428,8 @@ impl Printer {
 
     /// Flushes the buffer once all existing records are read.
     fn catch_up(&mut self, ui: &Ui) -> Result<(), Failure> {
-        if let (Some(records), Form::Logbook(logbook)) = (self.by_step.take(), &mut self.form) {
+        if let Some(records) = self.by_step.take() {
+            let logbook = &mut self.logbook;
             let mut lines = step_lines(logbook, &records);
             // A part of the history that was asked for is shown whole.
             let is_short = !ui.verbose() && self.since.is_none() && self.kept.is_none();
@@ -412,13 +460,9 @@ impl Printer {
     }
 
     fn write(&mut self, ui: &Ui, rendered: RenderedRecord) -> Result<(), Failure> {
-        match (rendered, &mut self.form) {
-            (RenderedRecord::LogEntry(entry), Form::Logbook(logbook)) => {
-                ui.styled(&logbook.dated(entry))
-            }
-            (RenderedRecord::Object(object), _) => write_object(ui, &object),
-            // Entries come from a logbook only.
-            (RenderedRecord::LogEntry(_), Form::Objects(_)) => Ok(()),
+        match rendered {
+            RenderedRecord::LogEntry(entry) => ui.styled(&self.logbook.dated(entry)),
+            RenderedRecord::Object(object) => write_object(ui, &object),
         }
     }
 }

@@ -1,10 +1,10 @@
 //! An auditor's questions about an update that took several nights.
 
 use serde_json::{Value, json};
-use windlass_engine::{Event, Json};
+use windlass_engine::{ActivityError, CommandId, Effect, Event, Json};
 use windlass_workflows::Plan;
 
-use crate::support::{CliHarness, append, id, open, started};
+use crate::support::{CliHarness, append, id, open, scheduled, started};
 
 fn succeed(cli: &CliHarness, line: &str) -> String {
     let args = shlex::split(line).expect("it is quoted well");
@@ -69,6 +69,9 @@ fn an_update_over_several_nights_answers_each_question() {
     assert!((2..=4).contains(&nights.len()), "{steps}");
     assert!(nights[nights.len() - 1].contains(" 0 left"), "{steps}");
     assert!(!steps.contains("started: "));
+    let waits = steps.matches(" wait for the window to ").count();
+    assert!(waits >= nights.len(), "{steps}");
+    assert_round_is_traced_to_its_approval(&cli, nights[0]);
     let events = succeed(&cli, "history --all");
     for part in [
         "for a round",
@@ -83,7 +86,7 @@ fn an_update_over_several_nights_answers_each_question() {
         assert!(page.contains(&format!(">{}</span>", node["node"].as_str().unwrap())));
     }
     assert!(page.matches("<rect class=\"window\"").count() > nights.len());
-    assert!(!page.contains("for a round") && page.contains("Who approved what"));
+    assert!(!page.contains("for a round") && page.contains("Who decided what"));
     let (_, timeline) = page.split_once("id=\"timeline\"").unwrap();
     let labels = timeline.split("<text class=\"idle\" x=\"").skip(1);
     let position = |label: &str| label.split_once('%').unwrap().0.parse().unwrap();
@@ -109,6 +112,78 @@ fn an_update_over_several_nights_answers_each_question() {
     );
     let took = comparison.lines().find(|line| line.contains(" took "));
     assert!(took.unwrap().contains("  +"), "{comparison}");
+}
+
+/// `line` is a night of rounds in the default history.
+fn assert_round_is_traced_to_its_approval(cli: &CliHarness, line: &str) {
+    let number = line.split(' ').find(|word| word.starts_with('#')).unwrap();
+    let text = succeed(cli, &format!("history --step '{number}'"));
+    for part in [
+        "rehearsal approved gate release-pool-worker in advance",
+        "rehearsal approved the plan ",
+        "PATCH /apis/machineconfiguration.openshift.io/v1/machineconfigpools/worker",
+        "workflows/src/update/rounds.rs:",
+    ] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+    let file = cli.path("run.jsonl").display().to_string();
+    succeed(cli, &format!("export latest {file}"));
+    let step = succeed(cli, &format!("history {file} --step '{number}' -o json"));
+    let step: Value = serde_json::from_str(&step).unwrap();
+    assert_eq!(step["approvals"][0]["gate"], "release-pool-worker");
+    assert_eq!(step["events"][0]["command"], step["command"]);
+    assert_eq!(step["input"]["pool"], "worker");
+}
+
+#[test]
+fn failures_and_people_have_filters_and_a_step_hides_its_secrets() {
+    const SECRET: &str = "sha256~0123456789abcdefghijklmnopqrstuvwxyzABCDEFG";
+    let mut login = scheduled(0, "log-in", Effect::Declare, "log in");
+    if let Event::ActivityScheduled { input, .. } = &mut login {
+        *input = Json::of(&json!({"token": SECRET})).unwrap();
+    }
+    let failed = Event::ActivityFailed {
+        command: CommandId(0),
+        attempt: 1,
+        error: ActivityError::permanent("forbidden", "no such user"),
+    };
+    let adopted = Event::RunAdopted {
+        from: "a file".to_owned(),
+        host: "laptop".to_owned(),
+        by: "ben".to_owned(),
+        reason: None,
+    };
+    let paused = Event::RunPaused {
+        by: "ben".to_owned(),
+        reason: "INC-7".to_owned(),
+    };
+    let cli = CliHarness::new();
+    let events = (0..).zip([started(), login, failed, adopted, paused]);
+    append(&mut open(&cli.journal()), id(1), 1, events.collect());
+
+    let events = |filter: &str| -> Value {
+        let objects = objects(&cli, &format!("history {filter}"));
+        objects.iter().map(|one| one["seq"].clone()).collect()
+    };
+    assert_eq!(events("--failures"), json!([3]));
+    assert_eq!(events("--people"), json!([1, 4, 5]));
+    assert_eq!(events("--failures --people -n 3"), json!([3, 4, 5]));
+    let failures = succeed(&cli, "history --failures");
+    assert!(failures.contains("#0 log in") && failures.lines().count() == 2);
+    let page = html(&cli);
+    for row in ["<b>ben</b> adopted the run", "<b>ben</b> paused the run"] {
+        assert!(page.contains(row), "{row}");
+    }
+
+    for format in ["table", "json", "yaml"] {
+        let step = succeed(&cli, &format!("history --step 0 -o {format}"));
+        assert!(step.contains("no such user"), "{step}");
+        assert!(
+            step.contains("REDACTED") && !step.contains(SECRET),
+            "{step}"
+        );
+    }
+    assert_eq!(cli.windlass(&["history", "--step", "1"]).code, 4);
 }
 
 #[test]

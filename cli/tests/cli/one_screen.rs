@@ -87,12 +87,12 @@ fn a_rehearsal_and_its_history_fit_and_keep_what_disrupted() {
 }
 
 #[test]
-fn a_short_history_keeps_failures_an_open_gate_and_pending_reverts() {
+fn a_short_history_counts_retries_and_keeps_an_open_gate_and_pending_reverts() {
     let cli = CliHarness::new();
     cli.windlass(&["rehearse", "eus-update", "--ask", "--faults", "harsh"]);
     let history = printed(&cli, "history");
     for part in [
-        " failed: #",
+        " short retr",
         "gate ack-hop-2: ",
         "temporary change: pool worker is paused",
         " folded: ",

@@ -13,13 +13,13 @@ use crate::withdrawn::WithdrawnApproval;
 impl RunView {
     /// Starts from a history's first record; `None` unless it is `RunStarted`.
     pub fn begin(record: &Record) -> Option<Self> {
-        let Event::RunStarted { build, by, .. } = &record.event else {
+        let Event::RunStarted { build, .. } = &record.event else {
             return None;
         };
         Some(Self {
             state: OpenRun::begin(record)?,
             build: build.clone(),
-            by: by.clone(),
+            by: record.event.starter()?,
             steps: Vec::new(),
             gates: Vec::new(),
             parked_at: None,

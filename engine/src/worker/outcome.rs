@@ -85,7 +85,7 @@ impl Worker {
                 command,
                 number,
                 running.check_failures,
-                &ActivityError::transient("timed-out", message),
+                &ActivityError::transient(ActivityError::TIMED_OUT, message),
             );
             return;
         }
@@ -95,7 +95,7 @@ impl Worker {
             run,
             command,
             number,
-            ActivityError::unknown("timed-out", message),
+            ActivityError::unknown(ActivityError::TIMED_OUT, message),
         );
     }
 

@@ -107,7 +107,7 @@ const TWO_WAY: [&str; 2] = ["scale-plane-workload", "set-database-addresses"];
 const DELETE_CLOUD_OBJECT: &str = "delete-cloud-object";
 
 /// Any step that takes this long explains where the time went.
-const LONG: Duration = Duration::from_secs(10 * 60);
+pub(super) const LONG: Duration = Duration::from_secs(10 * 60);
 
 /// Fewer similar steps keep a line each.
 const FEWEST_MERGED: usize = 3;

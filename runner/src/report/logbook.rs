@@ -1,10 +1,12 @@
 //! A history as a readable log, one line per event.
 
+mod filter;
 mod fleet;
 mod plan;
 mod signal;
 mod suspension;
 
+pub use filter::{LogFilter, author, step_of};
 pub use suspension::{park_reason, suspension_reason};
 
 use std::collections::HashMap;
@@ -25,7 +27,7 @@ use windlass_engine::{
     Record, Timestamp,
 };
 use windlass_workflows::recorded::REJECTED_GATE;
-use windlass_workflows::recorded::is_deadline_timer;
+use windlass_workflows::recorded::{is_deadline_timer, is_freeze_timer, is_login_timer};
 use windlass_workflows::{HOOK_SIGNAL, Override, WINDOW_SIGNAL, is_request};
 
 use crate::local_time;
@@ -197,7 +199,7 @@ impl Logbook {
     }
 
     /// What a record says, with complete commands where it advises any.
-    pub(super) fn advise(&mut self, record: &Record) -> Option<(Tone, String)> {
+    pub fn advise(&mut self, record: &Record) -> Option<(Tone, String)> {
         self.began.get_or_insert(record.at);
         let (tone, mut body) = self.describe(record)?;
         if may_advise(&record.event) {
@@ -252,10 +254,10 @@ impl Logbook {
                 revision,
                 build,
                 cluster,
-                by,
                 input,
                 ..
             } => {
+                let by = record.event.starter()?;
                 let cluster = on_cluster(self.cluster_name.as_deref().or(cluster.as_deref()));
                 let accepted = accepted_checks(input);
                 let plan = about_plan
@@ -299,7 +301,11 @@ impl Logbook {
                     because(reason.as_ref())
                 ),
             ),
-            Event::RunParked { why } => (Tone::Bad, format!("parked: {}", park_reason(why))),
+            Event::RunParked { why } => {
+                let step = why.command().map(|step| format!("{step} "));
+                let text = format!("{}parked: {}", step.unwrap_or_default(), park_reason(why));
+                (Tone::Bad, text)
+            }
             Event::RunPaused { by, reason } => {
                 (Tone::Person, format!("{by} paused the run: {reason}"))
             }
@@ -496,6 +502,15 @@ impl Logbook {
                 )
             }
             Event::NoteAdded { by, text } => (Tone::Person, format!("{by} noted: {text}")),
+            // These timers may only be due for renewal. The reason says when a freeze ends.
+            Event::TimerStarted {
+                command,
+                why: Some(why),
+                ..
+            } if is_freeze_timer(why) || is_login_timer(&format!("wait for {why}")) => {
+                let summary = self.opened(*command, &format!("wait for {why}"), record.at);
+                (Tone::Plain, summary)
+            }
             Event::TimerStarted {
                 command,
                 due_at,

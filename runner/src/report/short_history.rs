@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use windlass_engine::view::{RunView, StepState};
-use windlass_engine::{CommandId, Event, Record};
+use windlass_engine::{ActivityError, CommandId, Event, Record, Timestamp};
 
 use crate::plan_in;
+use crate::report::cause::rough;
 use crate::report::format;
-use crate::report::key_steps::KeyStep;
+use crate::report::key_steps::{KeyStep, LONG};
 use crate::report::logbook::Tone;
 use crate::report::step_lines::StepLine;
 
@@ -22,15 +23,50 @@ pub fn shorten(lines: &mut Vec<StepLine<'_>>, records: &[Record]) -> Option<Stri
     let mut filter = LineFilter::of(records)?;
     let before = lines.len();
     lines.retain_mut(|line| filter.keep(line));
-    let groups = lines.chunk_by(|one, next| is_repeat(one.record, next.record));
-    *lines = groups.filter_map(merged).collect();
+    let groups = lines.chunk_by(is_repeat);
+    *lines = groups.filter_map(|group| filter.merged(group)).collect();
     let folded = before - lines.len();
+    let retries = match filter.short_retries.len() {
+        0 => String::new(),
+        1 => " and a short retry".to_owned(),
+        count => format!(" and {count} short retries"),
+    };
     (folded > 0).then(|| {
         format!(
-            "{} folded: checks, waits, routine changes, repeats and approved gates' texts; -v shows all",
+            "{} folded: routine steps{retries}; -v shows all, --step N opens step #N",
             format::count(folded, "line")
         )
     })
+}
+
+/// The failed attempts, by their events, of each step that got over them within minutes.
+fn short_retries(view: &RunView, records: &[Record]) -> BTreeSet<u64> {
+    let mut failures: BTreeMap<CommandId, Vec<(&Record, &ActivityError, Timestamp)>> =
+        BTreeMap::new();
+    for record in records {
+        if let Event::ActivityRetryScheduled {
+            command,
+            error,
+            due_at,
+            ..
+        } = &record.event
+        {
+            let of_step = failures.entry(*command).or_default();
+            of_step.push((record, error, *due_at));
+        }
+    }
+    failures.retain(|command, failures| {
+        let is_over = view.step(*command).is_some_and(|step| {
+            step.decided.is_none() && matches!(step.state, StepState::Done | StepState::GivenUp)
+        });
+        let first = failures[0].0.at;
+        is_over
+            && failures.iter().all(|(_, error, due_at)| {
+                error.code != ActivityError::TIMED_OUT && due_at.since(first) < LONG
+            })
+    });
+    let short = failures.into_values().flatten();
+    short.map(|(record, ..)| record.seq).collect()
 }
 
 struct LineFilter {
@@ -38,6 +74,7 @@ struct LineFilter {
     key_steps: BTreeMap<CommandId, KeyStep>,
     /// The plan's gates that were not rejected, until they open. Any other gate has news.
     routine_gates: BTreeSet<String>,
+    short_retries: BTreeSet<u64>,
 }
 
 impl LineFilter {
@@ -54,6 +91,7 @@ impl LineFilter {
         let key_steps = KeyStep::all(&view, records).into_iter();
         Some(Self {
             key_steps: key_steps.map(|step| (step.command, step)).collect(),
+            short_retries: short_retries(&view, records),
             view,
             routine_gates,
         })
@@ -62,26 +100,50 @@ impl LineFilter {
     /// Whether the line stays. A kind of event that is not named here always does.
     fn keep(&mut self, line: &mut StepLine<'_>) -> bool {
         let event = &line.record.event;
-        if line.until.is_none() || line.tone == Tone::Bad {
+        if self.short_retries.contains(&line.record.seq) {
+            false
+        } else if line.until.is_none() || line.tone == Tone::Bad {
             true
         } else if let Event::ActivityScheduled { command, .. } = event {
             self.keep_step(*command, line)
         } else if let Event::GateOpened { command, gate, .. } = event {
             let is_routine = self.routine_gates.remove(gate);
             let state = self.view.step(*command).map(|step| &step.state);
-            !is_routine || state != Some(&StepState::Done)
+            if !is_routine || state != Some(&StepState::Done) {
+                return true;
+            }
+            let Some(waited) = line.waited.map(rough) else {
+                return false;
+            };
+            line.text = format!("{command} wait for an answer at gate {gate} ({waited})");
+            true
         } else if let Event::ChangeHeld { key, .. } = event {
             let pending = self.view.state.held.get(key);
             pending.is_some_and(|change| change.since <= line.record.at)
+        } else if is_wait(line) {
+            line.waited.is_some()
         } else {
             !matches!(
                 event,
-                Event::ChangeGivenBack { .. }
-                    | Event::TimerStarted { .. }
-                    | Event::SignalAwaited { .. }
-                    | Event::ActivityStarted { .. }
+                Event::ChangeGivenBack { .. } | Event::ActivityStarted { .. }
             )
         }
+    }
+
+    /// A wait is named after its first step, and has the time of all.
+    fn merged<'a>(&self, group: &[StepLine<'a>]) -> Option<StepLine<'a>> {
+        let first = group.first()?;
+        if !is_wait(first) {
+            return merged(group);
+        }
+        let step = self.view.step(first.record.event.asked()?)?;
+        let waited = rough(group.iter().filter_map(|line| line.waited).sum());
+        Some(StepLine {
+            until: group.last()?.until,
+            tone: Tone::Plain,
+            text: format!("{} {} ({waited})", step.command, step.summary),
+            ..*first
+        })
     }
 
     fn keep_step(&self, command: CommandId, line: &mut StepLine<'_>) -> bool {
@@ -104,9 +166,23 @@ impl LineFilter {
     }
 }
 
-/// The same failure of one step, or another gate of one approval in advance.
-fn is_repeat(one: &Record, next: &Record) -> bool {
+/// A timer, or a wait for a signal, that has ended.
+fn is_wait(line: &StepLine<'_>) -> bool {
+    line.until.is_some()
+        && matches!(
+            line.record.event,
+            Event::TimerStarted { .. } | Event::SignalAwaited { .. }
+        )
+}
+
+/// The same failure of one step, a renewed timer, or another gate of one approval in advance.
+fn is_repeat(one: &StepLine<'_>, next: &StepLine<'_>) -> bool {
+    let has_ended = next.until.is_some();
+    let (one, next) = (one.record, next.record);
     match (&one.event, &next.event) {
+        (Event::TimerStarted { why, .. }, Event::TimerStarted { why: next_why, .. }) => {
+            has_ended && why == next_why
+        }
         (
             Event::ActivityRetryScheduled { command, error, .. },
             Event::ActivityRetryScheduled {
@@ -163,9 +239,90 @@ fn approved_gate<'a>(line: &StepLine<'a>) -> Option<&'a str> {
 
 #[cfg(test)]
 mod tests {
-    use windlass_engine::{Json, RunId, Timestamp};
+    use serde_json::{Value, json};
+    use windlass_engine::{Json, RunId};
+    use windlass_workflows::Plan;
 
     use super::*;
+    use crate::report::logbook::Logbook;
+    use crate::report::scene::{self, done, planned, step};
+    use crate::report::step_lines::step_lines;
+    use crate::report::test_events::{approved, gate, resumed, retry, timer};
+
+    /// The lines that stay of these events, which begin at minute 10, and the last sentence.
+    fn short(events: &[Value]) -> String {
+        let routine = (100..130).map(|command| {
+            json!({"ChangeGivenBack":
+            {"command": command, "key": "k"}})
+        });
+        let events: Vec<Value> = events.iter().cloned().chain(routine).collect();
+        let records = scene::records("w", &json!({}), &events);
+        let mut lines = step_lines(&mut Logbook::plain(), &records);
+        let folded = shorten(&mut lines, &records).unwrap();
+        let lines = lines.into_iter().skip(1).map(|line| line.text);
+        Vec::from_iter(lines.chain([folded])).join("\n")
+    }
+
+    #[test]
+    fn each_long_gap_has_a_line_with_its_cause() {
+        let fired = |command: u32| json!({"TimerFired": {"command": command}});
+        let plan = Plan {
+            steps: vec![planned("gate go", 0)],
+            ..Plan::default()
+        };
+        let freeze = "the freeze by ben (sale) to be lifted";
+        let text = short(&[
+            json!({"SignalReceived": {"signal": "plan", "by": "ana", "payload": plan}}),
+            timer(0, "the window to reboot", 30),
+            fired(0),
+            gate(1, "go"),
+            approved("go"),
+            timer(2, freeze, 70),
+            fired(2),
+            timer(3, freeze, 1500),
+            json!({"CommandCancelled": {"command": 4, "target": 3}}),
+            resumed(),
+        ]);
+        let expected = "\n#0 wait for the window to reboot (10 min)\n\
+            #1 wait for an answer at gate go (10 min)\n\
+            ben approved gate go\n\
+            #2 wait for the freeze by ben (sale) to be lifted (20 min)\n\
+            running on bastion, pid 7, after waiting up to 10 min for a runner\n";
+        assert!(text.contains(expected), "{text}");
+    }
+
+    #[test]
+    fn only_retries_that_soon_succeeded_are_folded() {
+        let mut timed_out = retry(0, 1, "the cause", 21);
+        timed_out["ActivityRetryScheduled"]["error"]["code"] = json!(ActivityError::TIMED_OUT);
+        let error = json!({"kind": "permanent", "code": "c", "message": "no"});
+        let failed = json!({"ActivityFailed": {"command": 0, "attempt": 2, "error": error}});
+        let succeeded = || Some(done(0, &json!({})));
+        for (failure, end, is_folded) in [
+            (retry(0, 1, "the cause", 21), succeeded(), true),
+            (retry(0, 1, "the cause", 30), succeeded(), false),
+            (timed_out, succeeded(), false),
+            (retry(0, 1, "the cause", 21), Some(failed), false),
+            (retry(0, 1, "the cause", 21), None, false),
+        ] {
+            let mut events = vec![step(0, "read", &json!({})), failure];
+            events.extend(end);
+            let text = short(&events);
+            assert_eq!(text.contains("the cause"), !is_folded, "{text}");
+            assert_eq!(text.contains("and a short retry"), is_folded, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_starter_of_an_embedded_run_is_a_name() {
+        let mut records = scene::records("w", &json!({}), &[]);
+        if let Event::RunStarted { by, .. } = &mut records[0].event {
+            *by = json!({"by": "reboots", "key": "tonight"}).to_string();
+        }
+        let lines = step_lines(&mut Logbook::plain(), &records);
+        assert_eq!(lines[0].text, "reboots started w on cluster c1");
+        assert_eq!(RunView::fold(&records).unwrap().by, "reboots");
+    }
 
     #[test]
     fn a_note_of_windlass_is_never_folded() {
@@ -197,6 +354,7 @@ mod tests {
         let line = |record| StepLine {
             record,
             until: Some(Timestamp::from_micros(0)),
+            waited: None,
             tone: Tone::Plain,
             text: "a line".to_owned(),
         };

@@ -1,13 +1,16 @@
 //! A history with one line a step, where the logbook has one for its start and one for its end.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use windlass_engine::view::RunView;
 use windlass_engine::{CommandId, Event, Record, Timestamp};
 
+use crate::report::cause::rough;
 use crate::report::format;
 use crate::report::logbook::{DONE, Logbook, STARTED, Tone};
 use crate::report::rounds::Rounds;
+use crate::report::waits::Waits;
 
 /// A step, or an event that is not part of one.
 pub struct StepLine<'a> {
@@ -15,6 +18,8 @@ pub struct StepLine<'a> {
     pub record: &'a Record,
     /// `None` for a step that has not ended.
     pub until: Option<Timestamp>,
+    /// How long the run waited for this step, or for this runner, unless that was short.
+    pub waited: Option<Duration>,
     pub tone: Tone,
     /// Unescaped.
     pub text: String,
@@ -25,6 +30,7 @@ pub struct StepLine<'a> {
 pub fn step_lines<'a>(logbook: &mut Logbook, records: &'a [Record]) -> Vec<StepLine<'a>> {
     let mut lines: BTreeMap<u64, StepLine<'a>> = BTreeMap::new();
     let mut starts: BTreeMap<CommandId, u64> = BTreeMap::new();
+    let waits = Waits::of(records);
     for record in records {
         let ended = ended_step(&record.event);
         let summary = ended.map(|step| logbook.summary(step.0).to_owned());
@@ -33,11 +39,13 @@ pub fn step_lines<'a>(logbook: &mut Logbook, records: &'a [Record]) -> Vec<StepL
         let Some((tone, text)) = logbook.advise(record) else {
             continue;
         };
+        let waited = waits.at(record);
         let mut line = StepLine {
             record,
             until: Some(record.at),
+            waited,
             tone,
-            text,
+            text: with_wait(&record.event, text, waited),
         };
         if let Some(step) = started_step(&record.event) {
             starts.insert(step, line.record.seq);
@@ -69,6 +77,20 @@ pub fn step_lines<'a>(logbook: &mut Logbook, records: &'a [Record]) -> Vec<StepL
         }
     }
     lines.into_values().collect()
+}
+
+/// Gives a gate its number, and says how long it took to answer it or to resume the run.
+fn with_wait(event: &Event, text: String, waited: Option<Duration>) -> String {
+    match (event, waited.map(rough)) {
+        (Event::GateOpened { command, .. }, None) => format!("{command} {text}"),
+        (Event::GateOpened { command, .. }, Some(waited)) => {
+            format!("{command} {text}\nthe run waited {waited} for an answer")
+        }
+        (Event::RunResumed { .. }, Some(waited)) => {
+            format!("{text}, after waiting up to {waited} for a runner")
+        }
+        _ => text,
+    }
 }
 
 fn describe(rounds: &Rounds) -> String {

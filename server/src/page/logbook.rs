@@ -2,16 +2,16 @@
 
 use maud::{Markup, html};
 use windlass_engine::Effect::Observe;
-use windlass_engine::{Event, Record};
+use windlass_engine::{CommandId, Event, Record};
 use windlass_runner::Failure;
 use windlass_runner::labels;
 use windlass_runner::report::format;
-use windlass_runner::report::logbook::{Logbook, Tone};
+use windlass_runner::report::logbook::{LogFilter, Logbook, Tone, step_of};
+use windlass_runner::report::step::StepDetail;
 use windlass_runner::report::step_lines::{StepLine, step_lines};
 
-use super::text;
 use super::times::{clock, day};
-use super::widgets;
+use super::{step, text, widgets};
 use crate::call::Params;
 
 const PER_PAGE: usize = 200;
@@ -24,14 +24,17 @@ const KINDS: [(&str, &str); 3] = [
     ("changes", "changes to the cluster"),
 ];
 
-struct LogbookLine<'a> {
-    record: &'a Record,
-    tone: Tone,
-    text: String,
+pub(super) struct LogbookLine<'a> {
+    pub(super) record: &'a Record,
+    pub(super) tone: Tone,
+    pub(super) text: String,
 }
 
 pub(super) fn tab(records: &[Record], query: &Params) -> Result<Markup, Failure> {
-    let mut lines = matching(records, query)?;
+    let number = widgets::number(query, "step")?;
+    let command = number.map(|number| CommandId(u32::try_from(number).unwrap_or(u32::MAX)));
+    let opened = command.map(|it| StepDetail::of(records, it)).transpose()?;
+    let mut lines = matching(records, command, query)?;
     lines.reverse();
     // An event's number keeps a page in place while the run goes on.
     let until = widgets::number(query, "until")?.unwrap_or(usize::MAX);
@@ -48,6 +51,7 @@ pub(super) fn tab(records: &[Record], query: &Params) -> Result<Markup, Failure>
     let neighbours = [("Newer", newer), ("Older", link(first + PER_PAGE))];
     let summary = format!("{} of {}", shown.len(), format::count(lines.len(), "line"));
     Ok(html! {
+        @if let Some(opened) = &opened { (step::card(opened)) }
         form #filters.filters role="search" {
             (widgets::search_field(query))
             (widgets::select("Show", "kind", query, &KINDS))
@@ -88,7 +92,7 @@ pub(super) fn colour(tone: Tone) -> &'static str {
     }
 }
 
-fn describe(records: &[Record]) -> Vec<LogbookLine<'_>> {
+pub(super) fn describe(records: &[Record]) -> Vec<LogbookLine<'_>> {
     let mut logbook = Logbook::plain().on_cluster(labels::cluster_in(records));
     let line = |record| {
         let (tone, text) = logbook.describe(record)?;
@@ -97,9 +101,12 @@ fn describe(records: &[Record]) -> Vec<LogbookLine<'_>> {
     records.iter().filter_map(line).collect()
 }
 
-fn matching<'a>(records: &'a [Record], query: &Params) -> Result<Vec<LogbookLine<'a>>, Failure> {
+fn matching<'a>(
+    records: &'a [Record],
+    step: Option<CommandId>,
+    query: &Params,
+) -> Result<Vec<LogbookLine<'a>>, Failure> {
     let kind = widgets::choice(query, "kind", &KINDS)?;
-    let step = widgets::number(query, "step")?.map(|step| format!("#{step} "));
     let words = query.get("q").map(str::to_lowercase);
     let mut lines = describe(records);
     lines.retain(|line| {
@@ -108,7 +115,7 @@ fn matching<'a>(records: &'a [Record], query: &Params) -> Result<Vec<LogbookLine
             words.split_whitespace().all(|word| text.contains(word))
         };
         kind.is_none_or(|kind| is_of_kind(line, kind))
-            && step.as_ref().is_none_or(|step| line.text.contains(step))
+            && (step.is_none() || step_of(&line.record.event) == step)
             && words.as_ref().is_none_or(has_words)
     });
     Ok(lines)
@@ -118,8 +125,10 @@ fn is_of_kind(line: &LogbookLine<'_>, kind: &str) -> bool {
     let event = &line.record.event;
     let writes = matches!(event, Event::ActivityScheduled { class, .. } if *class != Observe);
     match kind {
-        "problems" => line.tone == Tone::Bad,
-        "people" => line.tone == Tone::Person,
+        "problems" => LogFilter::Failures.keeps(event, line.tone),
+        "people" => {
+            LogFilter::People.keeps(event, line.tone) || matches!(event, Event::GateOpened { .. })
+        }
         _ => {
             writes
                 || matches!(
@@ -143,9 +152,22 @@ fn list(lines: &[LogbookLine<'_>], linked: bool) -> Markup {
                     } @else {
                         (clock(*at))
                     }
-                    p { (text::shown(&line.text)) }
+                    p { @if linked { (with_step_link(line)) } @else { (text::shown(&line.text)) } }
                 }
             }
         }
+    }
+}
+
+/// The number of the line's step opens that step. A gate's line gets one in front.
+fn with_step_link(line: &LogbookLine<'_>) -> Markup {
+    let shown = text::shown(&line.text);
+    let Some(step) = step_of(&line.record.event) else {
+        return html! { (shown) };
+    };
+    let number = format!("{step} ");
+    let (before, after) = shown.split_once(&number).unwrap_or(("", &shown));
+    html! {
+        (before) a href={ "logbook?step=" (step.0) } title="Open this step" { (step) } " " (after)
     }
 }

@@ -23,6 +23,7 @@ mod routes;
 mod run;
 mod runs;
 mod scale;
+mod step;
 mod text;
 mod timeline;
 mod times;

@@ -2,12 +2,12 @@
 
 use windlass_engine::RunId;
 use windlass_engine::journal::RunHead;
+use windlass_runner::report::redact::RunRedactor;
 use windlass_runner::run::model::Obstacle;
 use windlass_runner::run::recorded::ObstacleKind;
 use windlass_runner::{Failure, FailureClass, is_of_one_run};
 
 use super::{TrackedRun, Tracker};
-use crate::redact::RunRedactor;
 
 impl Tracker {
     pub(super) fn fall_behind(&self) -> Result<(), Failure> {

@@ -174,7 +174,9 @@ fn a_long_run_is_paged_and_searched() {
     let older = tab("/logbook?until=9800");
     assert!(older.contains("\"event-9800\"") && !older.contains("\"event-9801\""));
     assert_says(&tab("/logbook?q=DONE+worker-1234"), &["1 of 1 line"]);
-    assert_says(&tab("/logbook?step=12"), &["2 of 2 lines"]);
+    let step = ["state done after", "attempt 1 succeeded", "2 of 2 lines"];
+    assert_says(&tab("/logbook?step=12"), &step);
+    assert!(older.contains("href=\"logbook?step=4898\""));
     assert_says(&tab("/logbook?kind=people"), &["2 of 2 lines"]);
     assert_says(
         &tab("/timeline?until=3"),
@@ -208,6 +210,7 @@ fn the_list_is_filtered_by_its_address() {
         ("/runs?state=asleep".to_owned(), 400),
         ("/runs?since=soon".to_owned(), 400),
         (format!("/runs/{gated}/logbook?until=-1"), 400),
+        (format!("/runs/{gated}/logbook?step=99"), 404),
         (format!("/runs/{gated}/approve"), 404),
         ("/runs/00000000".to_owned(), 404),
         (format!("/runs/{gated:#}/json?from=99999"), 200),

@@ -3,6 +3,7 @@
 use windlass_activities::update::blocking_pods::OverduePod;
 use windlass_engine::control::WithdrawnApproval;
 use windlass_engine::{Json, Record};
+use windlass_workflows::fleet::{CLUSTER_SIGNAL, ClusterAction, ClusterOverride};
 use windlass_workflows::login::LoginEnd;
 use windlass_workflows::{BLOCKED_SIGNAL, NEW_POOL_SIGNAL, TARGET_SIGNAL, news_in};
 
@@ -67,6 +68,15 @@ fn signal_sent(record: &Record, signal: &str, payload: &Json, by: &str) -> Strin
     }
     if let Some((what, reason)) = change_in(signal, payload) {
         return format!("{by} {what}{}", because(reason.as_ref()));
+    }
+    if signal == CLUSTER_SIGNAL
+        && let Ok(wanted) = payload.to::<ClusterOverride>()
+    {
+        let verb = match wanted.action {
+            ClusterAction::Skip => "skipped",
+            ClusterAction::Retry => "retried",
+        };
+        return format!("{by} {verb} cluster {}: {}", wanted.cluster, wanted.reason);
     }
     if signal == REASON_SIGNAL && reason_in(payload).is_none() {
         return format!("{by} began the watch, which writes nothing to the cluster");

@@ -1,14 +1,13 @@
-//! Which cluster, which versions, why, and who approved what.
+//! Which cluster, which versions, why, and who decided what.
 
 use maud::{Markup, html};
-use windlass_engine::view::{Decision, RunView};
-use windlass_engine::{Record, RunEnd};
+use windlass_engine::view::RunView;
+use windlass_engine::{Event, Record, RunEnd};
 use windlass_runner::report::backups;
 use windlass_runner::report::cluster_history::ClusterHistory;
-use windlass_runner::report::consent::PlanConsent;
 use windlass_runner::report::fleet::{FleetRowState, FleetTable};
 use windlass_runner::report::format;
-use windlass_runner::report::logbook::bound_to;
+use windlass_runner::report::logbook::{LogFilter, author, bound_to};
 use windlass_runner::report::result::{alerts, follow_up, interference, result};
 use windlass_runner::run::kind::RunKind;
 use windlass_runner::run::recorded::fleet_of;
@@ -16,6 +15,7 @@ use windlass_runner::{labels, start_reason};
 use windlass_workflows::fleet::FleetHistory;
 
 use crate::page::fleet::colour;
+use crate::page::logbook::{self, LogbookLine};
 use crate::page::text;
 use crate::page::times::moment;
 
@@ -104,46 +104,35 @@ pub(super) fn clusters(view: &RunView, records: &[Record]) -> Markup {
     }
 }
 
-/// The plan, each gate that was decided, and a cancellation, in the order of time.
-pub(super) fn decisions(view: &RunView, records: &[Record]) -> Markup {
-    let consent = PlanConsent::of(records);
-    let what = format!("approved {}", consent.subject());
-    let plan = consent.approvals.into_iter().map(|one| (what.clone(), one));
-    let gates = view.gates.iter().filter_map(|gate| {
-        let decision = gate.decision.clone()?;
-        let verb = if decision.approved {
-            "approved"
-        } else {
-            "rejected"
-        };
-        let is_early = gate.opened_at.is_none_or(|opened| decision.at < opened);
-        let early = if is_early { " in advance" } else { "" };
-        Some((format!("{verb} {}{early}", gate.name), decision))
+/// What people decided, in the order of time: answers, stops, takeovers and overrides.
+pub(super) fn decisions(records: &[Record]) -> Markup {
+    let mut lines = logbook::describe(records);
+    lines.retain(|line| {
+        let event = &line.record.event;
+        LogFilter::People.keeps(event, line.tone) && !matches!(event, Event::NoteAdded { .. })
     });
-    let cancel = view
-        .cancel
-        .clone()
-        .map(|one| ("cancelled the run".to_owned(), one));
-    let mut all: Vec<(String, Decision)> = plan.chain(gates).chain(cancel).collect();
-    all.sort_by_key(|(_, decision)| decision.at.as_micros() / 60_000_000);
     html! {
-        @if !all.is_empty() {
+        @if !lines.is_empty() {
             section {
-                h2 { "Who approved what" }
-                div.card.fleet.decisions { table { tbody {
-                    @for (what, decision) in &all {
-                        @let Decision { seen, plan, .. } = decision;
-                        tr {
-                            td { (moment(decision.at)) }
-                            td.who-did { b { (text::shown(&decision.by)) } " " (text::shown(what)) }
-                            td.reason {
-                                (text::shown(decision.reason.as_deref().unwrap_or_default()))
-                                small { (text::shown(&bound_to(seen.as_deref(), plan.as_deref()))) }
-                            }
-                        }
+                h2 { "Who decided what" }
+                div.card.decisions { table { tbody {
+                    @for line in &lines {
+                        tr { td { (moment(line.record.at)) } td.who-did { (decision(line)) } }
                     }
                 } } }
             }
+        }
+    }
+}
+
+fn decision(line: &LogbookLine<'_>) -> Markup {
+    let event = &line.record.event;
+    let by = author(event).filter(|by| line.text.starts_with(by));
+    let (by, what) = line.text.split_at(by.map_or(0, str::len));
+    html! {
+        b { (text::shown(by)) } (text::shown(what))
+        @if let Event::GateApproved { seen, plan, .. } = event {
+            small { (text::shown(&bound_to(seen.as_deref(), plan.as_deref()))) }
         }
     }
 }

@@ -26,7 +26,7 @@ pub(in crate::page) fn report(
     html! {
         (header::facts(cluster, view, &history, records))
         (header::clusters(view, records))
-        (header::decisions(view, records))
+        (header::decisions(records))
         (watch::report(&history.watch))
         @if !history.is_empty() { (sections.draw()) }
     }

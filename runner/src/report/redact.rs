@@ -8,21 +8,21 @@ use windlass_engine::{OpenRun, Record};
 
 /// Remembers the secrets of one run, to find them in its other events.
 #[derive(Default)]
-pub(crate) struct RunRedactor {
+pub struct RunRedactor {
     redactor: Redactor,
     /// Whether any record so far had a secret.
-    pub(crate) has_found: bool,
+    pub has_found: bool,
 }
 
 impl RunRedactor {
     /// `None` if the record has no secret.
-    pub(crate) fn record(&mut self, record: &Record) -> Option<Record> {
+    pub fn record(&mut self, record: &Record) -> Option<Record> {
         let event = self.redacted(&record.event)?;
         Some(Record { event, ..*record })
     }
 
     /// For a run whose history is not at hand. The first pass learns its secrets.
-    pub(crate) fn state(&mut self, state: &mut OpenRun) {
+    pub fn state(&mut self, state: &mut OpenRun) {
         if let Some(redacted) = self.redacted(state).and_then(|_| self.redacted(state)) {
             *state = redacted;
         }
@@ -43,7 +43,7 @@ impl RunRedactor {
     }
 
     /// Two passes, because a secret that a later event gives away may be in an earlier one.
-    pub(crate) fn history(&mut self, records: &mut [Record]) {
+    pub fn history(&mut self, records: &mut [Record]) {
         let secrets = records.iter().filter_map(|record| self.record(record));
         if secrets.count() == 0 {
             return;
@@ -55,7 +55,7 @@ impl RunRedactor {
         }
     }
 
-    pub(crate) fn text(&mut self, text: &mut String) {
+    pub fn text(&mut self, text: &mut String) {
         if let Some(redacted) = self.redactor.redact_text(text) {
             *text = redacted;
         }

@@ -1,10 +1,15 @@
 //! What a run knows of the end of its runner's login.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use windlass_engine::{Event, Timestamp};
 
 /// The runner sends it whenever the [`LoginEnd`] changes. The newest one holds.
 pub const LOGIN_SIGNAL: &str = "login";
+
+/// No round opens with less of the login left. It is longer than a pool is open.
+pub const TOO_NEAR: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LoginEnd {

@@ -221,6 +221,8 @@ patches! {
         NoFutileRetries = "no-futile-retries",
         /// A migration reboots only nodes that still need it, and only for the requested plugin.
         RebootsLookFirst = "reboots-look-first",
+        /// Even a short round waits for a login that lasts as long as the runner requires.
+        ShortRoundsNeedLogin = "short-rounds-need-login",
         /// A restore starts etcd even if someone else had stopped it.
         StoppedEtcdStarts = "stopped-etcd-starts",
         /// The hosts of a large cluster reboot as soon as all can have got their request.

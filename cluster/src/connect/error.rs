@@ -209,7 +209,7 @@ pub enum PluginError {
         /// Its last message, if it was not shown already.
         message: Option<String>,
     },
-    #[error("the login plugin {program} did not end within {} s", UNATTENDED_LIMIT.as_secs())]
+    #[error("the login plugin {program} did not end within {} s, so it probably waits for a sign-in", UNATTENDED_LIMIT.as_secs())]
     TimedOut { program: String },
     /// The program succeeded but returned no usable credentials.
     #[error("the login plugin {program} gave no usable credentials: {fault}")]
@@ -240,8 +240,8 @@ impl PluginError {
 }
 
 /// Timeout for an unattended plugin: it is either refreshing a token or waiting for input that will
-/// never come.
-pub(super) const UNATTENDED_LIMIT: Duration = Duration::from_secs(60);
+/// never come. It runs inside a call, which must not time out first: that would be an outage.
+pub(super) const UNATTENDED_LIMIT: Duration = Duration::from_secs(15);
 
 /// Distinguishes a failed connect from a broken connection; only the former is certain to have had
 /// no effect.

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::{Child, ChildStderr, Command};
 use tokio::sync::RwLock;
+use tokio::time::Instant;
 use windlass_engine::{Clock as _, SystemClock, Timestamp};
 use windlass_input::decode;
 use windlass_input::limits::LOGIN;
@@ -26,6 +27,16 @@ use crate::own_secrets;
 
 /// Credentials are renewed this long before expiry, so they cannot expire in flight.
 const LEEWAY: Duration = Duration::from_secs(5);
+
+/// How long a plugin is left alone after it has waited for a person. It listens on the port that
+/// the person's new login needs.
+///
+/// upstream: oidc-plugin-waits
+const REST: Duration = Duration::from_secs(60);
+
+/// How long an unattended caller waits for another caller's run of the plugin. Only an attended run
+/// takes longer.
+const TURN_LIMIT: Duration = UNATTENDED_LIMIT.saturating_add(Duration::from_secs(2));
 
 /// How long a message is held back in case it is the last.
 const LAST_MESSAGE: Duration = Duration::from_millis(300);
@@ -53,7 +64,15 @@ pub(crate) struct PluginCredentials {
 /// A plugin, its settings and its cached credentials.
 pub(crate) struct Plugin {
     settings: PluginSettings,
-    last: tokio::sync::Mutex<Option<Arc<PluginCredentials>>>,
+    /// Held while the plugin runs, so the user is prompted once.
+    last: Arc<tokio::sync::Mutex<LastRun>>,
+}
+
+/// What all callers share of a plugin's last run.
+enum LastRun {
+    Nothing,
+    Credentials(Arc<PluginCredentials>),
+    TimedOut { at: Instant },
 }
 
 #[derive(Clone, PartialEq)]
@@ -92,7 +111,7 @@ impl Plugin {
         }
         let plugin = Arc::new(Self {
             settings,
-            last: tokio::sync::Mutex::new(None),
+            last: Arc::new(tokio::sync::Mutex::new(LastRun::Nothing)),
         });
         known.push(plugin.clone());
         Ok(plugin)
@@ -100,33 +119,66 @@ impl Plugin {
 
     /// Credentials that have not expired; runs the plugin if there are none.
     pub(crate) async fn credentials(
-        &self,
+        self: &Arc<Self>,
         attendance: Interactivity,
     ) -> Result<Arc<PluginCredentials>, PluginError> {
-        // Hold the lock while the plugin runs, so the user is prompted once.
-        let mut last = self.last.lock().await;
-        if let Some(credentials) = &*last
-            && credentials
-                .expires
-                .is_none_or(|at| SystemClock.now().plus(LEEWAY) < at)
-        {
-            return Ok(credentials.clone());
-        }
-        let credentials = Arc::new(self.settings.run(attendance).await?);
-        *last = Some(credentials.clone());
-        Ok(credentials)
+        self.cached_or_new(attendance, true).await
     }
 
     /// Credentials for a new client. Mid-run, a new client means the server rejected the previous
     /// credentials.
     pub(super) async fn begin(
-        &self,
+        self: &Arc<Self>,
         attendance: Interactivity,
     ) -> Result<Arc<PluginCredentials>, PluginError> {
-        if attendance == Interactivity::Unattended {
-            *self.last.lock().await = None;
+        let may_reuse = attendance == Interactivity::Attended;
+        self.cached_or_new(attendance, may_reuse).await
+    }
+
+    async fn cached_or_new(
+        self: &Arc<Self>,
+        mut attendance: Interactivity,
+        may_reuse: bool,
+    ) -> Result<Arc<PluginCredentials>, PluginError> {
+        let program = || self.settings.program.clone();
+        let timed_out = || PluginError::TimedOut { program: program() };
+        let turn = self.last.clone().lock_owned();
+        let mut last = match attendance {
+            Interactivity::Attended => turn.await,
+            Interactivity::Unattended => tokio::time::timeout(TURN_LIMIT, turn)
+                .await
+                .map_err(|_| timed_out())?,
+        };
+        let is_valid = |end: Timestamp| SystemClock.now().plus(LEEWAY) < end;
+        match &*last {
+            LastRun::Credentials(known) if may_reuse && known.expires.is_none_or(is_valid) => {
+                return Ok(known.clone());
+            }
+            LastRun::TimedOut { at } if at.elapsed() < REST => return Err(timed_out()),
+            // No one has answered this process, so its new connections don't wait for a person either.
+            LastRun::TimedOut { .. } => attendance = Interactivity::Unattended,
+            LastRun::Credentials(_) | LastRun::Nothing => {}
         }
-        self.credentials(attendance).await
+        let plugin = self.clone();
+        let run = async move {
+            let outcome = plugin.settings.run(attendance).await.map(Arc::new);
+            *last = match &outcome {
+                Ok(credentials) => LastRun::Credentials(credentials.clone()),
+                Err(PluginError::TimedOut { .. }) => LastRun::TimedOut { at: Instant::now() },
+                Err(_) => LastRun::Nothing,
+            };
+            outcome
+        };
+        match attendance {
+            Interactivity::Attended => run.await,
+            // It goes on if the caller gives up. Otherwise callers could restart it indefinitely.
+            Interactivity::Unattended => tokio::spawn(run).await.unwrap_or_else(|_| {
+                Err(PluginError::NotStarted {
+                    program: program(),
+                    cause: ErrorKind::Interrupted,
+                })
+            }),
+        }
     }
 }
 
@@ -368,4 +420,38 @@ fn credentials(output: &Output) -> Result<PluginCredentials, &'static str> {
         certificate,
         expires,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Interactivity::{Attended, Unattended};
+    use super::*;
+    use crate::wire::CALL_LIMIT;
+
+    /// upstream: oidc-plugin-waits
+    #[tokio::test(start_paused = true)]
+    async fn a_plugin_that_waits_fails_before_the_call_does_and_is_then_left_alone() {
+        let exec = json!({"command": "sleep", "args": ["300"]});
+        let exec = serde_json::from_value(exec).unwrap();
+        let cluster = serde_json::from_value(json!({})).unwrap();
+        let plugin = Plugin::named(&exec, &cluster).unwrap();
+        let time_to_fail = async |attendance| {
+            let began = Instant::now();
+            let outcome = plugin.begin(attendance).await;
+            assert!(matches!(outcome, Err(PluginError::TimedOut { .. })));
+            began.elapsed()
+        };
+        let impatient = Duration::from_secs(3);
+        let first = tokio::time::timeout(impatient, plugin.credentials(Unattended));
+        assert!(first.await.is_err());
+        assert_eq!(time_to_fail(Unattended).await + impatient, UNATTENDED_LIMIT);
+        assert!(TURN_LIMIT < CALL_LIMIT);
+
+        tokio::time::sleep(REST / 2).await;
+        for attendance in [Unattended, Attended] {
+            assert_eq!(time_to_fail(attendance).await, Duration::ZERO);
+        }
+        tokio::time::sleep(REST / 2).await;
+        assert_eq!(time_to_fail(Attended).await, UNATTENDED_LIMIT);
+    }
 }

@@ -19,6 +19,9 @@ use crate::error::CallError;
 /// Maximum consecutive write conflicts; this many do not happen by chance.
 const MAX_TRIES: u32 = 5;
 
+/// Begins the [trouble](LeaseGuard::trouble) of a holder whose login has ended. Runners publish it.
+pub const NO_LOGIN_TO_RENEW: &str = "its lease can't be renewed without a new login";
+
 /// A lease we hold, renewed until dropped or released.
 pub struct LeaseGuard {
     cluster: Arc<Cluster>,
@@ -168,7 +171,12 @@ async fn keep(cluster: Arc<Cluster>, fence: Arc<Fence>, trouble: watch::Sender<O
                     trouble.borrow().is_none() || was_unauthorized != error.is_unauthorized();
                 if lasts && is_news {
                     was_unauthorized = error.is_unauthorized();
-                    trouble.send_replace(Some(format!("its lease can't be renewed: {error}")));
+                    let what = if was_unauthorized {
+                        NO_LOGIN_TO_RENEW
+                    } else {
+                        "its lease can't be renewed"
+                    };
+                    trouble.send_replace(Some(format!("{what}: {error}")));
                 }
                 POLL_INTERVAL
             }

@@ -18,7 +18,7 @@ mod stored_stops;
 mod take;
 
 pub use holder::{Claim, HeldLeases, Holder};
-pub use keep::{LeaseGuard, ReleaseOutcome};
+pub use keep::{LeaseGuard, NO_LOGIN_TO_RENEW, ReleaseOutcome};
 pub use positions::RunPositions;
 pub use record::LeaseRecord;
 pub use record::{Adopter, LeaseOwner, Lost};

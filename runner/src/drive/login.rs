@@ -10,16 +10,13 @@ use windlass_activities::openshift::round::OpenRound;
 use windlass_cluster::Cluster;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::{Event, Json, PendingWrite, Permission, RunId, Timestamp, WorkerHandle};
-use windlass_workflows::login::{LOGIN_SIGNAL, LoginEnd};
+use windlass_workflows::login::{LOGIN_SIGNAL, LoginEnd, TOO_NEAR};
 
 /// A later end is no news yet. This covers a long weekend.
 const NEAR: Duration = Duration::from_secs(4 * 24 * 3600);
 
 /// How often the kubeconfig is read while the end is near.
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
-
-/// Longer than a pool is open.
-const TOO_NEAR: Duration = Duration::from_secs(10 * 60);
 
 const AUTHOR: &str = "windlass";
 

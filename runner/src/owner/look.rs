@@ -14,7 +14,7 @@ use crate::drive::ownership::existing_holder;
 use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::replica::{ReplicaOptions, ReplicaSource};
 use crate::run::kind::RunKind;
-use crate::run::recorded::EndCause;
+use crate::run::recorded::{EndCause, is_ended_login};
 use crate::runner::{Runner, RunnerFuture};
 
 /// A run of this journal, beside its cluster.
@@ -138,6 +138,16 @@ impl Runner {
     pub(crate) async fn look_at_copy(&self, run: RunId) -> Option<Result<RunLook, Failure>> {
         if !self.may_be_old_copy(run).await {
             return None;
+        }
+        // The runner has the same kubeconfig, and a login plugin would wait for a sign-in.
+        let obstacle = self.undriven().await.remove(&run).flatten();
+        if let Some(why) = obstacle.filter(|why| is_ended_login(why) && !self.is_shared()) {
+            let next = "log in again with `oc login`";
+            return Some(Err(Failure::with_advice(
+                FailureClass::Unavailable,
+                &why,
+                next,
+            )));
         }
         self.look_at_run(&self.first_state(run)?).await
     }

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use chrono::{TimeDelta, Timelike as _};
 use windlass_activities::windows::{Calendar, Window};
-use windlass_engine::Timestamp;
-use windlass_engine::view::StepKind;
+use windlass_engine::view::{StepKind, StepState, StepView};
+use windlass_engine::{ActivityError, Timestamp};
 use windlass_workflows::recorded::is_login_timer;
 
 use crate::local_time::weekday_moment;
 use crate::report::schedule::RunSchedule;
 use crate::run::model::RunModel;
+use crate::run::recorded::is_ended_login;
 
 /// The least time that a warning leaves.
 const NOTICE: Duration = Duration::from_secs(3600);
@@ -36,8 +37,19 @@ pub(super) fn coming_end(run: &RunModel, now: Timestamp) -> Option<Timestamp> {
     run.login_end.filter(|end| is_in_use && now < *end)
 }
 
-pub(super) fn holds_back_round(run: &RunModel) -> bool {
-    run.view.current().any(|step| is_login_timer(&step.summary))
+/// Whether the run can't go on until its runner has a new login: it holds back a round, a step has
+/// found the login ended, or its runner says so. A replica shows the first two.
+pub fn is_awaited(run: &RunModel) -> bool {
+    let waits = |step: &StepView| {
+        let is_refused = |error: &ActivityError| error.code == ActivityError::AWAITS_LOGIN;
+        is_login_timer(&step.summary)
+            || matches!(step.state, StepState::RetryDue { .. })
+                && step.error.as_ref().is_some_and(is_refused)
+    };
+    let state = &run.view.state;
+    state.ended.is_none()
+        && !state.is_suspended()
+        && (run.view.current().any(waits) || run.obstacle().is_some_and(is_ended_login))
 }
 
 /// Until then, a [`warning`] may be about a login that was just replaced.
@@ -65,7 +77,7 @@ pub fn warning(run: &RunModel, schedule: &RunSchedule, now: Timestamp) -> Option
     let end = coming_end(run, now)?;
     let at = weekday_moment(end);
     let is_working = is_working(run, schedule, now);
-    if holds_back_round(run) || is_working && end.since(now) <= NOTICE {
+    if is_awaited(run) || is_working && end.since(now) <= NOTICE {
         return Some(LoginWarning {
             occasion: end,
             text: format!("the login ends at {at}, and the run has work left; {REMEDY}"),
@@ -95,8 +107,10 @@ fn warning_time(calendar: &Calendar, window: Window) -> Timestamp {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use windlass_cluster::lease::NO_LOGIN_TO_RENEW;
 
     use super::*;
+    use crate::report::person::next_needed;
     use crate::report::scene::{minute, model, step};
 
     /// It has daily windows, is told the end at minute 10, and works or waits from minute 20.
@@ -145,5 +159,29 @@ mod tests {
     #[test]
     fn a_run_at_work_asks_an_hour_ahead() {
         assert_eq!(warned_hours(["17:00", "23:00"], 22, true), [21]);
+    }
+
+    #[test]
+    fn a_run_that_waits_for_a_login_needs_a_person_now() {
+        let needed = |run: &RunModel| next_needed(run, minute(30)).unwrap();
+        let now = "now, to log in again where the runner runs";
+        let work = step(0, "work", &json!({}));
+        let mut run = model("cluster-update", &json!({}), &[work]);
+        assert!(!is_awaited(&run));
+
+        let mut cut_off = run.clone();
+        cut_off.on_obstacle(
+            Some("its lease can't be renewed: no route".to_owned()),
+            minute(20),
+        );
+        assert!(!is_awaited(&cut_off));
+        cut_off.on_obstacle(Some(format!("{NO_LOGIN_TO_RENEW}: refused")), minute(20));
+        assert_eq!(needed(&cut_off), now);
+
+        // As in a replica: no runner is here, and the history has no end of the login.
+        run.view.steps[0].summary = "wait for a login that outlasts the next round".to_owned();
+        assert_eq!(needed(&run), now);
+        run.is_driven = false;
+        assert!(is_awaited(&run));
     }
 }

@@ -14,6 +14,8 @@ use crate::run::state::{Need, RunState};
 use crate::stops::ForgottenFreeze;
 use crate::{labels, local_time};
 
+const LOG_IN: &str = "to log in again where the runner runs";
+
 /// A planned gate that has no approval yet.
 pub struct GateToCome<'a> {
     pub gate: &'a str,
@@ -48,14 +50,18 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
             next.gate
         )
     });
-    if let Some(need) = run.need_at(now) {
+    let need = run.need_at(now);
+    if login::is_awaited(run) && matches!(need, None | Some(Need::Blocked | Need::Overdue)) {
+        return Some(format!("now, {LOG_IN}"));
+    }
+    if let Some(need) = need {
         return Some(match (need, then) {
             (Need::Runner, Some(then)) => format!("now, to resume it; then {then}"),
             (_, _) => format!("now, to {}", need.task()),
         });
     }
     if let Some(when) = login_needed(run, gates.first().map(|gate| gate.at), now) {
-        return Some(format!("{when}, to log in again where the runner runs"));
+        return Some(format!("{when}, {LOG_IN}"));
     }
     let mut freezes = run.stops_at(now);
     let endless = freezes.find(|stop| stop.freezes_at(now) && stop.until.is_none());
@@ -86,9 +92,6 @@ fn when_paused(run: &RunModel) -> String {
 /// If the login ends before the next gate, or else before the run.
 fn login_needed(run: &RunModel, gate: Option<Timestamp>, now: Timestamp) -> Option<String> {
     let end = login::coming_end(run, now)?;
-    if login::holds_back_round(run) {
-        return Some("now".to_owned());
-    }
     let next = gate.or_else(|| Forecast::of(run.at(now)).ends())?;
     (end < next).then(|| format!("before {}", local_time::moment(end)))
 }

@@ -6,18 +6,24 @@ use windlass_engine::{Either, WorkflowResult};
 
 use super::Run;
 use super::stops::ENDLESS_WAIT;
-use crate::login::{LOGIN_SIGNAL, LoginEnd};
+use crate::login::{LOGIN_SIGNAL, LoginEnd, TOO_NEAR};
+use crate::patch::Patch;
 use crate::recorded::NEW_LOGIN;
 
 /// After one very slow node, a round's estimate can exceed what any login lasts.
 const LONGEST_NEED: Duration = Duration::from_secs(4 * 3600);
+
+/// The runner checks its limit a moment after the workflow has decided, and must then agree.
+const SHORTEST_NEED: Duration = TOO_NEAR.saturating_add(Duration::from_secs(60));
 
 impl Run {
     /// Whether the login is known to end during work of this length, if that started now.
     pub(crate) fn login_ends_within(&self, needs: Duration) -> bool {
         let newest = self.unread(LOGIN_SIGNAL).pop();
         let end = newest.and_then(|told| told.to::<LoginEnd>().ok()?.ends);
-        end.is_some_and(|end| end < self.now().plus(needs.min(LONGEST_NEED)))
+        let ends_within = |time: Duration| end.is_some_and(|end| end < self.now().plus(time));
+        ends_within(needs.min(LONGEST_NEED))
+            || ends_within(SHORTEST_NEED) && self.patched_onward(Patch::ShortRoundsNeedLogin)
     }
 
     /// Rests as under a freeze, until the runner has a login that lasts this long.

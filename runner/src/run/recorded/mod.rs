@@ -34,7 +34,7 @@ pub(crate) use findings::{
 pub use id::starts_held;
 pub(crate) use id::{is_fleet_child, marked_held};
 pub use obstacle::ObstacleKind;
-pub(crate) use obstacle::{JOURNAL_AT, SILENT_RUNNER};
+pub(crate) use obstacle::{JOURNAL_AT, SILENT_RUNNER, is_ended_login};
 pub use overtaken::Overtaking;
 pub(crate) use overtaken::{changed_clause, over_clause};
 pub(crate) use pause::{ADOPTED, START_AUTHOR, is_repair, is_restore_check, is_start_hold};

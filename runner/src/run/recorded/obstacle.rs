@@ -1,6 +1,8 @@
 //! What keeps a runner from driving a run. Runners tell each other only a text, and may be of
 //! different releases.
 
+use windlass_cluster::lease::NO_LOGIN_TO_RENEW;
+
 /// Begins the obstacle of a run whose runner does not answer.
 pub(crate) const SILENT_RUNNER: &str = "the runner with pid ";
 
@@ -29,6 +31,11 @@ impl ObstacleKind {
             Self::Cluster
         }
     }
+}
+
+/// Whether the cluster is out of reach because the runner's login has ended.
+pub(crate) fn is_ended_login(obstacle: &str) -> bool {
+    obstacle.starts_with(NO_LOGIN_TO_RENEW)
 }
 
 #[cfg(test)]

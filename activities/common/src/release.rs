@@ -1,7 +1,9 @@
 //! Releases: named by version and pinned by digest.
 
+mod engine;
 mod minor;
 
+pub use engine::{ENGINES, EngineRelease};
 pub use minor::Minor;
 
 use semver::Version;

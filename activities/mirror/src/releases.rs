@@ -156,7 +156,9 @@ impl PathQuery {
             ));
         };
         let along = |minor: Minor| {
+            minor.refuse_twin(from)?;
             graph
+                .without_twin_of(minor)
                 .path(from, minor, allowed)
                 .map_err(|it| it.to_string())
         };
@@ -173,10 +175,8 @@ impl PathQuery {
             notes: Vec::new(),
         };
         match to {
-            MirrorTarget::Minor(minor) if *minor != here => path = along(*minor)?,
-            MirrorTarget::Minor(_) => path
-                .releases
-                .extend(next(from, &|it| Minor::of(it) == here)),
+            MirrorTarget::Minor(minor) if !minor.has(from) => path = along(*minor)?,
+            MirrorTarget::Minor(_) => path.releases.extend(next(from, &|it| here.has(it))),
             MirrorTarget::Latest => path.releases.extend(next(from, &|_| true)),
             MirrorTarget::Version(version) if version == from => {}
             MirrorTarget::Version(version) => {
@@ -212,7 +212,7 @@ impl MirrorTarget {
             .and_then(|it| it.1.parse::<Minor>().ok());
         Channel::new(if here.hops_to(target) > Some(1) && target.is_eus() {
             format!("eus-{target}")
-        } else if reach >= Some(target) {
+        } else if reach.is_some_and(|reach| reach.channel_reaches(target)) {
             own.to_owned()
         } else {
             format!("stable-{target}")
@@ -356,5 +356,25 @@ mod tests {
         assert_eq!(channel("4.17.3", "fast-4.17"), "fast-4.17");
         assert_eq!(channel("4.17.3", "fast-4.16"), "stable-4.17");
         assert_eq!(channel("latest", ""), "stable-4.16");
+    }
+
+    /// upstream: `releases-after-4.22`
+    #[test]
+    fn a_target_keeps_the_major_version_that_was_typed() {
+        let nodes = ["4.22.8", "4.23.2", "5.0.3"].map(|it| json!({"version": it, "payload": ""}));
+        let read = ChannelGraph {
+            graph: serde_json::from_value(json!({"nodes": nodes, "edges": [[0, 1], [0, 2]]}))
+                .unwrap(),
+            channel: "stable-5.0".into(),
+            from: Version::new(4, 22, 8),
+            judged: Vec::new(),
+        };
+        for (to, release) in [("4.23", "4.23.2"), ("5.0", "5.0.3")] {
+            let target: MirrorTarget = to.parse().unwrap();
+            let channel = target.channel(Minor::new(4, 22), "stable-5.0");
+            assert_eq!(channel.to_string(), format!("stable-{to}"));
+            let query: PathQuery = serde_json::from_value(json!({"to": target})).unwrap();
+            assert_eq!(query.resolve(&read).unwrap().releases[1].title(), release);
+        }
     }
 }

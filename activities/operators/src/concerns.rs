@@ -1,8 +1,9 @@
 //! What a forecast reports: dead ends, what may get in the way, and what it could not know.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use windlass_cluster::views::{InstallPlan, View};
+use windlass_common::release::Minor;
 use windlass_common::text::list::and_more;
 use windlass_engine::ActivityError;
 use windlass_openshift::operator_limit::Limit;
@@ -29,6 +30,8 @@ pub(crate) struct Concerns<'a> {
     state: &'a OlmState,
     dead_ends: Vec<String>,
     warnings: Vec<String>,
+    /// The releases for which a product's channel is not known, by its title.
+    unlisted: BTreeMap<String, BTreeSet<Minor>>,
     /// The packages that nothing is known of, by what is missing.
     unknown: BTreeMap<String, Vec<String>>,
 }
@@ -48,6 +51,7 @@ impl<'a> Concerns<'a> {
             state,
             dead_ends: Vec::new(),
             warnings: Vec::new(),
+            unlisted: BTreeMap::new(),
             unknown: BTreeMap::new(),
         }
     }
@@ -59,6 +63,9 @@ impl<'a> Concerns<'a> {
         self.warnings.extend(step.doubt.iter().map(about));
         if self.asked.hosted {
             (self.dead_ends).extend(engine_stays(operator, step, slot).iter().map(about));
+        } else if operator.rule.lacks_channel_at(slot.at) {
+            let title = operator.rule.title().to_owned();
+            self.unlisted.entry(title).or_default().insert(slot.at);
         }
         let missing = if step.is_due && step.to.is_none() {
             "versions and dead ends"
@@ -107,7 +114,15 @@ impl<'a> Concerns<'a> {
         });
         // Without an option, the table's question marks say enough.
         let unknown = unknown.filter(|_| settings.is_strict());
-        dead_ends.chain(warnings).chain(unknown).collect()
+        let unlisted = self.unlisted.iter().map(|(title, releases)| {
+            let releases = and_more(&Vec::from_iter(releases), NAMED);
+            let text = format!(
+                "not known: the channel of {title} for {releases}; name it in --operator-rules FILE"
+            );
+            line(CheckVerdict::NotChecked, &text)
+        });
+        let lines = dead_ends.chain(warnings).chain(unlisted);
+        lines.chain(unknown).collect()
     }
 
     /// The run holds the updates of VMs only if it updates Virtualization itself.

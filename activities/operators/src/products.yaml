@@ -61,15 +61,7 @@ operators:
 
   advanced-cluster-management:
     name: Advanced Cluster Management
-    channel:
-      "4.14": release-2.9
-      "4.15": release-2.10
-      "4.16": release-2.11
-      "4.17": release-2.12
-      "4.18": release-2.13
-      "4.19": release-2.14
-      "4.20": release-2.15
-      "4.21": release-2.16
+    # Its channels are in activities/common/src/release/engine.rs.
     manages: multicluster-engine
     ready:
       apiVersion: operator.open-cluster-management.io/v1
@@ -82,15 +74,7 @@ operators:
 
   multicluster-engine:
     name: multicluster engine
-    channel:
-      "4.14": stable-2.4
-      "4.15": stable-2.5
-      "4.16": stable-2.6
-      "4.17": stable-2.7
-      "4.18": stable-2.8
-      "4.19": stable-2.9
-      "4.20": stable-2.10
-      "4.21": stable-2.11
+    # Its channels are in activities/common/src/release/engine.rs.
     ready:
       apiVersion: multicluster.openshift.io/v1
       resource: multiclusterengines

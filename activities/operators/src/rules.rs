@@ -12,15 +12,33 @@ use serde::{Deserialize, Deserializer, Serialize};
 use windlass_common::card::Spread;
 use windlass_common::parse::{one_or_many, read_yaml};
 use windlass_common::rbac::{Permission, on};
-use windlass_common::release::Minor;
+use windlass_common::release::{ENGINES, EngineRelease, Minor};
 
+use crate::MULTICLUSTER_ENGINE;
 use crate::objects::{HeldSetting, ObjectRule};
 use crate::range::holds;
 
 /// A unit test reads the file.
 static SHIPPED: LazyLock<Rules> = LazyLock::new(|| {
-    Rules::from_yaml(include_str!("products.yaml")).expect("products.yaml is valid")
+    let mut rules =
+        Rules::from_yaml(include_str!("products.yaml")).expect("products.yaml is valid");
+    for (package, rule) in &mut rules.operators {
+        rule.channel = listed_channels(package)
+            .map(ByRelease::Each)
+            .or(rule.channel.take());
+    }
+    rules
 });
+
+/// The channels of a product whose versions can't be derived from the release.
+fn listed_channels(package: &str) -> Option<BTreeMap<Minor, String>> {
+    let channel = |row: &EngineRelease| match package {
+        MULTICLUSTER_ENGINE => Some((row.openshift, format!("stable-{}", row.engine))),
+        "advanced-cluster-management" => Some((row.openshift, format!("release-{}", row.hub))),
+        _ => None,
+    };
+    ENGINES.iter().map(channel).collect()
+}
 
 /// How long an edge takes if no rule says.
 const EDGE_MINUTES: u16 = 3;
@@ -161,6 +179,13 @@ impl Rule {
 
     pub(crate) fn channel_at(&self, release: Minor) -> Option<String> {
         self.channel.as_ref()?.at(release)
+    }
+
+    /// Whether the product needs a certain channel, and neither windlass nor the user knows which.
+    pub(crate) fn lacks_channel_at(&self, release: Minor) -> bool {
+        let ends_before = |all: BTreeMap<Minor, String>| all.keys().all(|it| *it < release);
+        self.channel_at(release).is_none()
+            && listed_channels(&self.package).is_some_and(ends_before)
     }
 
     pub(crate) fn range_at(&self, release: Minor) -> Option<String> {

@@ -304,6 +304,13 @@ fn none_recommended(version: &ClusterVersion, minor: Minor) -> String {
 /// behind, has its last hop left. One stopped at the target has its pools left.
 fn check_target(from: &Version, target: Minor, nodes: &[Node]) -> Result<(), ActivityError> {
     let here = Minor::of(from);
+    if target.is_last_of_4() {
+        let message = format!(
+            "{target} directly follows the EUS release 4.22, so no hop can be skipped; update from \
+             4.22 with `cluster-update --to latest --channel stable-{target}`"
+        );
+        return Err(ActivityError::permanent("odd-target", message));
+    }
     if !target.is_eus() {
         let message = format!(
             "{target} has no extended update support; choose an EUS release such as {}",
@@ -443,6 +450,15 @@ mod tests {
             ),
         );
         check("4.22.9", 35, "5.2", None);
+        check(
+            "4.22.9",
+            35,
+            "4.23",
+            Some(
+                "4.23 directly follows the EUS release 4.22, so no hop can be skipped; update from \
+                 4.22 with `cluster-update --to latest --channel stable-4.23`",
+            ),
+        );
         check("5.0.3", 36, "5.2", None);
         check(
             "4.22.9",

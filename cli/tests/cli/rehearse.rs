@@ -234,6 +234,19 @@ fn rehearsal_time_is_subquadratic_in_nodes() {
 }
 
 #[test]
+fn new_releases_layered_products_and_a_small_management_cluster_are_rehearsed_to_the_end() {
+    for line in [
+        "eus-update --version 4.22.8 --nodes 3+2 --with odf",
+        "cluster-update --version 5.0.3 --nodes 3+2",
+        "hosted-update --cluster clusters/web --to 4.16.25 --nodes 3+3",
+    ] {
+        let args: Vec<&str> = ["rehearse"].into_iter().chain(line.split(' ')).collect();
+        let output = CliHarness::new().windlass(&args);
+        assert_eq!(output.code, 0, "{line}: {}", output.transcript());
+    }
+}
+
+#[test]
 fn migrations_are_rehearsed_live_and_back() {
     for line in [
         "sdn-to-ovn --live",

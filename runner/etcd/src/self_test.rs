@@ -25,6 +25,15 @@ impl ServerReport {
                 self.version
             ));
         }
+        if let [major, minor, ..] = numbers[..]
+            && (ADVISED_PATCHES.iter()).all(|(of, _)| (major, minor) > (3, *of))
+        {
+            warnings.push(format!(
+                "etcd {} is newer than any that this windlass knows, so it is not checked for \
+                 known bugs",
+                self.version
+            ));
+        }
         let (kind, quota) = match self.quota_bytes {
             0 => ("default quota", DEFAULT_QUOTA_BYTES),
             quota => ("quota", quota),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use windlass_activities::preflight::{CheckVerdict, OLDEST, PreflightReport};
-use windlass_activities::release::{Minor, Release, present};
+use windlass_activities::release::{Minor, PINNED_LATER, Release, present};
 use windlass_activities::update::path::{Hop, UpdatePath};
 use windlass_activities::update::target::Wanted;
 use windlass_cluster::views::{ClusterVersion, Conditions as _, Status};
@@ -100,7 +100,7 @@ impl Planner {
         failure: Failure,
     ) -> Result<PreflightReport, Failure> {
         let Self { cluster, clock, .. } = self;
-        let checks = if let WorkflowInput::Eus(eus) = input {
+        let mut checks = if let WorkflowInput::Eus(eus) = input {
             eus.preflight(clock.now())
         } else if let WorkflowInput::Cluster(update) = input {
             let minor = match &update.wanted {
@@ -117,6 +117,7 @@ impl Planner {
         } else {
             return Err(failure);
         };
+        checks.releases = self.named_releases(input).await?;
         let mut report = Survey { cluster, clock }.unplanned_checks(checks).await?;
         let is_gap = dump.why_no_plan.is_some() || failure == no_list();
         let mut plan = refused_plan(vec![failure.message], Some(failure.next));
@@ -126,6 +127,34 @@ impl Planner {
         report.checks.push(plan);
         (dump.review)(&mut report);
         Ok(report)
+    }
+
+    /// The checks must judge these, and not others of their minor releases. The image of one that
+    /// the cluster does not list is unknown.
+    async fn named_releases(&self, input: &WorkflowInput) -> Result<Vec<Release>, Failure> {
+        let named = if let WorkflowInput::Eus(eus) = input {
+            eus.exact.as_slice()
+        } else if let WorkflowInput::Cluster(update) = input
+            && let Wanted::Version(version) = &update.wanted
+        {
+            std::slice::from_ref(version)
+        } else {
+            return Ok(Vec::new());
+        };
+        let (cluster, present) = self.read_version().await?;
+        let mut releases = Vec::new();
+        for version in named.iter().filter(|it| **it > present.version) {
+            let conditional = cluster.status.conditional_updates.iter();
+            let mut all = cluster
+                .plain_updates()
+                .chain(conditional.map(|it| &it.release));
+            let listed = all.find(|it| it.version == version.to_string());
+            releases.push(Release {
+                version: version.clone(),
+                image: listed.map_or(PINNED_LATER, |it| &it.image).to_owned(),
+            });
+        }
+        Ok(releases)
     }
 
     async fn read_version(&self) -> Result<(ClusterVersion, Release), Failure> {

@@ -2,7 +2,7 @@
 //! F103, F108, F111, F136 and F137.
 
 use serde_json::{Value, json};
-use windlass_sim_common::world::graph::{Release, parse};
+use windlass_sim_common::world::graph::{Release, name_of, next_extended, ordinal, parse};
 use windlass_sim_common::world::shape::ClusterShape;
 use windlass_sim_common::world::shape::hosted::{
     HostedEvent, HostedMoment, HostedPlatform, NodePoolShape, UpgradeType, managed, target,
@@ -37,8 +37,8 @@ pub(super) const ALL: &[Hazard] = &[
         73,
         "shop's channel lists releases two minors ahead, and the operator takes any",
         |shape| {
-            let minor = parse(&shape.version).minor;
-            target(shape, "shop").channel = Some(format!("eus-4.{}", minor + 2 - minor % 2));
+            let goal = name_of(next_extended(ordinal(&parse(&shape.version))));
+            target(shape, "shop").channel = Some(format!("eus-{goal}"));
         },
     ),
     hazard(

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use windlass_sim_common::scenario::{PayloadFailure, When, WorldFault};
-use windlass_sim_common::world::graph::{Applies, parse};
+use windlass_sim_common::world::graph::{Applies, kubernetes, name_of, ordinal, parse};
 use windlass_sim_common::world::shape::{ClusterShape, OperatorShape, RemovedApi};
 
 use super::{Hazard, as_usual, no_faults, of, on, overlay, overlay_node};
@@ -141,8 +141,17 @@ pub(super) const ALL: &[Hazard] = &[
     },
 ];
 
+fn ordinal_of(version: &str) -> u64 {
+    ordinal(&parse(version))
+}
+
+fn minor_name(version: &str) -> String {
+    let version = parse(version);
+    format!("{}.{}", version.major, version.minor)
+}
+
 fn api_in_use(shape: &mut ClusterShape) {
-    let minor = parse(&shape.version).minor;
+    let minor = ordinal_of(&shape.version);
     shape
         .admin_gates
         .push(windlass_sim_common::world::shape::AdminGate::api_removals(
@@ -150,32 +159,34 @@ fn api_in_use(shape: &mut ClusterShape) {
         ));
     shape.removed_apis.push(RemovedApi {
         name: "cronjobs.v1beta1.batch".into(),
-        removed_in: format!("1.{}", minor + 14),
+        removed_in: format!("1.{}", kubernetes(minor + 1)),
         requests: 480,
         user: "system:serviceaccount:shop-0:nightly".into(),
     });
 }
 
 fn operator_too_old(shape: &mut ClusterShape) {
-    let minor = parse(&shape.version).minor;
     shape.installed_operators.push(OperatorShape {
         name: "mesh-operator.v2.4.1".into(),
         namespace: "openshift-operators".into(),
-        max_openshift: Some(format!("4.{minor}")),
+        max_openshift: Some(minor_name(&shape.version)),
     });
 }
 
 fn no_way(shape: &mut ClusterShape) {
     let mut graph = shape.update_graph();
-    let minor = parse(&shape.version).minor;
+    let minor = ordinal_of(&shape.version);
     graph.edges.retain(|edge| {
-        parse(&edge.from).minor == parse(&edge.to).minor || parse(&edge.from).minor != minor
+        ordinal_of(&edge.from) == ordinal_of(&edge.to) || ordinal_of(&edge.from) != minor
     });
     shape.graph = Some(graph);
 }
 
 fn old_kubelets(shape: &mut ClusterShape) {
-    let kubelet = format!("v1.{}.9+1e2a8b7", parse(&shape.version).minor + 11);
+    let kubelet = format!(
+        "v1.{}.9+1e2a8b7",
+        kubernetes(ordinal_of(&shape.version)) - 2
+    );
     overlay_node(
         shape,
         "worker/0",
@@ -197,10 +208,10 @@ fn by_hand(shape: &mut ClusterShape) {
 
 fn risk_unknown(shape: &mut ClusterShape) {
     let mut graph = shape.update_graph();
-    let minor = parse(&shape.version).minor;
+    let minor = ordinal_of(&shape.version);
     graph.set_risk(
-        &format!("4.{minor}"),
-        &format!("4.{}", minor + 1),
+        &minor_name(&shape.version),
+        &name_of(minor + 1),
         "PrometheusCannotTell",
         Applies::Unknown,
     );

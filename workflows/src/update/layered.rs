@@ -9,6 +9,9 @@ use super::settings::UpdateSettings;
 use crate::patch::Patch;
 use crate::run::Run;
 
+/// Begins the name of each gate that asks for them.
+pub const LAYERED_GATE: &str = "layered-hop-";
+
 /// Asks a person to update them, after the hop with this `number` has reached `release`.
 pub(crate) async fn await_layered_products(
     run: &Run,
@@ -20,7 +23,7 @@ pub(crate) async fn await_layered_products(
     if settings.layered.is_empty() {
         return Ok(());
     }
-    let gate = format!("layered-hop-{number}");
+    let gate = format!("{LAYERED_GATE}{number}");
     let find = FindLayeredBehind {
         products: settings.layered.clone(),
         minor: Minor::of(&release.version),

@@ -8,7 +8,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A minor release such as `4.18`, with its ordering, support status and Kubernetes version.
 ///
-/// 4.23 and 5.0 name the same release and compare equal; each is written as it was read.
+/// 4.23 and 5.0 share their source, and compare equal; each is written as it was read. They are
+/// separate releases all the same, so a target picks its versions with [`Self::has`].
 #[derive(Clone, Copy, Debug)]
 pub struct Minor {
     major: u64,
@@ -19,6 +20,9 @@ pub struct Minor {
 const CALLED_5_0: u64 = 23;
 
 impl Minor {
+    /// The newest release whose source was read. Beyond it, every rule is a guess.
+    const NEWEST_KNOWN: Self = Self::new(5, 0);
+
     pub const fn new(major: u64, minor: u64) -> Self {
         Self { major, minor }
     }
@@ -30,6 +34,43 @@ impl Minor {
     /// Its first version: `4.18.0`.
     pub const fn first(self) -> Version {
         Version::new(self.major, self.minor, 0)
+    }
+
+    /// Whether a version is of this very release: 4.23 has no version 5.0.3.
+    pub const fn has(self, version: &Version) -> bool {
+        self.major == version.major && self.minor == version.minor
+    }
+
+    /// Whether it is 4.23, with which OpenShift 4 ends.
+    pub const fn is_last_of_4(self) -> bool {
+        self.major == 4 && self.minor == CALLED_5_0
+    }
+
+    /// Whether a channel that is named after this release has versions of `target`.
+    pub fn channel_reaches(self, target: Self) -> bool {
+        self >= target && (self.major == target.major || target < Self::new(4, CALLED_5_0))
+    }
+
+    /// Refuses it as the target of a cluster that has the other one of 4.23 and 5.0.
+    pub fn refuse_twin(self, present: &Version) -> Result<(), String> {
+        let here = Self::of(present);
+        if here == self && !self.has(present) {
+            return Err(format!(
+                "there is no update from {present} to {self}; use --to {here} for a patch release"
+            ));
+        }
+        Ok(())
+    }
+
+    /// The warning for a release that is newer than any whose behaviour windlass knows.
+    pub fn unknown_warning(self) -> Option<String> {
+        (self > Self::NEWEST_KNOWN).then(|| {
+            format!(
+                "{self} is newer than {}, the newest release that this windlass knows, so what has \
+                 changed since is not checked: use a newer windlass, or read the release notes",
+                Self::NEWEST_KNOWN
+            )
+        })
     }
 
     /// The next minor that the cluster-version operator allows.
@@ -71,7 +112,8 @@ impl Minor {
             .collect()
     }
 
-    /// Whether it has extended update support: the even ones of 4.x, then 5.2, 5.5, 5.8 and so on.
+    /// Whether an EUS-to-EUS update ends at it: the even ones of 4.x, then 5.2, 5.5, 5.8 and so on.
+    /// 4.23 has extended support too, but directly follows 4.22.
     pub fn is_eus(self) -> bool {
         let Self { major, minor } = self.normalized();
         if major <= 4 {
@@ -290,5 +332,28 @@ mod tests {
             "4".parse::<Minor>().unwrap_err(),
             "\"4\" is not a minor release; write it as 4.18"
         );
+    }
+
+    /// upstream: `releases-after-4.22`
+    #[test]
+    fn a_target_keeps_its_major_version() {
+        for (target, own, twin) in [("4.23", "4.23.1", "5.0.1"), ("5.0", "5.0.1", "4.23.1")] {
+            let [own, twin] = [own, twin].map(|it| it.parse::<Version>().unwrap());
+            let target = minor(target);
+            assert!(target.has(&own) && !target.has(&twin));
+            assert!(target.refuse_twin(&own).is_ok() && target.refuse_twin(&twin).is_err());
+        }
+        for (channel, target, expected) in [
+            ("5.0", "4.23", false),
+            ("5.2", "4.23", false),
+            ("4.23", "5.0", false),
+            ("4.22", "4.23", false),
+            ("4.23", "4.23", true),
+            ("5.0", "4.22", true),
+            ("5.2", "5.0", true),
+        ] {
+            let reaches = minor(channel).channel_reaches(minor(target));
+            assert_eq!(reaches, expected, "{target} in channel {channel}");
+        }
     }
 }

@@ -390,6 +390,7 @@ impl<'a> UpdateScope<'a> {
             Ok(path) => {
                 found.block(self.path_blocker(path, query));
                 found.warn(path.risks.clone());
+                found.warn(query.to.minor().unknown_warning());
                 found.warn(path.under_way.iter().map(|release| {
                     format!(
                         "an update to {} is under way: the run waits for it",

@@ -94,7 +94,7 @@ impl ReleaseChooser<'_> {
         self.offers(from).into_iter().find_map(|offer| {
             let version = &offer.release.version;
             let is_usable = despite_risks || self.open_risks(&offer).is_empty();
-            if Minor::of(version) != *minor || version <= from || !is_usable {
+            if !minor.has(version) || version <= from || !is_usable {
                 return None;
             }
             let onward = self.way(version, rest, exact, despite_risks)?;

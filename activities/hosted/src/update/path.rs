@@ -62,6 +62,14 @@ impl HostedTarget {
         }
     }
 
+    /// The minor release of each hop. The last one is named as it was typed.
+    fn minors_from(&self, here: Minor) -> Vec<Minor> {
+        let mut minors = here.path_to(self.minor());
+        minors.pop();
+        minors.push(self.minor());
+        minors
+    }
+
     fn exact(&self) -> Option<&Version> {
         match self {
             Self::Newest(_) => None,
@@ -230,6 +238,7 @@ impl HostedPathQuery {
         if exact == Some(&start.version) {
             return Ok(path);
         }
+        self.to.minor().refuse_twin(&start.version)?;
         let is_patch = self.to.minor() == here;
         if exact.is_some_and(|exact| *exact < start.version)
             || !is_patch && here.hops_to(self.to.minor()).is_none()
@@ -241,11 +250,7 @@ impl HostedPathQuery {
         }
         let version = as_cluster_version(&state.hosted);
         let channel = self.channel_for(&version);
-        let minors = if is_patch {
-            vec![here]
-        } else {
-            here.path_to(self.to.minor())
-        };
+        let minors = self.to.minors_from(here);
         let graph = match self.graph(management, state, &channel, &start).await {
             Ok((graph, source)) => {
                 path.source = source;
@@ -256,7 +261,7 @@ impl HostedPathQuery {
                 .map(|()| None)?,
         };
         let starts_later = |graph: &UpdateGraph| {
-            let is_target = |release: Release| Minor::of(&release.version) == self.to.minor();
+            let is_target = |release: Release| self.to.minor().has(&release.version);
             !graph.has(&start) && graph.releases().any(is_target)
         };
         if minors.len() > 1 && graph.as_ref().is_some_and(starts_later) {
@@ -294,7 +299,10 @@ impl HostedPathQuery {
         let target = self.to.minor();
         let own = &version.spec.channel;
         let (kind, minor) = own.rsplit_once('-').unwrap_or(("stable", ""));
-        if minor.parse().is_ok_and(|minor: Minor| minor >= target) {
+        if minor
+            .parse()
+            .is_ok_and(|minor: Minor| minor.channel_reaches(target))
+        {
             return Channel::new(own);
         }
         let kind = if kind == "eus" && !target.is_eus() {
@@ -373,4 +381,38 @@ fn accepted_risks(hop: &Successor) -> impl Iterator<Item = String> {
     hop.risks
         .iter()
         .map(move |risk| format!("{version} has the accepted risk {}", risk_text(risk)))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// upstream: `releases-after-4.22`
+    #[test]
+    fn a_target_keeps_the_major_version_that_was_typed() {
+        let nodes = ["4.22.8", "4.23.2", "5.0.3"].map(|it| json!({"version": it, "payload": it}));
+        let graph = json!({"nodes": nodes, "edges": [[0, 1], [0, 2]]});
+        let graph: UpdateGraph = serde_json::from_value(graph).unwrap();
+        let mut version = ClusterVersion::default();
+        version.spec.channel = "fast-5.0".to_owned();
+        let chooser = ReleaseChooser {
+            graph: Some(&graph),
+            version: &version,
+            accepted: &[],
+        };
+        for (to, release, channel) in [
+            ("4.23", "4.23.2", "fast-4.23"),
+            ("5.0", "5.0.3", "fast-5.0"),
+        ] {
+            let query: HostedPathQuery = serde_json::from_value(json!({"to": to})).unwrap();
+            let minors = query.to.minors_from(Minor::new(4, 22));
+            let hops = chooser
+                .hops(&Version::new(4, 22, 8), &minors, None)
+                .unwrap();
+            assert_eq!(hops[0].release.title(), release);
+            assert_eq!(query.channel_for(&version).as_str(), channel);
+        }
+    }
 }

@@ -30,8 +30,18 @@ impl UpdateGraph {
 
     /// Without the edges to the other releases of these minors.
     fn narrowed_to(&self, exact: &[Version]) -> Self {
-        let is_other =
-            |version: &Version| named_in(exact, Minor::of(version)).is_some_and(|it| it != version);
+        self.without_edges_to(&|version| {
+            named_in(exact, Minor::of(version)).is_some_and(|it| it != version)
+        })
+    }
+
+    /// Without the edges to 5.0 if the target is 4.23, and the other way round.
+    #[must_use]
+    pub fn without_twin_of(&self, target: Minor) -> Self {
+        self.without_edges_to(&|version| Minor::of(version) == target && !target.has(version))
+    }
+
+    fn without_edges_to(&self, is_other: &dyn Fn(&Version) -> bool) -> Self {
         let mut graph = self.clone();
         graph.edges.retain(|(_, end)| {
             self.nodes

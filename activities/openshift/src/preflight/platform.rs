@@ -33,6 +33,7 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             "{here} is not supported: update the cluster to {OLDEST} with `oc adm upgrade` first"
         )
     }));
+    found.warn(plan.last_hop().unknown_warning());
     let mut last = here;
     for hop in &ways {
         let follows = last.is_none_or(|last| *hop == last || *hop == last.next());

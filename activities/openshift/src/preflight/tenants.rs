@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use windlass_cluster::views::hosted::HostedCluster;
 use windlass_cluster::views::{Conditions as _, HistoryState, Pod, Status, View as _};
-use windlass_common::release::Minor;
+use windlass_common::release::{ENGINES, EngineRelease, Minor};
 use windlass_common::text::duration::span;
 use windlass_common::text::plural::count;
 use windlass_engine::Timestamp;
@@ -15,16 +15,6 @@ use crate::tenants::{CONTROL_PLANE_POD, etcd_pods, etcd_shortage};
 
 /// An older update has stalled. That of a hosted cluster without nodes never completes.
 const LONGEST_UPDATE: Duration = Duration::from_secs(6 * 3600);
-
-/// The newest management cluster that each release of the multicluster engine supports.
-const ENGINE_LIMITS: [(&str, Minor); 6] = [
-    ("2.4", Minor::new(4, 15)),
-    ("2.5", Minor::new(4, 16)),
-    ("2.6", Minor::new(4, 17)),
-    ("2.7", Minor::new(4, 17)),
-    ("2.8", Minor::new(4, 18)),
-    ("2.9", Minor::new(4, 19)),
-];
 
 /// A login that may not list hosted clusters gets 403 on every cluster, so the pods decide.
 pub(super) fn is_management_cluster(facts: &Facts) -> bool {
@@ -53,7 +43,7 @@ pub(super) fn hosted_clusters(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         found.warn(shared_wave(&members, facts).map(of_it));
         found.warn(unmovable(hosted).map(of_it));
     }
-    found.warn(unsupported_engine(facts, plan.last_hop()));
+    check_engine(&mut found, facts, plan.last_hop());
     found.fine(format!(
         "{}; each etcd has its members on different nodes",
         count(facts.hosted.all().len(), "hosted cluster")
@@ -135,13 +125,22 @@ fn unmovable(hosted: &HostedCluster) -> Option<String> {
     })
 }
 
-fn unsupported_engine(facts: &Facts, target: Minor) -> Option<String> {
+fn check_engine(found: &mut CheckFindings, facts: &Facts, target: Minor) {
     let installed = facts.installed.all().iter();
     let mut versions = installed.filter_map(|one| one.name().strip_prefix("multicluster-engine.v"));
-    let version = versions.next()?;
-    let is_it = |(minor, _): &&(&str, Minor)| version.starts_with(&format!("{minor}."));
-    let (_, newest) = ENGINE_LIMITS.iter().find(is_it)?;
-    (target > *newest).then(|| {
-        format!("multicluster engine {version} supports management clusters up to {newest}")
-    })
+    let Some(version) = versions.next() else {
+        return;
+    };
+    let is_it = |row: &&EngineRelease| version.starts_with(&format!("{}.", row.engine));
+    let row = ENGINES.iter().find(is_it);
+    match row.and_then(|row| row.newest_management) {
+        Some(newest) => found.warn((target > newest).then(|| {
+            format!("multicluster engine {version} supports management clusters up to {newest}")
+        })),
+        None if row.is_some_and(|row| row.openshift == target) => {}
+        None => found.unknown(
+            format!("whether multicluster engine {version} supports {target} is not known"),
+            "see Red Hat's support matrix for hosted control planes",
+        ),
+    }
 }

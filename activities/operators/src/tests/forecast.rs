@@ -237,6 +237,31 @@ fn shipped_rules_steer_their_products() {
     );
 }
 
+/// upstream: engine-version-by-release
+#[test]
+fn the_engine_follows_its_table_and_is_not_checked_beyond_it() {
+    let state = cluster(&[("mce", "multicluster-engine", "stable-2.11", "2.11.0")]);
+    let forecast = |rules: &str, hops: &[&str]| {
+        let mut asked = asking(rules, Vec::new());
+        asked.from = "4.21".parse().unwrap();
+        asked.hops = hops.iter().map(|hop| hop.parse().unwrap()).collect();
+        asked.forecast(&state)
+    };
+    let unlisted = |forecast: &Forecast| {
+        let mut lines = forecast.findings.checks.iter().map(Check::line);
+        lines.find(|line| line.contains("the channel of"))
+    };
+    let known = forecast("{}", &["4.22"]);
+    assert!(table(&known)[0].ends_with("stable-2.17"), "{known:?}");
+    assert_eq!(unlisted(&known), None);
+
+    let hops = ["4.22", "5.0", "5.1", "5.2"];
+    let line = unlisted(&forecast("{}", &hops)).unwrap();
+    assert!(line.contains("multicluster engine for 5.1"), "{line}");
+    let rules = "operators: {multicluster-engine: {channel: 'stable-{release}'}}";
+    assert_eq!(unlisted(&forecast(rules, &hops)), None);
+}
+
 #[test]
 fn a_hosted_update_moves_only_the_engine_and_only_as_far_as_needed() {
     const ENGINE: &str = "multicluster-engine";

@@ -6,6 +6,9 @@ use semver::Version;
 /// entries, assumes corruption, and deletes the database on every survivor (kube-ovn#6363).
 const DELETING: [(u64, u64, u64); 4] = [(1, 15, 9), (1, 15, 10), (1, 16, 0), (1, 16, 1)];
 
+/// The newest minor version whose source was read.
+const NEWEST_KNOWN: (u64, u64) = (1, 16);
+
 /// Version-specific blocker and warning for a replacement.
 #[derive(Default)]
 pub(super) struct VersionVerdict {
@@ -45,7 +48,16 @@ pub(super) fn judge(version: Option<&Version>, image: &str, add_first: bool) -> 
             ..VersionVerdict::default()
         };
     }
-    VersionVerdict::default()
+    let (major, minor) = NEWEST_KNOWN;
+    VersionVerdict {
+        blocker: None,
+        warning: ((version.major, version.minor) > NEWEST_KNOWN).then(|| {
+            format!(
+                "Kube-OVN {version} is newer than {major}.{minor}, the newest that this windlass \
+                 knows, so it is not checked for known faults: read its release notes"
+            )
+        }),
+    }
 }
 
 #[cfg(test)]
@@ -68,12 +80,11 @@ mod tests {
             check(Some(bad), false, (true, false));
             check(Some(bad), true, (true, false));
         }
-        for good in [
-            "1.10.0", "1.13.2", "1.15.8", "1.15.11", "1.16.2", "1.17.0", "1.15.90",
-        ] {
+        for good in ["1.10.0", "1.13.2", "1.15.8", "1.15.11", "1.16.2", "1.15.90"] {
             check(Some(good), false, (false, false));
             check(Some(good), true, (false, false));
         }
+        check(Some("1.17.0"), true, (false, true));
         check(None, false, (false, true));
         check(None, true, (true, false));
     }

@@ -158,8 +158,7 @@ impl FollowUpdate {
         };
         let version = version_in(&seen)?;
         let skipped = SkippedPools::read(cx.world(), &seen, version).await?;
-        let settled_at = self.last.settled_at.clone();
-        Ok(Sighting::of(&seen, version, settled_at, skipped))
+        Ok(self.last.next(&seen, version, skipped))
     }
 
     fn judge(
@@ -176,7 +175,12 @@ impl FollowUpdate {
             |it| &mut it.overview,
             Overview::of(snapshot, cluster, skipped),
         );
-        let stage = Stage::of(snapshot, cluster, self.last.settled_at.as_deref(), skipped);
+        let stage = Stage::of(
+            snapshot,
+            cluster,
+            self.last.still_settled_at(cluster),
+            skipped,
+        );
         let mut reasons = reasons(snapshot, cluster, &stage, skipped);
         if let Some(observer) = Observer::current() {
             let now = snapshot.now;

@@ -108,6 +108,9 @@ pub struct Sighting {
     pub at: Timestamp,
     /// The release that the whole cluster had when the watch began; none in the middle of an update.
     pub settled_at: Option<String>,
+    /// Its image. A move to the multi-architecture image keeps the version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    settled_image: Option<String>,
     #[serde(default)]
     pub skipped: SkippedPools,
     pub overview: Overview,
@@ -144,31 +147,48 @@ impl Sighting {
         skipped: SkippedPools,
         releases: &ConfigReleases,
     ) -> Self {
-        Self::of(
-            snapshot,
-            cluster,
-            settled_at(snapshot, cluster, &skipped, releases),
-            skipped,
-        )
-    }
-
-    pub(super) fn of(
-        snapshot: &Snapshot,
-        cluster: &ClusterVersion,
-        settled_at: Option<String>,
-        skipped: SkippedPools,
-    ) -> Self {
-        let nodes = snapshot.nodes.values();
-        let nodes = nodes.map(|it| (NodeName::new(it.name()), it.uid_text().to_owned()));
+        let settled_at = settled_at(snapshot, cluster, &skipped, releases);
+        let image = &cluster.status.desired.image;
         Self {
-            nodes: nodes.collect(),
+            nodes: node_uids(snapshot),
             stage: Stage::of(snapshot, cluster, settled_at.as_deref(), &skipped),
             at: snapshot.now,
+            settled_image: settled_at.is_some().then(|| image.clone()),
             settled_at,
             overview: Overview::of(snapshot, cluster, &skipped),
             skipped,
         }
     }
+
+    pub(super) fn next(
+        &self,
+        snapshot: &Snapshot,
+        cluster: &ClusterVersion,
+        skipped: SkippedPools,
+    ) -> Self {
+        Self {
+            nodes: node_uids(snapshot),
+            stage: Stage::of(snapshot, cluster, self.still_settled_at(cluster), &skipped),
+            at: snapshot.now,
+            settled_at: self.settled_at.clone(),
+            settled_image: self.settled_image.clone(),
+            overview: Overview::of(snapshot, cluster, &skipped),
+            skipped,
+        }
+    }
+
+    /// `None` once the cluster has accepted another image.
+    pub(super) fn still_settled_at(&self, cluster: &ClusterVersion) -> Option<&str> {
+        let image = self.settled_image.as_ref();
+        let is_same = image.is_none_or(|image| *image == cluster.status.desired.image);
+        self.settled_at.as_deref().filter(|_| is_same)
+    }
+}
+
+fn node_uids(snapshot: &Snapshot) -> BTreeMap<NodeName, String> {
+    let nodes = snapshot.nodes.values();
+    let nodes = nodes.map(|it| (NodeName::new(it.name()), it.uid_text().to_owned()));
+    nodes.collect()
 }
 
 /// The release that was requested, or that the control plane moves to.

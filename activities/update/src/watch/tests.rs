@@ -140,13 +140,28 @@ fn a_withdrawn_request_completes_nothing() {
     let asked = requested("stable-4.16", "4.16.21");
     let first = first(&asked);
     let later = healthy();
-    let next = Sighting::of(
-        &later,
-        later.version().unwrap(),
-        first.settled_at,
+    let next = first.next(&later, later.version().unwrap(), SkippedPools::default());
+    assert!(matches!(next.stage, Stage::Idle { .. }), "{next:?}");
+}
+
+#[test]
+fn another_image_of_the_same_version_is_followed_to_its_pools() {
+    let mut snapshot = healthy();
+    let first = first(&snapshot);
+    version(&mut snapshot, |it| {
+        it.status.desired.image = "example.com/multi@sha256:07".to_owned();
+        it.status.history[0].image = "example.com/multi@sha256:07".to_owned();
+        it.spec.desired_update = None;
+    });
+    pool(&mut snapshot, "worker", |it| {
+        it.spec.configuration.name = "rendered-worker-r1".to_owned();
+    });
+    let next = first.next(
+        &snapshot,
+        snapshot.version().unwrap(),
         SkippedPools::default(),
     );
-    assert!(matches!(next.stage, Stage::Idle { .. }), "{next:?}");
+    assert!(matches!(next.stage, Stage::Pools { .. }), "{next:?}");
 }
 
 #[test]

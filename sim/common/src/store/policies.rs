@@ -6,6 +6,7 @@ use serde_json::Value;
 use super::objects::{StoreState, key};
 use super::resources::{BINDINGS, CLUSTERVERSIONS, MACHINECONFIGPOOLS, POLICIES, WEBHOOKS};
 use super::{ApiError, ResourceType, StatusCause, Store};
+use crate::world::graph::{ordinal, parse};
 
 const PAUSE_POLICY: &str = "windlass-enforce-pause";
 const HELD_BY: &str = "windlass.dev/held-by";
@@ -16,10 +17,8 @@ const VERSION_MANAGER: &str = "windlass";
 /// update to 4.17 or later.
 pub(crate) fn is_served(store: &Store, r: &ResourceType) -> bool {
     let has_policies = |entry: &Value| {
-        let minor = entry["version"]
-            .as_str()
-            .and_then(|version| version.split('.').nth(1));
-        entry["state"] == "Completed" && minor.and_then(|minor| minor.parse().ok()) >= Some(17_u32)
+        let version = parse(entry["version"].as_str().unwrap_or_default());
+        entry["state"] == "Completed" && ordinal(&version) >= 17
     };
     r.plural == WEBHOOKS.plural
         || r.group == POLICIES.group

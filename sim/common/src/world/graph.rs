@@ -245,6 +245,12 @@ fn is_extended(ordinal: u64) -> bool {
         .map_or(ordinal.is_multiple_of(2), |minor| minor % 3 == 2)
 }
 
+/// The first minor release with extended support after this one.
+pub fn next_extended(ordinal: u64) -> u64 {
+    let mut later = ordinal + 1..=ordinal + 3;
+    later.find(|minor| is_extended(*minor)).unwrap_or(ordinal)
+}
+
 /// The Kubernetes minor version of this minor release.
 pub fn kubernetes(ordinal: u64) -> u64 {
     ordinal + 13
@@ -263,11 +269,8 @@ impl UpdateGraph {
         let v = parse(from);
         let first = ordinal(&v);
         let z = v.patch;
-        let next_extended = (first + 1..=first + 3)
-            .find(|minor| is_extended(*minor))
-            .unwrap_or(first);
         let last = if is_extended(first) {
-            next_extended
+            next_extended(first)
         } else {
             first + 2
         };

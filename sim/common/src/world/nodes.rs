@@ -1,5 +1,7 @@
 //! Nodes, their machines and their health checks.
 
+use std::ops::Range;
+
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
@@ -43,6 +45,17 @@ pub(crate) fn zone(index: usize) -> &'static str {
     ZONES[index % ZONES.len()]
 }
 
+/// Where a pool begins to count its zones. A hosted control plane needs a worker in each zone, so
+/// on a management cluster with only small pools, each goes on where the one before has ended.
+fn first_index(shape: &ClusterShape, pool: &str) -> usize {
+    let has_every_zone = shape.pools.iter().any(|it| it.nodes >= ZONES.len());
+    if shape.hosted.is_none() || has_every_zone || pool == "master" {
+        return 0;
+    }
+    let before = shape.pools.iter().take_while(|it| it.name != pool);
+    before.map(|it| it.nodes).sum()
+}
+
 /// The machine set of a pool in a zone.
 pub(crate) fn machine_set(infra: &str, pool: &str, zone: &str) -> String {
     format!("{infra}-{pool}-{zone}")
@@ -59,12 +72,13 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
         .filter_map(|node| plan.shape.node_named(node))
         .collect();
     for (pool, count) in pools {
-        all.extend(machine_sets(plan, &pool, count));
+        let first = first_index(plan.shape, &pool);
+        all.extend(machine_sets(plan, &pool, first..first + count));
         let rendered = pools::initial_config(plan, &pool);
         let config = super::json::name(&rendered).to_owned();
         for index in 0..count {
             let name = format!("{pool}-{index}");
-            let set = machine_set(&plan.infra, &pool, zone(index));
+            let set = machine_set(&plan.infra, &pool, zone(first + index));
             let machine = if pool == "master" {
                 format!("{}-master-{index}", plan.infra)
             } else {
@@ -73,7 +87,7 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
             let node = NodePlan {
                 name: &name,
                 pool: &pool,
-                index,
+                index: first + index,
                 machine: &machine,
                 config: &config,
                 release: &plan.release,
@@ -106,12 +120,15 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     all
 }
 
-fn machine_sets(plan: &BuildContext<'_>, pool: &str, count: usize) -> Vec<ObjectDraft> {
+fn machine_sets(plan: &BuildContext<'_>, pool: &str, indexes: Range<usize>) -> Vec<ObjectDraft> {
     if pool == "master" {
         return vec![];
     }
     let set = |(position, zone): (usize, &&str)| {
-        let replicas = (0..count).filter(|i| i % ZONES.len() == position).count();
+        let replicas = indexes
+            .clone()
+            .filter(|i| i % ZONES.len() == position)
+            .count();
         let name = machine_set(&plan.infra, pool, zone);
         let labels = json!({ "machine.openshift.io/cluster-api-machineset": name });
         ObjectDraft::new(

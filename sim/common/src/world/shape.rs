@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::graph::{UpdateGraph, kubernetes, name_of, ordinal, parse};
+use super::graph::{UpdateGraph, kubernetes, name_of, next_extended, ordinal, parse};
 use super::snapshot::SnapshotFile;
 use hosted::HostedShape;
 use kuryr::KuryrShape;
@@ -362,8 +362,8 @@ impl ClusterShape {
         }
     }
 
-    /// Sets the release and its dependent settings: the channel, the next gate, and removals in the
-    /// release after next.
+    /// Sets the release and its dependent settings: the channel, the next gate, and limits and removals
+    /// that lie beyond the next EUS update.
     #[must_use]
     pub fn with_version(mut self, version: &str) -> Self {
         let installed = ordinal(&parse(version));
@@ -371,14 +371,12 @@ impl ClusterShape {
         self.channel = format!("stable-{minor}");
         version.clone_into(&mut self.version);
         self.admin_gates = vec![AdminGate::api_removals(installed + 1)];
+        let last = next_extended(installed).max(installed + 2);
         for api in &mut self.removed_apis {
-            api.removed_in = format!("1.{}", kubernetes(installed + 3));
+            api.removed_in = format!("1.{}", kubernetes(last + 1));
         }
         for operator in &mut self.installed_operators {
-            operator.max_openshift = operator
-                .max_openshift
-                .take()
-                .map(|_| name_of(installed + 2));
+            operator.max_openshift = operator.max_openshift.take().map(|_| name_of(last));
         }
         self
     }
@@ -465,7 +463,7 @@ impl ClusterShape {
         self.network = NetworkPlugin::Kuryr;
         self.platform = Platform::OpenStack;
         let version = super::graph::parse(&self.version);
-        if version.minor > LAST_WITH_KURYR {
+        if ordinal(&version) > LAST_WITH_KURYR {
             self.version = format!("4.{LAST_WITH_KURYR}.38");
             self.channel = format!("stable-4.{LAST_WITH_KURYR}");
         }

@@ -190,7 +190,8 @@ fn old_versions_and_large_databases_get_a_warning() {
         .len()
     };
     let old = ["3.4.23", "3.5.22", "3.6.0-rc.1"].map(|version| count(version, 0));
-    let good = ["3.5.23", "3.6.5", "3.7.0"].map(|version| count(version, 0));
+    let good = ["3.4.38", "3.5.23", "3.6.5"].map(|version| count(version, 0));
     assert_eq!((old, good, count("3.6.5", 2 << 30)), ([1; 3], [0; 3], 1));
+    assert_eq!(count("3.7.0", 0), 1, "a version beyond the table");
     assert_eq!(count("", 0), 1, "a size that can't be read");
 }

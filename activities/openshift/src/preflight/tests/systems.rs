@@ -147,6 +147,27 @@ fn a_release_before_the_oldest_supported_one_blocks() {
 }
 
 #[test]
+fn a_release_after_the_newest_known_one_warns() {
+    let check = |from: &'static str, hop: Minor, expected: &str| {
+        look(
+            "platform",
+            |facts, plan| {
+                facts.version.status.history[0].version = from.to_owned();
+                plan.hops = vec![hop];
+            },
+            expected,
+        );
+    };
+    check("4.22.8", Minor::new(5, 0), "pass: 4.22 → 5.0");
+    check(
+        "5.0.3",
+        Minor::new(5, 1),
+        "warn: 5.1 is newer than 5.0, the newest release that this windlass knows, so what has \
+         changed since is not checked: use a newer windlass, or read the release notes",
+    );
+}
+
+#[test]
 fn risks_are_not_checked_on_a_cluster_that_retrieves_no_updates() {
     look(
         "risks",

@@ -96,6 +96,14 @@ fn unmovable_machines_and_an_old_engine_warn() {
     };
     expect(&with_engine("2.7.4"), "warn", "up to 4.17");
     expect(&with_engine("2.8.1"), "pass", "");
+    expect(&with_engine("2.17.0"), "pass", "");
+    for unknown in ["2.3.1", "5.7.0"] {
+        expect(
+            &with_engine(unknown),
+            "not checked",
+            "supports 4.18 is not known",
+        );
+    }
 }
 
 /// Catches: older roles make every ordinary cluster report an unchecked P52.

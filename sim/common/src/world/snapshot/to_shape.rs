@@ -108,7 +108,7 @@ impl SnapshotFile {
 
     /// The existing gates, plus a typical one for the next minor release.
     fn gates(&self, version: &str) -> Vec<AdminGate> {
-        let minor = graph::parse(version).minor;
+        let minor = graph::ordinal(&graph::parse(version));
         let gates = self
             .of("ConfigMap")
             .find(|map| name(map) == config::ADMIN_GATES.1);

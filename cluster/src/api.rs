@@ -16,6 +16,7 @@ use crate::client::Cluster;
 use crate::error::{ApiCall, CallError, CallFailure};
 pub use crate::ids::FIELD_MANAGER;
 use crate::progress::CallEvent;
+use crate::read_once::ReadKey;
 use crate::transport::{ApiResponse, Projection, unreadable};
 use crate::views::{ApiResource, PageSummary, Pod, PodOutline, View};
 
@@ -432,14 +433,22 @@ impl Cluster {
     ) -> CallFuture<'_, ApiResponse> {
         let request = request.map_err(|error| unreadable(&call, &error));
         Box::pin(async move {
+            let request = request?;
+            let key = ReadKey::before(&self.transport, &call, &request);
+            if let Some(known) = key.as_ref().and_then(|key| key.recall(&call)) {
+                return ApiResponse::new(call, known?);
+            }
             let body = match fencing {
-                Fencing::Enforced => self.transport.exchange(call.clone(), request?).await,
+                Fencing::Enforced => self.transport.exchange(call.clone(), request).await,
                 Fencing::Exempt => {
                     self.transport
-                        .exchange_unfenced(None, call.clone(), request?)
+                        .exchange_unfenced(None, call.clone(), request)
                         .await
                 }
             };
+            if let Some(key) = key {
+                key.keep(&self.transport, &body);
+            }
             if body.as_ref().is_err_and(CallError::is_unauthorized) {
                 self.renew_login().await;
             } else if body.is_ok() {

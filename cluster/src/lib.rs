@@ -55,6 +55,7 @@ pub mod outside;
 pub mod own_secrets;
 mod plain_http;
 mod progress;
+mod read_once;
 mod read_your_writes;
 mod relist;
 pub mod replica;
@@ -92,6 +93,7 @@ pub use ids::{
 pub use name::cluster_name;
 pub use plain_http::PlainHttp;
 pub use progress::CallEvent;
+pub use read_once::{RereadingClock, read_once};
 pub use relist::LastList;
 pub use sent::SentRequest;
 pub use settings::Settings;

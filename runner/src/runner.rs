@@ -22,7 +22,7 @@ use crate::event::RunnerEvent;
 use crate::failure::Failure;
 use crate::host::simulated::SimulatedHost;
 use crate::journal::{
-    EtcdLocation, FollowedRuns, JournalLocation, JournalView, LazyEtcd, ScratchFiles,
+    EtcdLocation, FollowedRuns, JournalLocation, JournalMemory, JournalView, LazyEtcd, ScratchFiles,
 };
 use crate::replica::ReplicaOptions;
 use crate::report::hints::{ClusterOptions, JournalOptions};
@@ -60,6 +60,8 @@ pub struct Runner {
     /// Whether the journal only has other machines' histories, which are no copies of its own.
     pub(crate) is_visit: bool,
     pub(crate) followed: Option<Arc<Mutex<FollowedRuns>>>,
+    /// See [`Self::reading_once`].
+    pub(crate) memory: Option<Arc<JournalMemory>>,
     /// The runs to which this process has added a request without a runner.
     pub(crate) unreplicated: Arc<Mutex<BTreeSet<RunId>>>,
 }
@@ -97,6 +99,7 @@ impl Runner {
             clocks: Arc::default(),
             unreplicated: Arc::default(),
             followed: None,
+            memory: None,
             is_visit: false,
         }
     }
@@ -116,6 +119,7 @@ impl Runner {
             location: Some(JournalLocation::Folder(dir)),
             token: None,
             followed: None,
+            memory: None,
             ..self.clone().with_scratch_journal()
         }
     }

@@ -3,6 +3,7 @@
 mod choose;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::ArgGroup;
 use futures::StreamExt as _;
@@ -141,7 +142,7 @@ async fn on_fleet(app: &App, file: &FleetFile, task: &Task) -> Result<Vec<NamedA
 
 async fn carry_out(
     app: &App,
-    (cluster, access): (&Cluster, &ClusterAccess),
+    (cluster, access): (&Arc<Cluster>, &ClusterAccess),
     task: &Task,
 ) -> Result<Answer, Failure> {
     let mut answer = Answer::default();
@@ -154,7 +155,7 @@ async fn carry_out(
                 ..freeze.clone()
             };
             let stop = add_freeze(cluster, &freeze).await?;
-            answer.warnings = app.runner.unstopped_on((cluster, access)).await;
+            answer.warnings = app.runner.unstopped_on(cluster).await;
             let list = list_stops(cluster).await?;
             answer.warnings.extend(unaware_holder(&list, &stop)?);
             answer.others = list.stops;
@@ -163,10 +164,10 @@ async fn carry_out(
         }
         Task::List => answer.others = list_stops(cluster).await?.stops,
         Task::Lift(id, reason) => {
-            let on = (cluster, access);
+            let on = (cluster.as_ref(), access);
             let list = list_stops(cluster).await?;
             if let Some(stop) = list.get(id) {
-                answer.released = app.runner.released_on(on, stop, &list.stops).await;
+                answer.released = app.runner.released_on(cluster, stop, &list.stops).await;
             }
             let by = app.runner.user_name();
             answer.subject = app.runner.lift_stop(on, id, &by, reason.as_deref()).await?;

@@ -46,7 +46,7 @@ pub(crate) struct Args {
     run: String,
     /// Print new events until the run ends or its runner stops
     #[arg(long, short)]
-    follow: bool,
+    pub(super) follow: bool,
     /// Only the last N lines
     #[arg(long, short = 'n', value_name = "N")]
     lines: Option<usize>,

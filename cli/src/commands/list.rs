@@ -56,7 +56,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if args.watch {
         return watch(app, args, &journal).await;
     }
-    let list = RunList::read(app, args, &journal, RunModels::default(), true).await?;
+    let list = RunList::read(app, args, &journal, RunModels::for_list(&app.runner), true).await?;
     for alarm in list.alarms() {
         app.ui.prose(&alarm);
     }
@@ -79,7 +79,7 @@ async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
         (app.ui.format == Format::Table && app.ui.draws && app.ui.out_width().is_some())
             .then(Screen::new);
     let mut printed = String::new();
-    let mut models = RunModels::default();
+    let mut models = RunModels::for_list(&app.runner);
     let mut asked: Option<Instant> = None;
     loop {
         let asks = asked.is_none_or(|at| at.elapsed() >= ASK_EVERY);

@@ -44,6 +44,7 @@ mod version;
 mod watch;
 
 use clap::Subcommand;
+use windlass_cluster::read_once;
 use windlass_runner::Failure;
 
 use crate::app::App;
@@ -209,6 +210,7 @@ impl CliCommand {
             let message = "only `windlass plan` prints Markdown";
             return Err(Failure::usage(message, "use -o table, json or yaml"));
         }
+        let once = || app.with_runner(app.runner.reading_once());
         match self {
             Self::Rehearse(args) => Box::pin(rehearse::run(app, args)).await,
             Self::Plan(args) => plan::run(app, &args).await,
@@ -221,9 +223,11 @@ impl CliCommand {
             Self::Adopt(args) => adopt::run(app, &args).await,
             Self::AdoptProcedure(args) => adopt_procedure::run(app, &args).await,
             Self::List(args) => list::run(app, &args).await,
-            Self::Status(args) => status::run(app, &args).await,
-            Self::History(args) => history::run(app, &args).await,
-            Self::Explain(args) => explain::run(app, &args).await,
+            Self::Status(args) if args.watch => status::run(app, &args).await,
+            Self::Status(args) => read_once(Box::pin(status::run(&once(), &args))).await,
+            Self::History(args) if args.follow => history::run(app, &args).await,
+            Self::History(args) => read_once(Box::pin(history::run(&once(), &args))).await,
+            Self::Explain(args) => read_once(Box::pin(explain::run(&once(), &args))).await,
             Self::Leftovers(args) => leftovers::run(app, &args).await,
             Self::Approve(args) => approve::run(app, args).await,
             Self::Reject(args) => reject::run(app, args).await,

@@ -25,7 +25,7 @@ pub(crate) struct Args {
     run: String,
     /// Watch the run live until Ctrl-C, while a runner drives it
     #[arg(long, short)]
-    watch: bool,
+    pub(super) watch: bool,
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::stops::{LAST_LIFT, Stop, StopList};
+use super::stops::{LAST_LIFT, Stop, StopList, tidy};
 use super::take;
 use crate::client::Cluster;
 use crate::error::CallError;
@@ -45,7 +45,9 @@ pub async fn lift_stop(
         let others = list.stops.iter().filter(|stop| stop.id != id);
         others.cloned().collect()
     };
-    let reason = reason.map(|it| format!(": {it}")).unwrap_or_default();
+    let reason = reason
+        .map(|it| format!(": {}", tidy(it)))
+        .unwrap_or_default();
     let note = format!("{id} was lifted by {by}{reason}");
     write(cluster, &others, Some(&note)).await
 }

@@ -212,6 +212,13 @@ impl OpenRun {
         self.parked.is_some() || self.paused.is_some()
     }
 
+    /// Whether it has received a signal of this name that no command has taken.
+    pub fn has_unread_signal(&self, signal: &str) -> bool {
+        self.early_signals
+            .get(signal)
+            .is_some_and(|count| *count > 0)
+    }
+
     /// Whether only a user or an external signal can advance this run. A timer alongside a gate is
     /// its deadline; any other timer advances the run by itself.
     pub fn needs_input(&self) -> bool {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::event::{Event, OutcomeVerdict, ParkReason, Record};
 use crate::ids::CommandId;
-use crate::state::OpenRun;
+use crate::state::{OpenCommand, OpenRun};
 use crate::time::Timestamp;
 use crate::view::{Decision, GateView, ResumeView, RunView, StepKind, StepState, StepView};
 use crate::withdrawn::WithdrawnApproval;
@@ -28,6 +28,38 @@ impl RunView {
             resumes: Vec::new(),
             live: BTreeMap::new(),
         })
+    }
+
+    /// What a run's open state shows without its history: its open gates, but no step and no author.
+    /// Apply no record to it.
+    pub fn of_state(state: OpenRun) -> Self {
+        let gate = |open: &OpenCommand| match open {
+            OpenCommand::Gate {
+                gate,
+                text,
+                opened_at,
+            } => Some(GateView {
+                name: gate.clone(),
+                text: text.clone(),
+                opened_at: Some(*opened_at),
+                decision: None,
+            }),
+            OpenCommand::Activity(_) | OpenCommand::Timer { .. } | OpenCommand::Signal { .. } => {
+                None
+            }
+        };
+        Self {
+            gates: state.open.values().filter_map(gate).collect(),
+            ended_at: state.ended.is_some().then_some(state.last_at),
+            state,
+            build: String::new(),
+            by: String::new(),
+            steps: Vec::new(),
+            parked_at: None,
+            cancel: None,
+            resumes: Vec::new(),
+            live: BTreeMap::new(),
+        }
     }
 
     /// Folds a whole history; `None` if it does not begin with `RunStarted`.

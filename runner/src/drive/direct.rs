@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use windlass_activities::card::ClusterActivity;
-use windlass_cluster::Cluster;
+use windlass_cluster::{Cluster, RereadingClock};
 use windlass_engine::{
     ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId,
 };
@@ -28,7 +28,12 @@ pub(crate) async fn run_directly<A: ClusterActivity>(
         number: 1,
     };
     let quiet = Arc::new(|_: String| {});
-    let cx = ActivityContext::new(cluster.clone(), attempt, clock.clone(), quiet);
+    let cx = ActivityContext::new(
+        cluster.clone(),
+        attempt,
+        RereadingClock::around(clock),
+        quiet,
+    );
     if cluster.has_silence_limit() {
         return activity.run(cx).await;
     }

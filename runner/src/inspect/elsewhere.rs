@@ -188,6 +188,19 @@ impl Runner {
         })
     }
 
+    /// The same over a connection that the command has already.
+    pub fn runs_elsewhere_on(&self, cluster: Arc<Cluster>) -> RunnerFuture<'_, Vec<RunElsewhere>> {
+        Box::pin(async move {
+            if self.is_shared() {
+                return Ok(Vec::new());
+            }
+            let lease = self.read_lease(&cluster).await?;
+            let mut runs = self.cluster_runs_on(cluster, &lease).await?.runs;
+            runs.retain(RunElsewhere::is_open);
+            Ok(runs)
+        })
+    }
+
     async fn cluster_runs_on(
         &self,
         cluster: Arc<Cluster>,

@@ -24,6 +24,8 @@ use crate::stops::RunWord;
 pub struct RunModels {
     models: BTreeMap<RunId, RunModel>,
     pub workers: JournalWorkers,
+    /// Whether a model may be [that of a summary](RunModel::of_summary).
+    takes_summaries: bool,
 }
 
 /// One run, as far as it could be read.
@@ -69,6 +71,7 @@ impl Runner {
             None if model.is_driven && model.obstacle.is_none() => None,
             None | Some(_) => Box::pin(self.look_at_copy(run)).await,
         };
+        let is_out_of_reach = matches!(look, Some(Err(_)));
         match look {
             Some(Ok(look)) => {
                 if model.view.state.ended.is_none() {
@@ -90,7 +93,7 @@ impl Runner {
             && model.standing.as_ref().is_none_or(RunStanding::is_current)
             && !state.awaits_recovery();
         if is_current
-            && !are_stops_unknown
+            && !is_out_of_reach
             && model.state_at(state.last_at).stands_still()
             && let Err(failure) = Box::pin(self.look_at_overtaking(&mut model)).await
         {
@@ -115,6 +118,15 @@ impl Runner {
 }
 
 impl RunModels {
+    /// For a list, which shows only each run's state and need. In etcd each history would cost
+    /// requests of its own, while one pass through a log has them all.
+    pub fn for_list(runner: &Runner) -> Self {
+        Self {
+            takes_summaries: runner.is_shared(),
+            ..Self::default()
+        }
+    }
+
     pub fn get(&self, run: RunId) -> Option<&RunModel> {
         self.models.get(&run)
     }
@@ -141,7 +153,8 @@ impl RunModels {
         runs: &[OpenRun],
     ) -> Result<(), Failure> {
         self.fold(runner, journal, runs);
-        let (undriven, progress) = tokio::join!(runner.undriven(), runner.progress());
+        runner.read_contexts_ahead(runs.iter().filter_map(|run| run.cluster.as_deref()));
+        let (undriven, progress) = runner.undriven_and_progress(runs).await;
         self.workers = journal.workers_of(runs).await?;
         for (id, model) in &mut self.models {
             let run = &model.view.state;
@@ -221,7 +234,10 @@ impl RunModels {
                 Some(model) if model.view.state.next_seq >= run.next_seq => {
                     self.models.insert(run.run, model);
                 }
-                Some(_) | None => _ = stale.insert(run.run, run),
+                Some(_) | None => match self.takes_summaries.then(|| RunModel::of_summary(run)) {
+                    Some(Some(model)) => _ = self.models.insert(run.run, model),
+                    Some(None) | None => _ = stale.insert(run.run, run),
+                },
             }
         }
         let ids: Vec<RunId> = stale.keys().copied().collect();

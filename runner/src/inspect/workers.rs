@@ -88,6 +88,26 @@ impl Runner {
         asked.await.unwrap_or_default()
     }
 
+    /// [`undriven`](Self::undriven) and [`progress`](Self::progress), at least for these runs. In
+    /// etcd it reads no run again.
+    pub(super) async fn undriven_and_progress(
+        &self,
+        runs: &[OpenRun],
+    ) -> (BTreeMap<RunId, Option<String>>, Vec<Progress>) {
+        let Ok(Some(store)) = self.etcd() else {
+            return tokio::join!(self.undriven(), self.progress());
+        };
+        let mut open = runs.to_vec();
+        open.retain(|run| run.ended.is_none());
+        let read = move || {
+            let board = JournalBoard::read_for(&store, &Vec::from_iter(&open))?;
+            let undriven = board.undriven_now(&store);
+            undriven.map(|undriven| (undriven, board.progress()))
+        };
+        // The command's next read of the journal reports an outage.
+        unblocked(read).await.unwrap_or_default()
+    }
+
     /// The future updates of a folder's worker.
     pub async fn watch_worker(&self) -> Result<Watch, Failure> {
         let remote = connect_if_awake(self.journal_dir()?).await??;

@@ -22,6 +22,7 @@ use super::damaged::damage_obstacles;
 use super::etcd_reader::{self, EtcdRecords};
 use super::open::open_for_writing;
 use super::plan_signal::plan_in;
+use super::read_once::{JournalMemory, once};
 use super::scope::ContextScope;
 use super::workers::JournalWorkers;
 use crate::begin::watch::is_watch;
@@ -46,9 +47,19 @@ pub struct JournalView {
     names: Option<Runner>,
 }
 
+#[derive(Clone)]
 enum RecordSource {
     Folder(JournalReader),
     Etcd(EtcdStore),
+}
+
+impl RecordSource {
+    fn records_of(&self, run: RunId) -> JournalRecords {
+        match self {
+            Self::Folder(reader) => Box::new(reader.records_of(run)),
+            Self::Etcd(store) => Box::new(EtcdRecords::of(store, run)),
+        }
+    }
 }
 
 /// Records, oldest first. An error ends them.
@@ -133,11 +144,19 @@ impl JournalView {
         self.scope.as_ref().map(on).unwrap_or_default()
     }
 
+    fn memory(&self) -> Option<&Arc<JournalMemory>> {
+        self.names.as_ref()?.memory.as_ref()
+    }
+
     fn heads(&self) -> ReadableRuns {
-        match &self.source {
-            RecordSource::Folder(reader) => reader.runs(),
-            RecordSource::Etcd(store) => etcd_reader::readable(store.heads()),
-        }
+        let (runs, damage) = once(self.memory().map(|it| &it.heads), || {
+            let ReadableRuns { runs, damage } = match &self.source {
+                RecordSource::Folder(reader) => reader.runs(),
+                RecordSource::Etcd(store) => etcd_reader::readable(store.heads()),
+            };
+            (runs, damage)
+        });
+        ReadableRuns { runs, damage }
     }
 
     fn heads_in_scope(&self) -> ReadableRuns {
@@ -183,7 +202,9 @@ impl JournalView {
         from_etcd: impl FnOnce(&EtcdStore) -> Result<Vec<EtcdRun>, EtcdError>,
     ) -> ReadRuns {
         let (mut runs, damage) = match &self.source {
-            RecordSource::Folder(reader) => fold_all(reader),
+            RecordSource::Folder(reader) => {
+                once(self.memory().map(|it| &it.states), || fold_all(reader))
+            }
             RecordSource::Etcd(store) => etcd_reader::states(store, from_etcd(store)),
         };
         runs.retain(is_wanted);
@@ -297,10 +318,11 @@ impl JournalView {
 
     /// The records of one run. After `None`, later calls yield those appended since.
     pub fn records_of(&self, run: RunId) -> JournalRecords {
-        match &self.source {
-            RecordSource::Folder(reader) => Box::new(reader.records_of(run)),
-            RecordSource::Etcd(store) => Box::new(EtcdRecords::of(store, run)),
-        }
+        let Some(memory) = self.memory() else {
+            return self.source.records_of(run);
+        };
+        let source = self.source.clone();
+        memory.records_of(run, move || source.records_of(run))
     }
 
     /// The records of these runs, each as far as it is readable.

@@ -11,7 +11,7 @@ use windlass_activities::preflight::PreflightReport;
 use windlass_activities::update::canary::FindLeftWaves;
 use windlass_activities::update::inventory::{Inventory, ReadInventory};
 use windlass_activities::update::target::check_address;
-use windlass_cluster::{Cluster, cluster_name};
+use windlass_cluster::{Cluster, RereadingClock, cluster_name, read_once};
 use windlass_engine::dry_run::DryRunError;
 use windlass_engine::{ActivityError, Clock, Registry, Timestamp};
 use windlass_workflows::plan::{Draft, Outline, PlanSources, draft_along, outline, plan};
@@ -95,13 +95,13 @@ impl Planner {
         input: WorkflowInput,
         detect_layered: bool,
     ) -> RunnerFuture<'_, PreparedRun> {
-        Box::pin(async move {
+        Box::pin(read_once(async move {
             let (input, inventory) = self.resolve(input, detect_layered).await?;
             match Box::pin(plan_for(input, &inventory, self)).await {
                 Err(failure) if self.dump.is_some() => Err(self.with_old_release(failure).await?),
                 planned => planned,
             }
-        })
+        }))
     }
 
     /// Fills in the settings that depend on the cluster.
@@ -179,7 +179,7 @@ impl Planner {
 
     /// As [`replan`](Self::replan), and takes over what runs have left since the input was made.
     pub fn plan_rest(&self, mut input: WorkflowInput) -> RunnerFuture<'_, PreparedRun> {
-        Box::pin(async move {
+        Box::pin(read_once(async move {
             let Self { cluster, clock, .. } = self;
             let mut inventory = Inventory::default();
             if input.settings().is_some() {
@@ -187,7 +187,7 @@ impl Planner {
                 self.take_leftovers(&mut input, &inventory).await?;
             }
             Box::pin(plan_for(input, &inventory, self)).await
-        })
+        }))
     }
 
     /// Completes the name of the hosted cluster, if the input has one.
@@ -204,14 +204,14 @@ impl Planner {
 
     /// Plans an input whose settings are resolved.
     pub fn replan(&self, input: WorkflowInput) -> RunnerFuture<'_, PreparedRun> {
-        Box::pin(async move {
+        Box::pin(read_once(async move {
             let Self { cluster, clock, .. } = self;
             let inventory = match input.settings() {
                 Some(_) => Survey { cluster, clock }.read(ReadInventory {}).await?,
                 None => Inventory::default(),
             };
             Box::pin(plan_for(input, &inventory, self)).await
-        })
+        }))
     }
 }
 
@@ -318,6 +318,7 @@ async fn checked_draft(
     }
     let path = planner.assumed_path(asked).await?;
     let input = asked.json()?;
+    let clock = &RereadingClock::around(clock);
     let draft = draft_along(cluster, clock, asked.workflow(), &input, estimates, path).await;
     let mut draft = draft.map_err(|error| {
         let known = planner.unlisted_target(&error);

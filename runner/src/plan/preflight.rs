@@ -5,6 +5,7 @@ use windlass_activities::operators::ForecastOperators;
 use windlass_activities::preflight::AcceptChecks as _;
 use windlass_activities::preflight::{Check, CheckVerdict, PLAN_CHECK, PreflightReport};
 use windlass_activities::release::{Minor, present};
+use windlass_cluster::read_once;
 use windlass_cluster::views::ClusterVersion;
 use windlass_workflows::update::EusUpdate;
 
@@ -17,7 +18,7 @@ use crate::runner::RunnerFuture;
 impl Planner {
     /// Checks whether the cluster is ready; changes nothing.
     pub fn preflight(&self, input: WorkflowInput) -> RunnerFuture<'_, PreflightReport> {
-        Box::pin(async move {
+        Box::pin(read_once(async move {
             let (input, inventory) = self.resolve(input, false).await?;
             let planned = Box::pin(plan_with_checks(input.clone(), &inventory, self)).await;
             if let (Err(failure), Some(dump)) = (&planned, &self.dump) {
@@ -36,7 +37,7 @@ impl Planner {
                 (Err(failure), WorkflowInput::Eus(eus)) => self.check_unplanned(eus, failure).await,
                 (Err(failure), _) => Err(failure),
             }
-        })
+        }))
     }
 
     /// The checks of an EUS update that need no plan.

@@ -10,4 +10,5 @@ pub mod note;
 pub mod overtaken;
 pub mod recorded;
 pub mod state;
+mod summary;
 pub mod unfinished;

@@ -1,12 +1,13 @@
 //! What a person is told on giving or lifting a freeze.
 
+use std::sync::Arc;
+
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::{Stop, StopKind, StopList};
 use windlass_engine::view::RunView;
 use windlass_engine::{Effect, Timestamp};
 
 use super::unstopped;
-use crate::connect::access::ClusterAccess;
 use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::report::forecast::Forecast;
 use crate::run::calendar::calendar_of;
@@ -41,8 +42,8 @@ pub fn unaware_holder(list: &StopList, stop: &Stop) -> Result<Option<String>, Fa
 
 impl Runner {
     /// What goes on in spite of a freeze, one line each.
-    pub async fn unstopped_on(&self, on: (&Cluster, &ClusterAccess)) -> Vec<String> {
-        let (runs, unchecked) = self.open_runs_on(on).await;
+    pub async fn unstopped_on(&self, cluster: &Arc<Cluster>) -> Vec<String> {
+        let (runs, unchecked) = self.open_runs_on(cluster).await;
         let mut lines = Vec::from_iter(unchecked);
         for run in &runs {
             let id = run.view.state.run;
@@ -55,16 +56,16 @@ impl Runner {
     /// What a lift of this stop lets go on, one line each. Ask first: the runs move at once.
     pub async fn released_on(
         &self,
-        on: (&Cluster, &ClusterAccess),
+        cluster: &Arc<Cluster>,
         lifted: &Stop,
         all: &[Stop],
     ) -> Vec<String> {
-        let now = on.0.time();
+        let now = cluster.time();
         let still_holds = |stop: &Stop| stop.id != lifted.id && stop.freezes_at(now);
         if lifted.kind != StopKind::Freeze || all.iter().any(still_holds) {
             return Vec::new();
         }
-        let (runs, unchecked) = self.open_runs_on(on).await;
+        let (runs, unchecked) = self.open_runs_on(cluster).await;
         let mut lines: Vec<String> = runs.iter().map(|run| released(run, now)).collect();
         lines.extend(unchecked);
         lines.push("any run that a person, a timer or a fleet starts there".to_owned());
@@ -73,11 +74,8 @@ impl Runner {
 
     /// Those of this journal and of the replicas, and why some may be missing. Neither a journal nor
     /// the right to read a replica is needed.
-    async fn open_runs_on(
-        &self,
-        (cluster, access): (&Cluster, &ClusterAccess),
-    ) -> (Vec<RunModel>, Option<String>) {
-        let (mut runs, unchecked) = match self.runs_elsewhere(access).await {
+    async fn open_runs_on(&self, cluster: &Arc<Cluster>) -> (Vec<RunModel>, Option<String>) {
+        let (mut runs, unchecked) = match self.runs_elsewhere_on(cluster.clone()).await {
             Ok(runs) => (runs.iter().filter_map(model_of).collect(), None),
             Err(failure) if failure.cause == FailureCause::PermissionMissing => (Vec::new(), None),
             Err(failure) => {

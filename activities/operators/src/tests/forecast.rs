@@ -248,8 +248,8 @@ fn the_engine_follows_its_table_and_is_not_checked_beyond_it() {
         asked.forecast(&state)
     };
     let unlisted = |forecast: &Forecast| {
-        let mut lines = forecast.findings.checks.iter().map(Check::line);
-        lines.find(|line| line.contains("the channel of"))
+        let mut lines = forecast.findings.checks.iter().flat_map(|it| &it.evidence);
+        lines.find(|line| line.contains("the channel of")).cloned()
     };
     let known = forecast("{}", &["4.22"]);
     assert!(table(&known)[0].ends_with("stable-2.17"), "{known:?}");

@@ -107,3 +107,41 @@ fn reads_do_not_grow_with_the_archive() {
     let allowed = (LARGE - SMALL) * RESULT_BYTES / 3;
     assert!(large < small + allowed, "{small} and {large} bytes");
 }
+
+/// Catches: `list` reads the history of each open run.
+#[test]
+fn a_list_reads_only_the_summary_of_a_paused_run() {
+    let Some(etcd) = EtcdMembers::start(1) else {
+        return;
+    };
+    let store = archive(&etcd.journal("open"), SMALL);
+    let proxy = EtcdProxy::to(etcd.addresses()[0]);
+    let mut user = Served::new();
+    user.env("WINDLASS_JOURNAL", journal_at(&[proxy.address()], "open"));
+    let bytes_with_one_more = |number: usize| {
+        let at = SystemClock.now();
+        let run = RunId::generate(at);
+        let history = [
+            json!({"RunStarted": {"workflow": "cluster-update", "revision": 1, "build": "0.1.0",
+                "input": null, "cluster": format!("open-{number}"), "by": "ana"}}),
+            json!({"SignalReceived": {"signal": "long", "by": "ana",
+                "payload": "- ".repeat(RESULT_BYTES * 2)}}),
+            json!({"RunPaused": {"by": "ana", "reason": "incident"}}),
+        ];
+        let event = |(seq, event): (u64, Value)| NewEvent {
+            run,
+            seq,
+            at,
+            event: serde_json::from_str(&event.to_string()).expect("it is an event"),
+        };
+        let events: Vec<NewEvent> = (1..).zip(history).map(event).collect();
+        let mut journal = store.journal().expect("etcd answers");
+        journal.append(&events).expect("etcd takes them");
+        let before = proxy.received();
+        let listed = user.succeed(&["list"]);
+        assert_eq!(listed.matches(" paused ").count(), number, "{listed}");
+        proxy.received() - before
+    };
+    let [one, two] = [1, 2].map(bytes_with_one_more);
+    assert!(two < one + 20_000, "{one} and {two} bytes");
+}

@@ -26,6 +26,7 @@ async fn an_interrupted_run_resumes_and_completes() {
     let dir = tempfile::tempdir().unwrap();
     let runner = Runner::new(Some(dir.path().join("journal")), |_| {});
 
+    assert_plan_reads_once(&runner, &access, &cluster).await;
     let worker = start_update(&runner, &access)
         .await
         .drive(GatePolicy::Stop)
@@ -33,6 +34,9 @@ async fn an_interrupted_run_resumes_and_completes() {
     stop_at_first_change(&worker).await;
     let interrupted = worker.finish().await.unwrap().remove(0);
     assert!(interrupted.ended.is_none() && !interrupted.held.is_empty());
+
+    #[cfg(target_os = "linux")]
+    assert_status_reads_once(&runner).await;
 
     let refusal = runner
         .starter(&access)
@@ -61,14 +65,35 @@ async fn an_interrupted_run_resumes_and_completes() {
     assert!(matches!(again, Resumed::NothingOpen { unreverted: None }));
 }
 
-async fn start_update(runner: &Runner, access: &ClusterAccess) -> Session {
+fn input() -> WorkflowInput {
     let input = Json::of(&json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14}))
         .expect("it is JSON");
-    let input = WorkflowInput::read("eus-update", &input).expect("the input is valid");
+    WorkflowInput::read("eus-update", &input).expect("the input is valid")
+}
+
+/// Catches: a plan repeats its reads; the next plan gets the answers of the last.
+async fn assert_plan_reads_once(runner: &Runner, access: &ClusterAccess, cluster: &TestCluster) {
+    let planner = runner.planner(access).await.expect("the cluster answers");
+    let audit = cluster.sim.audit();
+    let requests = || {
+        let dry_runs = u64::try_from(audit.dry_runs().len()).expect("they are few");
+        *audit.reading().borrow() + dry_runs
+    };
+    for _ in 0..2 {
+        let before = (requests(), audit.read_count("list", "nodes"));
+        let planned = planner.plan(input(), true).await;
+        planned.expect("the update can be planned");
+        let count = requests() - before.0;
+        assert!(count <= 90, "{count} requests: {:?}", audit.reads());
+        assert_eq!(audit.read_count("list", "nodes") - before.1, 1);
+    }
+}
+
+async fn start_update(runner: &Runner, access: &ClusterAccess) -> Session {
     let starter = runner.starter(access).await.expect("the cluster is free");
     let prepared = starter
         .planner()
-        .plan(input, true)
+        .plan(input(), true)
         .await
         .expect("the update can be planned");
     let options = StartOptions {
@@ -80,6 +105,30 @@ async fn start_update(runner: &Runner, access: &ClusterAccess) -> Session {
         .await
         .expect("the run starts");
     driver.into_session().expect("no other worker runs")
+}
+
+/// Catches: each part of a status goes through the log again.
+#[cfg(target_os = "linux")]
+async fn assert_status_reads_once(runner: &Runner) {
+    let bytes_read = || -> u64 {
+        let text = std::fs::read_to_string("/proc/thread-self/io").expect("Linux has it");
+        let count = text.lines().find_map(|it| it.strip_prefix("rchar: "));
+        count.and_then(|it| it.parse().ok()).expect("it is a count")
+    };
+    let log = runner
+        .journal_dir()
+        .expect("it has one")
+        .join("log/00000001.seg");
+    let size = std::fs::metadata(log).expect("the run is recorded").len();
+    let runner = runner.reading_once();
+    let before = bytes_read();
+    for _ in 0..2 {
+        let run = runner.view().and_then(|it| it.only_open());
+        let model = runner.model(run.expect("it is open")).await;
+        assert!(model.is_ok_and(|it| it.damage.is_none()));
+    }
+    let passes = (bytes_read() - before) / size;
+    assert!(passes <= 3, "{passes} passes");
 }
 
 async fn stop_at_first_change(worker: &ActiveWorker) {

@@ -80,6 +80,26 @@ async fn assert_each_once_in_a_window(cluster: &TestCluster) {
     assert!(!is_paused(sim) && held(cluster).is_empty());
 }
 
+/// From the first drain of the next night to the second. The lease adds about 90 requests.
+async fn assert_cost_of_next_node(cluster: &TestCluster) {
+    let sim = &cluster.sim;
+    let audit = sim.audit();
+    let done = begun(sim).len();
+    let totals_at = async |drains: usize| {
+        until(sim, || begun(sim).len() >= drains).await;
+        let size =
+            |it: &windlass_engine::Record| serde_json::to_vec(&it.event).expect("JSON").len();
+        let bytes: usize = cluster.history().iter().map(size).sum();
+        (*audit.reading().borrow() + *audit.writing().borrow(), bytes)
+    };
+    let (before, after) = (totals_at(done + 1).await, totals_at(done + 2).await);
+    let (requests, bytes) = (after.0 - before.0, after.1 - before.1);
+    assert!(
+        requests <= 70 && bytes <= 10_000,
+        "a node costs {requests} requests and {bytes} bytes"
+    );
+}
+
 /// upstream: chosen-nodes-go-on
 #[test]
 fn a_pool_spans_nights_and_rests_paused_with_working_health_checks() {
@@ -96,6 +116,7 @@ fn a_pool_spans_nights_and_rests_paused_with_working_health_checks() {
                 until(sim, || sim.clock().now().hour() == 12).await;
                 assert!(is_paused(sim) && paused_checks(sim.store()).is_empty());
             }
+            assert_cost_of_next_node(&cluster).await;
         });
         assert_each_once_in_a_window(&cluster).await;
         assert_eq!(super::accounts::reported(&cluster), [""; 0]);
@@ -659,13 +680,6 @@ fn a_window_that_the_first_hop_would_miss_after_its_checks_blocks() {
 
 #[test]
 fn no_round_opens_that_would_outlast_the_login() {
-    let login = |ends: Option<chrono::DateTime<chrono::Utc>>| Action::Signal {
-        signal: LOGIN_SIGNAL.to_owned(),
-        payload: Json::of(&LoginEnd {
-            ends: ends.map(Into::into),
-        })
-        .unwrap(),
-    };
     on_paused_time(async {
         let cluster = cluster();
         let sim = &cluster.sim;
@@ -688,5 +702,39 @@ fn no_round_opens_that_would_outlast_the_login() {
             send(&cluster, login(None)).await;
         });
         assert_each_once_in_a_window(&cluster).await;
+    });
+}
+
+fn login(ends: Option<chrono::DateTime<chrono::Utc>>) -> Action {
+    let ends = ends.map(Into::into);
+    Action::Signal {
+        signal: LOGIN_SIGNAL.to_owned(),
+        payload: Json::of(&LoginEnd { ends }).expect("it is a time or nothing"),
+    }
+}
+
+/// Catches: the workflow allows a round that the runner refuses, with the health checks paused.
+#[test]
+fn even_a_short_round_needs_as_much_of_the_login_as_the_runner_requires() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(2);
+        tokio::join!(start(&cluster, &input), async {
+            // Until the pool's turn, each news leaves a little less than the runner's limit.
+            let waits = |it: &windlass_engine::Record| {
+                serde_json::to_string(&it.event)
+                    .is_ok_and(|it| it.contains("a login that outlasts"))
+            };
+            while !cluster.history().iter().any(waits) {
+                sim.clock().sleep(MINUTE * 2).await;
+                assert_eq!(begun(sim).len(), 0);
+                send(&cluster, login(Some(sim.clock().now() + MINUTE * 9))).await;
+            }
+            assert!(is_paused(sim) && paused_checks(sim.store()).is_empty());
+            send(&cluster, login(None)).await;
+            until(sim, || !begun(sim).is_empty()).await;
+            send(&cluster, Action::Cancel).await;
+        });
     });
 }

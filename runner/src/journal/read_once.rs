@@ -9,6 +9,9 @@ use windlass_engine::{OpenRun, Record, RunId};
 use super::view::JournalRecords;
 use crate::runner::Runner;
 
+/// Each reader of a longer history reads the rest itself. An update of 500 workers fits.
+const MOST_RECORDS: usize = 10_000;
+
 /// What was read without an error. Damage is found again by each reader, which then reports it.
 #[derive(Default)]
 pub(crate) struct JournalMemory {
@@ -43,9 +46,14 @@ impl JournalMemory {
     ) -> JournalRecords {
         let memory = self.clone();
         let mut position = Some(0);
+        let mut rest = None;
         Box::new(std::iter::from_fn(move || {
             let index = position?;
-            let record = memory.record(run, index, &open)?;
+            let record = if index < MOST_RECORDS {
+                memory.record(run, index, &open)?
+            } else {
+                rest.get_or_insert_with(|| open().skip(index)).next()?
+            };
             position = record.is_ok().then_some(index + 1);
             Some(record)
         }))

@@ -19,6 +19,7 @@ use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::{JournalView, open_for_writing};
 use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource, SavedReplica, unless_hanging};
+use crate::run::kind::RunKind;
 use crate::run::recorded::{EndCause, ended_elsewhere_event};
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::unblocked;
@@ -213,6 +214,19 @@ impl Runner {
                 tracing::debug!(%failure, "the journal is not compared with its replica");
                 Ok(())
             }
+        }
+    }
+
+    /// No lease shows that a fleet's history is from a backup, and a request would fork it. A failure
+    /// must not hold back a stop, so it is only reported.
+    pub(crate) async fn update_fleet(&self, run: RunId) {
+        let is_fleet = |state: OpenRun| RunKind::of(&state) == RunKind::Fleet;
+        if !self.first_state(run).is_some_and(is_fleet) || self.worker().await.is_some() {
+            return;
+        }
+        if let Err(failure) = self.update_from_replica(&ReplicaOptions::default()).await {
+            let warning = format!("the journal has not caught up with its replica: {failure}");
+            self.report(RunnerEvent::JournalWarning(&warning));
         }
     }
 

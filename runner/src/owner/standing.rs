@@ -44,6 +44,8 @@ pub struct RunStanding {
     /// How the owner has ended it, if this journal lacks that end. `Moved` if the outcome is unknown.
     pub end: Option<EndCause>,
     pub copy: CopyState,
+    /// Whether this journal's copy has an end, so that no command takes it up.
+    pub is_closed: bool,
     pub replica: ReplicaPlace,
     /// It began under an approval policy, which stays with its journal.
     pub has_policy: bool,
@@ -115,6 +117,7 @@ impl RunStanding {
         };
         Self {
             run,
+            is_closed: local.last().is_some_and(|last| last.event.ends_run()),
             replica: copies.map_or(ReplicaPlace::NotRead, place),
             end: end.filter(|_| !is_own_end && owner != RunOwner::Runbook),
             has_policy: began_under_rule(any_history.unwrap_or(local)),
@@ -129,6 +132,7 @@ impl RunStanding {
             owner: RunOwner::Unknown,
             end: None,
             copy: CopyState::NotCompared,
+            is_closed: false,
             replica: ReplicaPlace::NotRead,
             has_policy: false,
         }
@@ -252,9 +256,13 @@ impl RunStanding {
     pub fn next(&self) -> String {
         let run = self.run;
         let stops = "`windlass pause`, `cancel` and `freeze` reach it from here";
+        let is_other = matches!(self.owner, RunOwner::Other { .. });
         match &self.owner {
             _ if self.ended_elsewhere().is_some() && self.copy == CopyState::Absent => {
                 format!("`windlass history {run:#}` shows how it ended")
+            }
+            _ if self.is_closed && (self.end.is_some() || !is_other) => {
+                "`windlass leftovers` lists what is still in place".to_owned()
             }
             _ if self.ended_elsewhere().is_some() => {
                 format!("`windlass resume {run:#}` closes this copy")

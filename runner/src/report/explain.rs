@@ -489,12 +489,14 @@ fn ended(details: &RunDetails<'_>) -> Reasons {
             let effect = "continues with the pools that are still paused";
             adviser.option(Suggestion::FollowUp(command), effect)
         });
-    let later = details.run.viewpoint.later_run.and_then(|run| {
+    let has_leftovers = crate::has_leftovers(&details.run.view.state);
+    let later = details.run.viewpoint.later_run.filter(|_| has_leftovers);
+    let later = later.and_then(|run| {
         let effect = "shows the run that is open on this cluster now";
         adviser.option(Suggestion::ExplainOther(run), effect)
     });
-    let look = (adviser.option(Suggestion::Leftovers, "drops what was reverted by hand"))
-        .filter(|_| crate::has_leftovers(&details.run.view.state));
+    let look = adviser.option(Suggestion::Leftovers, "drops what was reverted by hand");
+    let look = look.filter(|_| has_leftovers);
     let options = [again, later, look, options::history(details)];
     let options = options.into_iter().flatten().collect();
     Reasons {

@@ -245,6 +245,10 @@ impl FleetTable {
         }
     }
 
+    pub(super) fn needs_person(&self) -> bool {
+        self.clusters.iter().any(|row| row.state.needs_person())
+    }
+
     /// Commands for the first clusters that need a person or have failed.
     pub(super) fn options(&self, adviser: &Adviser<'_>) -> Vec<RunOption> {
         let mut options = Vec::new();

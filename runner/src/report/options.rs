@@ -8,6 +8,7 @@ use windlass_engine::view::{GateView, StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, ParkReason};
 
 use crate::report::aftermath::{Aftermath, Stop};
+use crate::report::fleet::FleetTable;
 use crate::report::run_details::RunDetails;
 use crate::report::run_option::{RunOption, option};
 use crate::report::schedule::RunSchedule;
@@ -201,6 +202,9 @@ fn moving(details: &RunDetails<'_>) -> Option<RunOption> {
             "with the build that recorded the run, or a fixed one"
         }
         Some(ParkReason::Unsupported { .. }) => "with a build that has what is missing",
+        None if details.fleet.as_ref().is_some_and(FleetTable::needs_person) => {
+            "afterwards, to continue; a cluster that needs a person stays as it is"
+        }
         None => "continues from the exact step it reached",
     };
     adviser.option(Suggestion::Resume, effect)

@@ -117,6 +117,9 @@ impl Runner {
         clock: &'a Arc<dyn Clock>,
     ) -> RunnerFuture<'a, SentRequest> {
         Box::pin(async move {
+            if !is_restore_check(&request.by) {
+                Box::pin(self.update_fleet(request.run)).await;
+            }
             let request = self.after_hold(request, clock).await?;
             let mut sent = SentRequest::of(&request, Delivery::Offline);
             sent.delivery = self.record_request(request, clock).await?;

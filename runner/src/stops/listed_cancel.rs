@@ -1,4 +1,5 @@
-//! No runner takes up a paused run, so the command that resumes it looks for its cancel.
+//! No runner takes up a paused run, and one may leave a run at a gate before it has read the list. So
+//! the command that resumes such a run looks for its cancel.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,27 +14,30 @@ use crate::owner::RunStanding;
 use crate::runner::{Runner, RunnerFuture};
 
 impl Runner {
-    /// Records the cancels that the lists have for the paused ones among these runs, and brings
-    /// their states up to date. A run whose cluster does not answer stays paused.
+    /// Records the cancels that the lists have for such runs, and brings their states up to date. A
+    /// run whose cluster does not answer stays as it is.
     pub fn obey_listed_cancels<'a>(&'a self, runs: &'a mut [OpenRun]) -> RunnerFuture<'a, ()> {
         Box::pin(async move {
-            let is_paused = |run: &&OpenRun| {
-                run.paused.is_some() && !run.awaits_recovery() && self.has_list(run)
+            // Of several runs, none is to wait for the cluster of another that is only at a gate.
+            let is_alone = runs.len() == 1;
+            let is_waiting = |run: &&OpenRun| {
+                let waits = run.paused.is_some() || is_alone && run.needs_input();
+                waits && !run.awaits_recovery() && self.has_list(run)
             };
-            let paused: Arc<[OpenRun]> = runs.iter().filter(is_paused).cloned().collect();
-            let clusters: BTreeSet<String> = paused
+            let waiting: Arc<[OpenRun]> = runs.iter().filter(is_waiting).cloned().collect();
+            let clusters: BTreeSet<String> = waiting
                 .iter()
                 .filter_map(|run| run.cluster.clone())
                 .collect();
             let runner = self.clone();
             let read = move |cluster: Arc<Cluster>| async move {
-                runner.listed_cancels(&cluster, &paused).await
+                runner.listed_cancels(&cluster, &waiting).await
             };
             let mut cancels = Vec::new();
             for answer in self.on_each(clusters.into_iter().collect(), read).await {
                 match answer {
                     Ok(found) => cancels.extend(found),
-                    Err(failure) => tracing::debug!(%failure, "a paused run may be cancelled"),
+                    Err(failure) => tracing::debug!(%failure, "a waiting run may be cancelled"),
                 }
             }
             for state in runs {

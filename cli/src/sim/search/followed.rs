@@ -1,8 +1,9 @@
 //! Written stories in which a person follows the advice of `status` and `explain`.
 
+use super::Telling;
 use super::regressions::{AT_ONCE, served_update, tell};
-use super::setting::Setting;
-use super::story::{Cue, Deed, Mishap, Objection, Seat, Terminal, Verb, Visit};
+use super::setting::{Launch, Setting};
+use super::story::{Cue, Deed, Mishap, Objection, Seat, Story, Terminal, Verb, Visit};
 
 const KILL: Deed = Deed::Machine(Mishap::Kill);
 
@@ -42,16 +43,60 @@ fn the_advice_leads_a_stranger_through_a_takeover_a_pause_and_a_gate() {
     telling.assert_says("is completed");
 }
 
-/// Catches: `unpause` is offered, records the cancel, and then finds no pause.
+/// Catches: `unpause` is offered, records the cancel, and then finds no pause. Or `resume` leaves the
+/// run at its gate before it has heard of the cancel.
 #[test]
-fn a_paused_run_that_is_cancelled_from_elsewhere_is_resumed() {
+fn one_resume_ends_a_waiting_run_that_is_cancelled_from_elsewhere() {
     let cancel = Deed::Colleague(Objection::Cancel(Terminal::Bastion), 0);
+    for first in [Deed::Say(Verb::Pause, 0), KILL] {
+        let events = [
+            (Cue::Gate(1), first),
+            (LATER, cancel),
+            (AT_ONCE, follow(Seat::Desk)),
+        ];
+        let telling = tell(gated_update(), &events);
+        let lines = telling.script.iter();
+        let typed = lines.filter(|it| it.contains("$ windlass resume") || it.contains("unpause"));
+        assert_eq!(typed.count(), 1, "{:#?}", telling.script);
+        telling.assert_says("is cancelled");
+    }
+}
+
+/// Catches: `resume` of the fleet is the way on, and finds the paused run again and again.
+#[test]
+fn a_fleet_leads_to_its_paused_cluster() {
+    let setting = Setting {
+        launch: Launch::Fleet(1),
+        is_served: false,
+        ..served_update()
+    };
+    let visit = Visit {
+        seat: Seat::Desk,
+        whim: None,
+        asks_fleet: true,
+    };
     let events = [
-        (Cue::Gate(1), Deed::Say(Verb::Pause, 0)),
-        (LATER, cancel),
-        (AT_ONCE, follow(Seat::Desk)),
+        (Cue::WaitForWindow, Deed::Say(Verb::Pause, 0)),
+        (LATER, KILL),
+        (LATER, Deed::Follow(visit, 0)),
     ];
-    let telling = tell(gated_update(), &events);
-    assert!(!telling.script.iter().any(|it| it.contains("unpause")));
-    telling.assert_says("is cancelled");
+    let telling = tell(setting, &events);
+    let mut unpauses = telling
+        .script
+        .iter()
+        .filter(|it| it.contains("$ windlass unpause"));
+    // In her routine, she gives a reason.
+    assert!(
+        unpauses.any(|it| !it.contains("--reason")),
+        "{:#?}",
+        telling.script
+    );
+}
+
+/// Catches: the pause forks the fleet's history, and `resume` can no longer catch up.
+#[test]
+fn a_restored_fleet_catches_up_before_it_takes_a_request() {
+    let telling = Telling::of(&Story::of(83_001_058));
+    assert!(telling.findings.is_empty(), "{:#?}", telling.script);
+    telling.assert_says("cp -r backup journal");
 }

@@ -25,7 +25,9 @@ const MOST_REPEATS: usize = 3;
 const TURN: TimeDelta = TimeDelta::seconds(20);
 
 /// What gets a run going, in the order in which she tries it.
-const WAYS_ON: [&str; 6] = ["freeze", "recover", "adopt", "unpause", "approve", "resume"];
+const WAYS_ON: [&str; 7] = [
+    "freeze", "recover", "adopt", "unpause", "approve", "explain", "resume",
+];
 
 impl Play {
     pub(super) async fn follow(&mut self, visit: Visit, cluster: usize) {
@@ -39,7 +41,7 @@ impl Play {
             .find(|it| RunKind::of(it) == RunKind::Fleet);
         let run = if visit.asks_fleet { fleet } else { None };
         let run = run.or(self.open_run(cluster)).or(self.runs.last());
-        let Some(run) = run.cloned() else {
+        let Some(mut run) = run.cloned() else {
             return;
         };
         let mut whim = visit.whim;
@@ -50,7 +52,9 @@ impl Play {
                 return;
             }
             self.repeat_what_may_be_lost(&run).await;
-            let offers = self.read_offers(machine, &run).await;
+            let mut offers = self.read_offers(machine, &run).await;
+            // She has just read that.
+            offers.retain(|it| it.verb() != "explain" || !it.names(run.run));
             let Some(offer) = self.choose(machine, offers, whim.take()) else {
                 return;
             };
@@ -61,6 +65,10 @@ impl Play {
             typed.push(turn);
             if !self.try_offer(machine, &run, &offer).await {
                 return;
+            }
+            // A fleet sends her on to the run of a cluster.
+            if let Some(named) = self.runs.iter().find(|it| offer.names(it.run)) {
+                run = named.clone();
             }
             self.pass(TURN).await;
         }
@@ -105,9 +113,9 @@ impl Play {
     /// Whether the ledgers can say what the command allows.
     fn can_judge(&self, machine: usize, offer: &Offer) -> bool {
         match offer.verb() {
-            "adopt" => {
-                !self.setting.is_fleet() && (machine != self.desk || !offer.needs_new_journal)
-            }
+            // A run that `recover` has ended stays open in its replica, but not in a ledger.
+            "adopt" if self.setting.is_fleet() || self.open_run(0).is_none() => false,
+            "adopt" => machine != self.desk || !offer.needs_new_journal,
             "reject" => !is_notice(offer.word(2)),
             // Later steps rely on the step, so she would have to do it by hand.
             "skip" => self.cluster_named(offer.word(2)).is_some(),

@@ -1,5 +1,7 @@
 //! The commands that a screen offers, as a person would copy them.
 
+use windlass_engine::RunId;
+
 const PROGRAM: &str = "windlass ";
 
 /// What follows a command on its line.
@@ -68,6 +70,10 @@ impl Offer {
     /// Empty if it has fewer.
     pub(super) fn word(&self, index: usize) -> &str {
         self.words.get(index).map_or("", String::as_str)
+    }
+
+    pub(super) fn names(&self, run: RunId) -> bool {
+        self.word(1) == format!("{run:#}")
     }
 
     pub(super) fn has(&self, option: &str) -> bool {

@@ -321,6 +321,10 @@ fn each_standing_has_one_answer_for_stops_and_one_for_other_requests() {
         ..with(handed_over("wa"), &[("b", "wa")]).standing()
     };
     assert!(!under_policy.is_offered() && !under_policy.next().contains("resume"));
+    for closed in [ours("w.", "waw"), marked(ours("w.", "w"), "runbook")] {
+        let next = closed.standing().next();
+        assert!(next.contains("leftovers"), "{next}");
+    }
     let unknown = RunStanding::unknown(run());
     assert_eq!(
         answers(&unknown),

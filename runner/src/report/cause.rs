@@ -331,12 +331,12 @@ impl<'a> Situation<'a> {
             longest.is_some_and(|longest| self.now.since(step.started_at) > longest)
         };
         let late = self.steps().into_iter().find(is_late)?;
-        Some((
-            late,
-            StepTrouble::Overdue {
-                summary: late.summary.clone(),
-            },
-        ))
+        let mut findings = self.report(late).findings.into_iter();
+        let summary = match findings.find(|it| it.severity == Severity::Slow) {
+            Some(slow) => format!("{}: {}", late.summary, slow.text),
+            None => late.summary.clone(),
+        };
+        Some((late, StepTrouble::Overdue { summary }))
     }
 }
 

@@ -387,6 +387,13 @@ fn gates_parking_lasting_problems_and_late_steps_need_attention() {
         9800,
         Some(&format!("taking longer than its P90 estimate: {WAIT}")),
     );
+    let mut slow = blocked_drain(4, 100);
+    slow.findings.truncate(1);
+    slow.findings[0].severity = Severity::Slow;
+    "pod db stops".clone_into(&mut slow.findings[0].text);
+    report(&mut rolling, 1, "…", 100, Some(&slow));
+    let named = format!("taking longer than its P90 estimate: {WAIT}: pod db stops");
+    check(&rolling, 9800, Some(&named));
     report(&mut rolling, 1, "…", 100, Some(&blocked_drain(4, 100)));
     check(&rolling, 400, None);
     let why = person::call(&rolling, seconds(800)).expect("the drain is blocked");

@@ -2,6 +2,7 @@
 
 mod approval;
 mod calendar;
+pub(crate) mod freeze;
 mod recovery;
 
 use std::sync::Arc;

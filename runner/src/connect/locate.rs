@@ -151,6 +151,20 @@ impl Runner {
         self.reach_with(wanted, candidates, Self::connect).await
     }
 
+    /// Connects to a cluster that the journal knows, and to no other.
+    pub fn reach_known<'a>(
+        &'a self,
+        id: &'a str,
+    ) -> RunnerFuture<'a, (Arc<Cluster>, ClusterAccess)> {
+        Box::pin(async move {
+            let quiet = self.reporting_to(|_| {});
+            let ReachedCluster { cluster, access } =
+                quiet.reach(Some(id), self.candidates(id)).await?;
+            cluster.check_identity(id).map_err(|_| no_context(id))?;
+            Ok((cluster, access))
+        })
+    }
+
     pub(super) async fn reach_with(
         &self,
         wanted: Option<&str>,

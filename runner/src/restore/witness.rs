@@ -18,7 +18,6 @@ use windlass_workflows::login::LoginEnd;
 use super::course::{RunCourse, RunPosition};
 use crate::begin::watch::is_watch;
 use crate::connect::in_turns::in_turns;
-use crate::connect::locate::{ReachedCluster, no_context};
 use crate::drive::claim::ClusterClaim;
 use crate::drive::login::LoginKeeper;
 use crate::drive::lookout::Lookout;
@@ -321,10 +320,7 @@ impl Runner {
 
     /// Connects for reading to the cluster with this id, and to no other.
     pub async fn connect_to(&self, id: &str) -> Result<Arc<Cluster>, Failure> {
-        let quiet = self.reporting_to(|_| {});
-        let ReachedCluster { cluster, .. } = quiet.reach(Some(id), self.candidates(id)).await?;
-        cluster.check_identity(id).map_err(|_| no_context(id))?;
-        Ok(cluster)
+        Ok(self.reach_known(id).await?.0)
     }
 
     /// Empty for a run that the journal does not have.

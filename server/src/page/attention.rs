@@ -4,10 +4,13 @@ use maud::{Markup, html};
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::format;
 use windlass_runner::report::run_option::{OptionPurpose, RunOption};
+use windlass_runner::run::frozen::is_renewed;
 use windlass_runner::run::recorded::PauseCause;
+use windlass_runner::run::state::Need;
 
 use super::changes;
 use super::controls::RunForms;
+use super::freezes;
 use super::glance::StateLabel;
 use super::proposal;
 use super::text;
@@ -82,7 +85,7 @@ fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Markup {
                     } }
                 }
             }
-        } @else if let Some(step) = widgets::main_step(run) {
+        } @else if let Some(step) = widgets::main_step(run).filter(|it| !is_renewed(it)) {
             div {
                 p.muted {
                     "Step: " (text::line(&step.summary, EVIDENCE_WIDTH))
@@ -95,6 +98,7 @@ fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Markup {
             (forms.commands(options))
             div.controls id={ "controls-" (run.state().run) } {
                 (forms.remedies(&explanation.options))
+                @if run.need() == Some(Need::Freeze) { (freezes::link(tracker, run)) }
             }
         }
     }

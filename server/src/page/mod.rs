@@ -9,6 +9,7 @@ mod controls;
 mod export;
 mod files;
 mod fleet;
+mod freezes;
 mod glance;
 mod layout;
 mod logbook;

@@ -1,4 +1,4 @@
-//! What a run has still to do: every reboot, and the first of its other steps.
+//! What a run has still to do: every reboot, and the first of its gates and other steps.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const STEPS: usize = 4;
 const REBOOTS: usize = 8;
 
 /// A shorter step has no duration beside it.
-const LONG: Duration = Duration::from_secs(60);
+const LONG: Duration = Duration::from_secs(120);
 
 struct NextRow {
     at: Timestamp,
@@ -87,12 +87,12 @@ fn rows(
         if let Some(gate) = planned.gate.as_ref().filter(|_| planned.is_gate()) {
             return !run.state().approved.contains(gate);
         }
+        if reboots.is_empty() {
+            return step.takes > LONG || planned.class != Effect::Observe;
+        }
         // The rows of the reboots stand for these, and have the times of their windows.
-        let is_told = step.is_window_wait
-            || planned.is_hop()
-            || planned.rolled_pool().is_some()
-            || matches!(planned.class, Effect::Once | Effect::Irreversible);
-        (reboots.is_empty() || !is_told) && (step.takes > LONG || planned.class != Effect::Observe)
+        let is_told = step.is_window_wait || planned.is_hop() || planned.rolled_pool().is_some();
+        !is_told && step.takes > LONG
     };
     let steps = steps.iter().filter(matters).take(STEPS);
     let steps = steps.filter(|step| before.is_none_or(|before| step.at < before));

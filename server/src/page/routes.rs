@@ -34,6 +34,7 @@ pub(crate) async fn respond(tracker: &Tracker, call: &HttpCall) -> HttpReply {
     let answer = match (call.method == Method::POST, call.segments().as_slice()) {
         (false, ["assets", name]) => Ok(assets::asset(name)),
         (_, ["files", rest @ ..]) => super::files::respond(tracker, call, rest).await,
+        (_, ["runs", run, "freezes"]) => super::freezes::respond(tracker, call, run).await,
         (false, _) => show(tracker, call),
         (true, ["runs", run, action]) => submit(tracker, call, run, action).await,
         (true, _) => Err(no_such_page()),

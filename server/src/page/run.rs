@@ -10,6 +10,7 @@ use windlass_runner::run::recorded::fleet_of;
 use windlass_runner::{is_watch, labels};
 
 use super::controls::{RefusedForm, RunForms};
+use super::freezes;
 use super::glance::StateLabel;
 use super::layout::PageContent;
 use super::report::report;
@@ -132,6 +133,7 @@ fn heading(forms: &RunForms<'_>, options: &[RunOption], fleet: Option<&FleetTabl
                     @if let Some(fleet) = fleet { (forms.clusters(fleet)) }
                     (forms.all(options))
                 }
+                (freezes::link(forms.rights.tracker, run))
                 a #export.button href={ "/runs/" (state.run) "/export" } download
                     title="The report, timeline and logbook as one file" { "Export" }
             }

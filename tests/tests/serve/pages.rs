@@ -305,6 +305,18 @@ fn a_wait_for_a_window_has_countdowns_and_the_steps_to_come() {
     assert_says(&first, &[&ends]);
     let status = served.succeed(&["status"]);
     assert!(status.contains(&ends), "{status}");
+    assert!(
+        status.contains(&format!("\nnext window  {opens} to ")),
+        "{status}"
+    );
+    let now = page(&served, &format!("/runs/{run}"));
+    assert_says(
+        &now,
+        &[
+            "control plane pending 4.16.21",
+            "nodes of pool worker drain and reboot",
+        ],
+    );
     assert!(between(&first, "Window opens", "</time>").contains("data-speed=\"60"));
     let timeline = page(&served, &format!("/runs/{run}/timeline"));
     let expected = format!("Still to come · {day} UTC 10:00");

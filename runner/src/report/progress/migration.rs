@@ -82,8 +82,8 @@ impl Phase {
         match self {
             Self::Prepare | Self::Update => is::<CheckPrepared>(step),
             Self::Reboot => is::<AwaitReboots>(step),
-            Self::Live(_) => self.begins_with(step),
-            Self::Switch | Self::CleanUp => false,
+            Self::Switch | Self::Live(_) => self.begins_with(step),
+            Self::CleanUp => false,
         }
     }
 

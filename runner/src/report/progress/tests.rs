@@ -4,10 +4,12 @@ use windlass_activities::openshift::pool::{AwaitPool, PoolState};
 use windlass_activities::openshift::round::{AwaitRound, PoolProgress};
 use windlass_activities::recorder::ClusterChanges;
 use windlass_activities::update::control_plane::AwaitControlPlane;
+use windlass_activities::windows::Calendar;
 use windlass_cluster::PoolName;
 use windlass_engine::{LABELS_FIELD, OBSERVED_SIGNAL};
 
 use super::{ClusterProgress, release_reached, table};
+use crate::report::forecast::Forecast;
 use crate::report::scene::{self, done, minute, step};
 use crate::run::model::RunModel;
 
@@ -42,7 +44,10 @@ fn after_hop(more: &[Value]) -> RunModel {
         step(2, "await-control-plane", &release("4.16.25")),
         done(2, &Value::Null),
     ];
-    scene::model("cluster-update", &json!({}), &[&events, more].concat())
+    let windows = Calendar::from_flags(&["daily 22:00-04:00 UTC".to_owned()], &[], "UTC");
+    let input =
+        json!({"wanted": "newest", "pause_days": 60, "terms": {"windows": windows.unwrap()}});
+    scene::model("cluster-update", &input, &[&events, more].concat())
 }
 
 /// Without the notes, which have local times.
@@ -76,6 +81,28 @@ fn a_pool_in_rounds_is_counted_from_the_history() {
             ["control plane updated 4.16.25", pool.as_str()]
         );
     }
+}
+
+#[test]
+fn the_nodes_that_are_left_are_spread_over_the_windows() {
+    let mut run = after_hop(&[]);
+    // Five nodes at a time, for five minutes each.
+    let rounds = "follow the nodes of pool worker, round by round";
+    run.planned = vec![scene::planned(
+        "wait until the control plane is at 4.16.25",
+        0,
+    )];
+    run.view.steps[1].summary = run.planned[0].summary.clone();
+    run.planned.push(scene::planned(rounds, 100 * 5));
+    let progress = ClusterProgress::of(&run, minute(600));
+    let forecast = Forecast::of(run.at(minute(600)));
+    let reboots = forecast.reboots(&run, &progress);
+    let nights: Vec<_> = reboots.iter().map(|it| (it.at, it.nodes.clone())).collect();
+    let night = |hour: u64, nodes: usize| (minute(hour * 60), Some(("worker".to_owned(), nodes)));
+    // A round takes 15 s more than its nodes, so 69 start in six hours.
+    assert_eq!(nights, [night(22, 345), night(46, 155)]);
+    let (_, text) = forecast.next_window(&run, &progress).unwrap();
+    assert!(text.ends_with(": about 345 nodes reboot"), "{text}");
 }
 
 #[test]
@@ -137,7 +164,7 @@ fn a_migration_has_its_phase_and_counts_the_nodes_that_have_rebooted() {
     assert_eq!(
         after("ovn-to-sdn", 4),
         [
-            "switch network under way",
+            "switch network done",
             "reboot nodes pending 0 of 2 nodes",
             "update nodes pending 0 of 2 nodes",
             "clean up pending",

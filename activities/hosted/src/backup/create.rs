@@ -9,6 +9,7 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, waits,
 };
 use windlass_common::condition::Verdict;
+use windlass_common::lasting::LastingWrite;
 use windlass_common::poll;
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::ASSUMED;
@@ -118,6 +119,11 @@ impl ClusterActivity for CreateBackup {
     fn requests(&self) -> Vec<String> {
         let path = VeleroBackup::RESOURCE.path(Some(OADP));
         vec![format!("POST {path} {}", json!({"spec": self.spec()}))]
+    }
+
+    /// Velero's plugin pauses them for the backup.
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        Vec::from(kinds::manifests(&self.cluster).map(|it| it.set("spec.pausedUntil", None)))
     }
 
     fn assumed(&self) -> Option<String> {

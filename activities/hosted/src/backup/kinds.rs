@@ -3,6 +3,7 @@
 use serde_json::Value;
 use windlass_cluster::views::ApiResource;
 use windlass_cluster::{Cluster, UntypedObject};
+use windlass_common::lasting::WriteTarget;
 use windlass_common::rbac::{Permission, within};
 use windlass_engine::ActivityError;
 
@@ -101,6 +102,17 @@ pub(crate) fn grants(
         verbs.iter().map(granted)
     };
     kinds.iter().flat_map(on_kind).collect()
+}
+
+/// The HostedCluster and its node pools, which are what people keep in Git.
+pub(crate) fn manifests(cluster: &HostedRef) -> [WriteTarget; 2] {
+    let namespace = Some(cluster.name.namespace.as_str());
+    let name = cluster.name.name.clone();
+    let hosted = WriteTarget::named(HOSTED_CLUSTERS, namespace, &name);
+    let pools = WriteTarget::matching(NODE_POOLS, namespace, move |pool| {
+        pool["spec"]["clusterName"] == name.as_str()
+    });
+    [hosted, pools]
 }
 
 /// The objects of a kind that belong to this hosted cluster.

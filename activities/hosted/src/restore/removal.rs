@@ -8,27 +8,21 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use windlass_common::condition::{Reason, Verdict};
-use windlass_common::lasting::{LastingWrite, WriteTarget};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::poll;
 use windlass_common::rbac::{Permission, on};
 use windlass_common::text::requests::ASSUMED;
 use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck};
 
 use super::remains::{RemovalProgress, read_remains, remains};
-use crate::backup::kinds::{self, DEPLOYMENTS, HOSTED_CLUSTERS, NODE_POOLS, grants};
+use crate::backup::kinds::{self, DEPLOYMENTS, HOSTED_CLUSTERS, grants};
 use crate::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED};
 use crate::state::reconcile_reason;
 use crate::target::HostedRef;
 
 /// A hosted cluster or node pool that came back would be a second one with the same name.
 pub(super) fn deletions(cluster: &HostedRef) -> Vec<LastingWrite> {
-    let namespace = Some(cluster.name.namespace.as_str());
-    let name = cluster.name.name.clone();
-    let hosted = WriteTarget::named(HOSTED_CLUSTERS, namespace, &name);
-    let pools = WriteTarget::matching(NODE_POOLS, namespace, move |pool| {
-        pool["spec"]["clusterName"] == name.as_str()
-    });
-    vec![hosted.delete().vital(), pools.delete().vital()]
+    Vec::from(kinds::manifests(cluster).map(|it| it.delete().vital()))
 }
 
 /// The HostedCluster if it is still there to delete. Fails if another one has taken its name.

@@ -237,6 +237,18 @@ fn settings_that_the_operator_would_refuse_are_refused_first() {
     }
 }
 
+/// upstream: masked-addresses
+#[test]
+fn a_masked_range_is_not_checked_and_an_invalid_one_blocks() {
+    let mut facts = on_sdn();
+    for masked in ["x-ipv4-0000000010-x/16", "xxx.xxx.xxx.xxx/16"] {
+        facts.network.spec.service_network = vec![masked.to_owned()];
+        expect(&offline(), &facts, &[], &["not checked"]);
+    }
+    facts.network.spec.service_network = vec!["172.30.0/16".to_owned()];
+    expect(&offline(), &facts, &["is not a valid CIDR"], &[]);
+}
+
 #[test]
 fn rollback_has_its_own_limits() {
     let mut facts = NetworkFacts {

@@ -88,7 +88,7 @@ impl<'a> ClusterFreezes<'a> {
         };
         let stop = add_freeze(&self.cluster, &freeze).await?;
         let runner = self.tracker.runner();
-        let mut warnings = runner.unstopped_on((&*self.cluster, &self.access)).await;
+        let mut warnings = runner.unstopped_on(&self.cluster).await;
         warnings.extend(unaware_holder(&list_stops(&self.cluster).await?, &stop)?);
         warnings.push(CANNOT_STOP.to_owned());
         Ok(self.logged(
@@ -109,7 +109,7 @@ impl<'a> ClusterFreezes<'a> {
         let freeze = all.iter().find(|stop| stop.id == id).ok_or_else(gone)?;
         let (runner, by) = (self.tracker.runner(), &self.tracker.caller().name);
         let on = (&*self.cluster, &self.access);
-        let released = runner.released_on(on, freeze, &all).await;
+        let released = runner.released_on(&self.cluster, freeze, &all).await;
         let lifted = runner.lift_stop(on, id, by, form.get("reason")).await?;
         lifted.ok_or_else(gone)?;
         let warnings = released

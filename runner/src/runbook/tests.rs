@@ -180,6 +180,19 @@ fn a_step_waits_during_a_freeze_or_a_pause_and_ends_after_a_cancel() {
 }
 
 #[test]
+fn a_deletion_waits_for_a_freeze_but_for_no_night() {
+    for (stop, expect) in [
+        (json!("INC-2041"), "waiting for the end of freeze x"),
+        (json!({"until": "2026-03-02T11:00:00Z"}), "DELETE"),
+    ] {
+        let lease = lease_with("a", "x", &stop);
+        let setup = format!("{NOON}; pause() {{ exit; }}; NIGHTS=('0 0'); {lease}");
+        let (_, output) = run(setup, vec![line("await_thaw; echo DELETE")]);
+        assert!(last_word(&output).trim().starts_with(expect), "{output}");
+    }
+}
+
+#[test]
 fn a_stop_ends_when_it_is_lifted_and_not_with_its_lease() {
     let seen = lease_with("a", "x", &json!("INC-2041")) + "; may_begin 1 0 || true";
     let empty = |uid: &str| sh!("get() {{ echo {}; }}", json!({"metadata": {"uid": uid}}));

@@ -35,7 +35,7 @@ use crate::shapes::lean;
 
 pub(super) use calendar::change_to;
 pub(super) use rest::pause_at;
-pub(super) use stops::{await_frozen, freeze, lift};
+pub(super) use stops::{await_frozen, freeze, lift, run_frozen};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(24 * 3600);

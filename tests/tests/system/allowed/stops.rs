@@ -3,7 +3,9 @@
 use chrono::{DateTime, Utc};
 use windlass_activities::hooks::Hooks;
 use windlass_cluster::lease::Stop;
+use windlass_cluster::{Cluster, Settings};
 use windlass_engine::Json;
+use windlass_runner::stops::{Freeze, add_freeze, list_stops};
 use windlass_sim::check::{paused_checks, paused_pools};
 use windlass_sim::disruption::Kind;
 use windlass_sim::hazards;
@@ -37,6 +39,16 @@ fn list(freezes: Vec<Stop>) -> Action {
         signal: STOPS_SIGNAL.to_owned(),
         payload: Json::of(&list).unwrap(),
     }
+}
+
+/// Starts the run during a freeze without an end, and drives it as far as it gets in a day.
+pub(crate) async fn run_frozen(cluster: &TestCluster, input: &Value, gates: &[String]) {
+    let start = cluster.creation(input, gates).unwrap().what;
+    for action in [start, freeze(None, None)] {
+        cluster.send(action).unwrap().unwrap();
+    }
+    let driven = tokio::time::timeout(DAY, cluster.resume(None)).await;
+    driven.expect("the freeze holds the run").unwrap();
 }
 
 /// Returns what the run says that it waits for.
@@ -125,6 +137,30 @@ fn an_update_that_starts_during_a_freeze_changes_nothing() {
         })
         .await;
         assert_eq!(cluster.assert_failed(), "cancelled");
+    });
+}
+
+#[test]
+fn a_hosted_cluster_cannot_be_frozen_from_inside() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let sim = &cluster.sim;
+        let status = "/apis/config.openshift.io/v1/infrastructures/cluster/status";
+        let hosted = json!({"status": {"controlPlaneTopology": "External"}});
+        patch_as(sim, "", "hypershift", status, hosted).await;
+        let client = kube::Client::new(sim.service(), "default");
+        let settings = Settings::simulated(cluster.clock().clone());
+        let inside = Cluster::from_client(client, settings).await.unwrap();
+        let freeze = Freeze {
+            by: "ben".to_owned(),
+            reason: "INC-2041".to_owned(),
+            dates: String::new(),
+            since: None,
+            until: None,
+        };
+        let refusal = add_freeze(&inside, &freeze).await.unwrap_err();
+        assert!(refusal.next.contains("management cluster"), "{refusal}");
+        assert_eq!(list_stops(&inside).await.unwrap().stops, []);
     });
 }
 

@@ -239,7 +239,7 @@ async fn a_second_run_finishes_an_interrupted_restore() {
             format!("windlass start hosted-restore --cluster clusters/{name} --from nightly")
         );
         let cluster = cluster.next_run(WORKFLOW);
-        cluster.run(&input, &approved).await;
+        crate::allowed::run_frozen(&cluster, &input, &approved).await;
         assert_restored(&cluster, name);
         assert_eq!(remaining(&cluster, &first).await, []);
         assert_within_roles(&cluster, WORKFLOW, name);

@@ -167,7 +167,11 @@ async fn a_member_that_a_cancel_leaves_half_replaced_is_finished_as_advised() {
         );
 
         let cluster = cluster.next_run(REPLACE);
-        start(&cluster, &input, &REPLACE_GATES).await;
+        if activity == "delete-etcd-pod" {
+            crate::allowed::run_frozen(&cluster, &input, &gates).await;
+        } else {
+            start(&cluster, &input, &REPLACE_GATES).await;
+        }
         assert_eq!(result(&cluster)["replaced"], true);
         assert_healthy(&cluster.sim);
         assert_eq!(remaining(&cluster, &run).await, []);

@@ -127,7 +127,7 @@ fn released(run: &RunModel, now: Timestamp) -> String {
             Some(format!(", up to gate {gate}"))
         }
         Some(_) | None => matches!(step.class, Effect::Once | Effect::Irreversible)
-            .then(|| format!(", and asks no one before the step to {}", step.summary)),
+            .then(|| format!(", and asks no one before this step: {}", step.summary)),
     });
     let at_gate = state.open_gates().next();
     let at_gate = at_gate.map(|gate| format!(", after gate {gate}"));

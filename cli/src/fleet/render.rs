@@ -78,6 +78,7 @@ pub(crate) fn text_within(plan: &FleetPlan, width: Option<usize>) -> String {
             }
         }
     }
+    section(&mut text, "changes", shared(plan, Plan::waiting_changes));
     let gates = plan.cluster_gates().into_iter();
     let when = |gate: &str, words: &str| match plan.first_opening(gate) {
         Some(at) => format!(", {words} {}", local_time::moment(at)),

@@ -82,11 +82,11 @@ mod tests {
 
     /// Each of these changes the run's input. What follows an option's own value, it needs.
     const WORK: &[&str] = &[
-        "accept-alert Watchdog",
+        "accept-alert KubePodNotReady",
         "accept-check pools --reason CHG-1",
         "alerts block",
         "blackout 2099-12-24 --window DAILY",
-        "block-alert Watchdog --alerts block",
+        "block-alert KubePodNotReady --alerts block",
         "canary 10%",
         "delete-blocking-pods shop",
         "delete-blocking-pods-after 45m --delete-blocking-pods shop",
@@ -104,7 +104,7 @@ mod tests {
         "registry-auth DIR/probes.yaml",
         "registry-ca DIR/probes.yaml",
         "silence",
-        "silence-alert Watchdog --silence",
+        "silence-alert KubePodNotReady --silence",
         "window DAILY",
         "windows DIR/windows.yaml",
     ];

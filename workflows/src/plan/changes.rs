@@ -10,11 +10,27 @@ use windlass_activities::update::target::ResolveTarget;
 use windlass_activities::update::waiting_change::WaitingChange;
 use windlass_engine::Timestamp;
 
+use super::Plan;
 use super::predicted::results;
 use super::sources::{PlanSources, activities};
 use crate::update::ClusterUpdate;
 use crate::update::settings::UpdateSettings;
 use crate::{CLUSTER_UPDATE, EUS_UPDATE};
+
+/// The labels of the facts.
+const RELEASE: &str = "new release";
+const CHANGES: &str = "changes";
+
+impl Plan {
+    /// What `--to current` rolls, one line each. Empty for any other plan.
+    pub fn waiting_changes(&self) -> Vec<String> {
+        let facts = self.facts.iter().filter_map(|it| it.split_once(": "));
+        let is_named =
+            |label: &str| self.workflow == CLUSTER_UPDATE && [RELEASE, CHANGES].contains(&label);
+        let named = facts.filter(|(label, _)| is_named(label));
+        named.map(|(_, text)| text.to_owned()).collect()
+    }
+}
 
 /// Whether it is an update that leaves the control plane alone.
 pub(super) fn has_no_hops(sources: &PlanSources<'_>) -> bool {
@@ -34,17 +50,21 @@ pub(super) fn facts(changes: &[WaitingChange]) -> Vec<(&'static str, String)> {
     let releases = changes.iter().filter_map(|change| {
         let (pool, release) = (&change.pool, change.release.as_ref()?);
         let text = format!("pool {pool} gets {release}, from an update that was not finished");
-        Some(("new release", text))
+        Some((RELEASE, text))
     });
     let named = changes.iter().map(|change| {
         let text = format!("{}: {}; {}", change.pool, change.names(), change.effect());
-        ("changes", text)
+        (CHANGES, text)
     });
     releases.chain(named).collect()
 }
 
 /// Whether a pause that outlasts the run, which `ends` then, may reach the deadline.
 pub(super) fn outlasts(sources: &PlanSources<'_>, ends: Timestamp, deadline: &Deadline) -> bool {
+    let mut waves = results::<ChooseWaves>(&sources.draft.dry_run).flat_map(|it| it.waves);
+    if waves.any(|wave| deadline.is_of_pool(wave.pool.as_str())) {
+        return false;
+    }
     let update = sources.input.to::<ClusterUpdate>().ok();
     update.is_some_and(|update| {
         let longest = Duration::from_secs(u64::from(update.pause_days) * 24 * 3600);

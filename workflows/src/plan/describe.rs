@@ -198,8 +198,13 @@ fn near_deadlines(sources: &PlanSources<'_>) -> Vec<String> {
             .into_iter()
             .filter(|it| it.warn_at() <= over || changes::outlasts(sources, over, it));
         near.map(|deadline| {
+            let when = if deadline.warn_at() <= over {
+                ""
+            } else {
+                "with --keep-paused, roll again before this: "
+            };
             format!(
-                "{} at {} ({}): {}",
+                "{when}{} at {} ({}): {}",
                 deadline.what, deadline.at, deadline.source, deadline.consequence
             )
         })
@@ -379,9 +384,11 @@ fn restores(sources: &PlanSources<'_>) -> Vec<String> {
         };
         // An unfinished change stays pending; it is not reverted.
         let is_unfinished = UNFINISHED_KEY.contains(&key.as_str()) || key.starts_with(UNFINISHED);
+        let is_kept =
+            sources.draft.options.settings.keep_paused && crate::paused_pool(key).is_some();
         if is_change_of_hook(key) {
             of_hooks.push(text.clone());
-        } else if !is_unfinished && !crate::is_request(key) {
+        } else if !is_unfinished && !is_kept && !crate::is_request(key) {
             held.push(text.clone());
         }
     }

@@ -86,7 +86,7 @@ fn a_pool_in_rounds_is_counted_from_the_history() {
 #[test]
 fn the_nodes_that_are_left_are_spread_over_the_windows() {
     let mut run = after_hop(&[]);
-    // Five nodes at a time, for five minutes each.
+    // On unknown hardware, these are 28 rounds of 18 minutes, with 18 nodes each.
     let rounds = "follow the nodes of pool worker, round by round";
     run.planned = vec![scene::planned(
         "wait until the control plane is at 4.16.25",
@@ -99,10 +99,10 @@ fn the_nodes_that_are_left_are_spread_over_the_windows() {
     let reboots = forecast.reboots(&run, &progress);
     let nights: Vec<_> = reboots.iter().map(|it| (it.at, it.nodes.clone())).collect();
     let night = |hour: u64, nodes: usize| (minute(hour * 60), Some(("worker".to_owned(), nodes)));
-    // A round takes 15 s more than its nodes, so 69 start in six hours.
-    assert_eq!(nights, [night(22, 345), night(46, 155)]);
+    // A round takes 15 s more than its nodes, so 20 start in six hours.
+    assert_eq!(nights, [night(22, 360), night(46, 140)]);
     let (_, text) = forecast.next_window(&run, &progress).unwrap();
-    assert!(text.ends_with(": about 345 nodes reboot"), "{text}");
+    assert!(text.ends_with(": about 360 nodes reboot"), "{text}");
 }
 
 #[test]

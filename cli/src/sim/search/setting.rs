@@ -168,7 +168,7 @@ impl Setting {
         let mut workflow = weighted(rng, &workflows);
         // With numbers of their own, the other seeds keep their stories.
         let mut own = rng.fork("changes");
-        let rolls_changes = workflow.name == CLUSTER_UPDATE && own.chance(0.25);
+        let rolls_changes = workflow.name == CLUSTER_UPDATE && own.chance(0.15);
         if rolls_changes {
             workflow = &CHANGES;
         }

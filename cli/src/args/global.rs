@@ -80,6 +80,7 @@ impl Global {
             // The run may be a fleet, or of another cluster.
             with_run: false,
             is_visited: false,
+            only_find_run: false,
         };
         let format = match self.output {
             OutputOption::Table | OutputOption::Markdown | OutputOption::Runbook => Format::Table,

@@ -30,9 +30,11 @@ impl Runner {
         let runner = self.clone();
         let Some(fleet) = fleet_input(run) else {
             // The texts of a move are about either of two clusters.
-            let cluster = run.cluster.clone().filter(|_| run.workflow != HOSTED_MOVE);
+            let is_move = run.workflow == HOSTED_MOVE;
+            let cluster = run.cluster.clone().filter(|_| !is_move || self.is_visit);
             return Hints::new(journal, move |_| ClusterOptions {
                 is_visited: runner.is_visit,
+                only_find_run: is_move,
                 ..runner.cluster_options(cluster.as_ref())
             });
         };
@@ -92,5 +94,6 @@ fn options_for(known: &KnownContext) -> ClusterOptions {
         context: connection.context.filter(|_| !is_only),
         with_run: is_default,
         is_visited: false,
+        only_find_run: false,
     }
 }

@@ -27,6 +27,8 @@ pub struct ClusterOptions {
     pub with_run: bool,
     /// The run was read from its cluster, so no journal leads there.
     pub is_visited: bool,
+    /// Other commands in its texts may be about another cluster.
+    pub only_find_run: bool,
 }
 
 /// Gets the line up to the command. It is only called if there is a command.
@@ -101,6 +103,10 @@ impl Hints {
             return Vec::new();
         }
         let mut cluster = lookup(before);
+        let is_for_run = kind == CommandKind::Runs || matches!(verb, "adopt" | "freeze");
+        if cluster.only_find_run && !is_for_run {
+            cluster = ClusterOptions::default();
+        }
         match kind {
             CommandKind::Journal => cluster = ClusterOptions::default(),
             CommandKind::Runs if cluster.is_visited => {}
@@ -194,6 +200,7 @@ mod tests {
             context: Some("$(east)".to_owned()),
             with_run,
             is_visited: false,
+            only_find_run: false,
         });
         let mut bare = expect.to_owned();
         let mut whole = expect.to_owned();
@@ -239,12 +246,14 @@ mod tests {
         let hints = Hints::new(JournalOptions::default(), |_| ClusterOptions {
             kubeconfig: Some("/k".to_owned()),
             is_visited: true,
+            only_find_run: true,
             ..ClusterOptions::default()
         });
         assert_eq!(
             hints.complete("windlass cancel 8a91c0de"),
             "windlass --kubeconfig /k cancel 8a91c0de"
         );
+        assert_eq!(hints.complete("oc get nodes"), "oc get nodes");
     }
 
     #[test]

@@ -43,7 +43,7 @@ pub use windlass_sim_hosted as hosted;
 pub use windlass_sim_kuryr as kuryr;
 pub use windlass_sim_kuryr::openstack;
 pub use windlass_sim_mirror as mirror;
-pub use windlass_sim_operators::{RenderedCatalog, update_layered_products};
+pub use windlass_sim_operators::RenderedCatalog;
 pub use windlass_sim_ovn_central as ovn_central;
 pub use windlass_sim_update::rhel;
 pub use windlass_sim_vsphere as vsphere;

@@ -37,6 +37,12 @@ pub(crate) struct OperatorArgs {
 }
 
 impl OperatorArgs {
+    /// Lets the run update them, unless the user has said who does.
+    #[cfg(feature = "sim")]
+    pub(crate) fn update_by_default(&mut self) {
+        self.operators.get_or_insert(OperatorMode::Update);
+    }
+
     /// `None` if no option was given.
     pub(super) fn settings(&self) -> Result<Option<OperatorSettings>, Failure> {
         let rules = self.operator_rules.as_deref().map(read_rules).transpose()?;

@@ -87,7 +87,7 @@ pub(crate) struct UpdateSettingsArgs {
     #[arg(long, value_name = "PRODUCT")]
     pause_for: Vec<String>,
     #[command(flatten)]
-    operators: OperatorArgs,
+    pub(crate) operators: OperatorArgs,
     #[command(flatten)]
     pub(crate) backup: BackupArgs,
     /// Pull the images of each release onto the nodes ahead of its window, where the cluster has

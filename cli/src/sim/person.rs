@@ -8,9 +8,8 @@ use windlass_engine::control::{Action, Request, text_digest};
 use windlass_engine::{Event, Record, Update, WorkerHandle};
 use windlass_judge::{Ledger, Moment, Start, Verdict, Word};
 use windlass_runner::PreparedRun;
-use windlass_sim::{Sim, update_layered_products};
+use windlass_sim::Sim;
 use windlass_workflows::Plan;
-use windlass_workflows::update::LAYERED_GATE;
 
 use crate::sim::rule::RuleReport;
 use crate::sim::transcript::{hours_of, note_shown, start_of, word_in};
@@ -58,7 +57,7 @@ impl<'a> Person<'a> {
         }
     }
 
-    /// Does what each gate asks for, and approves it a while later, until `work` has ended.
+    /// Approves every gate that opens, a while later, until `work` has ended.
     pub(super) async fn approve_during<T>(
         &mut self,
         worker: WorkerHandle,
@@ -83,11 +82,6 @@ impl<'a> Person<'a> {
             let Event::GateOpened { gate, text, .. } = &record.event else {
                 continue;
             };
-            if gate.starts_with(LAYERED_GATE)
-                && let Err(error) = update_layered_products(self.sim.store())
-            {
-                tracing::warn!(%error, "the rehearsal could not update the layered products");
-            }
             let due = record.at.plus(APPROVAL_DELAY).to_datetime();
             self.sim.clock().sleep_until(due).await;
             let request = Request {

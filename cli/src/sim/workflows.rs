@@ -10,7 +10,7 @@ use windlass_sim::graph::Release;
 use windlass_sim::hosted::etcd::{EtcdRecovery, EtcdState};
 use windlass_sim::hosted::shape::target;
 use windlass_sim::mirror::{MIRROR, eus_path, newest_patch};
-use windlass_sim::shape::{NetworkPlugin, Platform};
+use windlass_sim::shape::{NetworkPlugin, OlmOperator, Platform};
 use windlass_sim::vsphere::SERVER;
 
 use crate::procedure::{HostedProcedure, LATEST, PlainProcedure, Procedure, UpdateSettingsArgs};
@@ -76,7 +76,7 @@ impl Procedure {
         let by_digest = (shape.add_ons.mirror.as_ref()).is_some_and(|it| !it.update_service);
         match self {
             Self::EusUpdate(args) => {
-                fill_in_update(&mut args.settings);
+                fill_in_update(&mut args.settings, shape);
                 if args.to.is_none() {
                     args.to = next_eus.map(|minor| minor.to_string());
                 }
@@ -85,7 +85,7 @@ impl Procedure {
                 }
             }
             Self::ClusterUpdate(args) => {
-                fill_in_update(&mut args.settings);
+                fill_in_update(&mut args.settings, shape);
                 if by_digest && args.to.is_none() && args.to_image.is_none() {
                     args.to_image = newest_patch(shape).as_ref().map(Release::image);
                 }
@@ -188,7 +188,11 @@ fn adapt_to_hosted(workflow: &HostedProcedure, shape: &mut ClusterShape) {
     }
 }
 
-fn fill_in_update(settings: &mut UpdateSettingsArgs) {
+fn fill_in_update(settings: &mut UpdateSettingsArgs, shape: &ClusterShape) {
+    // Data Foundation blocks the second hop until it is updated, and no person is there to do that.
+    if shape.add_ons.olm.has(OlmOperator::Odf) {
+        settings.operators.update_by_default();
+    }
     settings.simulated = true;
     settings.backup.simulated = true;
     // No person is there to run the playbook, and the simulator takes any inventory.

@@ -14,5 +14,5 @@ mod render;
 pub use controllers::Olm;
 pub use install::install;
 pub use objects::running_versions;
-pub use products::{engine_release, update_layered_products};
+pub use products::engine_release;
 pub use render::{RenderedCatalog, catalogs};

@@ -3,16 +3,15 @@
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 use windlass_sim_common::store::resources::{
-    CEPHCLUSTERS, CLUSTERVERSIONS, HYPERCONVERGEDS, MACHINECONFIGPOOLS, MULTICLUSTERENGINES,
-    SRIOVNETWORKNODESTATES, STORAGECLUSTERS, SUBSCRIPTIONS,
+    CEPHCLUSTERS, HYPERCONVERGEDS, MACHINECONFIGPOOLS, MULTICLUSTERENGINES, SRIOVNETWORKNODESTATES,
+    STORAGECLUSTERS,
 };
 use windlass_sim_common::store::{ApiError, ResourceType, Store};
-use windlass_sim_common::world::graph::{name_of, ordinal, parse};
 use windlass_sim_common::world::json::{ConditionValue, annotate, text};
 use windlass_sim_common::world::shape::{ClusterShape, OlmTrouble};
 
 use crate::bundle::{Bundle, VIRTUALIZATION};
-use crate::catalog::{ENGINE, Listing, OCS, ODF, SRIOV, STORAGE, engine_for};
+use crate::catalog::{ENGINE, Listing, OCS, SRIOV, engine_for};
 use crate::extensions::observe;
 
 pub(crate) const STORAGE_CLUSTER: &str = "ocs-storagecluster";
@@ -133,21 +132,6 @@ pub fn engine_release(store: &Store) -> Option<u64> {
     let engine = store.get(&MULTICLUSTERENGINES, None, ENGINE_OBJECT)?;
     let (release, _) = text(&engine, "/status/currentVersion").rsplit_once('.')?;
     (11..40).find(|minor| engine_for(*minor) == release)
-}
-
-/// Does what an administrator does for Data Foundation after a hop: chooses the channel of the
-/// cluster's release. The other products follow by themselves, or have no limit.
-pub fn update_layered_products(store: &Store) -> Result<(), ApiError> {
-    let cluster = store.get(&CLUSTERVERSIONS, None, "version");
-    let subscription = store.get(&SUBSCRIPTIONS, Some(STORAGE), ODF);
-    let Some(cluster) = cluster.filter(|_| subscription.is_some()) else {
-        return Ok(());
-    };
-    let release = name_of(ordinal(&parse(text(&cluster, "/status/desired/version"))));
-    let changed = store.modify(&SUBSCRIPTIONS, Some(STORAGE), ODF, |subscription| {
-        subscription["spec"]["channel"] = json!(format!("stable-{release}"));
-    });
-    changed.map(drop)
 }
 
 /// Writes whether SR-IOV is draining a node.

@@ -9,9 +9,6 @@ use super::settings::UpdateSettings;
 use crate::patch::Patch;
 use crate::run::Run;
 
-/// Begins the name of each gate that asks for them.
-pub const LAYERED_GATE: &str = "layered-hop-";
-
 /// Asks a person to update them, after the hop with this `number` has reached `release`.
 pub(crate) async fn await_layered_products(
     run: &Run,
@@ -23,7 +20,7 @@ pub(crate) async fn await_layered_products(
     if settings.layered.is_empty() {
         return Ok(());
     }
-    let gate = format!("{LAYERED_GATE}{number}");
+    let gate = format!("layered-hop-{number}");
     let find = FindLayeredBehind {
         products: settings.layered.clone(),
         minor: Minor::of(&release.version),

@@ -43,7 +43,6 @@ pub(crate) use control_plane::PREPARATION;
 pub(crate) use eus_update::EUS_UPDATE;
 pub use eus_update::{EusUpdate, eus_update};
 pub use guard::{is_guard, lifted_text};
-pub use layered::LAYERED_GATE;
 pub use new_pools::NEW_POOL_SIGNAL;
 pub use pool_gate::TARGET_SIGNAL;
 pub use steps::UpdateReport;

@@ -10,6 +10,7 @@ mod login;
 mod node;
 mod power;
 mod schedule;
+mod stops;
 mod templates;
 mod vm;
 mod xml;

@@ -17,6 +17,7 @@ use windlass_engine::{ActivityContext, ActivityError, FailureKind, OutcomeCheck,
 use crate::client::{Call, Session};
 use crate::find::NodeVm;
 use crate::node::{guard_permissions, quorum_troubles};
+use crate::stops::KnownStops;
 use crate::vm::{POLL, Vm, VmRef, is_gone, version_key};
 
 /// A drained guest stops within a few minutes, unless a mount hangs.
@@ -112,8 +113,13 @@ impl ClusterActivity for UpgradeVm {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<VmUpgrade, ActivityError> {
+        // The others finish what a shutdown has begun.
+        let stops = match self.stop {
+            Stop::Guest => Some(KnownStops::read(&cx).await?),
+            Stop::Power | Stop::Done => None,
+        };
         let session = Session::open(&cx, &self.node.vm.vcenter).await?;
-        let work = Box::pin(self.cycle(&session));
+        let work = Box::pin(self.cycle(&session, stops.as_ref()));
         let work = unless_gone(&session, &self.node.vm, VmUpgrade::Gone, work);
         session.close_after(work).await
     }
@@ -151,14 +157,18 @@ impl ClusterActivity for UpgradeVm {
 }
 
 impl UpgradeVm {
-    async fn cycle(&self, session: &Session<'_>) -> Result<VmUpgrade, ActivityError> {
+    async fn cycle(
+        &self,
+        session: &Session<'_>,
+        stops: Option<&KnownStops>,
+    ) -> Result<VmUpgrade, ActivityError> {
         let NodeVm { boot, vm } = &self.node;
         let seen = session.vm(vm).await?;
         if !seen.is_off() {
             if let Some(over) = self.restarted(session, &seen).await? {
                 return Ok(over);
             }
-            let is_sure = self.request_stop(session).await?;
+            let is_sure = self.request_stop(session, stops).await?;
             match self.await_stop(session, is_sure).await.map_err(in_doubt)? {
                 Some(VmUpgrade::Off) => {}
                 Some(other) => return Ok(other),
@@ -204,7 +214,11 @@ impl UpgradeVm {
     }
 
     /// Returns whether the request has certainly arrived.
-    async fn request_stop(&self, session: &Session<'_>) -> Result<bool, ActivityError> {
+    async fn request_stop(
+        &self,
+        session: &Session<'_>,
+        stops: Option<&KnownStops>,
+    ) -> Result<bool, ActivityError> {
         let NodeVm { boot, vm } = &self.node;
         if boot.control_plane {
             let troubles = quorum_troubles(session.cx.world(), Some(&boot.node)).await?;
@@ -213,6 +227,9 @@ impl UpgradeVm {
                 let message = format!("etcd can't spare node {node} now: {troubles}");
                 return Err(ActivityError::permanent("no-quorum-to-spare", message));
             }
+        }
+        if let Some(stops) = stops {
+            stops.postpone_if_stopped(session.cx).await?;
         }
         let sent = if self.stop == Stop::Power {
             session

@@ -12,6 +12,7 @@ use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck};
 
 use crate::client::{Call, Session};
 use crate::find::Vcenters;
+use crate::stops::KnownStops;
 use crate::vm::{KIND, Vm, VmRef, is_gone, version_key};
 
 const MACHINE_SETS: ApiResource<'static> = ApiResource {
@@ -179,8 +180,10 @@ impl ClusterActivity for UpgradeTemplate {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
+        let stops = KnownStops::read(&cx).await?;
         let session = Session::open(&cx, &self.template.vm.vcenter).await?;
-        match session.close_after(Box::pin(self.upgrade(&session))).await {
+        let work = Box::pin(self.upgrade(&session, &stops));
+        match session.close_after(work).await {
             Err(error) if is_gone(&error) => Ok(false),
             done => done.map(|()| true),
         }
@@ -209,7 +212,11 @@ impl ClusterActivity for UpgradeTemplate {
 }
 
 impl UpgradeTemplate {
-    async fn upgrade(&self, session: &Session<'_>) -> Result<(), ActivityError> {
+    async fn upgrade(
+        &self,
+        session: &Session<'_>,
+        stops: &KnownStops,
+    ) -> Result<(), ActivityError> {
         let Template { vm, is_marked, .. } = &self.template;
         let seen = session.vm(vm).await?;
         if seen.version >= self.version {
@@ -219,6 +226,7 @@ impl UpgradeTemplate {
         if let Some(why) = compute.why_not(self.version) {
             return Err(ActivityError::permanent("old-hosts", why));
         }
+        stops.postpone_if_stopped(session.cx).await?;
         if *is_marked {
             let host = compute.instead_of(&seen.host());
             let host = host.unwrap_or_else(|| seen.host());

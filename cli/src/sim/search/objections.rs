@@ -5,7 +5,7 @@ use windlass_tests::sample_of_cases;
 use super::Telling;
 use super::finding::FindingKind;
 use super::regressions::{AT_ONCE, served_update, tell, workflow};
-use super::setting::{Hook, Launch, Setting};
+use super::setting::{Hook, Launch, Replica, Setting};
 use super::story::{Cue, Deed, Mishap, Objection, Story, Terminal, Tool, Verb, older_run};
 
 const RESTART: Deed = Deed::Machine(Mishap::Restart);
@@ -234,4 +234,19 @@ fn a_freeze_just_after_its_gate_holds_the_deletion_of_a_moved_cluster() {
 fn one_lift_ends_a_freeze_that_was_typed_twice() {
     let typed = (minutes(1), freeze(Tool::Command));
     tell(served_update(), &[typed, typed]).assert_says("is completed");
+}
+
+/// The cancel arrives while the step logs in to the vCenter.
+#[test]
+fn a_cancel_just_after_its_gate_holds_the_upgrade_of_a_template() {
+    let setting = Setting {
+        workflow: workflow("vsphere-hardware"),
+        approves_all: false,
+        windows: None,
+        replica: Replica::InDirectory { is_required: true },
+        ..served_update()
+    };
+    let telling = tell(setting, &[(Cue::Approval(3), Deed::Say(Verb::Cancel, 0))]);
+    telling.assert_says("upgrade-templates --reason");
+    telling.assert_says("is cancelled");
 }

@@ -218,11 +218,15 @@ impl<'a> Located<'a> {
         self.visit()?.run(self.run).ok()
     }
 
+    /// Where the run stands for this journal, if its cluster was asked.
+    pub(crate) fn standing(&self) -> Option<&RunStanding> {
+        let visited = self.elsewhere().map(|it| &it.standing);
+        visited.or(self.standing.as_ref())
+    }
+
     /// Fails for a run that has ended elsewhere. A stop on the cluster would hold the next run.
     pub(crate) fn refuse_ended(&self) -> Result<(), Failure> {
-        let standing = self.elsewhere().map(|it| &it.standing);
-        let standing = standing.or(self.standing.as_ref());
-        let ended = standing.filter(|it| it.ended_elsewhere().is_some());
+        let ended = self.standing().filter(|it| it.ended_elsewhere().is_some());
         ended.and_then(RunStanding::refusal).map_or(Ok(()), Err)
     }
 

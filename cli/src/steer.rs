@@ -4,13 +4,15 @@ use windlass_activities::fleet::Withdrawal;
 use windlass_engine::RunId;
 use windlass_engine::control::Action;
 use windlass_engine::secrets::scrub;
-use windlass_runner::RunModels;
 use windlass_runner::report::adviser::Adviser;
 use windlass_runner::report::aftermath::{Aftermath, Stop};
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::suggestion::Suggestion;
 use windlass_runner::run::unfinished::Unfinished;
-use windlass_runner::{Delivery, Failure, Rescheduled, open_pool_warning, under_way, user_request};
+use windlass_runner::{
+    Delivery, Failure, Rescheduled, RunModels, RunStanding, open_pool_warning, under_way,
+    user_request,
+};
 use windlass_workflows::fleet::{ClusterAction, ClusterOverride};
 
 use crate::app::App;
@@ -58,7 +60,12 @@ pub(crate) fn print_recorded(
 
 /// Says what a stop leaves on these runs' clusters. If that must be finished, a terminal asks first;
 /// a script goes on. Returns whether to send the stop.
-pub(crate) async fn agrees_to(app: &App, runs: &[RunId], stop: Stop) -> Result<bool, Failure> {
+pub(crate) async fn agrees_to(
+    app: &App,
+    runs: &[RunId],
+    standing: Option<&RunStanding>,
+    stop: Stop,
+) -> Result<bool, Failure> {
     let journal = app.runner.view()?;
     let mut open = journal.named(journal.open_runs()).runs;
     open.retain(|run| runs.contains(&run.run));
@@ -76,6 +83,9 @@ pub(crate) async fn agrees_to(app: &App, runs: &[RunId], stop: Stop) -> Result<b
         app.ui.notice(&format!(
             "warning: can't tell whether a runner is active: {cause}"
         ));
+    }
+    if let Some(standing) = standing {
+        models.view_from(standing);
     }
     let mut is_grave = false;
     for model in open.iter().filter_map(|run| models.get(run.run)) {

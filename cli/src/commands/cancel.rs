@@ -61,7 +61,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     } else {
         Stop::End
     };
-    if !steer::agrees_to(app, &runs, stop).await? {
+    if !steer::agrees_to(app, &runs, found.standing(), stop).await? {
         return Ok(Exit::NeedsPerson);
     }
     if let Some(reason) = args.reason.as_deref().filter(|_| args.abandon) {

@@ -8,7 +8,6 @@ use windlass_runner::RunOwner;
 use windlass_runner::report::format::count;
 use windlass_runner::report::list::{self, Item, ListEntry};
 use windlass_runner::report::printable::visible;
-use windlass_runner::run::state::RunState;
 use windlass_runner::run::unfinished::Unfinished;
 use windlass_runner::{Failure, JournalView, ReadRuns, RunModels};
 
@@ -228,10 +227,10 @@ impl RunList {
         let mut obstacles = BTreeSet::new();
         let mut unchecked = 0;
         for entry @ ListEntry { run, obstacle, .. } in &entries {
-            match entry.standing().map(|it| (it, it.summary())) {
+            match entry.standing().map(|it| (it, entry.copy_note())) {
                 Some((standing, _)) if standing.owner == RunOwner::Unknown => unchecked += 1,
-                Some((standing, Some(summary))) => {
-                    notes.push(format!("{summary}; {}", standing.next()));
+                Some((_, Some(note))) => {
+                    notes.push(note);
                     continue;
                 }
                 Some((_, None)) | None => {}
@@ -246,7 +245,7 @@ impl RunList {
             ));
         }
         notes.extend(list::needs(&entries));
-        if entries.iter().any(|it| it.state() == RunState::Interrupted) {
+        if entries.iter().any(ListEntry::awaits_resume) {
             notes.push(format!(
                 "{NEXT}`windlass resume` continues the interrupted runs"
             ));

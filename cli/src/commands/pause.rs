@@ -2,8 +2,10 @@
 
 use windlass_engine::control::Action;
 use windlass_runner::JournalView;
+use windlass_runner::report::adviser::Adviser;
 use windlass_runner::report::aftermath::Stop;
 use windlass_runner::report::format::count;
+use windlass_runner::report::suggestion::Suggestion;
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -42,7 +44,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     {
         runs.extend(fleet.open_children(false));
     }
-    if !steer::agrees_to(app, &runs, Stop::Pause).await? {
+    if !steer::agrees_to(app, &runs, found.standing(), Stop::Pause).await? {
         return Ok(Exit::NeedsPerson);
     }
     if args.children {
@@ -53,10 +55,11 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let fleet = app.runner.fleet_table(run)?;
     let unpaused = fleet.map_or(0, |fleet| fleet.open_children(false).len());
     if unpaused > 0 {
+        let state = app.runner.view()?.run(run)?.view.state;
         let text = format!(
-            "not paused, and free to disrupt: {} of its clusters; next: windlass pause {run:#} \
-             --children --reason '…'",
-            count(unpaused, "run")
+            "not paused, and free to disrupt: {} of its clusters; next: {}",
+            count(unpaused, "run"),
+            Adviser::of_own(&state).next(Suggestion::PauseChildren)
         );
         app.ui.notice(&app.hints(run).complete(&text));
     }

@@ -52,7 +52,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         }
         gate.name.clone()
     };
-    if !steer::agrees_to(app, &[run], Stop::End).await? {
+    if !steer::agrees_to(app, &[run], None, Stop::End).await? {
         return Ok(Exit::NeedsPerson);
     }
     let done = format!("gate {gate} rejected");

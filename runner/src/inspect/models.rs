@@ -11,7 +11,7 @@ use windlass_engine::{OpenRun, Record, RunId};
 use crate::connect::in_turns::in_turns;
 use crate::failure::Failure;
 use crate::journal::{JournalView, JournalWorkers, ReadRun, no_such_run};
-use crate::owner::RunStanding;
+use crate::owner::{RunOwner, RunStanding};
 use crate::report::unfinished::Alarm;
 use crate::run::kind::RunKind;
 use crate::run::model::RunModel;
@@ -85,7 +85,8 @@ impl Runner {
             Some(Err(_)) => {
                 are_stops_unknown = !model.is_driven && model.view.state.ended.is_none();
             }
-            None => {}
+            None if model.is_driven || self.is_visit => {}
+            None => Box::pin(self.compare_fleet(&mut model)).await,
         }
         let state = &model.view.state;
         // An outdated copy of a history differs from the cluster for another reason.
@@ -115,6 +116,21 @@ impl Runner {
             damage,
         })
     }
+
+    /// Only its replica shows that a fleet has gone on since the journal's backup.
+    async fn compare_fleet(&self, model: &mut RunModel) {
+        let Some(longer) = self.lost_history_of_fleet(&model.view.state).await else {
+            return;
+        };
+        let standing = RunStanding::behind(model.view.state.run, &longer);
+        // A request catches up first, so the advice must fit that state. An end is still to be copied.
+        if standing.end.is_none() {
+            for record in &longer {
+                model.apply(record);
+            }
+        }
+        model.on_standing(standing, self.clock_of_run(&model.view.state).now());
+    }
 }
 
 impl RunModels {
@@ -129,6 +145,14 @@ impl RunModels {
 
     pub fn get(&self, run: RunId) -> Option<&RunModel> {
         self.models.get(&run)
+    }
+
+    /// Tells a run's model where the run stands for the reader, who has asked its cluster.
+    pub fn view_from(&mut self, standing: &RunStanding) {
+        if let Some(model) = self.models.get_mut(&standing.run) {
+            model.is_driven |= matches!(standing.owner, RunOwner::Other { is_live: true, .. });
+            model.viewpoint.visited = Some(standing.clone());
+        }
     }
 
     /// Also knows the damage of a run that has no model.

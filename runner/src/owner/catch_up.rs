@@ -197,22 +197,44 @@ impl Runner {
         &self,
         replica: &ReplicaOptions,
     ) -> Result<(), Failure> {
+        let lost = self.lost_in_directory(replica).await?;
+        self.copy_in(lost).await
+    }
+
+    /// What catching up would make of a fleet, if its replica continues this journal's history.
+    pub(crate) async fn lost_history_of_fleet(&self, state: &OpenRun) -> Option<LongerHistory> {
+        if RunKind::of(state) != RunKind::Fleet || state.ended.is_some() {
+            return None;
+        }
+        let lost = self.lost_in_directory(&ReplicaOptions::default()).await;
+        let lost = lost.unwrap_or_else(|failure| {
+            tracing::debug!(%failure, "the fleet is not compared with its replica");
+            Vec::new()
+        });
+        let is_its = |it: &LongerHistory| it.first().is_some_and(|first| first.run == state.run);
+        lost.into_iter().find(is_its)
+    }
+
+    async fn lost_in_directory(
+        &self,
+        replica: &ReplicaOptions,
+    ) -> Result<Vec<LongerHistory>, Failure> {
         if self.is_shared() {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let dir = self.unchecked_dir()?;
         let Some((replicas, id)) = replica.directory(dir)?.zip(JournalId::read(dir)?) else {
-            return Ok(());
+            return Ok(Vec::new());
         };
         let runner = self.clone();
         let read = unblocked(move || runner.lost_events_in(&replicas.join(id.to_string())));
         match unless_hanging(read).await {
-            Ok(lost) if self.has_live_runner(&lost).await => Ok(()),
-            Ok(lost) => self.copy_in(lost).await,
+            Ok(lost) if self.has_live_runner(&lost).await => Ok(Vec::new()),
+            Ok(lost) => Ok(lost),
             // Attaching that replica reports it.
             Err(failure) => {
                 tracing::debug!(%failure, "the journal is not compared with its replica");
-                Ok(())
+                Ok(Vec::new())
             }
         }
     }

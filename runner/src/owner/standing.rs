@@ -126,6 +126,16 @@ impl RunStanding {
         }
     }
 
+    /// For a fleet, which has no lease. Its history in the replica is `longer` than this journal's.
+    pub(crate) fn behind(run: RunId, longer: &[Record]) -> Self {
+        Self {
+            owner: RunOwner::Here,
+            end: EndCause::of_history(longer),
+            copy: CopyState::Behind,
+            ..Self::unknown(run)
+        }
+    }
+
     pub const fn unknown(run: RunId) -> Self {
         Self {
             run,

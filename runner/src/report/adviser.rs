@@ -25,6 +25,8 @@ pub struct Adviser<'a> {
     can_ask: bool,
     /// The cluster's list has a cancel that the history lacks. The next command records it.
     has_listed_cancel: bool,
+    /// The advice is for the time after a pause that the history lacks.
+    expects_pause: bool,
     later_run: Option<RunId>,
 }
 
@@ -42,6 +44,7 @@ impl<'a> Adviser<'a> {
             is_journal_busy: seen.is_journal_busy || has_idle_runner,
             can_ask: is_visited && seen.has_terminal,
             has_listed_cancel: run.stops.iter().any(|stop| stop.ends(state.run)),
+            expects_pause: false,
             later_run: seen.later_run,
         }
     }
@@ -55,6 +58,7 @@ impl<'a> Adviser<'a> {
             is_journal_busy: false,
             can_ask: false,
             has_listed_cancel: false,
+            expects_pause: false,
             later_run: None,
         }
     }
@@ -72,6 +76,13 @@ impl<'a> Adviser<'a> {
             can_ask,
             ..Self::of_own(state)
         }
+    }
+
+    /// For what a person can do once their pause is recorded.
+    #[must_use]
+    pub const fn once_paused(mut self) -> Self {
+        self.expects_pause = true;
+        self
     }
 
     /// `wanted` if it works here, or else the command that leads there. `None` if there is none.
@@ -107,6 +118,7 @@ impl<'a> Adviser<'a> {
             S::CloseCopy => None,
             // These reach a run from any machine.
             S::Pause => only_if(pause.is_none() && !is_cancelling),
+            S::PauseChildren => only_if(!is_away),
             S::Cancel | S::CancelAndResume if is_held => Some(S::Recover),
             S::Cancel => only_if(!is_cancelling),
             S::CancelAndResume if is_cancelling => self.fit(S::Resume),
@@ -203,6 +215,7 @@ impl<'a> Adviser<'a> {
     /// A cancel lifts any pause but the hold after a restore.
     fn pause(&self) -> Option<PauseCause> {
         PauseCause::of_run(self.state)
+            .or(self.expects_pause.then_some(PauseCause::Person))
             .filter(|_| !self.has_listed_cancel || self.state.awaits_recovery())
     }
 

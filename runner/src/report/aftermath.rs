@@ -3,8 +3,10 @@
 use windlass_workflows::fate::Fate;
 use windlass_workflows::{is_guard, paused_pool};
 
+use crate::report::adviser::Adviser;
 use crate::report::change;
 use crate::report::format::count;
+use crate::report::suggestion::Suggestion;
 use crate::report::unfinished::{after_the_end, describe};
 use crate::run::model::RunModel;
 use crate::run::unfinished::{Course, Unfinished};
@@ -50,19 +52,21 @@ impl Aftermath {
 }
 
 fn warning(run: &RunModel, one: Unfinished<'_>, stop: Stop) -> Option<String> {
-    let id = run.view.state.run;
+    let adviser = Adviser::of(run);
     let what = describe(run, one);
     match (one.course, stop) {
         (Course::EndsByItself, Stop::End | Stop::Pause) => None,
         (Course::EndedByRunner, Stop::End | Stop::Pause) | (Course::UndoneAtTheEnd, Stop::End) => {
-            (!run.is_driven).then(|| format!("{what} It stays so until: windlass resume {id:#}"))
+            let next = adviser.next(Suggestion::MakeSafe);
+            (!run.is_driven).then(|| format!("{what} It stays so until: {next}"))
         }
         (Course::Lasts, Stop::End) | (_, Stop::Abandon) => Some(format!(
             "{what} Ending the run neither undoes nor finishes that. To finish it afterwards: {}",
             after_the_end(run, one)
         )),
         (Course::UndoneAtTheEnd | Course::Lasts, Stop::Pause) => Some(format!(
-            "{what} A pause prolongs that, until: windlass unpause {id:#}"
+            "{what} A pause prolongs that, until: {}",
+            adviser.once_paused().next(Suggestion::Unpause)
         )),
     }
 }
@@ -105,9 +109,9 @@ fn left_in_a_pause(run: &RunModel) -> Vec<String> {
         }
     }
     if held.len() > notes.len() && notes.len() == LISTED {
-        let id = run.view.state.run;
         notes.push(format!(
-            "`windlass status {id:#}` lists all {}",
+            "`{}` lists all {}",
+            Adviser::of(run).next(Suggestion::Status),
             count(held.len(), "change")
         ));
     }

@@ -13,8 +13,10 @@ use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::update::EusUpdate;
 
 use crate::owner::RunStanding;
+use crate::report::adviser::Adviser;
 use crate::report::columns::columns;
 use crate::report::format;
+use crate::report::suggestion::Suggestion;
 use crate::report::unfinished::Alarm;
 use crate::run::frozen::is_renewed;
 use crate::run::model::RunModel;
@@ -169,6 +171,21 @@ impl ListEntry<'_> {
 
     pub fn standing(&self) -> Option<&RunStanding> {
         self.model?.standing.as_ref()
+    }
+
+    /// How this journal's copy differs from the run, and what to type. `None` if it is current.
+    pub fn copy_note(&self) -> Option<String> {
+        let summary = self.standing()?.summary()?;
+        // That `resume` compares the copy, and lifts no pause.
+        let next = Adviser::of(self.model?).next(Suggestion::MakeSafe);
+        Some(format!("{summary}; next: {next}"))
+    }
+
+    /// Whether it is interrupted, and `resume` continues it.
+    pub fn awaits_resume(&self) -> bool {
+        let fitted = (self.model).and_then(|it| Adviser::of(it).fit(Suggestion::Resume));
+        self.state() == RunState::Interrupted
+            && matches!(fitted, Some(Suggestion::Resume | Suggestion::CatchUp))
     }
 
     fn is_old_copy(&self) -> bool {

@@ -65,7 +65,7 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
     }
     let mut freezes = run.stops_at(now);
     let endless = freezes.find(|stop| stop.freezes_at(now) && stop.until.is_none());
-    let lift = endless.map(|freeze| format!("windlass freeze --lift {}", freeze.id));
+    let lift = endless.map(|freeze| Adviser::of(run).next(Suggestion::LiftFreeze(&freeze.id)));
     let lift = lift.unwrap_or_default();
     let text = match (run.state_at(now), then) {
         (RunState::Ended(_) | RunState::Watching(_), _) => return None,

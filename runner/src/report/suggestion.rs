@@ -19,6 +19,8 @@ pub enum Suggestion<'a> {
     Leftovers,
     LiftFreeze(&'a str),
     Pause,
+    /// Also works for a fleet that is paused.
+    PauseChildren,
     Cancel,
     CancelAndResume,
     Abandon,
@@ -75,6 +77,7 @@ impl Suggestion<'_> {
             Self::Leftovers => "windlass leftovers".to_owned(),
             Self::LiftFreeze(id) => format!("windlass freeze --lift {}", quote(id)),
             Self::Pause => with_reason("pause", ""),
+            Self::PauseChildren => with_reason("pause", " --children"),
             Self::Cancel => plain("cancel"),
             Self::CancelAndResume => format!("{} && {}", plain("cancel"), plain("resume")),
             Self::Abandon => with_reason("cancel", " --abandon"),

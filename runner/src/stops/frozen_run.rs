@@ -30,10 +30,6 @@ impl<'a> ForgottenFreeze<'a> {
         let window = window_at_stake(&calendar_of(&run.view.state)?, freeze, now)?;
         (!run.state_at(now).stands_still()).then_some(Self { freeze, window })
     }
-
-    pub fn lift_command(&self) -> String {
-        format!("windlass freeze --lift {}", quote(&self.freeze.id))
-    }
 }
 
 impl fmt::Display for ForgottenFreeze<'_> {

@@ -164,7 +164,8 @@ impl<'a> Attention<'a> {
             return;
         };
         let run = self.watched.view.state.run;
-        let [text, next] = [forgotten.to_string(), forgotten.lift_command()];
+        let text = forgotten.to_string();
+        let next = Adviser::of(self.watched).next(Suggestion::LiftFreeze(&forgotten.freeze.id));
         self.needs.push(Need {
             key: format!("{run}{FROZEN}{}", forgotten.window.ends.as_micros()),
             notice: Notice::new(NotifyEvent::Frozen, self.watched, &text, &next),

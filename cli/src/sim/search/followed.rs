@@ -93,11 +93,11 @@ fn a_fleet_leads_to_its_paused_cluster() {
     );
 }
 
-/// Catches: the pause forks the fleet's history, and `resume` can no longer catch up. The fleet has
-/// ended since the backup, which its `status` does not know.
+/// Catches: `status` offers `pause` for a fleet that has ended since the backup.
 #[test]
-fn a_restored_fleet_catches_up_before_it_takes_a_request() {
+fn the_advice_for_a_restored_fleet_knows_its_replica() {
     let telling = Telling::of(&Story::of(83_001_058));
+    assert!(telling.findings.is_empty(), "{:#?}", telling.script);
     telling.assert_says("cp -r backup journal");
-    telling.assert_says("has already ended");
+    telling.assert_says("its copy is closed now");
 }

@@ -3,7 +3,9 @@ use windlass_cluster::lease::{Stop, StopKind};
 use windlass_engine::control::{OVERTAKEN_CHECK, RESTORE_CHECK};
 
 use super::*;
-use crate::report::scene::model;
+use crate::report::list::ListEntry;
+use crate::report::person::next_needed;
+use crate::report::scene::{model, records};
 use crate::run::recorded::{EndCause, START_HOLD};
 
 const WANTED: [Suggestion<'static>; 7] = [
@@ -191,4 +193,60 @@ fn a_later_run_takes_the_place_of_a_follow_up() {
     assert_eq!(Adviser::of(&run).next(again), "windlass start w");
     run.viewpoint.later_run = Some(RunId::from_bytes([2; 16]));
     assert_eq!(Adviser::of(&run).next(again), "windlass explain 02020202");
+}
+
+#[test]
+fn a_pause_is_lifted_only_in_the_journal_that_has_the_run() {
+    let lift = |run: &RunModel| Adviser::of(run).once_paused().next(Suggestion::Unpause);
+    assert_eq!(lift(&driven(idle(&[]))), "windlass unpause 01010101");
+    let theirs = |is_live| visited(idle(&[]), of_other(is_live), false);
+    assert_eq!(lift(&theirs(true)), "windlass explain 01010101");
+    assert!(lift(&theirs(false)).starts_with("windlass adopt --from cluster"));
+}
+
+#[test]
+fn a_list_suggests_resume_only_where_it_works() {
+    let notes = |run: RunModel| {
+        let entry = ListEntry {
+            run: &run.view.state,
+            model: Some(&run),
+            obstacle: None,
+            now: run.view.state.last_at,
+        };
+        let note = entry.copy_note().unwrap_or_default();
+        let next = note.split("; next: ").nth(1).unwrap_or("-").to_owned();
+        format!("{next}, {}", entry.awaits_resume())
+    };
+    assert_eq!(notes(idle(&[])), "-, true");
+    let theirs = copy(idle(&[]), of_other(true));
+    assert_eq!(notes(theirs), "windlass explain 01010101, false");
+    let ended = RunStanding {
+        end: Some(EndCause::Completed),
+        ..of_other(false)
+    };
+    let closes = notes(copy(idle(&[]), ended));
+    assert_eq!(closes, "windlass resume 01010101, false");
+}
+
+#[test]
+fn the_lift_under_needs_you_can_be_pasted() {
+    let mut run = driven(idle(&[]));
+    run.stops.push(Stop {
+        id: "year end".to_owned(),
+        kind: StopKind::Freeze,
+        ..Stop::default()
+    });
+    let needed = next_needed(&run, run.view.state.last_at).unwrap();
+    assert!(needed.ends_with("freeze --lift 'year end'"), "{needed}");
+}
+
+#[test]
+fn a_fleet_that_is_behind_its_replica_catches_up_or_is_closed() {
+    let behind = |events: &[Value]| {
+        let longer = records("w", &json!({}), events);
+        copy(idle(&[]), RunStanding::behind(longer[0].run, &longer))
+    };
+    let ended = behind(&[json!({"RunFailed": {"error": "no"}})]);
+    assert_eq!(answers(&ended), ["CloseCopy"; 7].join(" "));
+    assert!(answers(&behind(&[])).starts_with("= = CatchUp"));
 }

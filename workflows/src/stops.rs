@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::lease::Stop;
+use windlass_engine::Event;
+
+use crate::patch::Patch;
 
 /// The signal that carries [`Freezes`]. The runner sends it whenever they change.
 pub const STOPS_SIGNAL: &str = "cluster-freezes";
@@ -13,4 +16,9 @@ pub struct Freezes {
     /// The uid of the lease that has them.
     pub lease: String,
     pub freezes: Vec<Stop>,
+}
+
+/// Whether this event says that the run finishes half-done work. No freeze holds it from then on.
+pub fn marks_finishing(event: &Event) -> bool {
+    matches!(event, Event::PatchMarked { patch, .. } if patch == Patch::FinishingPassesFreezes.id())
 }

@@ -149,7 +149,8 @@ async fn confirm_and_start(app: &App, args: &Args, proposed: ProposedRun) -> Out
     );
     app.ui.page(&shown);
     let now = starter.planner().now();
-    if let Some(options) = way_past(prepared.freezes.iter().filter(|it| it.freezes_at(now))) {
+    let in_force = prepared.freezes.iter().filter(|it| it.freezes_at(now));
+    if let Some(options) = way_past(in_force).filter(|_| !prepared.is_finishing) {
         app.ui.notice(&format!(
             "the cluster is frozen; if this work can't wait, start it with {options}"
         ));

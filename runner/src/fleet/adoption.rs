@@ -224,6 +224,7 @@ impl Runner {
             revision: state.revision,
             overrules: Vec::new(),
             freezes: Vec::new(),
+            is_finishing: false,
             despite_freezes: Vec::new(),
         }))
     }

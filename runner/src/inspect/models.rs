@@ -76,7 +76,7 @@ impl Runner {
             Some(Ok(look)) => {
                 if model.view.state.ended.is_none() {
                     let word = RunWord::of(run, &look.history);
-                    model.stops = word.other_stops(&look.lease.stops(), look.cluster.time());
+                    model.on_stops(word.other_stops(&look.lease.stops(), look.cluster.time()));
                 }
                 if !self.is_visit {
                     model.on_standing(look.standing, self.clock_of_run(&model.view.state).now());

@@ -286,6 +286,7 @@ pub(super) async fn plan_with_checks(
         revision: registry.revision(workflow).unwrap_or(1),
         overrules: Vec::new(),
         freezes: Vec::new(),
+        is_finishing: draft.finishes_earlier_work(),
         despite_freezes: Vec::new(),
     };
     planner.add_stops(&mut prepared).await;

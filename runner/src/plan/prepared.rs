@@ -18,8 +18,10 @@ pub struct PreparedRun {
     pub revision: u32,
     /// The cluster's cancels, rejections and rollbacks of this work. To start it overrules them.
     pub overrules: Vec<Stop>,
-    /// The cluster's freezes that hold it.
+    /// The cluster's freezes, except those that a person has named.
     pub freezes: Vec<Stop>,
+    /// It finishes half-done work, so none of them holds it.
+    pub is_finishing: bool,
     /// See [`Self::pass_freezes`].
     pub despite_freezes: Vec<Stop>,
 }

@@ -35,7 +35,7 @@ impl Planner {
         for stop in stops {
             let what = describe(&stop);
             if stop.kind == StopKind::Freeze {
-                warnings.push(freeze_warning(&stop));
+                warnings.push(freeze_warning(&stop, prepared.is_finishing));
                 prepared.freezes.push(stop);
             } else if stop.holds_goal(&goal) {
                 warnings.push(format!("stop: {what}; to start overrules that"));
@@ -67,7 +67,7 @@ impl PreparedRun {
             };
             let freeze = self.freezes.remove(place);
             let plan = &mut self.plan;
-            let held = freeze_warning(&freeze);
+            let held = freeze_warning(&freeze, self.is_finishing);
             plan.warnings.retain(|warning| *warning != held);
             let what = describe(&freeze);
             let warning = format!("stop: {what}; this run goes on in spite of it");
@@ -85,9 +85,11 @@ impl PreparedRun {
     }
 }
 
-fn freeze_warning(freeze: &Stop) -> String {
-    format!(
-        "stop: {}; nothing disruptive begins in that time, and the dates of this plan leave it out",
-        describe(freeze)
-    )
+fn freeze_warning(freeze: &Stop, is_finishing: bool) -> String {
+    let effect = if is_finishing {
+        "this run finishes half-done work, so it goes on in spite of it"
+    } else {
+        "nothing disruptive begins in that time, and the dates of this plan leave it out"
+    };
+    format!("stop: {}; {effect}", describe(freeze))
 }

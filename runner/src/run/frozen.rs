@@ -50,3 +50,39 @@ impl<'a> Situation<'a> {
         freeze.since.map_or(self.now, Timestamp::from).max(self.now)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use windlass_engine::view::RunView;
+    use windlass_workflows::stops::STOPS_SIGNAL;
+
+    use super::*;
+    use crate::report::scene;
+    use crate::run::model::RunModel;
+
+    #[test]
+    fn a_run_that_finishes_half_done_work_is_not_frozen() {
+        let freeze = Stop {
+            kind: StopKind::Freeze,
+            ..Stop::default()
+        };
+        let told = json!({"SignalReceived": {"signal": STOPS_SIGNAL, "by": "windlass",
+            "payload": {"lease": "a", "freezes": [freeze]}}});
+        let marker = |patch: &str| json!({"PatchMarked": {"command": 0, "patch": patch}});
+        let finishing = marker("finishing-passes-freezes");
+        for (events, is_frozen) in [
+            ([told.clone(), marker("interference")], true),
+            ([told.clone(), finishing.clone()], false),
+            ([finishing, told], false),
+        ] {
+            let records = scene::records("ovn-central-add", &json!({}), &events);
+            let mut run = RunModel::new(RunView::begin(&records[0]).unwrap());
+            for record in &records {
+                run.apply(record);
+            }
+            let found = run.at(run.view.state.last_at).freeze();
+            assert_eq!(found.is_some(), is_frozen, "{events:?}");
+        }
+    }
+}

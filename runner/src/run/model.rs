@@ -9,7 +9,7 @@ use windlass_activities::overtaken::OVERTAKEN;
 use windlass_activities::preflight::{Preflight, table};
 use windlass_activities::recorder::{ClusterChanges, Hold};
 use windlass_activities::update::watch::WatchLog;
-use windlass_cluster::lease::Stop;
+use windlass_cluster::lease::{Stop, StopKind};
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
 use windlass_engine::{
     CommandId, Event, Observation, OpenCommand, Progress, Record, RunId, Timestamp,
@@ -17,6 +17,7 @@ use windlass_engine::{
 use windlass_workflows::fate::Harm;
 use windlass_workflows::fleet::{FleetHistory, MemberProgress};
 use windlass_workflows::login::LoginEnd;
+use windlass_workflows::stops::marks_finishing;
 use windlass_workflows::{PlacedStep, PlannedStep, WINDOW_SIGNAL};
 
 use crate::approval::FirstApproval;
@@ -59,6 +60,8 @@ pub struct RunModel {
     pub alerts: Vec<AlertNote>,
     /// The cluster's stops that bear on it, beyond its own pause or cancel.
     pub stops: Vec<Stop>,
+    /// It finishes half-done work, so no freeze bears on it.
+    pub(crate) passes_freezes: bool,
     /// When its last runner's login ends, if that is near.
     pub login_end: Option<Timestamp>,
     /// When it last got a new login or runner. `None` from an adoption until it has one.
@@ -140,6 +143,7 @@ impl RunModel {
             interference: Vec::new(),
             alerts: Vec::new(),
             stops: Vec::new(),
+            passes_freezes: false,
             login_end: None,
             login_since: None,
             alerts_in_plan: None,
@@ -214,7 +218,10 @@ impl RunModel {
             fleet.apply(record);
         }
         if let Some(told) = Told::of(&record.event) {
-            self.stops = told.stops().cloned().collect();
+            self.on_stops(told.stops().cloned().collect());
+        } else if marks_finishing(&record.event) {
+            self.passes_freezes = true;
+            self.on_stops(self.stops.clone());
         }
         self.follow_login(record);
         self.consent.apply(record);
@@ -239,6 +246,11 @@ impl RunModel {
         let runs = |step: &StepView| matches!(step.state, StepState::Running | StepState::InDoubt);
         progress.retain(|progress| view.step(progress.command).is_some_and(runs));
         true
+    }
+
+    pub(crate) fn on_stops(&mut self, mut stops: Vec<Stop>) {
+        stops.retain(|stop| !self.passes_freezes || stop.kind != StopKind::Freeze);
+        self.stops = stops;
     }
 
     fn follow_login(&mut self, record: &Record) {

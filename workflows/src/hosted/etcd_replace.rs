@@ -80,8 +80,7 @@ async fn hosted_etcd_replace(
         .relying_on(&[Rank::HostedPause], || member.pause_operator());
 
     let first = member.check().await?;
-    let claim = first.member(name).and_then(|it| it.claim.as_ref());
-    if claim.is_some_and(|claim| claim.terminating) {
+    if is_half_replaced(&first, name) {
         run.finish_earlier_work();
     }
     run.settings
@@ -117,6 +116,11 @@ async fn hosted_etcd_replace(
     result.follow_up.extend(member.resume_operator().await?);
     result.follow_up.push(copy);
     Ok(result)
+}
+
+pub(crate) fn is_half_replaced(status: &EtcdStatus, member: &str) -> bool {
+    let claim = status.member(member).and_then(|it| it.claim.as_ref());
+    claim.is_some_and(|claim| claim.terminating)
 }
 
 struct Member<'a> {

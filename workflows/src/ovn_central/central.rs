@@ -299,12 +299,16 @@ impl<'a> Central<'a> {
     }
 }
 
-/// Whether a database lacks the member that leaves, or the one that joins makes up for a removal.
-fn is_half_changed(found: &CentralReport) -> bool {
-    match &found.leaving {
-        Some(old) => old.servers.len() < Database::BOTH.len(),
-        None => found.central.node_ips.len().is_multiple_of(2),
-    }
+/// Whether a database lacks the member that leaves, or the one that joins is the third.
+pub(crate) fn is_half_changed(found: &CentralReport) -> bool {
+    let listings = found.leaving.as_ref().map(|old| old.servers.len());
+    is_half_way(listings, found.central.node_ips.len())
+}
+
+/// `listings` says how many databases have the member that leaves. Two members survive no failure.
+/// Four do, and nothing shows whether they are what is left of five.
+fn is_half_way(listings: Option<usize>, members: usize) -> bool {
+    listings.map_or(members == 2, |listings| listings < Database::BOTH.len())
 }
 
 /// Also stops at any difference from the plan.
@@ -339,4 +343,26 @@ async fn refuse_blockers(
         "ovn-central has changed since the plan: {}; plan again",
         moved.join("; ")
     )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_begun_removal_or_a_third_member_passes_a_freeze() {
+        for (listings, members, expect) in [
+            (None, 1, false),
+            (None, 2, true),
+            (None, 3, false),
+            (None, 4, false),
+            (Some(2), 2, false),
+            (Some(2), 3, false),
+            (Some(1), 3, true),
+            (Some(0), 3, true),
+        ] {
+            let passes = is_half_way(listings, members);
+            assert_eq!(passes, expect, "{listings:?} {members}");
+        }
+    }
 }

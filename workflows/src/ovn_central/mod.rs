@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use add::OVN_CENTRAL_ADD;
 pub use add::{OvnCentralAdd, ovn_central_add};
+pub(crate) use central::is_half_changed;
 pub(crate) use remove::OVN_CENTRAL_REMOVE;
 pub use remove::{OvnCentralRemove, ovn_central_remove};
 pub(crate) use replace::OVN_CENTRAL_REPLACE;

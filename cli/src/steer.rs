@@ -145,7 +145,7 @@ pub(crate) async fn to_fleet(
 ) -> Outcome {
     let children = fleet.withdrawn_by(&what);
     let ids: Vec<RunId> = children.iter().map(|(_, child)| *child).collect();
-    if !agrees_to(app, &ids, Stop::End).await? {
+    if !agrees_to(app, &ids, None, Stop::End).await? {
         return Ok(Exit::NeedsPerson);
     }
     let clock = app.clock();

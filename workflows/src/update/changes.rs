@@ -112,12 +112,13 @@ impl Changes {
             return;
         }
         let pools = waves.iter().flat_map(|wave| [&wave.pool, &wave.source]);
-        let reopened: Vec<PoolName> = pools.cloned().collect();
-        self.endings().reopened.clone_from(&reopened);
+        self.endings().reopened = pools.cloned().collect();
+        // An early end may leave a wave with its nodes, so only its source is opened then.
+        let sources: Vec<PoolName> = waves.iter().map(|wave| wave.source.clone()).collect();
         run.on_end(KEEP_PAUSED, Rank::NewPools, |run| async move {
             for key in run.pending(Rank::Pool) {
                 let pool = paused_pool(&key).map(PoolName::new);
-                if let Some(pool) = pool.filter(|pool| !reopened.contains(pool)) {
+                if let Some(pool) = pool.filter(|pool| !sources.contains(pool)) {
                     settle(&run, &pool, PoolEnding::Keep, None).await?;
                 }
             }

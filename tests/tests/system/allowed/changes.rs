@@ -277,3 +277,27 @@ fn a_canary_goes_first_and_its_source_stays_paused() {
         assert_kept(&cluster);
     });
 }
+
+/// Catches: the wave's pool is unpaused at the end, and takes the next change at once.
+#[test]
+fn a_wave_that_outlasts_a_cancel_stays_paused() {
+    on_paused_time(async {
+        let cluster = cluster("worker=3", "4.18.4").await;
+        let sim = &cluster.sim;
+        let mut input = input(false);
+        let spec = windlass_activities::update::canary::CanarySpec::from_flag("scout=worker-2");
+        input["terms"]["canary"] = json!(spec.unwrap());
+        input["terms"]["keep_paused"] = json!(true);
+        apply(sim, "99-worker-audit", argument("audit=1")).await;
+        let gates = ["release-pool-workerpool-scout".to_owned()];
+        cluster.run(&input, &gates).await;
+        cluster.assert_at_gate(GATE);
+        cluster.send(Action::Cancel).unwrap().unwrap();
+        cluster.resume(None).await.unwrap();
+        assert!(paused_pools(sim.store())["workerpool-scout"]);
+
+        delete(sim, "99-worker-audit").await;
+        sim.clock().sleep(MINUTE * 30).await;
+        assert_eq!(rebooted_workers(sim), ["worker-2"]);
+    });
+}

@@ -19,6 +19,7 @@ use windlass_activities::release::Release;
 use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::path::ResolvePath;
 use windlass_activities::update::target::ResolveTarget;
+use windlass_activities::update::waiting_change::WaitingChange;
 use windlass_activities::windows::{FindWindow, Window};
 use windlass_engine::Timestamp;
 use windlass_workflows::plan::Draft;
@@ -38,6 +39,8 @@ pub(super) struct KnownSoFar<'a> {
     /// That of the control plane, in an update.
     pub(super) release: Option<Release>,
     pub(super) hops_done: usize,
+    /// What `--to current` rolls.
+    pub(super) changes: Vec<WaitingChange>,
     /// Whether the releases come from a channel.
     pub(super) has_offers: bool,
     pub(super) has_rounds: bool,
@@ -63,6 +66,7 @@ impl<'a> KnownSoFar<'a> {
             needs: draft.hop_needs(),
             release: None,
             hops_done: 0,
+            changes: Vec::new(),
             has_offers: false,
             has_rounds: false,
             leaves_sdn: false,
@@ -84,6 +88,7 @@ impl<'a> KnownSoFar<'a> {
             self.release = Some(path.from);
         } else if let Some(target) = call.output::<ResolveTarget>() {
             self.release = Some(target.from);
+            self.changes = target.changes.unwrap_or_default();
         } else if let Some(updated) = call.output::<AwaitControlPlane>() {
             self.release = Some(updated.release);
             self.hops_done += 1;

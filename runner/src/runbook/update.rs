@@ -21,6 +21,7 @@ use windlass_activities::release::{Minor, Release};
 use windlass_activities::update::control_plane::{AwaitControlPlane, RequestUpdate};
 use windlass_activities::update::path::{ResolveHop, ResolvePath};
 use windlass_activities::update::target::{CheckRisks, ResolveTarget, SetUpstream};
+use windlass_activities::update::waiting_change::WaitingChange;
 use windlass_cluster::PoolName;
 use windlass_engine::secrets::scrub;
 
@@ -266,7 +267,7 @@ fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
     if let Some(FindRollout { pool, .. }) = call.input() {
         return Some(RunbookStep::run([
             sh!("await rendered {}", pool),
-            sh!("keep target-{0} target_of {0}", pool),
+            keep_target(&pool, &known.changes),
         ]));
     }
     if let Some(AwaitRound { seen, .. }) = call.input() {
@@ -287,6 +288,15 @@ fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
         sh!("fi"),
     ]);
     Some(step.back("at any time", pause(&pool)?))
+}
+
+/// Notes the target that the pool's gate covers. The gate names a change as it was when the script
+/// was printed, so any other asks again.
+fn keep_target(pool: &PoolName, changes: &[WaitingChange]) -> String {
+    match changes.iter().find(|change| change.pool == *pool) {
+        Some(change) => sh!("keep target-{} echo {}", pool, change.target),
+        None => sh!("keep target-{0} target_of {0}", pool),
+    }
 }
 
 /// How long the plan expects the rollout of a whole pool to take.
@@ -329,4 +339,24 @@ pub(super) fn rounds(seen: &PoolProgress, known: &KnownSoFar<'_>) -> Vec<Runbook
         });
     }
     steps
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gate_covers_only_the_change_that_it_names() {
+        let change = json!({
+            "pool": "worker", "target": "rendered-worker-a", "nodes": 2, "waiting": 2,
+            "reboots": 2, "may_drain": false, "sources": [], "what": [], "is_unread": false,
+        });
+        let changes: [WaitingChange; 1] = [serde_json::from_value(change).unwrap()];
+        for (pool, expected) in [
+            ("worker", "keep target-worker echo rendered-worker-a"),
+            ("infra", "keep target-infra target_of infra"),
+        ] {
+            assert_eq!(keep_target(&PoolName::new(pool), &changes), expected);
+        }
+    }
 }

@@ -109,7 +109,7 @@ impl MemberPlan {
 
     /// Of a plan of an earlier build only the digest is known, so any difference makes it all new.
     fn news(&self, now: &PreparedRun) -> Vec<String> {
-        let mut lines = self.scope.news(&now.plan.scope);
+        let mut lines = now.plan.news_since(&self.scope);
         if self.scope.is_empty() {
             if now.plan.is_approved_by(&self.digest) {
                 return Vec::new();

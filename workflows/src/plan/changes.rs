@@ -12,6 +12,7 @@ use windlass_engine::Timestamp;
 
 use super::Plan;
 use super::predicted::results;
+use super::scope::PlanScope;
 use super::sources::{PlanSources, activities};
 use crate::update::ClusterUpdate;
 use crate::update::settings::UpdateSettings;
@@ -29,6 +30,18 @@ impl Plan {
             |label: &str| self.workflow == CLUSTER_UPDATE && [RELEASE, CHANGES].contains(&label);
         let named = facts.filter(|(label, _)| is_named(label));
         named.map(|(_, text)| text.to_owned()).collect()
+    }
+
+    /// What the `approved` scope does not cover. Its lines have only hashes for the changes, so
+    /// their names come first.
+    pub fn news_since(&self, approved: &PlanScope) -> Vec<String> {
+        let news = approved.news(&self.scope);
+        if news.is_empty() {
+            return news;
+        }
+        let changes = self.waiting_changes().into_iter();
+        let named = changes.map(|change| format!("+ {change}"));
+        named.chain(news).collect()
     }
 }
 
@@ -149,6 +162,23 @@ mod tests {
             "worker: MachineConfig 99-a: file /a; 2 nodes reboot",
         ];
         assert_eq!(lines, expected);
+    }
+
+    #[test]
+    fn news_name_the_changes() {
+        let scope = |line: &str| PlanScope {
+            lines: vec![line.to_owned()],
+            ..PlanScope::default()
+        };
+        let plan = Plan {
+            workflow: CLUSTER_UPDATE.to_owned(),
+            facts: vec!["changes: worker: file /a".to_owned()],
+            scope: scope("new"),
+            ..Plan::default()
+        };
+        assert_eq!(plan.news_since(&scope("new")), [""; 0]);
+        let news = plan.news_since(&scope("old"));
+        assert_eq!(news, ["+ worker: file /a", "+ new", "- old"]);
     }
 
     #[test]

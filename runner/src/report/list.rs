@@ -10,6 +10,8 @@ use windlass_engine::{OpenCommand, OpenRun, ParkReason, RunId, Timestamp};
 use windlass_workflows::WINDOW_SIGNAL;
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
 use windlass_workflows::hosted::hosted_cluster;
+use windlass_workflows::login::LOGIN_SIGNAL;
+use windlass_workflows::stops::STOPS_SIGNAL;
 use windlass_workflows::update::EusUpdate;
 
 use crate::owner::RunStanding;
@@ -220,6 +222,10 @@ pub fn to_release(run: &OpenRun) -> String {
         return format!(" to {exact}");
     }
     let input = run.input.to_value();
+    // The cluster has its planned release already.
+    if input["wanted"] == "current" {
+        return " to current".to_owned();
+    }
     let targets = [
         &input["target"],
         &input["planned"]["release"]["version"],
@@ -241,8 +247,9 @@ pub fn step_in(view: &RunView) -> Option<String> {
 pub fn step(run: &OpenRun) -> Option<String> {
     let is_window =
         |it: &OpenCommand| matches!(it, OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL);
+    let may_be_renewed = run.has_unread_signal(STOPS_SIGNAL) || run.has_unread_signal(LOGIN_SIGNAL);
     describe_step(run, |due_at| {
-        if run.open.values().any(is_window) {
+        if !may_be_renewed || run.open.values().any(is_window) {
             wait_until(due_at)
         } else {
             "wait for a freeze or a timer to end".to_owned()
@@ -414,6 +421,27 @@ mod tests {
 
     use super::*;
     use crate::report::scene;
+
+    #[test]
+    fn a_timer_has_its_end_unless_it_may_be_that_of_a_freeze() {
+        let events = [
+            json!({"TimerStarted": {"command": 0, "due_at": scene::minute(60), "site": "a.rs:1"}}),
+            json!({"SignalReceived": {"signal": STOPS_SIGNAL, "by": "windlass", "payload": {}}}),
+        ];
+        let records = scene::records("eus-update", &json!({}), &events);
+        let after = |count: usize| step(&OpenRun::fold(&records[..count]).unwrap()).unwrap();
+        assert!(after(2).starts_with("wait until "));
+        assert_eq!(after(3), "wait for a freeze or a timer to end");
+    }
+
+    #[test]
+    fn a_run_without_a_hop_names_no_release() {
+        for (wanted, expected) in [("newest", " to 4.16.25"), ("current", " to current")] {
+            let input = json!({"wanted": wanted, "planned": {"release": {"version": "4.16.25"}}});
+            let records = scene::records("cluster-update", &input, &[]);
+            assert_eq!(to_release(&OpenRun::fold(&records).unwrap()), expected);
+        }
+    }
 
     #[test]
     fn a_paused_run_does_not_wait_for_its_timer() {

@@ -6,6 +6,7 @@ use windlass_engine::{Event, Record, Timestamp};
 
 use crate::local_time;
 use crate::report::format::one_line;
+use crate::run::recorded::is_windlass;
 
 /// The history has the rest.
 const SHOWN: usize = 400;
@@ -18,11 +19,12 @@ pub struct Note {
 }
 
 impl Note {
+    /// `None` also for a note of windlass, which would hide the last one of a person.
     pub fn of(record: &Record) -> Option<Self> {
         let Event::NoteAdded { by, text } = &record.event else {
             return None;
         };
-        Some(Self {
+        (!is_windlass(by)).then(|| Self {
             by: by.clone(),
             text: text.clone(),
             at: record.at,

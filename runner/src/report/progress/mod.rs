@@ -1,6 +1,7 @@
 //! How far a run has got on its cluster, in releases, nodes and members. It needs only the history.
 
 mod central;
+mod hosted;
 mod migration;
 mod part;
 #[cfg(test)]
@@ -12,7 +13,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use windlass_engine::view::{StepKind, StepView};
 use windlass_engine::{RunEnd, Timestamp};
-use windlass_workflows::{CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN};
+use windlass_workflows::{
+    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN,
+};
 
 use crate::report::format;
 use crate::report::list::{subject, to_release};
@@ -43,6 +46,8 @@ impl ClusterProgress {
         let state = &run.view.state;
         let parts = if is_update(run) {
             update::parts(run, now)
+        } else if state.workflow == HOSTED_UPDATE {
+            hosted::parts(run, now)
         } else if [SDN_TO_OVN, OVN_TO_SDN, KURYR_TO_OVN].contains(&state.workflow.as_str()) {
             migration::parts(run)
         } else {

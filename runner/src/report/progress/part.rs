@@ -33,7 +33,7 @@ pub struct PartProgress {
     pub under_way: usize,
     /// 0 if nothing is counted.
     pub total: usize,
-    /// What stands in place of a count: the control plane's release, or a member's address.
+    /// What stands in place of a count: a release, or a member's address.
     pub value: Option<String>,
     /// The time that a pool which is updating still needs.
     pub left: Option<Duration>,

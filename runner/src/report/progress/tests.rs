@@ -1,5 +1,10 @@
 use serde_json::{Value, json};
-use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::card::{ClusterActivity as _, Spread};
+use windlass_activities::hosted::pools::AwaitNodePool;
+use windlass_activities::hosted::update::{
+    AwaitHostedControlPlane, CheckHostedUpdate, RequestHostedRelease, RequestPoolRelease,
+    WithdrawHostedRelease,
+};
 use windlass_activities::openshift::pool::{AwaitPool, PoolState};
 use windlass_activities::openshift::round::{AwaitRound, PoolProgress};
 use windlass_activities::recorder::ClusterChanges;
@@ -121,6 +126,90 @@ fn a_pool_that_rolls_as_a_whole_is_counted_from_its_recorded_nodes() {
         rows(&run)[1],
         "pool worker updating 1 of 500 nodes 1 under way"
     );
+}
+
+#[test]
+fn a_paused_pool_without_a_change_waits_for_nothing() {
+    let pool = |name: &str| PoolState {
+        nodes: 2,
+        ..PoolState::unseen(&PoolName::new(name), true)
+    };
+    let events = [
+        step(0, "list-pools", &json!({})),
+        done(0, &json!([pool("infra"), pool("worker")])),
+    ];
+    let mut run = scene::model("cluster-update", &json!({}), &events);
+    let rounds = "follow the nodes of pool infra, round by round";
+    run.planned = vec![scene::planned(rounds, 10)];
+    assert_eq!(
+        rows(&run),
+        [
+            "pool infra pending 0 of 2 nodes",
+            "pool worker updated 2 of 2 nodes"
+        ]
+    );
+}
+
+#[test]
+fn a_hosted_update_has_the_release_of_each_part() {
+    let (old, new) = (
+        &release("4.16.21")["release"],
+        &release("4.17.12")["release"],
+    );
+    let (cluster, expected) = (json!({"name": "clusters/lab"}), Spread::ZERO);
+    let pool = json!({"name": "a", "image": "", "version": "4.16.21", "nodes": 2,
+        "style": "on_delete", "platform": "AWS"});
+    let found = json!({"findings": {}, "image": "", "pools": [pool],
+        "path": {"from": old, "hops": [new], "source": ""}, "left_behind": [], "with_api": true,
+        "single_replica": false});
+    let change = |pool: Value| json!({"cluster": cluster, "pool": pool, "from": "", "to": new});
+    let hop = json!({"cluster": cluster, "release": new, "with_api": true, "expected": expected});
+    let rollout = json!({"cluster": cluster, "pool": "a", "goal": {"updated": new},
+        "with_api": true, "expected": expected});
+    let history = [
+        (CheckHostedUpdate::NAME, json!({}), found),
+        (RequestHostedRelease::NAME, change(Value::Null), json!("")),
+        (AwaitHostedControlPlane::NAME, hop, json!("")),
+        (RequestPoolRelease::NAME, change(json!("a")), json!("")),
+        (
+            WithdrawHostedRelease::NAME,
+            change(json!("a")),
+            json!("withdrawn"),
+        ),
+        (AwaitNodePool::NAME, rollout, json!("")),
+    ];
+    let mut events = Vec::new();
+    for (command, (name, input, output)) in (0..).zip(&history) {
+        events.extend([step(command, name.as_str(), input), done(command, output)]);
+    }
+    let (before, during, after) = (
+        "pending 4.16.21",
+        "updating 4.16.21 to 4.17.12",
+        "updated 4.17.12",
+    );
+    for (count, control_plane, pool) in [
+        (3, before, before),
+        (4, during, before),
+        (6, after, before),
+        (8, after, during),
+        (10, after, before),
+        (11, after, during),
+        (12, after, after),
+    ] {
+        let run = scene::model("hosted-update", &json!({}), &events[..count]);
+        let expected = [
+            format!("control plane {control_plane}"),
+            format!("pool a {pool}"),
+        ];
+        assert_eq!(rows(&run), expected, "after {count} events");
+    }
+}
+
+#[test]
+fn a_note_of_windlass_leaves_that_of_a_person_in_view() {
+    let note = |by: &str| json!({"NoteAdded": {"by": by, "text": "hello"}});
+    let run = after_hop(&[note("ben"), note("windlass")]);
+    assert_eq!(run.note.unwrap().by, "ben");
 }
 
 #[test]

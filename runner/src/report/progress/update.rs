@@ -77,6 +77,8 @@ struct PoolCourse {
     nodes: usize,
     /// The nodes that are updated, and those under way.
     counts: (usize, usize),
+    /// Whether the plan rolls it.
+    is_planned: bool,
     /// Whether its own steps have begun. They know more than a list of all pools.
     is_reached: bool,
     has_open_step: bool,
@@ -96,6 +98,7 @@ impl PoolCourses {
                 name: name.to_owned(),
                 nodes: 0,
                 counts: (0, 0),
+                is_planned: false,
                 is_reached: false,
                 has_open_step: false,
                 released_at: None,
@@ -117,9 +120,11 @@ impl PoolCourses {
                 continue;
             }
             pool.nodes = state.nodes as usize;
+            // Nodes that have joined a paused pool may lack the configuration that its status names.
+            let is_held = state.paused && pool.is_planned;
             pool.counts.0 = match state.updated {
                 _ if !is_at_target => 0,
-                _ if !state.paused && state.target == state.rolled_out => pool.nodes,
+                _ if !is_held && state.target == state.rolled_out => pool.nodes,
                 updated => updated.map_or(0, |it| it.get() as usize),
             };
         }
@@ -166,7 +171,9 @@ impl PoolCourses {
 fn pools(run: &RunModel, now: Timestamp) -> Vec<PartProgress> {
     let mut pools = PoolCourses::default();
     for name in run.planned.iter().filter_map(PlannedStep::rolled_pool) {
-        pools.entry(name).nodes = run.planned_pools.get(name).copied().unwrap_or_default();
+        let pool = pools.entry(name);
+        pool.is_planned = true;
+        pool.nodes = run.planned_pools.get(name).copied().unwrap_or_default();
     }
     let is_at_target = has_no_hop(run);
     for step in &run.view.steps {

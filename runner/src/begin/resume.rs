@@ -55,7 +55,8 @@ pub enum Resumed {
     HandedOver(RunId),
     /// All of these runs are paused or parked.
     Suspended(Vec<OpenRun>),
-    /// The runs that could continue now belong to other journals, or other workers drive them.
+    /// The runs that could continue now belong to other journals, other workers drive them, or they
+    /// have ended since the journal's backup.
     AdoptedElsewhere,
 }
 
@@ -85,6 +86,11 @@ impl Runner {
     ) -> RunnerFuture<'a, Resumed> {
         Box::pin(async move {
             let journal = self.view()?;
+            let is_open = |run: &RunId| journal.state(*run).is_some_and(|it| it.ended.is_none());
+            let named = options.run.as_ref().filter(|_| !self.is_shared());
+            let open_copy = named
+                .and_then(|it| journal.resolve(it).ok())
+                .filter(is_open);
             self.update_from_replica(&options.replica).await?;
             self.hold_restored().await?;
             // The run may have been started after the journal's backup.
@@ -98,6 +104,10 @@ impl Runner {
                 None if options.override_window => Some(self.selection(access).await?.only_open()?),
                 None => None,
             };
+            // Catching up has closed the copy, which was all there was to do.
+            if open_copy.is_some_and(|run| only == Some(run) && !is_open(&run)) {
+                return Ok(Resumed::AdoptedElsewhere);
+            }
             let resumption = Resumption {
                 runner: self,
                 access,

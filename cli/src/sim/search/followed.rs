@@ -93,11 +93,12 @@ fn a_fleet_leads_to_its_paused_cluster() {
     );
 }
 
-/// Catches: `status` offers `pause` for a fleet that has ended since the backup.
+/// Catches: `status` offers `pause` for a fleet that has ended since the backup. Or `resume` closes
+/// the copy, and then fails because the run has ended.
 #[test]
 fn the_advice_for_a_restored_fleet_knows_its_replica() {
     let telling = Telling::of(&Story::of(83_001_058));
     assert!(telling.findings.is_empty(), "{:#?}", telling.script);
     telling.assert_says("cp -r backup journal");
-    telling.assert_says("its copy is closed now");
+    telling.assert_says("$ windlass resume");
 }

@@ -1,15 +1,20 @@
-//! The checks that runs on a hosted cluster share with the updates: webhooks, the clock, and
-//! the hosted cluster's own workloads. Also those that they share with each other.
+//! The checks that runs on a hosted cluster share with the updates: GitOps tools, webhooks, the
+//! clock, and the hosted cluster's own workloads. Also those that they share with each other.
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_cluster::views::hosted::HostedCluster;
+use windlass_cluster::views::View as _;
+use windlass_cluster::views::hosted::{HostedCluster, NodePool};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card};
+use windlass_common::lasting::{LastingWrite, WriteTarget};
 use windlass_common::rbac::{Permission, within};
 use windlass_common::release::Minor;
 use windlass_engine::{ActivityContext, ActivityError, FailureKind};
-use windlass_openshift::preflight::{CheckFindings, OptionalRead, PlanFindings, rbac, shared};
+use windlass_openshift::preflight::{
+    CheckFindings, OptionalRead, PlanFindings, rbac, reconcilers, shared,
+};
 
+use crate::backup::kinds::manifests;
 use crate::config::ConfigWork;
 use crate::guest::connect;
 use crate::rbac::{GET_HOSTED, HOSTED_API, LIST_NODE_POOLS};
@@ -60,8 +65,7 @@ impl ClusterActivity for FindHostedInterference {
         format!("check what else could interfere with {}", self.cluster)
     }
 
-    /// Workflows that use the hosted API grant it for their own checks. The plan lists the node
-    /// pools, to find their owners.
+    /// Workflows that use the hosted API grant it for their own checks.
     fn permissions() -> Vec<Permission> {
         let operator = within(OPERATOR_NAMESPACE, "get", "apps", "deployments").named("operator");
         [
@@ -78,6 +82,7 @@ impl ClusterActivity for FindHostedInterference {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PlanFindings, ActivityError> {
         let management = self.cluster.management(cx.world()).await?;
         let mut checks = shared::clock(cx.world());
+        checks.extend(reconcilers::blocker(&management, &self.deletions()).await?);
         let (makes_pods, inside) = match &self.change {
             HostedChange::Update {
                 hops,
@@ -123,6 +128,30 @@ impl ClusterActivity for FindHostedInterference {
             checks.extend(shared::in_hosted_cluster(&cx, &api, hops, drains).await?);
         }
         Ok(PlanFindings::of(checks))
+    }
+}
+
+impl FindHostedInterference {
+    /// Those that no tool may undo.
+    fn deletions(&self) -> Vec<LastingWrite> {
+        let targets = match &self.change {
+            HostedChange::Removal => Vec::from(manifests(&self.cluster)),
+            HostedChange::PoolRemoval(name) => {
+                let name = name.clone();
+                let namespace = Some(self.cluster.name.namespace.as_str());
+                vec![WriteTarget::matching(
+                    NodePool::RESOURCE,
+                    namespace,
+                    move |pool| pool["metadata"]["name"] == name.as_str(),
+                )]
+            }
+            HostedChange::Update { .. }
+            | HostedChange::Restart
+            | HostedChange::Backup
+            | HostedChange::EtcdRepair
+            | HostedChange::Arrival => Vec::new(),
+        };
+        targets.iter().map(|it| it.delete().vital()).collect()
     }
 }
 

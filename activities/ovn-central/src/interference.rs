@@ -1,12 +1,14 @@
-//! The checks that a change of ovn-central shares with the updates: webhooks and the clock.
+//! The checks that a change of ovn-central shares with the updates: GitOps tools, webhooks and the
+//! clock.
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
+use windlass_cluster::views::{Deployment, View as _};
 use windlass_common::card::{ClusterActivity, Planning, card};
-use windlass_common::lasting::LastingWrite;
+use windlass_common::lasting::{LastingWrite, WriteTarget};
 use windlass_common::rbac::{Permission, within};
 use windlass_engine::{ActivityContext, ActivityError};
-use windlass_openshift::preflight::{PlanFindings, rbac, shared};
+use windlass_openshift::preflight::{PlanFindings, rbac, reconcilers, shared};
 
 use crate::observe::CENTRAL;
 use crate::{NAMESPACE, OvnNamespace};
@@ -34,7 +36,6 @@ impl ClusterActivity for FindCentralInterference {
         "check what else could interfere with ovn-central".to_owned()
     }
 
-    /// The plan reads the Deployment, to find its owner.
     fn permissions() -> Vec<Permission> {
         let central = within(NAMESPACE, "get", "apps", "deployments").named(CENTRAL);
         [rbac::before_new_pods(), vec![central]].concat()
@@ -44,6 +45,10 @@ impl ClusterActivity for FindCentralInterference {
         let cluster = cx.world();
         let namespace = self.namespace.as_str();
         let mut checks = shared::clock(cluster);
+        let central = WriteTarget::named(Deployment::RESOURCE, Some(namespace), CENTRAL);
+        let members = ["spec.replicas", "spec.template.spec.containers"];
+        let members = members.map(|field| central.set(field, None).vital());
+        checks.extend(reconcilers::blocker(cluster, &members).await?);
         checks.push(shared::before_new_pods(&cx, cluster, namespace).await?);
         Ok(PlanFindings::of(checks))
     }

@@ -306,6 +306,10 @@ async fn a_reconciler_stops_each_workflow_whose_change_it_would_undo() {
         own(&cluster, kind, namespace, name, field);
         let found = check(&cluster, &input, "reconcilers").await;
         assert_eq!(found.verdict, CheckVerdict::Block, "{workflow}: {found}");
+        // A run asks again before a deletion or a kick.
+        if ["hosted-restore", "hosted-move", "ovn-central-add"].contains(&workflow) {
+            assert_refused(&cluster, &input, "reconcilers").await;
+        }
     }
 }
 

@@ -244,6 +244,11 @@ async fn draft_after(
             check_owners(cluster, &dry_run, catalogue::cards())
         });
         let owners = Box::pin(owners).await.map_err(DryRunError::Oracle)?;
+        if let Some(owners) = &owners {
+            // A step's own check knows fewer of the writes.
+            let checks = &mut findings.checks;
+            checks.retain(|it| it.id != owners.id || it.verdict > owners.verdict);
+        }
         findings.merge(PlanFindings::of(Vec::from_iter(owners)));
     }
     Ok(Draft {

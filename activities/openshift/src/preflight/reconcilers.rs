@@ -13,7 +13,7 @@ use windlass_common::lasting::{LastingWrite, ObjectChange, ObjectCollection, Wri
 use windlass_engine::{ActivityError, FailureKind};
 
 use super::table::RECONCILERS;
-use super::{Check, CheckFindings, OptionalRead};
+use super::{Check, CheckFindings, CheckVerdict, OptionalRead};
 
 pub use signs::{managed, restorer};
 
@@ -77,6 +77,19 @@ pub async fn check(
         }
     }
     Ok(Some(owners.conclude()))
+}
+
+/// The same if it blocks. A run asks this again before a step that can't be undone, since a tool may
+/// have adopted the objects while the run waited.
+///
+/// # Errors
+/// If a read fails that may succeed later.
+pub async fn blocker(
+    cluster: &Cluster,
+    writes: &[LastingWrite],
+) -> Result<Option<Check>, ActivityError> {
+    let found = check(cluster, writes).await?;
+    Ok(found.filter(|it| it.verdict == CheckVerdict::Block))
 }
 
 /// Some roles allow only a list.

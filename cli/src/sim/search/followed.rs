@@ -102,3 +102,12 @@ fn the_advice_for_a_restored_fleet_knows_its_replica() {
     telling.assert_says("cp -r backup journal");
     telling.assert_says("$ windlass resume");
 }
+
+/// `recover` ends the run, and an adoption brings it back without its pause of the health check.
+#[test]
+fn a_revived_run_that_is_cancelled_lists_what_its_lost_steps_have_left() {
+    let telling = Telling::of(&Story::of(83_003_134));
+    assert!(telling.findings.is_empty(), "{:#?}", telling.script);
+    telling.assert_says("$ windlass recover");
+    telling.assert_says("laptop-2$ windlass cancel");
+}

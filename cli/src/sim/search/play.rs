@@ -186,6 +186,7 @@ impl Play {
             }
         }
         self.bring_to_an_end().await;
+        Box::pin(self.end_revived_runs()).await;
         self.check_the_end().await;
     }
 
@@ -531,6 +532,27 @@ impl Play {
         }
         if machine == self.desk {
             self.runs = runs;
+        }
+    }
+
+    /// A run that `recover` has ended stays open in its replica, and `adopt` brings it back paused.
+    /// The story no longer follows it, but the last checks are about runs that have ended.
+    async fn end_revived_runs(&mut self) {
+        let desk = self.desk;
+        let Ok(journal) = JournalView::open(&self.machines[desk].journal()) else {
+            return;
+        };
+        let mut revived = journal.open_runs().runs;
+        drop(journal);
+        revived.retain(|run| {
+            let seen = self.seen.get(&run.run);
+            run.paused.is_some() && seen.is_some_and(|it| it.has_ended && it.home != desk)
+        });
+        for run in revived {
+            let id = format!("{:#}", run.run);
+            self.command(&["cancel", &id]).await;
+            self.command(&["resume", &id]).await;
+            self.pass(TimeDelta::minutes(30)).await;
         }
     }
 

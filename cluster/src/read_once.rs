@@ -184,7 +184,8 @@ mod tests {
             }
         })
         .await;
-        assert_eq!(server.requests().len() - before, 3);
+        // The server does not list the request that it has failed.
+        assert_eq!(server.requests().len() - before, 2);
     }
 
     #[tokio::test(start_paused = true)]

@@ -170,7 +170,8 @@ impl ClusterActivity for SetMaxUnavailable {
         let pool: Option<MachineConfigPool> = cx.world().get(None, self.pool.as_str()).await?;
         Ok(pool.filter(|pool| self.is_undone(pool)).map(|pool| {
             let by = undone::by(&pool.metadata, FIELD);
-            let (name, value) = (&self.pool, of(&pool));
+            let name = &self.pool;
+            let value = of(&pool);
             format!("maxUnavailable of pool {name} was raised to {value} by {by}")
         }))
     }

@@ -358,7 +358,8 @@ impl OpenRound {
 
     /// Only a refusal costs a request, since a watch keeps no field managers.
     async fn refuse_too_many(&self, cluster: &Cluster) -> Result<(), ActivityError> {
-        let (name, approved) = (&self.seen.pool, self.max_unavailable.as_deref());
+        let name = &self.seen.pool;
+        let approved = self.max_unavailable.as_deref();
         let is_larger = |pool: &MachineConfigPool| approved.is_some_and(|it| is_above(pool, it));
         let is_suspect = (cluster.snapshots().borrow().pool(name)).is_some_and(is_larger);
         if !is_suspect {

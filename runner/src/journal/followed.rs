@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use windlass_engine::{Record, RunId};
 
-use super::view::JournalRecords;
+use super::records::JournalRecords;
 use crate::failure::Failure;
 use crate::runner::Runner;
 

@@ -11,6 +11,7 @@ mod node_times;
 mod open;
 mod plan_signal;
 mod read_once;
+mod records;
 mod reverted;
 mod scope;
 mod scratch;
@@ -32,12 +33,13 @@ pub(crate) use plan_signal::{FILE_SIGNAL, file_in};
 pub use plan_signal::{PLAN_SIGNAL, passed_freezes_in, plan_in, start_reason};
 pub(crate) use plan_signal::{PlanApproval, approval_in};
 pub(crate) use read_once::JournalMemory;
+pub use records::JournalRecords;
 pub use reverted::{RevertedChanges, has_leftovers, retain_leftovers};
 pub(crate) use scratch::ScratchFiles;
 pub(crate) use start_lock::StartLock;
 pub use view::{
-    JournalRecords, JournalView, LATEST, ReadRun, ReadRuns, RunLog, find_worker, is_interrupted,
-    no_such_run, short_ids,
+    JournalView, LATEST, ReadRun, ReadRuns, RunLog, find_worker, is_interrupted, no_such_run,
+    short_ids,
 };
 pub(crate) use view::{lock_owner, matches_id};
 pub use workers::JournalWorkers;

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use windlass_engine::journal::{JournalError, RunHead};
 use windlass_engine::{OpenRun, Record, RunId};
 
-use super::view::JournalRecords;
+use super::records::JournalRecords;
 use crate::runner::Runner;
 
 /// Each reader of a longer history reads the rest itself. An update of 500 workers fits.
@@ -119,7 +119,8 @@ mod tests {
         let passes = Arc::new(AtomicUsize::new(0));
         let memory = Arc::new(JournalMemory::default());
         let read = || -> Vec<bool> {
-            let (log, passes) = (log.clone(), passes.clone());
+            let log = log.clone();
+            let passes = passes.clone();
             let open = move || -> JournalRecords {
                 passes.fetch_add(1, Ordering::SeqCst);
                 let log = log.clone();

@@ -23,6 +23,7 @@ use super::etcd_reader::{self, EtcdRecords};
 use super::open::open_for_writing;
 use super::plan_signal::plan_in;
 use super::read_once::{JournalMemory, once};
+use super::records::JournalRecords;
 use super::scope::ContextScope;
 use super::workers::JournalWorkers;
 use crate::begin::watch::is_watch;
@@ -61,9 +62,6 @@ impl RecordSource {
         }
     }
 }
-
-/// Records, oldest first. An error ends them.
-pub type JournalRecords = Box<dyn Iterator<Item = Result<Record, JournalError>> + Send>;
 
 /// A log on disk that has a run's records.
 pub struct RunLog {

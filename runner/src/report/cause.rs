@@ -20,9 +20,8 @@ use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WINDOW_SIGNAL};
 
 use crate::report::format;
 use crate::report::wrap::two_lines;
-use crate::run::frozen::is_renewed;
 use crate::run::kind::RunKind;
-use crate::run::recorded::is_about_whole_hop;
+use crate::run::recorded::{is_about_whole_hop, is_renewed};
 
 /// A run's state at one moment.
 #[derive(Clone, Copy)]

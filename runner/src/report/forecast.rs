@@ -18,7 +18,7 @@ use crate::local_time;
 use crate::report::cause::{Situation, is_watch, matches_planned, released_summary};
 use crate::report::schedule::RunSchedule;
 use crate::run::calendar::changed_calendar;
-use crate::run::frozen::is_renewed;
+use crate::run::recorded::is_renewed;
 use rolling::RollingPool;
 
 pub use reboots::ExpectedReboots;

@@ -20,9 +20,8 @@ use crate::report::columns::columns;
 use crate::report::format;
 use crate::report::suggestion::Suggestion;
 use crate::report::unfinished::Alarm;
-use crate::run::frozen::is_renewed;
 use crate::run::model::RunModel;
-use crate::run::recorded::{EndCause, ObstacleKind, PauseCause, outcome_there};
+use crate::run::recorded::{EndCause, ObstacleKind, PauseCause, is_renewed, outcome_there};
 use crate::run::state::{Need, RunState, WatchState};
 use crate::{is_interrupted, labels, local_time, short_ids};
 

@@ -178,7 +178,8 @@ fn is_wait(line: &StepLine<'_>) -> bool {
 /// The same failure of one step, a renewed timer, or another gate of one approval in advance.
 fn is_repeat(one: &StepLine<'_>, next: &StepLine<'_>) -> bool {
     let has_ended = next.until.is_some();
-    let (one, next) = (one.record, next.record);
+    let one = one.record;
+    let next = next.record;
     match (&one.event, &next.event) {
         (Event::TimerStarted { why, .. }, Event::TimerStarted { why: next_why, .. }) => {
             has_ended && why == next_why

@@ -24,8 +24,7 @@ use crate::report::suggestion::Suggestion;
 use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
 use crate::report::{backups, change, gate_facts, logbook, options, parked, replica, rollout};
-use crate::run::frozen::is_renewed;
-use crate::run::recorded::PauseCause;
+use crate::run::recorded::{PauseCause, is_renewed};
 use crate::run::state::RunState;
 
 pub use object::Object;

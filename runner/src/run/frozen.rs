@@ -4,18 +4,10 @@ use std::cmp::Reverse;
 
 use windlass_cluster::lease::{Stop, StopKind};
 use windlass_engine::Timestamp;
-use windlass_engine::view::{StepKind, StepView};
-use windlass_workflows::recorded::{is_freeze_timer, is_login_timer};
+use windlass_workflows::recorded::is_freeze_timer;
 
 use crate::local_time;
 use crate::report::cause::Situation;
-
-/// Whether it is a timer that is only renewed when it is due. Its summary has the end, if there is
-/// one.
-pub fn is_renewed(step: &StepView) -> bool {
-    matches!(step.kind, StepKind::Timer { .. })
-        && (is_freeze_timer(&step.summary) || is_login_timer(&step.summary))
-}
 
 /// `Frozen until someone lifts it`, or until its date.
 pub fn frozen_until(freeze: &Stop) -> String {
@@ -41,7 +33,8 @@ impl<'a> Situation<'a> {
     }
 
     fn freezes(&self) -> impl Iterator<Item = &'a Stop> + use<'a> {
-        let (now, is_open) = (self.now, self.view.state.ended.is_none());
+        let now = self.now;
+        let is_open = self.view.state.ended.is_none();
         let stops = self.stops.iter();
         stops.filter(move |it| is_open && it.kind == StopKind::Freeze && !it.has_expired(now))
     }

@@ -37,7 +37,8 @@ impl RecordedNodes {
     /// How many nodes are back with a configuration that they got `since`, and how many are on the
     /// way. Without a pool, it counts all.
     pub(crate) fn rollout(&self, pool: Option<&str>, since: Timestamp) -> (usize, usize) {
-        let (mut updated, mut under_way) = (0, 0);
+        let mut updated = 0;
+        let mut under_way = 0;
         let nodes = self.0.values();
         for node in nodes.filter(|it| pool.is_none() || it.state.pool.as_deref() == pool) {
             let has_changed = node.changed_at >= Some(since);

@@ -4,8 +4,7 @@ use maud::{Markup, html};
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::format;
 use windlass_runner::report::run_option::{OptionPurpose, RunOption};
-use windlass_runner::run::frozen::is_renewed;
-use windlass_runner::run::recorded::PauseCause;
+use windlass_runner::run::recorded::{PauseCause, is_renewed};
 use windlass_runner::run::state::Need;
 
 use super::changes;

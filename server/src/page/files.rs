@@ -12,7 +12,7 @@ use windlass_runner::report::plan::{IRREVERSIBLE, WARNING};
 use super::controls::stale_notice;
 use super::glance::StateLabel;
 use super::layout::{self, PageContent};
-use super::routes::{no_such_page, redirect, status_of};
+use super::routes::{no_such_page, redirect};
 use super::text;
 use super::times::ClusterTime;
 use super::widgets::{self, NAME_WIDTH};
@@ -66,7 +66,12 @@ async fn submit(
             (explanation(&failure))
         }
     };
-    Ok(layout::page(tracker, call, status_of(&failure), &shown))
+    Ok(layout::page(
+        tracker,
+        call,
+        layout::status_of(&failure),
+        &shown,
+    ))
 }
 
 fn address(view: &FileView) -> String {

@@ -10,8 +10,7 @@ use windlass_runner::Failure;
 use windlass_runner::run::frozen::frozen_until;
 
 use super::controls::{denial, text_field};
-use super::layout::{self, PageContent};
-use super::routes::status_of;
+use super::layout::{self, PageContent, status_of};
 use super::text;
 use super::times::moment;
 use super::widgets::NAME_WIDTH;

@@ -3,7 +3,7 @@
 use http::StatusCode;
 use maud::{DOCTYPE, Markup, html};
 use windlass_engine::RunId;
-use windlass_runner::Failure;
+use windlass_runner::{Failure, FailureClass};
 
 use super::assets::{self, VERSION};
 use super::text;
@@ -70,6 +70,17 @@ pub(super) fn page(
         }
     };
     reply(status, HTML, document.into_string())
+}
+
+pub(super) fn status_of(failure: &Failure) -> StatusCode {
+    match failure.kind {
+        FailureClass::Usage => StatusCode::BAD_REQUEST,
+        FailureClass::Forbidden => StatusCode::FORBIDDEN,
+        FailureClass::NotFound => StatusCode::NOT_FOUND,
+        FailureClass::NeedsPerson | FailureClass::Busy => StatusCode::CONFLICT,
+        FailureClass::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        FailureClass::Failed | FailureClass::Damaged => StatusCode::INTERNAL_SERVER_ERROR,
+    }
 }
 
 /// A run's own page shows its obstacle by itself.

@@ -9,7 +9,7 @@ use windlass_runner::{Failure, FailureClass};
 
 use super::changes;
 use super::controls::RefusedForm;
-use super::layout::{self, PageContent};
+use super::layout::{self, PageContent, status_of};
 use super::run::{self, RunTab};
 use super::text;
 use super::{assets, clusters, export, runs, tonight};
@@ -158,15 +158,4 @@ pub(super) fn redirect(to: &str) -> Result<HttpReply, Failure> {
 
 pub(super) fn no_such_page() -> Failure {
     Failure::not_found("there is no such page", "check the address")
-}
-
-pub(super) fn status_of(failure: &Failure) -> StatusCode {
-    match failure.kind {
-        FailureClass::Usage => StatusCode::BAD_REQUEST,
-        FailureClass::Forbidden => StatusCode::FORBIDDEN,
-        FailureClass::NotFound => StatusCode::NOT_FOUND,
-        FailureClass::NeedsPerson | FailureClass::Busy => StatusCode::CONFLICT,
-        FailureClass::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
-        FailureClass::Failed | FailureClass::Damaged => StatusCode::INTERNAL_SERVER_ERROR,
-    }
 }

@@ -7,7 +7,7 @@ use windlass_engine::OpenRun;
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::report::{change, format};
-use windlass_runner::run::frozen::is_renewed;
+use windlass_runner::run::recorded::is_renewed;
 use windlass_runner::run::unfinished::Unfinished;
 
 use super::glance::StateLabel;

@@ -107,7 +107,8 @@ impl<'a> ClusterFreezes<'a> {
         };
         let all = self.list().await?;
         let freeze = all.iter().find(|stop| stop.id == id).ok_or_else(gone)?;
-        let (runner, by) = (self.tracker.runner(), &self.tracker.caller().name);
+        let runner = self.tracker.runner();
+        let by = &self.tracker.caller().name;
         let on = (&*self.cluster, &self.access);
         let released = runner.released_on(&self.cluster, freeze, &all).await;
         let lifted = runner.lift_stop(on, id, by, form.get("reason")).await?;

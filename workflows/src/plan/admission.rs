@@ -7,9 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use serde::Deserialize as _;
 use serde_json::Value;
-use windlass_activities::hosted::PeerContext;
 use windlass_activities::openshift::enforce_pause::HELD_BY;
 use windlass_activities::ovn_central::directory::MoveDirectoryAside;
 use windlass_activities::preflight::{AcceptedCheck, Check, CheckVerdict, with_acceptance};
@@ -20,7 +18,7 @@ use windlass_engine::{Effect, Registry};
 
 use super::hooks::is_hook;
 use super::oracle::Draft;
-use super::predicted::{input, is, is_unknown_until_hop, predicted};
+use super::predicted::{input, is, is_unknown_until_hop, names_peer, predicted};
 use crate::catalogue;
 
 /// The id of the check, for `--accept-check`.
@@ -129,13 +127,6 @@ fn kind_of(write: &DryRunWrite) -> String {
         Some("nodes" | "pods") => write.collection().to_owned(),
         _ => write.object(),
     }
-}
-
-/// Whether a step works on a second management cluster, which its requests don't show.
-pub(super) fn names_peer(input: &Value) -> bool {
-    input.as_object().is_some_and(|fields| {
-        PeerContext::deserialize(input).is_ok() || fields.values().any(names_peer)
-    })
 }
 
 async fn ask(cluster: &Cluster, trials: &[Trial<'_>]) -> Answers {

@@ -5,7 +5,6 @@ use std::time::Duration;
 use windlass_activities::openshift::deadline::Deadline;
 use windlass_activities::openshift::estimate::Estimated;
 use windlass_activities::update::canary::{ChooseWaves, FindLeftWaves};
-use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::target::ResolveTarget;
 use windlass_activities::update::waiting_change::WaitingChange;
 use windlass_engine::Timestamp;
@@ -13,10 +12,10 @@ use windlass_engine::Timestamp;
 use super::Plan;
 use super::predicted::results;
 use super::scope::PlanScope;
-use super::sources::{PlanSources, activities};
+use super::sources::{PlanSources, activities, has_no_hops};
+use crate::CLUSTER_UPDATE;
 use crate::update::ClusterUpdate;
 use crate::update::settings::UpdateSettings;
-use crate::{CLUSTER_UPDATE, EUS_UPDATE};
 
 /// The labels of the facts.
 const RELEASE: &str = "new release";
@@ -45,13 +44,6 @@ impl Plan {
     }
 }
 
-/// Whether it is an update that leaves the control plane alone.
-pub(super) fn has_no_hops(sources: &PlanSources<'_>) -> bool {
-    [CLUSTER_UPDATE, EUS_UPDATE].contains(&sources.workflow)
-        && sources.draft.dry_run.end.is_ok()
-        && activities::<AwaitControlPlane>(sources).next().is_none()
-}
-
 /// `None` unless the target is `current`.
 pub(super) fn waiting(sources: &PlanSources<'_>) -> Option<Vec<WaitingChange>> {
     let mut targets = results::<ResolveTarget>(&sources.draft.dry_run);
@@ -61,7 +53,8 @@ pub(super) fn waiting(sources: &PlanSources<'_>) -> Option<Vec<WaitingChange>> {
 /// A release comes first, since it can't be taken back.
 pub(super) fn facts(changes: &[WaitingChange]) -> Vec<(&'static str, String)> {
     let releases = changes.iter().filter_map(|change| {
-        let (pool, release) = (&change.pool, change.release.as_ref()?);
+        let pool = &change.pool;
+        let release = change.release.as_ref()?;
         let text = format!("pool {pool} gets {release}, from an update that was not finished");
         Some((RELEASE, text))
     });

@@ -9,8 +9,7 @@ use windlass_cluster::Cluster;
 use windlass_engine::ActivityError;
 use windlass_engine::dry_run::DryRun;
 
-use super::admission::names_peer;
-use super::predicted::{predicted, unreadable};
+use super::predicted::{names_peer, predicted, unreadable};
 
 /// The check `reconcilers` for the steps of a dry run. `None` if they write to no existing object.
 ///

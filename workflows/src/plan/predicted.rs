@@ -1,6 +1,9 @@
 //! Finds activities and their results in a dry run.
 
+use serde::Deserialize as _;
+use serde_json::Value;
 use windlass_activities::card::ClusterActivity;
+use windlass_activities::hosted::PeerContext;
 use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::openshift::admin_ack::{AcknowledgeGate, UNKNOWN_UNTIL_HOP};
 use windlass_engine::dry_run::{ActivityRequest, DryRun, DryRunStep};
@@ -15,6 +18,13 @@ pub(super) fn is_unknown_until_hop(asked: &ActivityRequest) -> bool {
     let step = input::<AcknowledgeGate>(asked)
         .or_else(|| Some(input::<InHosted<AcknowledgeGate>>(asked)?.step));
     step.is_some_and(|step| step.gate.key == UNKNOWN_UNTIL_HOP)
+}
+
+/// Whether a step works on a second management cluster, which its requests don't show.
+pub(super) fn names_peer(input: &Value) -> bool {
+    input.as_object().is_some_and(|fields| {
+        PeerContext::deserialize(input).is_ok() || fields.values().any(names_peer)
+    })
 }
 
 /// `None` for another activity.

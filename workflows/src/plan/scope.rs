@@ -26,11 +26,10 @@ use windlass_activities::vsphere::CheckHardware;
 use windlass_engine::dry_run::ActivityRequest;
 use windlass_engine::{Effect, Json};
 
-use super::changes::has_no_hops;
 use super::guard::is_of_guard;
 use super::hooks::is_hook;
 use super::predicted::{input, is, results};
-use super::sources::PlanSources;
+use super::sources::{PlanSources, has_no_hops};
 use super::{Plan, changed, short_digest};
 use crate::catalogue::has_goal;
 

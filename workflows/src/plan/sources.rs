@@ -4,12 +4,14 @@ use windlass_activities::card::ClusterActivity;
 use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::openshift::estimate::Estimates;
+use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::inventory::Inventory;
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, Json, Registry};
 
 use super::oracle::Draft;
 use super::predicted::{is, predicted, results};
+use crate::{CLUSTER_UPDATE, EUS_UPDATE};
 
 /// The inputs to a plan.
 pub struct PlanSources<'a> {
@@ -55,6 +57,13 @@ pub(super) fn outage(sources: &PlanSources<'_>) -> Option<(u64, u64)> {
         within.iter().map(|spread| spread.p50_seconds).sum(),
         within.iter().map(|spread| spread.p90_seconds).sum(),
     ))
+}
+
+/// Whether it is an update that leaves the control plane alone.
+pub(super) fn has_no_hops(sources: &PlanSources<'_>) -> bool {
+    [CLUSTER_UPDATE, EUS_UPDATE].contains(&sources.workflow)
+        && sources.draft.dry_run.end.is_ok()
+        && activities::<AwaitControlPlane>(sources).next().is_none()
 }
 
 /// Whether a plan lists it.

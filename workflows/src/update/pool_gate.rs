@@ -214,7 +214,8 @@ impl<'a> PoolGate<'a> {
         let Some(changes) = self.workers.changes else {
             return Ok(None);
         };
-        let (run, wave) = (self.workers.run, self.wave.as_ref());
+        let run = self.workers.run;
+        let wave = self.wave.as_ref();
         let named = Box::pin(changes.at_gate(run, &self.pool.name, wave, target)).await?;
         self.change().clone_from(&named.lines);
         Ok(Some(named))
@@ -318,7 +319,8 @@ impl<'a> PoolGate<'a> {
 
     async fn ask_about(&self, drains: &DrainsChecked, news: &[String]) -> WorkflowResult<Approval> {
         let WorkerPools { run, settings, .. } = *self.workers;
-        let (name, max_unavailable) = (&self.pool.name, &self.size.value());
+        let name = &self.pool.name;
+        let max_unavailable = &self.size.value();
         let (nodes, waiting) = match &drains.size {
             // The update's configuration is not rendered yet.
             Some(size) if size.target == self.was.as_str() => (size.nodes, size.nodes),

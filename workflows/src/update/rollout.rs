@@ -135,7 +135,8 @@ impl WorkerPools<'_> {
 
     /// False if its nodes would reboot. It then stays paused.
     async fn unpause_if_idle(&self, pool: &PoolState) -> WorkflowResult<bool> {
-        let (run, name) = (self.run, &pool.name);
+        let run = self.run;
+        let name = &pool.name;
         allow_unpause(run, name).await?;
         if let PoolReturned::Owed { .. } = self.end_pause(name).await? {
             keep_paused(run, pool);

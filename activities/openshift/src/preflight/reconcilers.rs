@@ -98,7 +98,8 @@ async fn read_targets(
     collection: &ObjectCollection,
     writes: &[&LastingWrite],
 ) -> Result<Vec<Value>, CallError> {
-    let (kind, namespace) = (collection.kind(), collection.namespace.as_deref());
+    let kind = collection.kind();
+    let namespace = collection.namespace.as_deref();
     let names: Option<BTreeSet<&str>> = writes.iter().map(|it| it.target.name()).collect();
     if let Some(names) = names.filter(|names| names.len() <= MOST_GETS) {
         match get_each(cluster, collection, names).await {

@@ -293,7 +293,8 @@ impl ClusterActivity for HoldOperator {
     }
 
     fn lasting_writes(&self) -> Vec<LastingWrite> {
-        let (kind, field) = (self.hold.resource(), self.hold.field());
+        let kind = self.hold.resource();
+        let field = self.hold.field();
         vec![match &self.hold {
             OperatorHold::Subscription(id) => {
                 let subscription = WriteTarget::named(kind, Some(&id.namespace), &id.name);

@@ -241,7 +241,8 @@ mod tests {
 
     #[test]
     fn what_is_printed_is_read_back() {
-        let (at, now) = (utc("12-22T22:06"), utc("12-23T01:10"));
+        let at = utc("12-22T22:06");
+        let now = utc("12-23T01:10");
         for print in [moment, weekday_moment, weekday_time, clock] {
             assert_eq!(parse(&print(at), Bound::Since, now), Ok(at));
         }

@@ -55,12 +55,12 @@ impl Forecast<'_> {
             }
         }
         for step in self.steps() {
-            let (at, takes) = (step.at, step.takes);
+            let at = step.at;
             match (step.planned.rolled_pool(), self.rounds(step.planned)) {
                 (Some(pool), Some(rounds)) => {
                     all.extend(self.by_window(pool, nodes(pool), rounds, (at, true)));
                 }
-                (Some(pool), None) => all.push(whole(pool, at, takes)),
+                (Some(pool), None) => all.push(whole(pool, at, step.takes)),
                 (None, _) if step.planned.is_hop() => all.push(ExpectedReboots {
                     at,
                     takes: Duration::from_secs(step.planned.p50_seconds),

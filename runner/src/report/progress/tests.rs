@@ -152,11 +152,10 @@ fn a_paused_pool_without_a_change_waits_for_nothing() {
 
 #[test]
 fn a_hosted_update_has_the_release_of_each_part() {
-    let (old, new) = (
-        &release("4.16.21")["release"],
-        &release("4.17.12")["release"],
-    );
-    let (cluster, expected) = (json!({"name": "clusters/lab"}), Spread::ZERO);
+    let old = &release("4.16.21")["release"];
+    let new = &release("4.17.12")["release"];
+    let cluster = json!({"name": "clusters/lab"});
+    let expected = Spread::ZERO;
     let pool = json!({"name": "a", "image": "", "version": "4.16.21", "nodes": 2,
         "style": "on_delete", "platform": "AWS"});
     let found = json!({"findings": {}, "image": "", "pools": [pool],
@@ -182,11 +181,9 @@ fn a_hosted_update_has_the_release_of_each_part() {
     for (command, (name, input, output)) in (0..).zip(&history) {
         events.extend([step(command, name.as_str(), input), done(command, output)]);
     }
-    let (before, during, after) = (
-        "pending 4.16.21",
-        "updating 4.16.21 to 4.17.12",
-        "updated 4.17.12",
-    );
+    let before = "pending 4.16.21";
+    let during = "updating 4.16.21 to 4.17.12";
+    let after = "updated 4.17.12";
     for (count, control_plane, pool) in [
         (3, before, before),
         (4, during, before),

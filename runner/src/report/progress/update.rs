@@ -132,7 +132,8 @@ impl PoolCourses {
 
     fn on_round(&mut self, seen: &PoolProgress, step: &StepView) {
         let pool = self.entry(seen.pool.as_str());
-        let (nodes, under_way) = (seen.nodes as usize, seen.under_way.len());
+        let nodes = seen.nodes as usize;
+        let under_way = seen.under_way.len();
         let updated = nodes.saturating_sub(seen.waiting as usize + under_way);
         pool.is_reached = true;
         pool.has_open_step = step.ended_at.is_none();

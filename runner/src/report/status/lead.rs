@@ -28,7 +28,8 @@ impl RunDetails<'_> {
             text.line(format!("  {line}"));
         }
         if let Some(at) = progress.as_of {
-            let (moment, age) = (local_time::moment(at), rough(self.now.since(at)));
+            let moment = local_time::moment(at);
+            let age = rough(self.now.since(at));
             for line in wrap(
                 &format!("  last recorded at {moment} ({age} ago)"),
                 width,

@@ -52,7 +52,9 @@ impl StepDetail<'_> {
             let all = self.approvals.iter().filter(|it| it.relation == relation);
             all.map(super::StepApproval::describe).collect()
         };
-        let (mut activity, mut input, mut due) = (None, None, None);
+        let mut activity = None;
+        let mut input = None;
+        let mut due = None;
         match &step.kind {
             StepKind::Activity {
                 name,
@@ -120,7 +122,8 @@ impl StepDetail<'_> {
     }
 
     fn request(&self, one: &RecordedRequest) -> Vec<String> {
-        let (at, sent) = (self.time(one.at), &one.request);
+        let at = self.time(one.at);
+        let sent = &one.request;
         let line = format!("{at}  {} {}  ({})", sent.method, sent.target, sent.answer);
         let body = one.body().map(|body| format!("  {body}"));
         std::iter::once(line).chain(body).collect()

@@ -13,6 +13,7 @@ mod overtaken;
 mod pause;
 mod restore;
 mod texts;
+mod timer;
 
 pub use author::fleet_of;
 pub(crate) use author::{
@@ -48,3 +49,4 @@ pub use texts::{FILE_CHANGED, left_out};
 pub(crate) use texts::{
     adopted_from, cluster_left_out, handed_over, is_pause_to_replace, replica_in,
 };
+pub use timer::is_renewed;

@@ -10,8 +10,8 @@ use windlass_runner::report::cluster_history::finished_unseen;
 use windlass_runner::report::forecast::{ExpectedStep, Forecast};
 use windlass_runner::report::logbook::park_reason;
 use windlass_runner::report::rounds::Rounds;
-use windlass_runner::run::frozen::is_renewed;
 use windlass_runner::run::model::RunModel;
+use windlass_runner::run::recorded::is_renewed;
 use windlass_workflows::fleet::{StepOutcome, step_outcome};
 
 use crate::page::scale::TimeSpan;

@@ -97,7 +97,8 @@ fn a_kernel_argument_rolls_over_two_nights_and_through_a_kill() {
         let cluster = cluster("worker=8", "4.18.4").await;
         let sim = &cluster.sim;
         apply(sim, "99-worker-audit", argument("audit=1")).await;
-        let (input, before) = (input(true), version(sim));
+        let input = input(true);
+        let before = version(sim);
         let plan = cluster.plan(&input).await.unwrap();
         let change = "MachineConfig 99-worker-audit: kernel argument audit (new)";
         assert_eq!(plan.blockers, [""; 0]);
@@ -174,7 +175,8 @@ fn a_bad_change_stops_at_its_first_node_and_can_be_taken_back() {
     on_paused_time(async {
         let cluster = cluster("worker=3", "4.18.4").await;
         let sim = &cluster.sim;
-        let (input, gates) = (input(false), [GATE.to_owned()]);
+        let input = input(false);
+        let gates = [GATE.to_owned()];
         let degraded = || nodes_with(sim, "state", |it| it == "Degraded");
         apply(sim, "99-worker-bad", file("/usr/bin/tool")).await;
         tokio::join!(cluster.run(&input, &gates), async {
@@ -212,7 +214,8 @@ fn a_change_that_is_taken_back_half_way_reboots_only_the_nodes_that_have_it() {
     on_paused_time(async {
         let cluster = cluster("worker=3", "4.18.4").await;
         let sim = &cluster.sim;
-        let (mut input, gates) = (input(false), [GATE.to_owned()]);
+        let mut input = input(false);
+        let gates = [GATE.to_owned()];
         input["terms"]["keep_paused"] = json!(true);
         apply(sim, "99-worker-audit", argument("audit=1")).await;
         tokio::join!(cluster.run(&input, &gates), async {

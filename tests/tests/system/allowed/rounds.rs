@@ -92,8 +92,10 @@ async fn assert_cost_of_next_node(cluster: &TestCluster) {
         let bytes: usize = cluster.history().iter().map(size).sum();
         (*audit.reading().borrow() + *audit.writing().borrow(), bytes)
     };
-    let (before, after) = (totals_at(done + 1).await, totals_at(done + 2).await);
-    let (requests, bytes) = (after.0 - before.0, after.1 - before.1);
+    let before = totals_at(done + 1).await;
+    let after = totals_at(done + 2).await;
+    let requests = after.0 - before.0;
+    let bytes = after.1 - before.1;
     assert!(
         requests <= 70 && bytes <= 10_000,
         "a node costs {requests} requests and {bytes} bytes"

@@ -187,15 +187,15 @@ impl LastingWrite {
 }
 
 /// The leaves of a merge patch.
-fn merged(path: &[String], patch: &Value) -> Vec<ObjectChange> {
+fn merged(keys: &[String], patch: &Value) -> Vec<ObjectChange> {
     let Some(fields) = patch.as_object() else {
         return vec![ObjectChange::Field {
-            path: path.to_vec(),
+            path: keys.to_vec(),
             value: Some(patch.clone()),
         }];
     };
     let below = |(key, value): (&String, &Value)| {
-        merged(&[path, std::slice::from_ref(key)].concat(), value)
+        merged(&[keys, std::slice::from_ref(key)].concat(), value)
     };
     fields.iter().flat_map(below).collect()
 }

@@ -24,6 +24,7 @@ const WAITING_TAINT: &str = "UpdateInProgress";
 /// Opens a pool that has nothing to roll out, until its nodes have lost their taints. It issues no
 /// ticket. Whatever it finds, the pool is paused afterwards.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[expect(clippy::unsafe_derive_deserialize, reason = "only inside `select!`")]
 pub struct SettlePool {
     pub pool: PoolName,
     /// Whether the pause outlasts the run. A field changes its manager only with its value.

@@ -261,7 +261,7 @@ mod tests {
         let mut lines = step_lines(&mut Logbook::plain(), &records);
         let folded = shorten(&mut lines, &records).unwrap();
         let lines = lines.into_iter().skip(1).map(|line| line.text);
-        Vec::from_iter(lines.chain([folded])).join("\n")
+        lines.chain([folded]).collect::<Vec<_>>().join("\n")
     }
 
     #[test]

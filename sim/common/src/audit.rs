@@ -55,6 +55,10 @@ pub struct AuditedAccess {
 
 /// A pod that a client deleted, as it was just before.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they are independent of each other"
+)]
 pub struct DeletedPod {
     pub at: DateTime<Utc>,
     pub namespace: String,

@@ -62,9 +62,9 @@ fn an_operator_freezes_a_cluster_and_lifts_that_after_its_run() {
     served.await_end(run);
     assert_says(&get(&freezes).body, &["Frozen until someone lifts it"]);
     assert_eq!(post("cy").form(&[id]).send().status, 403);
-    let lifted = post("ben").form(&[id]).send();
+    let answer = post("ben").form(&[id]).send();
     assert_says(
-        &lifted.body,
+        &answer.body,
         &["ben has lifted", "The cluster is not frozen."],
     );
 }

@@ -61,9 +61,9 @@ async fn an_update_is_blocked_only_by_what_git_would_undo() {
     pool("worker", json!({"nodeSelector": {}, "maxUnavailable": 2}));
     version(json!({"clusterID": "a", "channel": "eus-4.18"}));
     for input in [&plain, &resized("2")] {
-        let plan = cluster.plan(input).await.unwrap();
-        assert_eq!(plan.blockers, [""; 0]);
-        let warnings = plan.warnings.concat();
+        let planned = cluster.plan(input).await.unwrap();
+        assert_eq!(planned.blockers, [""; 0]);
+        let warnings = planned.warnings.concat();
         assert!(warnings.contains("pool worker is managed by"), "{warnings}");
     }
 

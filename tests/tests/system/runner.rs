@@ -81,8 +81,8 @@ async fn assert_plan_reads_once(runner: &Runner, access: &ClusterAccess, cluster
     };
     for _ in 0..2 {
         let before = (requests(), audit.read_count("list", "nodes"));
-        let planned = planner.plan(input(), true).await;
-        planned.expect("the update can be planned");
+        let outcome = planner.plan(input(), true).await;
+        outcome.expect("the update can be planned");
         let count = requests() - before.0;
         assert!(count <= 90, "{count} requests: {:?}", audit.reads());
         assert_eq!(audit.read_count("list", "nodes") - before.1, 1);

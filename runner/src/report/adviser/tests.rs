@@ -82,7 +82,7 @@ fn a_run_of_this_journal_gets_the_commands_that_its_state_allows() {
         run: Some(lunch().view.state.run),
         ..Stop::default()
     });
-    for (name, run, expected) in [
+    for (name, run, expected) in vec![
         ("interrupted", idle(&[]), "= = = Resume = = ="),
         ("driven", driven(idle(&[])), "= = = - - = -"),
         ("paused", lunch(), "- = = = UnpauseAndResume - ="),
@@ -134,7 +134,7 @@ fn a_run_of_another_journal_can_be_stopped_and_else_must_come_here() {
     let mut beside_server = at_terminal(other());
     beside_server.viewpoint.is_journal_busy = true;
     let behind = with(&|it| (it.owner, it.copy) = (RunOwner::Here, CopyState::Behind));
-    for (name, run, way_back) in [
+    for (name, run, way_back) in vec![
         ("at a terminal", at_terminal(other()), "TakeOver"),
         ("in a script", visited(idle(&[]), other(), false), "Adopt"),
         ("its runner lives", at_terminal(of_other(true)), "-"),

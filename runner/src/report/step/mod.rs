@@ -100,9 +100,9 @@ impl<'a> StepDetail<'a> {
             "input": input,
             "output": step.output,
             "evidence": step.evidence,
-            "approvals": Vec::from_iter(self.approvals.iter().map(StepApproval::object)),
-            "events": Vec::from_iter(events),
-            "requests": Vec::from_iter(self.requests.iter().map(RecordedRequest::object)),
+            "approvals": self.approvals.iter().map(StepApproval::object).collect::<Vec<_>>(),
+            "events": events.collect::<Vec<_>>(),
+            "requests": self.requests.iter().map(RecordedRequest::object).collect::<Vec<_>>(),
         })
     }
 

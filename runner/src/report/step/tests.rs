@@ -121,7 +121,7 @@ fn a_step_has_the_answer_to_the_opening_that_it_followed() {
 
 #[test]
 fn a_long_result_is_cut_unless_all_is_asked_for() {
-    let output = json!(Vec::from_iter(1000..1100));
+    let output = json!((1000..1100).collect::<Vec<_>>());
     let events = [step(0, "read", &json!({})), done(0, &output)];
     assert!(text(&events, 0, false).ends_with("… 72 more lines; -v shows all\n"));
     assert!(text(&events, 0, true).contains("1099"));

@@ -7,12 +7,13 @@ use windlass_cluster::views::{CatalogSource, ClusterCatalog, Conditions, Pod, Vi
 use windlass_cluster::{Cluster, Patch, Query};
 use windlass_common::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use windlass_common::condition::{Concern, Reason, pod_trouble};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::rbac::{Permission, on};
 use windlass_common::text::requests::patch_line;
 use windlass_engine::{ActivityContext, ActivityError};
 
 use super::wait::{self, PATIENCE, done_unless, until};
-use super::{OLM, OLM_V1, find, in_namespace};
+use super::{OLM, OLM_V1, find, found_by_list, in_namespace};
 use crate::CatalogId;
 
 const LIST_SOURCES: Permission = on("list", OLM, "catalogsources");
@@ -67,6 +68,10 @@ impl ClusterActivity for MoveCatalog {
         } else {
             patch_line::<CatalogSource>(Some(namespace), name, &self.patch())
         }]
+    }
+
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        found_by_list(LastingWrite::of_requests(&self.requests()))
     }
 
     fn assumed(&self) -> Option<()> {

@@ -5,11 +5,12 @@ use serde_json::json;
 use windlass_cluster::views::Subscription;
 use windlass_cluster::{Cluster, Patch, retry_on_conflict};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::patch_line;
 use windlass_engine::{ActivityContext, ActivityError};
 
-use super::{LIST_SUBSCRIPTIONS, PATCH_SUBSCRIPTIONS, find};
+use super::{LIST_SUBSCRIPTIONS, PATCH_SUBSCRIPTIONS, find, found_by_list};
 use crate::OperatorId;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -43,6 +44,10 @@ impl ClusterActivity for SetOperatorChannel {
             name,
             &self.patch(None),
         )]
+    }
+
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        found_by_list(LastingWrite::of_requests(&self.requests()))
     }
 
     fn assumed(&self) -> Option<()> {

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use windlass_cluster::views::{InstallPlan, View as _};
 use windlass_cluster::{Cluster, Patch, retry_on_conflict};
 use windlass_common::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
+use windlass_common::lasting::LastingWrite;
 use windlass_common::rbac::{Permission, on};
 use windlass_common::text::requests::{ASSUMED, patch_line};
 use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck};
@@ -100,6 +101,11 @@ impl ClusterActivity for ApproveInstallPlan {
             name,
             &self.patch(),
         )]
+    }
+
+    /// An InstallPlan is not in Git.
+    fn lasting_writes(&self) -> Vec<LastingWrite> {
+        Vec::new()
     }
 
     fn assumed(&self) -> Option<bool> {

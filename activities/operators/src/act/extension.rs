@@ -93,7 +93,7 @@ impl ClusterActivity for MoveExtension {
             let channels = json!([target.channel]);
             writes.push(extension.set("spec.source.catalog.channels", Some(channels)));
         }
-        writes
+        super::found_by_list(writes)
     }
 
     fn assumed(&self) -> Option<()> {

@@ -295,7 +295,7 @@ impl ClusterActivity for HoldOperator {
     fn lasting_writes(&self) -> Vec<LastingWrite> {
         let kind = self.hold.resource();
         let field = self.hold.field();
-        vec![match &self.hold {
+        super::found_by_list(vec![match &self.hold {
             OperatorHold::Subscription(id) => {
                 let subscription = WriteTarget::named(kind, Some(&id.namespace), &id.name);
                 subscription.set(field, Some(json!("Manual")))
@@ -306,7 +306,7 @@ impl ClusterActivity for HoldOperator {
             OperatorHold::Setting(it) => {
                 WriteTarget::matching(kind, None, |_| true).set(field, Some(it.value.clone()))
             }
-        }]
+        }])
     }
 
     fn assumed(&self) -> Option<()> {

@@ -26,8 +26,11 @@ pub use release::ReleaseOperator;
 pub use stale::{DeleteInstallPlans, WakeOlm};
 pub use wait::{AwaitOlm, AwaitProduct};
 
+use std::sync::Arc;
+
 use windlass_cluster::views::View;
 use windlass_cluster::{Cluster, Query};
+use windlass_common::lasting::{LastingWrite, ObjectSelection};
 use windlass_common::rbac::{Permission, on};
 use windlass_engine::ActivityError;
 
@@ -38,6 +41,15 @@ const LIST_SUBSCRIPTIONS: Permission = on("list", OLM, "subscriptions");
 const PATCH_SUBSCRIPTIONS: Permission = on("patch", OLM, "subscriptions");
 const LIST_EXTENSIONS: Permission = on("list", OLM_V1, "clusterextensions");
 const PATCH_EXTENSIONS: Permission = on("patch", OLM_V1, "clusterextensions");
+
+/// The roles may list OLM's objects, but not get one, so the plan must list them for their owners.
+fn found_by_list(mut writes: Vec<LastingWrite>) -> Vec<LastingWrite> {
+    for write in &mut writes {
+        let named = write.target.clone();
+        write.target.selection = ObjectSelection::Matching(Arc::new(move |it| named.includes(it)));
+    }
+    writes
+}
 
 fn in_namespace(namespace: &str) -> Query {
     Query {

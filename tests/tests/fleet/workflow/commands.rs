@@ -85,7 +85,11 @@ fn a_fleet_names_its_clusters_and_passes_its_reason_on() {
         [&clusters[1]["cluster_name"], &clusters[1]["fleet"]["state"]],
         ["eu-sim-2", "pending"]
     );
-    assert!(clusters[1]["version"].is_string() && clusters[1]["version"] == clusters[0]["version"]);
+    // The first one's control plane has made its hop.
+    assert_eq!(
+        [&clusters[0]["version"], &clusters[1]["version"]],
+        ["4.16.25", "4.16.21"]
+    );
 
     let export = served.get("/runs/patch-night/export").body;
     for part in ["CHG-4711", ">eu-sim-1</th>", ">eu-sim-2</th>"] {

@@ -118,14 +118,13 @@ impl<'a> Adviser<'a> {
             S::CloseCopy => None,
             // These reach a run from any machine.
             S::Pause => only_if(pause.is_none() && !is_cancelling),
-            S::PauseChildren => only_if(!is_away),
             S::Cancel | S::CancelAndResume if is_held => Some(S::Recover),
             S::Cancel => only_if(!is_cancelling),
             S::CancelAndResume if is_cancelling => self.fit(S::Resume),
             S::CancelAndResume if is_away || self.is_driven => Some(S::Cancel),
             S::CancelAndResume => Some(wanted),
             // All others need the journal that has it.
-            S::FollowHistory => only_if(!is_away),
+            S::PauseChildren | S::FollowHistory => only_if(!is_away),
             _ if is_away => self.way_back(),
             S::CatchUp | S::TakeOver | S::Adopt { .. } => None,
             S::Abandon => only_if(self.may_have_lost_cluster()),

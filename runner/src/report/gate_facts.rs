@@ -19,6 +19,7 @@ use crate::report::cause::rough;
 use crate::report::forecast::Forecast;
 use crate::report::format;
 use crate::report::plan::ADD_FIRST;
+use crate::report::progress::is_withdrawn_since;
 use crate::report::wrap::wrap;
 use crate::run::calendar::calendar_of;
 use crate::run::model::RunModel;
@@ -132,8 +133,10 @@ fn release(run: &RunModel) -> Option<GateFact> {
         Some((from, to)) => format!("the run goes from {from} to {to}; "),
         None => String::new(),
     };
-    let mut steps = run.view.steps.iter().rev();
-    let hop = steps.find_map(|step| Some((step, release_awaited(step)?)));
+    let steps = run.view.steps.iter().rev();
+    let mut hops = steps.filter_map(|step| Some((step, release_awaited(step)?)));
+    let hop = hops
+        .find(|(step, _)| step.state == StepState::Done || !is_withdrawn_since(&run.view, step));
     let fact = |text: String| GateFact::new("release", format!("{way}control plane {text}"));
     Some(match hop {
         None => fact(format!("at {}", from?)).seen_at(state.started_at),

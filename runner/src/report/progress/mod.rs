@@ -24,6 +24,7 @@ use crate::{labels, local_time};
 
 pub(crate) use part::table;
 pub use part::{Part, PartProgress, PartState};
+pub(crate) use update::is_withdrawn_since;
 pub use update::release_reached;
 
 /// Within this time, a weekday names a day.

@@ -89,6 +89,24 @@ fn a_pool_in_rounds_is_counted_from_the_history() {
 }
 
 #[test]
+fn a_request_that_was_withdrawn_leaves_the_control_plane_at_its_release() {
+    let mut request = release("4.17.11");
+    request["seen"] = json!({"generation": 1});
+    for (answer, expected) in [
+        ("withdrawn", "control plane updated 4.16.25"),
+        ("too_late", "control plane updating 4.16.25 to 4.17.11"),
+    ] {
+        let run = after_hop(&[
+            step(3, "request-update", &request),
+            done(3, &Value::Null),
+            step(4, "withdraw-update", &release("4.17.11")),
+            done(4, &json!(answer)),
+        ]);
+        assert_eq!(rows(&run)[0], expected);
+    }
+}
+
+#[test]
 fn the_nodes_that_are_left_are_spread_over_the_windows() {
     let mut run = after_hop(&[]);
     // On unknown hardware, these are 28 rounds of 18 minutes, with 18 nodes each.

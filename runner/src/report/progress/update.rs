@@ -5,6 +5,7 @@ use windlass_activities::openshift::pool::{
 };
 use windlass_activities::openshift::round::{FindRollout, PoolProgress};
 use windlass_activities::update::control_plane::{AwaitControlPlane, RequestUpdate};
+use windlass_activities::update::withdraw::{UpdateWithdrawal, WithdrawUpdate};
 use windlass_engine::Timestamp;
 use windlass_engine::view::{RunView, StepView};
 use windlass_workflows::{PlannedStep, paused_pool};
@@ -21,6 +22,13 @@ pub fn release_reached(view: &RunView) -> Option<(String, Timestamp)> {
     let last = hops.filter(|it| steps::is_done(it)).last()?;
     let hop: AwaitControlPlane = steps::input(last)?;
     Some((hop.release.title(), last.ended_at?))
+}
+
+/// Whether the run has taken back its request for a release since this step of the hop.
+pub(crate) fn is_withdrawn_since(view: &RunView, hop: &StepView) -> bool {
+    let later = steps::of::<WithdrawUpdate>(view).filter(|it| it.command > hop.command);
+    let mut answers = later.filter_map(|it| it.output.as_ref()?.to::<UpdateWithdrawal>().ok());
+    answers.any(|answer| answer == UpdateWithdrawal::Withdrawn)
 }
 
 pub(super) fn parts(run: &RunModel, now: Timestamp) -> Vec<PartProgress> {
@@ -41,7 +49,8 @@ fn control_plane(run: &RunModel, now: Timestamp) -> Option<PartProgress> {
     let release = reached.as_ref().map(|(it, _)| it.as_str()).or(first);
     let target = labels::target(&view.state);
     let last = steps::of::<RequestUpdate>(view).last();
-    let hop = last.filter(|it| steps::is_done(it)).and_then(|step| {
+    let standing = last.filter(|it| steps::is_done(it) && !is_withdrawn_since(view, it));
+    let hop = standing.and_then(|step| {
         let to = steps::input::<RequestUpdate>(step)?.release.title();
         (Some(to.as_str()) != release).then_some((to, step.started_at))
     });

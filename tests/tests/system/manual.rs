@@ -118,6 +118,35 @@ fn every_page_that_the_code_names_exists() -> Result<()> {
     Ok(())
 }
 
+/// Messages name a section as `"Heading" in docs/PAGE`, and recorded histories keep those texts.
+#[test]
+fn every_section_that_a_message_names_exists() -> Result<()> {
+    let pages = texts(&root().join("docs"))?;
+    let mut named = Vec::new();
+    for (path, source) in texts(&root())? {
+        if path.extension().is_none_or(|ending| ending != "rs") {
+            continue;
+        }
+        let lines = source.lines().map(str::trim_start);
+        let source: String = lines.map(|line| line.trim_end_matches('\\')).collect();
+        for (at, between) in source.match_indices(concat!("\\\" in ", "docs/")) {
+            let heading = source[..at].rsplit('"').next().context("a heading")?;
+            let page = source[at + between.len()..].split_inclusive(".md").next();
+            named.push((heading.to_owned(), PathBuf::from(page.context("a page")?)));
+        }
+    }
+    assert!(named.len() > 3, "{named:?}");
+    // A page that only points on has the file name of the one with the sections.
+    named.retain(|(heading, page)| {
+        let line = format!("# {heading}\n");
+        !pages
+            .iter()
+            .any(|(path, text)| path.ends_with(page) && text.contains(&line))
+    });
+    assert!(named.is_empty(), "{named:?}");
+    Ok(())
+}
+
 #[test]
 fn the_index_lists_every_page() -> Result<()> {
     let index = fs::read_to_string(root().join("docs/README.md"))?;

@@ -29,7 +29,11 @@ const RUNS: [&str; 3] = [
 ];
 
 /// From `scripts/record-histories`: killed between two rounds, under the admission policy.
-const RUNS_IN_ROUNDS: [&str; 2] = ["eus-update-r2-0.3-half-way", "eus-update-r2-0.4-half-way"];
+const RUNS_IN_ROUNDS: [&str; 3] = [
+    "eus-update-r2-0.3-half-way",
+    "eus-update-r2-0.4-half-way",
+    "eus-update-r2-0.5-half-way",
+];
 
 /// The cluster's start parameters.
 #[derive(Deserialize)]

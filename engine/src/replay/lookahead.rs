@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::event::{Event, Record};
+use crate::ids::CommandId;
 
 /// The remaining history, shared by clones: the machine consumes it, and `ctx.patched` peeks into
 /// it.
@@ -49,9 +50,9 @@ impl Lookahead {
         next
     }
 
-    /// Whether patched code may run: its marker is recorded, or at most `asked` commands remain
-    /// and the run has not ended.
-    pub(crate) fn allows_patch(&self, name: &str, asked: usize) -> bool {
+    /// Whether patched code may run: its marker is recorded, or neither a command from `next` on
+    /// nor the end is.
+    pub(crate) fn allows_patch(&self, name: &str, next: CommandId) -> bool {
         let mut buffer = self.lock();
         let marks =
             |event: &Event| matches!(event, Event::PatchMarked { patch, .. } if patch == name);
@@ -59,7 +60,7 @@ impl Lookahead {
             return true;
         }
         buffer.fell_short |= buffer.is_partial;
-        buffer.commands().nth(asked).is_none()
+        buffer.commands().nth(buffer.count_before(next)).is_none()
     }
 
     /// Whether a command or end is recorded after `asked` others and passes `test`.
@@ -73,6 +74,16 @@ impl Lookahead {
         buffer.is_partial
     }
 
+    /// Whether a command or end is recorded in the place of the command `next`, and passes `test`.
+    pub(crate) fn has_command_at(
+        &self,
+        next: CommandId,
+        test: impl FnOnce(&Event) -> bool,
+    ) -> bool {
+        let before = self.lock().count_before(next);
+        self.has_command(before, test)
+    }
+
     fn lock(&self) -> MutexGuard<'_, HistoryBuffer> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -83,6 +94,13 @@ impl HistoryBuffer {
     fn commands(&self) -> impl Iterator<Item = &Event> {
         let events = self.read.iter().map(|record| &record.event);
         events.filter(|event| event.asked().is_some() || event.ends_run())
+    }
+
+    /// How many of the commands come before `next`. The workflow may have issued more: a
+    /// cancellation that lies ahead takes back those that were never recorded.
+    fn count_before(&self, next: CommandId) -> usize {
+        let is_earlier = |event: &&Event| event.asked().is_some_and(|id| id < next);
+        self.commands().take_while(is_earlier).count()
     }
 }
 

@@ -230,7 +230,7 @@ impl ReplayState {
         kind: CommandKind,
         site: &'static Location<'static>,
     ) -> CommandId {
-        let id = CommandId(self.next_command);
+        let id = self.next_id();
         self.next_command += 1;
         let (of, name) = kind.label();
         self.last_asked = Some(LastCommand {
@@ -249,6 +249,10 @@ impl ReplayState {
             is_on_way_to_rest: self.pauses.is_on_way_to_rest,
         });
         id
+    }
+
+    fn next_id(&self) -> CommandId {
+        CommandId(self.next_command)
     }
 
     /// Describes the code's position by its last command.
@@ -451,7 +455,7 @@ impl ReplayState {
         if let Some(known) = self.patches.get(name) {
             return *known;
         }
-        let new_side = self.ahead.allows_patch(name, self.asked.len());
+        let new_side = self.ahead.allows_patch(name, self.next_id());
         self.patches.insert(name.to_owned(), new_side);
         if new_side {
             self.mark(
@@ -467,7 +471,7 @@ impl ReplayState {
     /// Like [`Self::patched`], but a `false` is not final: the marker may come at a later call.
     pub(crate) fn patched_onward(&mut self, name: &str, site: &'static Location<'static>) -> bool {
         let is_other = |event: &Event| !is_marker(event, name);
-        if !self.patches.contains_key(name) && self.ahead.has_command(self.asked.len(), is_other) {
+        if !self.patches.contains_key(name) && self.ahead.has_command_at(self.next_id(), is_other) {
             return false;
         }
         self.patched(name, site)
@@ -501,7 +505,7 @@ impl ReplayState {
     pub(crate) fn deprecate_patch(&mut self, name: &str, site: &'static Location<'static>) {
         if self
             .ahead
-            .has_command(self.asked.len(), |event| is_marker(event, name))
+            .has_command_at(self.next_id(), |event| is_marker(event, name))
         {
             self.mark(
                 CommandKind::Patch {

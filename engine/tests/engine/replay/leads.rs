@@ -234,6 +234,46 @@ fn patch_marker_selects_the_code_path() {
     );
 }
 
+/// The cancellation takes back step 0, which was never recorded. So the history has fewer commands
+/// before the marker than the workflow had issued when it asked for the patch.
+#[test]
+fn a_patch_keeps_its_answer_behind_a_step_that_a_cancel_takes_back() {
+    async fn rests(ctx: WorkflowContext, (): ()) -> WorkflowResult<bool> {
+        ctx.heed_pauses(|_| true);
+        let mut is_patched = false;
+        let watch = std::future::poll_fn(|_| {
+            is_patched |= ctx.is_paused_after(0) && ctx.patched_onward("rest");
+            std::task::Poll::<()>::Pending
+        });
+        ctx.race(ctx.run(echo("one")), watch).await;
+        Ok(is_patched)
+    }
+    let registry = Registry::new()
+        .workflow("rests", 1, rests)
+        .activity::<Echo>(&Arc::new(()));
+    let cancelled = || {
+        let by = "ana".to_owned();
+        let pause = Event::RunPaused {
+            by: by.clone(),
+            reason: "wait".to_owned(),
+        };
+        let cancel = Event::CancelRequested { by, reason: None };
+        History::of("rests").then(pause).then(cancel)
+    };
+    let by_this_build = replay(cancelled().0, &registry).unwrap().asked;
+    assert_eq!(by_this_build.len(), 2);
+    let before_the_patch = vec![Event::PatchMarked {
+        command: CommandId(1),
+        patch: "engine/cancel-comes-first".to_owned(),
+    }];
+    for (recorded, is_patched) in [(by_this_build, true), (before_the_patch, false)] {
+        let history = recorded.into_iter().fold(cancelled(), History::then);
+        let step = replay(history.0, &registry).unwrap();
+        assert!(step.asked.is_empty(), "{:?}", step.asked);
+        assert_eq!(step.ended.unwrap().unwrap().to_value(), is_patched);
+    }
+}
+
 #[test]
 fn time_and_randomness_are_the_same_on_each_replay() {
     async fn draws(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {

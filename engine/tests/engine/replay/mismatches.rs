@@ -305,18 +305,18 @@ fn a_change_reverted_elsewhere() {
 
 #[test]
 fn a_removed_or_renamed_patch() {
-    let marked = || Event::PatchMarked {
-        command: command(0),
+    let marked = |number| Event::PatchMarked {
+        command: command(number),
         patch: "new-word".to_owned(),
     };
     insta::assert_snapshot!(
         "patch_gone",
-        mismatch_text(talk().then(marked()), one_then_two)
+        mismatch_text(talk().then(marked(0)), one_then_two)
     );
     insta::assert_snapshot!(
         "patch_renamed",
         mismatch_text(
-            talk().then(marked()).then(marked()),
+            talk().then(marked(0)).then(marked(1)),
             async |ctx: WorkflowContext, ()| {
                 ctx.patched("new-word");
                 ctx.patched("newer-word");

@@ -111,3 +111,20 @@ fn a_revived_run_that_is_cancelled_lists_what_its_lost_steps_have_left() {
     telling.assert_says("$ windlass recover");
     telling.assert_says("laptop-2$ windlass cancel");
 }
+
+/// No runner is active between the approval, the pause and the cancel, and the next one is killed.
+#[test]
+fn a_run_that_is_approved_paused_and_cancelled_replays() {
+    let telling = Telling::of(&Story::of(97_000_033));
+    assert!(telling.findings.is_empty(), "{:#?}", telling.script);
+    telling.assert_says("kill -9");
+    telling.assert_says("is cancelled");
+}
+
+#[test]
+fn a_lost_run_goes_into_an_empty_journal_if_the_other_copy_differs() {
+    let telling = Telling::of(&Story::of(97_000_373));
+    assert!(telling.findings.is_empty(), "{:#?}", telling.script);
+    telling.assert_says("adopt into an empty one");
+    telling.assert_says("is completed");
+}

@@ -488,7 +488,12 @@ impl Play {
         if self.has_worker(self.desk) && !self.machines[self.desk].state().is_asleep {
             words.push("--force");
         }
-        self.adopt_on(other, &words).await;
+        let reply = self.adopt_on(other, &words).await;
+        // The other machine has a copy that differs, and the refusal asks for an empty journal.
+        let is_empty = !self.machines[self.desk].journal().exists();
+        if is_empty && reply.next.contains("adopt into an empty one") {
+            self.adopt_on(self.desk, &words).await;
+        }
     }
 
     /// She allows what the run does on that machine.

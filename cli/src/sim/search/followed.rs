@@ -97,7 +97,14 @@ fn a_fleet_leads_to_its_paused_cluster() {
 /// the copy, and then fails because the run has ended.
 #[test]
 fn the_advice_for_a_restored_fleet_knows_its_replica() {
-    let telling = Telling::of(&Story::of(83_001_058));
+    let mut story = Story::of(83_001_058);
+    // The backup races with the start of the cluster's run. If it has that run, she would ask there.
+    for (_, deed) in &mut story.events {
+        if let Deed::Follow(visit, _) = deed {
+            visit.asks_fleet = true;
+        }
+    }
+    let telling = Telling::of(&story);
     assert!(telling.findings.is_empty(), "{:#?}", telling.script);
     telling.assert_says("cp -r backup journal");
     telling.assert_says("$ windlass resume");

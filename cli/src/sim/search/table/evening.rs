@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use windlass_cluster::lease::STOP_PREFIX;
 use windlass_runner::{Failure, labels};
 
-use super::cell::{Cell, Desk, No, Right, Way};
+use super::cell::{Cell, Desk, No, OlderRun, Right, Way};
 use super::options::{FLEET, SHORTER_WINDOW, WHY, at, blackout};
 use super::scene::{Laptop, Scene, Typed};
 use super::script::Script;
@@ -253,6 +253,13 @@ impl Evening {
             | No::BlackoutUnderOverride => return None,
         };
         let said = self.say(&line).await;
+        if self.cell.no == No::Cancel && self.cell.older == Some(OlderRun::HandedOver) {
+            // Her open copy has that cluster too, so `cancel` must ask for the run's id.
+            let by_id = format!("cancel {}", self.run);
+            let refusal = said.failure().expect("`cancel` has guessed a run");
+            assert!(refusal.next.contains(&by_id), "{refusal:?}");
+            return Some(self.say(&by_id).await);
+        }
         // A run that has stopped at its gate needs a runner to end.
         if self.cell.no == No::Reject
             && self.cell.way.is_new()

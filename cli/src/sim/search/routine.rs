@@ -228,7 +228,7 @@ impl Play {
         let calm = self.now().max(self.trouble_until);
         self.attend(calm + TimeDelta::hours(1), |_| false).await;
         self.end_objections().await;
-        self.adopt_if_the_server_says_so().await;
+        self.follow_advice_on_copies().await;
         self.attend(self.now() + END_LIMIT, |_| false).await;
         let open: Vec<OpenRun> = self.open_runs().cloned().collect();
         for run in &open {
@@ -247,11 +247,15 @@ impl Play {
     }
 
     /// A server whose journal is behind its replica keeps running, and only `explain` has the way on.
-    async fn adopt_if_the_server_says_so(&mut self) {
+    /// The copy of a run that has ended may still show a gate, so she would never resume it.
+    async fn follow_advice_on_copies(&mut self) {
         let runs = self.open_runs().map(|run| format!("{:#}", run.run));
         for id in runs.collect::<Vec<_>>() {
-            let explained = self.command(&["explain", &id, "-o", "json"]).await.json();
-            if explained["why"].to_string().contains(" adopt --from ") {
+            let reply = self.command(&["explain", &id, "-o", "json"]).await;
+            let explained = reply.json();
+            if !self.has_worker(self.desk) && reply.stderr.contains(" has ended on ") {
+                self.command(&["resume", &id]).await;
+            } else if explained["why"].to_string().contains(" adopt --from ") {
                 self.interrupt().await;
                 let place = self.replica_place();
                 let adopt = ["adopt", "--from", &place, "--reason", "told to"];

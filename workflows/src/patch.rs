@@ -232,6 +232,10 @@ patches! {
         /// A pod's deletion has the checks of a round, and its window includes the end of the drain.
         DeletionsAreChecked = "deletions-are-checked",
     }
+    since "0.6" {
+        /// A wait for health is told the next step, and an open pool that is held is closed.
+        JudgedByNextStep = "judged-by-next-step",
+    }
 }
 
 #[cfg(test)]

@@ -177,6 +177,19 @@ pub fn waits(timeout: Duration) -> ActivityOptions {
     }
 }
 
+/// The limits of a wait for a cluster to heal, with no node under way. It never parks its run.
+pub fn waits_for_healing(timeout: Duration) -> ActivityOptions {
+    let retry = RetryPolicy {
+        longest: WAIT_RETRIES.initial,
+        attempts: u32::MAX,
+        ..WAIT_RETRIES
+    };
+    ActivityOptions {
+        retry,
+        ..slow(timeout)
+    }
+}
+
 pub const fn minutes(count: u64) -> Duration {
     Duration::from_secs(count * 60)
 }

@@ -1,5 +1,6 @@
 //! The result of one check: verdict, evidence and remedy.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -19,6 +20,42 @@ pub struct Check {
     /// Set if it would block but was accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<AcceptedCheck>,
+    /// What it blocks on, for a check that tells its findings apart. Never cut short.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub blocks_on: Vec<BlockingFinding>,
+}
+
+/// Identifies a finding from one day to the next. Its text can't, since that has counts and times.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct FindingKey {
+    /// The check's ID: `operators`.
+    pub check: String,
+    /// With its kind: `operator insights`.
+    pub object: String,
+    /// A stable word: `degraded`.
+    pub symptom: String,
+}
+
+impl FindingKey {
+    pub fn new(check: &str, object: impl Into<String>, symptom: &str) -> Self {
+        Self {
+            check: check.to_owned(),
+            object: object.into(),
+            symptom: symptom.to_owned(),
+        }
+    }
+}
+
+/// The findings that a person has accepted for one run.
+pub type AcceptedFindings = BTreeSet<FindingKey>;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct BlockingFinding {
+    #[serde(flatten)]
+    pub key: FindingKey,
+    /// Whether the run would wait until it heals, so that no one can accept it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_firm: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -44,6 +81,10 @@ impl fmt::Display for CheckVerdict {
 }
 
 impl Check {
+    pub fn has_firm_finding(&self) -> bool {
+        self.blocks_on.iter().any(|finding| finding.is_firm)
+    }
+
     /// Whether it is one line of a `CheckFamily`, whose other lines may have the same ID.
     pub fn is_line(&self) -> bool {
         self.number.is_empty()

@@ -9,6 +9,9 @@ use windlass_cluster::testing::fixtures::{at, operator, version};
 use windlass_cluster::views::PublishedRelease;
 use windlass_engine::Timestamp;
 
+use crate::check::AcceptedFindings;
+use crate::condition::Verdict;
+use crate::condition::health::{NextStep, findings};
 use crate::release::Release;
 
 pub fn release(version: &str) -> Release {
@@ -53,6 +56,16 @@ pub fn updated_to(snapshot: &mut Snapshot, release: &Release) {
             operator.status.versions[0].version.clone_from(&text);
         });
     }
+}
+
+/// A condition to wait for.
+pub fn operators_healthy(snapshot: &Snapshot) -> Verdict {
+    let mut found = findings(snapshot, &[], &NextStep::Hop, &AcceptedFindings::new());
+    found.retain(|it| it.key.check == "operators");
+    Verdict::from_reasons(found.into_iter().map(|it| it.reason).collect(), || {
+        let count = snapshot.operators.len();
+        format!("{count} operators available, not progressing, not degraded")
+    })
 }
 
 pub fn noon() -> DateTime<Utc> {

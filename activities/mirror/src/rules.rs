@@ -466,11 +466,7 @@ impl ClusterActivity for AwaitRules {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
         for (pool, was) in self.was {
             let was = Some(was);
-            let wait = AwaitPool {
-                pool,
-                was,
-                stall_seconds: None,
-            };
+            let wait = AwaitPool::new(pool, was);
             wait.run(cx.clone()).await?;
         }
         Ok(())

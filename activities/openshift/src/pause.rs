@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 use windlass_cluster::views::{MachineConfigPool, View as _};
 use windlass_cluster::{Cluster, Patch, PoolName};
+use windlass_common::condition::rolled_out_config;
 use windlass_common::text::requests::patch_line;
 use windlass_engine::ActivityError;
 
@@ -13,8 +14,8 @@ pub async fn pause(
     cluster: &Cluster,
     pool: &MachineConfigPool,
 ) -> Result<MachineConfigPool, ActivityError> {
-    let is_waiting = pool.spec.configuration.name != pool.status.configuration.name
-        || pool.annotation(HELD).is_some();
+    let is_waiting =
+        pool.spec.configuration.name != rolled_out_config(pool) || pool.annotation(HELD).is_some();
     let mut patch = paused(true);
     if !is_waiting || pool.recorded_pause().is_none() {
         patch["metadata"]["annotations"][MachineConfigPool::PAUSED_SINCE] =

@@ -6,6 +6,7 @@ use windlass_cluster::views::{
 };
 use windlass_cluster::{Cluster, Query};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::condition::rolled_out_config;
 use windlass_common::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
 use windlass_engine::{ActivityContext, ActivityError};
 
@@ -97,7 +98,7 @@ pub fn open_request(version: &ClusterVersion) -> Option<String> {
 pub fn is_rolling(pool: &MachineConfigPool) -> bool {
     !pool.spec.paused
         && pool.status.machine_count > 0
-        && pool.spec.configuration.name != pool.status.configuration.name
+        && pool.spec.configuration.name != rolled_out_config(pool)
 }
 
 fn pending_rollout(pools: &[MachineConfigPool], nodes: &[Node]) -> Option<String> {

@@ -9,17 +9,19 @@ use windlass_cluster::{Cluster, Patch, PoolName, Query, RenderedConfig, Snapshot
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use windlass_common::check::AcceptedFindings;
 use windlass_common::condition::recorded::SubjectKind;
-use windlass_common::condition::{Verdict, pool_rolled_out};
+use windlass_common::condition::{Round, Verdict, pool_rolled_out, rolled_out_config};
 pub use windlass_common::drain::PoolPause;
 use windlass_common::rbac::{LIST_POOLS, PATCH_POOL, Permission, READ_POOL, WAIT};
 use windlass_common::text::requests::ASSUMED;
 use windlass_common::undone;
-use windlass_common::wait::{WaitOptions, wait_for};
+use windlass_common::wait::{WaitOptions, wait_despite};
 use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck, Timestamp, Undone, Upkeep};
 
 use crate::guard::urgent::{has_rolled_by_hand, rolls_by_hand};
 use crate::guard::{grants, marks};
+use crate::held::HoldTimer;
 use crate::max_unavailable;
 use crate::pause::{pause, paused_line, unpause_patch};
 use crate::rendering::{LIST_SETTINGS, refuse_skipped};
@@ -90,7 +92,7 @@ impl PoolState {
             name: PoolName::new(pool.name()),
             paused: pool.spec.paused,
             target: RenderedConfig::new(&pool.spec.configuration.name),
-            rolled_out: RenderedConfig::new(&pool.status.configuration.name),
+            rolled_out: RenderedConfig::new(rolled_out_config(pool)),
             nodes: u32::try_from(pool.status.machine_count).unwrap_or_default(),
             max_unavailable: max_unavailable::of(pool),
             required: pool.is_required_for_upgrade(),
@@ -403,6 +405,25 @@ pub struct AwaitPool {
     /// The wait also ends at a RHEL node that has been down this long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stall_seconds: Option<u64>,
+    /// For a run that can close the pool. The wait then ends if nodes that are not under way hold
+    /// the rollout up, and leaves updated ones that are down to the run's next check.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ends_when_held: bool,
+    #[serde(default, skip_serializing_if = "AcceptedFindings::is_empty")]
+    pub accepted: AcceptedFindings,
+}
+
+impl AwaitPool {
+    /// Waits for every node.
+    pub fn new(pool: PoolName, was: Option<RenderedConfig>) -> Self {
+        Self {
+            pool,
+            was,
+            stall_seconds: None,
+            ends_when_held: false,
+            accepted: AcceptedFindings::new(),
+        }
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -418,6 +439,16 @@ pub struct PoolRolledOut {
     /// The RHEL node at which a wait has ended early.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stalled: Option<RhelNode>,
+    /// Whether the wait has ended because the rollout can't go on, with no node under way.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_held: bool,
+}
+
+impl PoolRolledOut {
+    /// False if the wait has ended early.
+    pub fn is_done(&self) -> bool {
+        self.stalled.is_none() && !self.is_held
+    }
 }
 
 impl ClusterActivity for AwaitPool {
@@ -439,6 +470,7 @@ impl ClusterActivity for AwaitPool {
             completed_at: None,
             evidence: ASSUMED.to_owned(),
             stalled: None,
+            is_held: false,
         })
     }
 
@@ -459,12 +491,14 @@ impl ClusterActivity for AwaitPool {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolRolledOut, ActivityError> {
+        let accepted = self.accepted.clone();
         let mut rollout = RolloutTracker {
+            hold: HoldTimer::default(),
             input: self,
             began: cx.now(),
             targets: Vec::new(),
         };
-        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| {
+        let seen = wait_despite(&cx, WaitOptions::default(), &accepted, |snapshot| {
             rollout.judge(snapshot, cx.now())
         })
         .await?;
@@ -480,6 +514,7 @@ impl ClusterActivity for AwaitPool {
         Ok(PoolRolledOut {
             pool: PoolState::of(pool),
             targets: rollout.targets,
+            is_held: rollout.hold.is_held(),
             completed_at: pool.holds("Updated").and_then(Condition::since),
             evidence: seen.evidence,
             stalled: stalled(
@@ -501,6 +536,7 @@ pub fn rollout_limit(nodes: u32) -> Duration {
 struct RolloutTracker {
     input: AwaitPool,
     began: Timestamp,
+    hold: HoldTimer,
     targets: Vec<RenderedConfig>,
 }
 
@@ -522,6 +558,18 @@ impl RolloutTracker {
             return Verdict::Met { evidence };
         }
         let mut verdict = pool_rolled_out(snapshot, &self.input.pool, was);
+        if self.input.ends_when_held
+            && matches!(verdict, Verdict::NotYet { .. })
+            && let Some(pool) = snapshot.pool(&self.input.pool)
+            && was.is_none_or(|was| was.as_str() != target(pool))
+        {
+            let round = Round::of(snapshot, pool);
+            self.hold.note(round.is_idle() && round.waiting > 0, now);
+            if self.hold.is_held() || round.is_done() && round.has_nodes_out_of_service() {
+                let evidence = verdict.to_string();
+                return Verdict::Met { evidence };
+            }
+        }
         if let (Verdict::NotYet { reasons }, [.., before, last]) =
             (&mut verdict, self.targets.as_slice())
         {
@@ -547,12 +595,9 @@ mod tests {
     #[test]
     fn changed_target_is_followed_and_reported() {
         let mut snapshot = healthy();
-        let input = AwaitPool {
-            pool: "worker".into(),
-            was: Some("rendered-worker-r0".into()),
-            stall_seconds: None,
-        };
+        let input = AwaitPool::new("worker".into(), Some("rendered-worker-r0".into()));
         let mut rollout = RolloutTracker {
+            hold: HoldTimer::default(),
             input,
             began: at(0),
             targets: Vec::new(),
@@ -598,12 +643,9 @@ mod tests {
     #[test]
     fn a_pool_with_nothing_to_roll_out_is_let_through_after_a_while() {
         let snapshot = healthy();
-        let input = AwaitPool {
-            pool: "worker".into(),
-            was: Some("rendered-worker-r0".into()),
-            stall_seconds: None,
-        };
+        let input = AwaitPool::new("worker".into(), Some("rendered-worker-r0".into()));
         let mut rollout = RolloutTracker {
+            hold: HoldTimer::default(),
             input,
             began: at(0),
             targets: Vec::new(),

@@ -5,6 +5,7 @@ use serde_json::json;
 use windlass_cluster::views::{ClusterVersion, MachineConfigPool, Node, View as _};
 use windlass_cluster::{Cluster, Patch, PoolName, Query, membership};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::condition::rolled_out_config;
 use windlass_common::rbac::{
     LIST_OS_CONFIGS, LIST_POOLS, PATCH_POOL, Permission, READ_POOL, READ_VERSION, on,
 };
@@ -167,7 +168,7 @@ fn pending_config(pool: &MachineConfigPool, members: &[Node]) -> Option<String> 
 fn returnable(pool: &MachineConfigPool, pending: Option<String>) -> PoolReturned {
     let name = pool.name();
     let target = target(pool);
-    let rolled_out = &pool.status.configuration.name;
+    let rolled_out = rolled_out_config(pool);
     let moves = match pending {
         _ if target != rolled_out => format!("move them from {rolled_out} to {target}"),
         Some(pending) => format!("bring them to {pending}"),

@@ -11,23 +11,26 @@ use windlass_cluster::{Cluster, NodeName, Patch, PoolName, Query, RenderedConfig
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use windlass_common::check::AcceptedFindings;
+use windlass_common::condition::health::{HealthFinding, NextStep, findings};
 use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{Reason, Round, Verdict, moves};
 use windlass_common::rbac::{LIST_OS_CONFIGS, PATCH_POOL, Permission, READ_POOL, WAIT};
 use windlass_common::text::requests::patch_line;
-use windlass_common::wait::{STALL, WaitOptions, blocked_now, wait_for};
+use windlass_common::wait::{STALL, WaitOptions, blocked_now, wait_despite};
 use windlass_engine::{
     ActivityContext, ActivityError, FailureKind, OutcomeCheck, RetryPolicy, Timestamp,
 };
 
 use crate::guard;
 use crate::guard::urgent::rolls_by_hand;
+use crate::held::HoldTimer;
 use crate::image_mode::{ImageMode, await_image};
 use crate::max_unavailable::{is_above, refuse_above};
 use crate::pause::{pause_again, paused_line};
 use crate::pool::{RENDER_LIMIT, rollout_limit};
 use crate::rhel::nodes::{RhelNode, stalled};
-use crate::verify::version_troubles;
+use crate::storage::{LIST_STORAGE, judge_storage};
 
 /// How far a pool's rollout is.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -49,6 +52,9 @@ pub struct PoolProgress {
     /// Whether a round has found the pool like this, and so has not opened it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_round_skipped: bool,
+    /// Whether the wait has ended because the rollout can't go on, with no node under way.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_held: bool,
 }
 
 /// From a node's `Ready` to the end of its update.
@@ -65,6 +71,7 @@ impl PoolProgress {
             took_seconds: Vec::new(),
             stalled: None,
             is_round_skipped: false,
+            is_held: false,
         }
     }
 
@@ -90,6 +97,7 @@ impl PoolProgress {
             took_seconds: took.collect(),
             stalled: None,
             is_round_skipped: false,
+            is_held: false,
             under_way,
         })
     }
@@ -111,9 +119,18 @@ impl PoolProgress {
     async fn when(
         &self,
         cx: &ActivityContext<Cluster>,
+        judge: impl FnMut(&Round<'_>, &Snapshot) -> Result<Vec<Reason>, Verdict> + Send,
+    ) -> Result<Self, ActivityError> {
+        self.when_despite(cx, &AcceptedFindings::new(), judge).await
+    }
+
+    async fn when_despite(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        accepted: &AcceptedFindings,
         mut judge: impl FnMut(&Round<'_>, &Snapshot) -> Result<Vec<Reason>, Verdict> + Send,
     ) -> Result<Self, ActivityError> {
-        let seen = wait_for(cx, WaitOptions::default(), |snapshot| {
+        let seen = wait_despite(cx, WaitOptions::default(), accepted, |snapshot| {
             let Some(round) = round_of(snapshot, &self.pool) else {
                 return Verdict::Failed {
                     code: "not-found",
@@ -446,6 +463,8 @@ pub struct AwaitRound {
     /// The wait also ends at a RHEL node that has been down this long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stall_seconds: Option<u64>,
+    #[serde(default, skip_serializing_if = "AcceptedFindings::is_empty")]
+    pub accepted: AcceptedFindings,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -475,7 +494,7 @@ impl ClusterActivity for AwaitRound {
     }
 
     fn permissions() -> Vec<Permission> {
-        [WAIT, &[LIST_OS_CONFIGS]].concat()
+        [WAIT, &[LIST_OS_CONFIGS, LIST_STORAGE]].concat()
     }
 
     /// A plan has one round stand for all, and for the time of the last nodes too.
@@ -502,6 +521,7 @@ impl ClusterActivity for AwaitRound {
                 && seen.waiting > 0
                 && seen.target == self.seen.target
                 && seen.stalled.is_none()
+                && !seen.is_held
                 && !self.is_over(&cx);
             if !opens_next {
                 return Ok(seen);
@@ -513,7 +533,8 @@ impl ClusterActivity for AwaitRound {
             let draining = cx.world().snapshots().borrow().draining_since.clone();
             blocked = blocked_now(cx.world(), &draining, cx.now()).await?;
             if blocked.is_empty() {
-                return Ok(seen);
+                let is_held = !judge_storage(cx.world()).await?.is_met();
+                return Ok(PoolProgress { is_held, ..seen });
             }
         }
     }
@@ -537,27 +558,41 @@ impl AwaitRound {
             chosen.retain(|node| moves(node) && node.desired_config() == self.seen.target.as_str());
         }
         let mut rhel_node = None;
-        let seen = self.seen.when(cx, |round, snapshot| {
-            rhel_node = stalled(snapshot, &self.seen.pool, self.stall_seconds);
-            let is_behind = |node: &&Node| {
-                let watched = snapshot.nodes.get(node.name());
-                watched.is_some_and(|it| {
-                    it.is_at_rest() && it.desired_config() != node.desired_config()
+        let mut hold = HoldTimer::default();
+        let seen = self
+            .seen
+            .when_despite(cx, &self.accepted, |round, snapshot| {
+                rhel_node = stalled(snapshot, &self.seen.pool, self.stall_seconds);
+                let is_behind = |node: &&Node| {
+                    let watched = snapshot.nodes.get(node.name());
+                    watched.is_some_and(|it| {
+                        it.is_at_rest() && it.desired_config() != node.desired_config()
+                    })
+                };
+                Ok(if let Some(node) = chosen.iter().find(is_behind) {
+                    vec![Reason::waiting(
+                        SubjectKind::Node.named(node.name()),
+                        "was chosen",
+                    )]
+                } else if self.is_over(cx) || rhel_node.is_some() {
+                    Vec::new()
+                } else {
+                    let objections = self.objections(round, snapshot, blocked);
+                    let stands_still = self.goal == RoundGoal::Room
+                        && !objections.is_empty()
+                        && round.under_way.is_empty()
+                        && !rolls_by_hand(round.pool);
+                    hold.note(stands_still, cx.now());
+                    if hold.is_held() {
+                        Vec::new()
+                    } else {
+                        objections
+                    }
                 })
-            };
-            Ok(if let Some(node) = chosen.iter().find(is_behind) {
-                vec![Reason::waiting(
-                    SubjectKind::Node.named(node.name()),
-                    "was chosen",
-                )]
-            } else if self.is_over(cx) || rhel_node.is_some() {
-                Vec::new()
-            } else {
-                self.objections(round, snapshot, blocked)
-            })
-        });
+            });
         let mut seen = seen.await?;
         seen.stalled = rhel_node;
+        seen.is_held = hold.is_held();
         if self.goal == RoundGoal::Rest && !seen.under_way.is_empty() {
             // These call a person, and a machine that has just woken has an old view of them.
             let mut nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
@@ -565,6 +600,21 @@ impl AwaitRound {
             (seen.under_way).retain(|name, _| nodes.iter().any(|it| it.name() == name.as_str()));
         }
         Ok(seen)
+    }
+
+    /// What stands against the next round, apart from the nodes of the last ones.
+    fn troubles(&self, round: &Round<'_>, snapshot: &Snapshot) -> Vec<Reason> {
+        let next = NextStep::Pool {
+            pool: self.seen.pool.clone(),
+            max_unavailable: None,
+        };
+        let is_own = |reason: &Reason| {
+            let node = SubjectKind::Node.name_in(&reason.subject);
+            node.is_some_and(|name| round.is_under_way(name))
+        };
+        let found = findings(snapshot, &[], &next, &self.accepted).into_iter();
+        let reasons = found.filter_map(HealthFinding::objection);
+        reasons.filter(|reason| !is_own(reason)).collect()
     }
 
     fn objections(
@@ -586,17 +636,11 @@ impl AwaitRound {
             RoundGoal::Room if round.waiting == 0 || target != self.seen.target.as_str() => true,
             RoundGoal::Room if rolls_by_hand(pool) => false,
             RoundGoal::Room if round.has_room() && !blocked.iter().any(still_drains) => {
-                troubles = round.troubles();
-                let version = snapshot.version().into_iter();
-                troubles.extend(version.flat_map(version_troubles));
+                troubles = self.troubles(round, snapshot);
                 troubles.is_empty() && round.blocked_drains().is_empty()
             }
             RoundGoal::Room => false,
-            // The pool's status follows its last node by some seconds.
-            RoundGoal::Rest => {
-                round.under_way.is_empty()
-                    && (round.waiting > 0 || pool.status.configuration.name == *target)
-            }
+            RoundGoal::Rest => round.is_done() || round.under_way.is_empty() && round.waiting > 0,
         };
         if !is_met {
             troubles.extend(round.progress());

@@ -3,26 +3,30 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::{ClusterVersion, Conditions as _, Node, View as _};
+use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{Cluster, PoolName, Snapshot};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, HEALTH_LIMIT, PlanState, Planning, Spread, card, waits,
+    waits_for_healing,
 };
+use windlass_common::check::AcceptedFindings;
+use windlass_common::condition::health::{HealthFinding, NextStep, findings};
 use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{
-    Concern, Reason, Verdict, control_plane_done, nodes_healthy, objections, operators_healthy,
-    pool_rolled_out, pool_troubles,
+    Concern, Reason, Round, Verdict, control_plane_done, objections, pool_rolled_out,
+    rolled_out_config,
 };
 use windlass_common::rbac::{LIST_HEALTH_CHECKS, Permission, WAIT};
 use windlass_common::release::{Minor, Release};
+use windlass_common::text::list;
 use windlass_common::text::requests::ASSUMED;
-use windlass_common::wait::{SETTLED, wait_for};
+use windlass_common::wait::{SETTLED, wait_despite};
 use windlass_engine::{ActivityContext, ActivityError};
 
-use crate::guard::HELD;
 use crate::guard::urgent::rolls_by_hand;
 use crate::machine_health::{described, health_checks, is_ours};
 use crate::rendering::{READ_RENDERED, verify_nodes};
+use crate::storage::{LIST_STORAGE, await_storage, read_storage};
 use crate::tenants::{LIST_HOSTED, await_hosted_etcds};
 
 /// An objection outlasts the acknowledgement, or other answer, that the previous step has written.
@@ -36,6 +40,11 @@ pub struct CheckHealth {
     /// Whether to go on although the etcd of a hosted cluster lacks a member.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ignore_hosted: bool,
+    /// `None` in a step that 0.5 or earlier has scheduled, which is judged as a hop.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<NextStep>,
+    #[serde(default, skip_serializing_if = "AcceptedFindings::is_empty")]
+    pub accepted: AcceptedFindings,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -68,7 +77,7 @@ impl ClusterActivity for CheckHealth {
     }
 
     fn permissions() -> Vec<Permission> {
-        [WAIT, &[LIST_HOSTED]].concat()
+        [WAIT, &[LIST_HOSTED, LIST_STORAGE]].concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -76,13 +85,16 @@ impl ClusterActivity for CheckHealth {
     }
 
     fn limits(&self) -> ActivityOptions {
-        waits(HEALTH_LIMIT)
+        if self.next == Some(NextStep::AllNodes) {
+            return waits(HEALTH_LIMIT);
+        }
+        waits_for_healing(HEALTH_LIMIT)
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Healthy, ActivityError> {
         let began = cx.now();
         let judge = |snapshot: &Snapshot| {
-            let mut verdict = healthy(snapshot, self.before_hop);
+            let mut verdict = self.judge(snapshot);
             if let Verdict::NotYet { reasons } = &mut verdict
                 && cx.now().since(began) < OBJECTIONS_LAG
             {
@@ -92,7 +104,17 @@ impl ClusterActivity for CheckHealth {
             }
             verdict
         };
-        let seen = wait_for(&cx, SETTLED, judge).await?;
+        // A migration also waits for health to end its outage, which no storage may hold up.
+        let reads_storage = self
+            .next
+            .as_ref()
+            .is_some_and(|it| *it != NextStep::AllNodes);
+        let seen = loop {
+            let seen = wait_despite(&cx, SETTLED, &self.accepted, judge).await?;
+            if !reads_storage || !await_storage(&cx).await? {
+                break seen;
+            }
+        };
         if !self.ignore_hosted {
             await_hosted_etcds(&cx).await?;
         }
@@ -103,45 +125,46 @@ impl ClusterActivity for CheckHealth {
     }
 }
 
-/// Checks operators, nodes, unpaused pools and the ClusterVersion.
-pub fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
-    let mut reasons = Vec::new();
-    for verdict in [operators_healthy(snapshot), nodes_healthy(snapshot)] {
-        reasons.extend_from_slice(verdict.reasons());
-    }
-    for pool in snapshot.pools.values() {
-        // A paused pool is behind on purpose, but can still be degraded. So is one that is open
-        // under the guard.
-        let verdict = pool_rolled_out(snapshot, &PoolName::new(pool.name()), None);
-        if pool.spec.paused || pool.annotation(HELD).is_some() && !rolls_by_hand(pool) {
-            reasons.extend(pool_troubles(pool));
-        } else {
-            reasons.extend_from_slice(verdict.reasons());
+impl CheckHealth {
+    /// Judges all that the watches show.
+    pub fn judge(&self, snapshot: &Snapshot) -> Verdict {
+        let next = self.next.as_ref().unwrap_or(&NextStep::Hop);
+        let found = findings(snapshot, &[], next, &self.accepted);
+        let objecting = found.iter().cloned().filter_map(HealthFinding::objection);
+        let mut reasons: Vec<Reason> = objecting.collect();
+        // Such a pool rolls although it has the admission policy's mark.
+        for pool in snapshot.pools.values().filter(|pool| rolls_by_hand(pool)) {
+            let rollout = pool_rolled_out(snapshot, &PoolName::new(pool.name()), None);
+            add_new(&mut reasons, rollout.reasons());
         }
+        if self.before_hop {
+            reasons.extend(objections(snapshot));
+        }
+        Verdict::from_reasons(reasons, || {
+            let operators = snapshot.operators.len();
+            let nodes = snapshot.nodes.len();
+            let healthy = format!("{operators} operators and {nodes} nodes are healthy");
+            match passed_over(&found) {
+                Some(others) => format!("{healthy}, but {others}"),
+                None => healthy,
+            }
+        })
     }
-    match snapshot.version() {
-        Some(version) => reasons.extend(version_troubles(version)),
-        None => reasons.push(Reason::waiting("the cluster", "shows no ClusterVersion")),
-    }
-    if before_hop {
-        reasons.extend(objections(snapshot));
-    }
-    Verdict::from_reasons(reasons, || {
-        let operators = snapshot.operators.len();
-        let nodes = snapshot.nodes.len();
-        format!("{operators} operators and {nodes} nodes are healthy")
-    })
 }
 
-pub fn version_troubles(version: &ClusterVersion) -> Vec<Reason> {
-    let mut reasons = Vec::new();
-    for kind in ["Failing", "Progressing"] {
-        if let Some(condition) = version.holds(kind) {
-            let what = format!("is {}: {}", kind.to_lowercase(), condition.explanation());
-            reasons.push(Reason::waiting("the cluster version", what).since(condition.since()));
+fn add_new(reasons: &mut Vec<Reason>, more: &[Reason]) {
+    for reason in more {
+        if !reasons.contains(reason) {
+            reasons.push(reason.clone());
         }
     }
-    reasons
+}
+
+/// Names the findings that have not stopped a step.
+fn passed_over(found: &[HealthFinding]) -> Option<String> {
+    let line = |it: &HealthFinding| format!("{} {}", it.reason.subject, it.reason.what);
+    let lines: Vec<String> = found.iter().map(line).collect();
+    (!lines.is_empty()).then(|| list::entries(&lines, 12).join("; "))
 }
 
 /// Proves that the update is done: the release, every pool and node, and nothing of ours left
@@ -152,6 +175,8 @@ pub struct FinalVerification {
     /// Whether pools outside the control plane may be paused. The next change may wait in them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allows_paused: bool,
+    #[serde(default, skip_serializing_if = "AcceptedFindings::is_empty")]
+    pub accepted: AcceptedFindings,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -159,6 +184,9 @@ pub struct Verified {
     pub release: Release,
     /// One line per observation.
     pub evidence: Vec<String>,
+    /// What is not as on a spotless cluster, though the update is done.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remaining: Option<String>,
 }
 
 impl ClusterActivity for FinalVerification {
@@ -177,11 +205,12 @@ impl ClusterActivity for FinalVerification {
         Some(Verified {
             release: self.release.clone(),
             evidence: vec![ASSUMED.to_owned()],
+            remaining: None,
         })
     }
 
     fn permissions() -> Vec<Permission> {
-        [WAIT, &[LIST_HEALTH_CHECKS, READ_RENDERED]].concat()
+        [WAIT, &[LIST_HEALTH_CHECKS, LIST_STORAGE, READ_RENDERED]].concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -189,12 +218,12 @@ impl ClusterActivity for FinalVerification {
     }
 
     fn limits(&self) -> ActivityOptions {
-        waits(HEALTH_LIMIT)
+        waits_for_healing(HEALTH_LIMIT)
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Verified, ActivityError> {
-        let seen = wait_for(&cx, SETTLED, |snapshot| {
-            arrived(snapshot, &self.release, self.allows_paused)
+        let seen = wait_despite(&cx, SETTLED, &self.accepted, |snapshot| {
+            arrived(snapshot, &self.release, self.allows_paused, &self.accepted)
         })
         .await?;
         let mut evidence = vec![seen.evidence];
@@ -203,7 +232,7 @@ impl ClusterActivity for FinalVerification {
                 "pool {}: {} nodes at {}",
                 pool.name(),
                 pool.status.machine_count,
-                pool.status.configuration.name
+                rolled_out_config(pool)
             )
         }));
         let nodes: Vec<&Node> = seen.snapshot.nodes.values().map(AsRef::as_ref).collect();
@@ -218,22 +247,36 @@ impl ClusterActivity for FinalVerification {
             return Err(ActivityError::permanent("leftovers", message));
         }
         evidence.push("no machine health check is left paused".to_owned());
+        let storage = read_storage(cx.world()).await?;
+        let found = findings(&seen.snapshot, &storage, &NextStep::End, &self.accepted);
         Ok(Verified {
+            remaining: passed_over(&found),
             release: self.release,
             evidence,
         })
     }
 }
 
-fn arrived(snapshot: &Snapshot, release: &Release, allows_paused: bool) -> Verdict {
+fn arrived(
+    snapshot: &Snapshot,
+    release: &Release,
+    allows_paused: bool,
+    accepted: &AcceptedFindings,
+) -> Verdict {
     let control_plane = control_plane_done(snapshot, release);
     if let failed @ Verdict::Failed { .. } = control_plane {
         return failed;
     }
     let mut reasons = control_plane.reasons().to_vec();
+    // The findings judge the operators' health.
+    reasons.retain(|reason| !SubjectKind::Operator.is_kind_of(&reason.subject));
     for pool in snapshot.pools.values() {
-        if allows_paused && pool.spec.paused && !pool.is_required_for_upgrade() {
-            reasons.extend(pool_troubles(pool));
+        let is_settled = if pool.spec.paused {
+            allows_paused
+        } else {
+            Round::of(snapshot, pool).is_done()
+        };
+        if is_settled || pool.is_required_for_upgrade() {
             continue;
         }
         match pool_rolled_out(snapshot, &PoolName::new(pool.name()), None) {
@@ -242,7 +285,9 @@ fn arrived(snapshot: &Snapshot, release: &Release, allows_paused: bool) -> Verdi
             failed @ Verdict::Failed { .. } => return failed,
         }
     }
-    reasons.extend_from_slice(nodes_healthy(snapshot).reasons());
+    let found = findings(snapshot, &[], &NextStep::End, accepted).into_iter();
+    let objecting: Vec<Reason> = found.filter_map(HealthFinding::objection).collect();
+    add_new(&mut reasons, &objecting);
     let wanted = Minor::of(&release.version).kubernetes();
     // Windows kubelets follow their own operator, which the user updates later.
     let managed = snapshot.nodes.values().filter(|node| !node.is_windows());
@@ -253,7 +298,6 @@ fn arrived(snapshot: &Snapshot, release: &Release, allows_paused: bool) -> Verdi
         );
         reasons.push(Reason::waiting(SubjectKind::Node.named(node.name()), what));
     }
-    reasons.dedup();
     Verdict::from_reasons(reasons, || {
         format!(
             "{}: {} operators, {} pools, {} nodes",
@@ -285,6 +329,40 @@ mod tests {
     use windlass_common::testing::{release, updated_to};
 
     use super::*;
+
+    fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
+        let check = CheckHealth {
+            before_hop,
+            ..CheckHealth::default()
+        };
+        check.judge(snapshot)
+    }
+
+    fn arrived(snapshot: &Snapshot, release: &Release, allows_paused: bool) -> Verdict {
+        super::arrived(snapshot, release, allows_paused, &AcceptedFindings::new())
+    }
+
+    #[test]
+    fn the_end_waits_for_a_cordoned_node_only_if_it_is_behind() {
+        let here = release("4.16.20");
+        for (target, is_met) in [("rendered-worker-r0", true), ("rendered-worker-r1", false)] {
+            let mut snapshot = cluster();
+            updated_to(&mut snapshot, &here);
+            node(&mut snapshot, "worker-0", |it| it.spec.unschedulable = true);
+            pool(&mut snapshot, "worker", |pool| {
+                pool.spec.configuration.name = target.to_owned();
+                pool.status.configuration.name = "rendered-worker-old".to_owned();
+                pool.status.unavailable_machine_count = 1;
+                pool.status.conditions[0].status = Status::False;
+            });
+            let verdict = arrived(&snapshot, &here, false);
+            assert_eq!(verdict.is_met(), is_met, "{verdict}");
+            assert_eq!(
+                healthy(&snapshot, true).to_string(),
+                "4 operators and 5 nodes are healthy, but node worker-0 is cordoned"
+            );
+        }
+    }
 
     #[test]
     fn paused_pool_counts_as_healthy() {

@@ -1,6 +1,6 @@
 //! `windlass preflight`
 
-use windlass_activities::preflight::{PreflightReport, why_firm};
+use windlass_activities::preflight::{Check, PreflightReport, why_firm};
 use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass};
 
@@ -63,8 +63,9 @@ fn blocked(report: &PreflightReport) -> Option<Failure> {
         format::count(ids.len(), "check"),
         ids.join(", ")
     );
-    let can_be_accepted = |id: &&str| why_firm(id).is_none();
-    let next = if ids.iter().any(can_be_accepted) {
+    let can_be_accepted =
+        |check: &Check| why_firm(&check.id).is_none() && !check.has_firm_finding();
+    let next = if report.blockers().any(can_be_accepted) {
         "follow the advice under each, then run preflight again (--accept-check CHECK --reason \
          TEXT accepts one)"
     } else {

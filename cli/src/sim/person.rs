@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use windlass_engine::control::{Action, Request, text_digest};
-use windlass_engine::{Event, Record, Update, WorkerHandle};
+use windlass_engine::{ActivityError, Event, Record, Update, WorkerHandle};
 use windlass_judge::{Ledger, Moment, Start, Verdict, Word};
 use windlass_runner::PreparedRun;
 use windlass_sim::Sim;
@@ -18,6 +18,9 @@ const NAME: &str = "rehearsal";
 
 /// Simulated time that a person spends at a gate.
 const APPROVAL_DELAY: Duration = Duration::from_secs(15 * 60);
+
+/// A wait for health never parks its run. Each attempt takes an hour, so this is three days.
+const MOST_TIMEOUTS: u32 = 72;
 
 pub(super) struct Person<'a> {
     sim: &'a Sim,
@@ -79,6 +82,9 @@ impl<'a> Person<'a> {
                 Ok(_) | Err(RecvError::Lagged(_)) => continue,
                 Err(RecvError::Closed) => return,
             };
+            if waits_in_vain(&record.event) {
+                worker.stop();
+            }
             let Event::GateOpened { gate, text, .. } = &record.event else {
                 continue;
             };
@@ -129,6 +135,12 @@ impl<'a> Person<'a> {
         };
         (verdict.violations, report)
     }
+}
+
+/// No one repairs a simulated cluster, so a rehearsal must give up.
+fn waits_in_vain(event: &Event) -> bool {
+    matches!(event, Event::ActivityRetryScheduled { attempt, error, .. }
+        if error.code == ActivityError::TIMED_OUT && *attempt >= MOST_TIMEOUTS)
 }
 
 /// The versions that the plan's steps name.

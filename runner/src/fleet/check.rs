@@ -4,6 +4,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::check::AcceptedFindings;
+use windlass_activities::condition::health::NextStep;
 use windlass_activities::fleet::MemberHealth;
 use windlass_activities::hosted::health::AwaitHostedHealthy;
 use windlass_activities::openshift::health::ProbeHealth;
@@ -22,6 +24,7 @@ const HEALTHY_WITHIN: Duration = Duration::from_secs(10 * 60);
 pub(super) async fn check(
     reached: &ReachedCluster,
     input: &WorkflowInput,
+    accepted: AcceptedFindings,
     fleet: RunId,
 ) -> Result<MemberHealth, ActivityError> {
     let last_seen = Arc::new(Mutex::new("the cluster does not answer".to_owned()));
@@ -37,7 +40,7 @@ pub(super) async fn check(
     // In a task of its own, or what it sees of the cluster would go into the fleet's history.
     let mut task = tokio::task::JoinSet::new();
     let own = (cx.clone(), input.clone());
-    task.spawn(async move { Box::pin(evidence(&own.0, &own.1)).await });
+    task.spawn(async move { Box::pin(evidence(&own.0, &own.1, accepted)).await });
     let outcome = tokio::select! {
         biased;
         Some(outcome) = task.join_next() => outcome.permanent("panicked")?,
@@ -58,6 +61,7 @@ pub(super) async fn check(
 async fn evidence(
     cx: &ActivityContext<Cluster>,
     input: &WorkflowInput,
+    accepted: AcceptedFindings,
 ) -> Result<Vec<String>, ActivityError> {
     let mut evidence = vec!["the API server answers".to_owned()];
     let mut settings = input.settings().cloned().unwrap_or_default();
@@ -74,10 +78,12 @@ async fn evidence(
         };
         evidence.push(health.run(cx.clone()).await?);
     } else if cx.world().check_openshift().is_ok() {
-        let mut accepted = settings.accepted_checks.iter();
+        let mut checks = settings.accepted_checks.iter();
         let health = CheckHealth {
             before_hop: false,
-            ignore_hosted: accepted.any(|one| one.check == "hosted-clusters"),
+            ignore_hosted: checks.any(|one| one.check == "hosted-clusters"),
+            next: Some(NextStep::Other),
+            accepted,
         };
         evidence.push(health.run(cx.clone()).await?.evidence);
     }

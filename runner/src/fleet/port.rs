@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Mutex;
+use windlass_activities::check::AcceptedFindings;
 use windlass_activities::fleet::{
     ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture, StartChild, Withdrawal,
 };
@@ -11,6 +12,7 @@ use windlass_engine::control::{Action, Refusal, Request, text_digest};
 use windlass_engine::{ActivityError, Event, OpenRun, RunEnd, RunId, WorkerHandle};
 use windlass_workflows::fleet::{FleetInput, FleetMember};
 use windlass_workflows::local_use_of;
+use windlass_workflows::update::UpdateReport;
 
 use super::board::{BoardRuns, RunBoard, need};
 use super::board_run::BoardRun;
@@ -83,7 +85,8 @@ impl FleetPort for WorkerPort {
             let checked = async {
                 let member = self.member(cluster)?;
                 let input = WorkflowInput::read(&self.input.workflow, &member.input)?;
-                Ok(check(&self.reach(member).await?, &input, self.fleet).await)
+                let accepted = self.accepted_findings(member).await?;
+                Ok(check(&self.reach(member).await?, &input, accepted, self.fleet).await)
             };
             checked.await.map_err(|failure| transient(&failure))?
         })
@@ -181,6 +184,26 @@ impl WorkerPort {
             }
         }
         Ok(outcome)
+    }
+
+    /// What the member's run went on despite, if that was an update.
+    async fn accepted_findings(&self, member: &FleetMember) -> Result<AcceptedFindings, Failure> {
+        let fleet = self.fleet;
+        let name = member.name.clone();
+        let run_of = move |word: &FleetWord| {
+            let progress = &word.history.progress;
+            let run = progress.members[progress.position(&name)?].run;
+            run.filter(|_| word.fleet == fleet)
+        };
+        let Some(run) = self.fleets.find(fleet, &member.id, run_of).await? else {
+            return Ok(AcceptedFindings::new());
+        };
+        if let Some(RunEnd::Completed(result)) = self.board.state(run)?.and_then(|it| it.ended)
+            && let Ok(report) = result.to::<UpdateReport>()
+        {
+            return Ok(report.accepted);
+        }
+        Ok(AcceptedFindings::new())
     }
 
     /// The newest is last. From the journal, since the board may lag behind it.

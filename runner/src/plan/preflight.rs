@@ -88,5 +88,6 @@ pub(super) fn refused_plan(evidence: Vec<String>, remedy: Option<String>) -> Che
         evidence,
         remedy,
         accepted: None,
+        blocks_on: Vec::new(),
     }
 }

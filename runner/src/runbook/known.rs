@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use windlass_activities::check::AcceptedFindings;
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::check::CheckMigration;
 use windlass_activities::network::prepared::CheckPrepared;
@@ -11,6 +12,7 @@ use windlass_activities::network::reboot::{Boots, ReadBoots};
 use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::openshift::channel::AwaitUpdatesRetrieved;
 use windlass_activities::openshift::round::AwaitRound;
+use windlass_activities::openshift::verify::FinalVerification;
 use windlass_activities::ovn_central::check::{CentralReport, CheckCentral};
 use windlass_activities::ovn_central::kick::KickServer;
 use windlass_activities::ovn_central::label::LabelNode;
@@ -32,6 +34,7 @@ const SPARE_NIGHTS: usize = 7;
 
 pub(super) struct KnownSoFar<'a> {
     pub(super) draft: &'a Draft,
+    pub(super) accepted: AcceptedFindings,
     pub(super) nights: Vec<Window>,
     /// When the last step that needs a window is placed, and how long it needs.
     placed_at: Timestamp,
@@ -61,6 +64,7 @@ impl<'a> KnownSoFar<'a> {
     pub(super) fn at_start(draft: &'a Draft) -> Self {
         Self {
             draft,
+            accepted: draft.preflight.accepted_findings(),
             nights: nights(draft),
             placed_at: Timestamp::default(),
             needs: draft.hop_needs(),
@@ -94,6 +98,9 @@ impl<'a> KnownSoFar<'a> {
             self.hops_done += 1;
         } else if call.is::<AwaitUpdatesRetrieved>() {
             self.has_offers = true;
+        } else if let Some(FinalVerification { accepted, .. }) = call.input() {
+            // The rest of an open run has no preflight.
+            self.accepted.extend(accepted);
         } else if call.is::<AwaitRound>() {
             self.has_rounds = true;
         } else if let Some(check) = call.input::<CheckMigration>() {
@@ -123,7 +130,7 @@ impl<'a> KnownSoFar<'a> {
     /// A call of a shell function that takes the step's night, and the time that it needs.
     pub(super) fn in_night(&self, function: &str, needs: Duration) -> String {
         let night = self.night_at(self.placed_at);
-        sh!("{} {} {}", function, night, needs.as_secs())
+        format!("{function} {night} {}", needs.as_secs())
     }
 
     /// The lines right before a disruption: the shell function that waits for its time, and its

@@ -1,5 +1,6 @@
 //! By hand: the steps around every reboot of OpenShift's nodes.
 
+use windlass_activities::condition::health::NextStep;
 use windlass_activities::openshift::machine_health::{PauseHealthCheck, ResumeHealthCheck};
 use windlass_activities::openshift::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
 use windlass_activities::openshift::verify::CheckHealth;
@@ -16,7 +17,12 @@ const AT_REST: &str = "while no node is rebooting";
 
 pub(super) fn step(call: &ActivityUse<'_>) -> Option<RunbookStep> {
     if let Some(check) = call.input::<CheckHealth>() {
-        let mut step = RunbookStep::wait(sh!("await_healthy"));
+        let next = match check.next {
+            Some(NextStep::AllNodes) => "all",
+            Some(NextStep::Hop | NextStep::PatchHop) | None => "hop",
+            Some(NextStep::Pool { .. } | NextStep::Other | NextStep::End) => "rest",
+        };
+        let mut step = RunbookStep::wait(sh!("await_healthy {}", next));
         if check.before_hop {
             step = step.done(sh!("await upgradeable"));
         }

@@ -89,6 +89,7 @@ pub(super) fn assemble(
         runbook.libraries.insert(ShellLibrary::Nodes);
     }
     runbook.variables.extend(nights(&known));
+    runbook.variables.extend(accepted(&known));
     runbook
         .variables
         .extend(known.central.iter().flat_map(ovn::variables));
@@ -103,6 +104,14 @@ pub(super) fn assemble(
         }
     }
     runbook
+}
+
+fn accepted(known: &KnownSoFar<'_>) -> Option<String> {
+    let keys = known.accepted.iter();
+    let findings: Vec<_> = keys
+        .map(|key| format!("{} {}", key.object, key.symptom))
+        .collect();
+    (!findings.is_empty()).then(|| sh!("ACCEPTED={}", serde_json::json!(findings)))
 }
 
 fn nights(known: &KnownSoFar<'_>) -> Vec<String> {

@@ -270,6 +270,48 @@ fn a_pool_is_done_only_if_its_nodes_are() {
 }
 
 #[test]
+fn health_is_judged_by_the_next_step() {
+    let with_operator = |kind: &str| {
+        let mut cluster = green_pool_with_node_at("new");
+        let conditions = ["Available", kind].map(|it| json!({"type": it, "status": "True"}));
+        cluster["items"].as_array_mut().unwrap().push(json!({
+            "kind": "ClusterOperator", "metadata": {"name": "dns"},
+            "status": {"conditions": conditions},
+        }));
+        cluster
+    };
+    let mut cordoned = green_pool_with_node_at("new");
+    cordoned["items"][0]["status"] = json!({"observedGeneration": 2});
+    let mut dead = cordoned.clone();
+    cordoned["items"][1]["spec"] = json!({"unschedulable": true});
+    dead["items"][1]["status"] = json!({});
+    for (cluster, accepted, expect) in [
+        (cordoned, "", [false, true, true]),
+        (dead.clone(), "", [false; 3]),
+        (dead, "node a not-ready", [false, false, true]),
+        (with_operator("Progressing"), "", [false, false, true]),
+        (
+            with_operator("Degraded"),
+            "operator etcd degraded",
+            [false; 3],
+        ),
+        (
+            with_operator("Degraded"),
+            "operator dns degraded",
+            [true; 3],
+        ),
+    ] {
+        let setup = sh!(
+            "POLL_SECONDS=0; ACCEPTED={}; get() {{ echo {}; }}",
+            json!([accepted]),
+            cluster
+        );
+        let passes = |next| run(setup.clone(), vec![line(&sh!("require healthy {}", next))]).0;
+        assert_eq!(["all", "hop", "rest"].map(passes), expect, "{cluster}");
+    }
+}
+
+#[test]
 fn a_round_that_is_interrupted_pauses_its_pool() {
     let setup = sh!(r#"oc() { echo "$*"; }; waiting() { echo 2; }; pause() { kill $$; }"#);
     let (succeeds, output) = run(setup, vec![line("round worker new 2")]);

@@ -149,6 +149,7 @@ fn hop(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
     let FinalVerification {
         release,
         allows_paused,
+        ..
     } = call.input()?;
     let kubelet = if release.is_named() {
         format!("v1.{}.", Minor::of(&release.version).kubernetes())
@@ -161,7 +162,7 @@ fn hop(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
     }
     Some(
         step.done(sh!("await all_updated {}", kubelet))
-            .done(sh!("await_healthy")),
+            .done(sh!("await_healthy rest")),
     )
 }
 
@@ -175,7 +176,8 @@ fn request_update(request: &RequestUpdate, known: &KnownSoFar<'_>) -> Option<Run
         ));
     }
     checks.push(sh!("require pools_paused"));
-    let mut commands = known.before_disruption("await_clearance", known.draft.hop_needs(), checks);
+    let mut commands =
+        known.before_disruption("NEXT=hop await_clearance", known.draft.hop_needs(), checks);
     commands.push(if release.is_pinned_later() {
         let patch = r#"[{op: "add", path: "/spec/desiredUpdate", value: .}]"#;
         sh!(
@@ -250,7 +252,7 @@ fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
             sh!("require pool_has_room {}", pool),
         ];
         let mut commands = vec![sh!("await rendered {}", pool)];
-        commands.extend(known.before_disruption("await_clearance", needs, checks));
+        commands.extend(known.before_disruption("NEXT=rest await_clearance", needs, checks));
         commands.extend([unpause(&pool)?, sh!("forget_pause {}", pool)]);
         return Some(
             RunbookStep::run(commands)

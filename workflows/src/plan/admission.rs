@@ -214,6 +214,7 @@ impl Answers {
                 evidence: vec![line],
                 remedy,
                 accepted: None,
+                blocks_on: Vec::new(),
             };
             let mut check = with_acceptance(check, accepted);
             // A plan shows only the evidence of a check without a number.

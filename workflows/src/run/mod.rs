@@ -7,6 +7,7 @@ mod checked;
 mod clearance;
 mod disruption;
 mod extras;
+mod health;
 pub(crate) mod hooks;
 mod irreversible;
 mod login;
@@ -27,6 +28,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::Serialize;
+use windlass_activities::check::AcceptedFindings;
 use windlass_activities::overtaken::is_final;
 use windlass_activities::windows::Calendar;
 use windlass_engine::{
@@ -86,6 +88,7 @@ struct State {
     /// For the person who reads its result.
     evidence: Vec<String>,
     notices: Vec<String>,
+    accepted: AcceptedFindings,
     /// What others have done, besides undoing a change that the run keeps.
     interference: Vec<String>,
     /// A cancellation that reached only a task beside the procedure.

@@ -141,11 +141,7 @@ pub(crate) async fn await_pool(
     was: Option<&RenderedConfig>,
     name: &str,
 ) -> WorkflowResult<()> {
-    let wait = AwaitPool {
-        pool: pool.name.clone(),
-        was: was.cloned(),
-        stall_seconds: None,
-    };
+    let wait = AwaitPool::new(pool.name.clone(), was.cloned());
     let step = run.step(wait).timeout(rollout_limit(pool.nodes));
     step.or_ask(name).await.map(drop)
 }

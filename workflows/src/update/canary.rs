@@ -175,6 +175,7 @@ async fn check_health(run: &Run, wave: &Wave, spec: &CanarySpec, when: &str) -> 
     let health = AwaitWaveHealthy {
         wave: wave.clone(),
         limit_minutes: SETTLE_MINUTES,
+        accepted: run.accepted_findings(),
     };
     run.step(health).await?;
     if !spec.probes.is_empty() {

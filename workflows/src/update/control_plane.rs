@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use windlass_activities::condition::health::NextStep;
 use windlass_activities::hooks::StageKind;
 use windlass_activities::openshift::accounts::Opened;
 use windlass_activities::openshift::admin_ack::{AcknowledgeGate, AdminGate, ReadGates};
@@ -118,7 +119,9 @@ impl ControlPlane<'_> {
                 .hop(name, next, PREPARATION)
                 .checking(move |_| async move {
                     self.mirror.check_before(name, Some(next)).await?;
-                    self.safeguards.check_health(name, false).await
+                    self.safeguards
+                        .check_health(name, self.step_to(next), false)
+                        .await
                 });
             let opening = pull_until_ready(run, settings, self.route.hops, hop, &release)
                 .await?
@@ -236,12 +239,20 @@ impl ControlPlane<'_> {
             .await?;
         }
         self.safeguards
-            .check_health(name, self.leaves_minor(release))
+            .check_health(name, self.step_to(release), self.leaves_minor(release))
             .await?;
         if again {
             self.check_risks(name, release).await?;
         }
         Ok(())
+    }
+
+    fn step_to(&self, release: &Release) -> NextStep {
+        if self.leaves_minor(release) {
+            NextStep::Hop
+        } else {
+            NextStep::PatchHop
+        }
     }
 
     async fn pause_health_checks_for_hop(&self) -> WorkflowResult<()> {

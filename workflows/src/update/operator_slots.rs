@@ -1,5 +1,6 @@
 //! The operators' slots in an update: one before its first hop, and one after each.
 
+use windlass_activities::condition::health::NextStep;
 use windlass_activities::openshift::pool::PoolState;
 use windlass_activities::operators::act::AwaitOlm;
 use windlass_activities::operators::{Forecast, ForecastOperators};
@@ -64,7 +65,9 @@ impl OperatorSlots<'_> {
 
     async fn approve_slot(&self, number: usize) -> WorkflowResult<Option<ApprovedSlot<'_>>> {
         let check = move |name: String| async move {
-            self.safeguards.check_health(&name, false).await?;
+            self.safeguards
+                .check_health(&name, NextStep::Other, false)
+                .await?;
             // A run without hops pauses the pools for its one slot by itself.
             if self.safeguards.has_paused_for_hops() {
                 Box::pin(self.safeguards.unplanned.pause_all()).await?;

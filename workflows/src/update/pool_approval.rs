@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use windlass_activities::condition::health::NextStep;
 use windlass_activities::hooks::StageKind;
 use windlass_activities::openshift::pool::PoolState;
 use windlass_activities::openshift::rendering::FindSkippedPools;
@@ -59,7 +60,11 @@ impl<'a> Rollout<'a> {
                     workers.mirror.check_before(&name, None).await?;
                     gate.ask_again_if_drains_hang().await?;
                     gate.compare_wave().await?;
-                    workers.safeguards.check_health(&name, false).await
+                    let next = NextStep::Pool {
+                        pool: pool.name.clone(),
+                        max_unavailable: settings.max_unavailable.get(&pool.name).cloned(),
+                    };
+                    workers.safeguards.check_health(&name, next, false).await
                 }
             });
         if settings.windows.is_some() {

@@ -258,13 +258,15 @@ impl Procedure<'_> {
         let last = FinalVerification {
             release: through.last().unwrap_or(route.from).clone(),
             allows_paused: route.changes.is_some(),
+            accepted: run.accepted_findings(),
         };
         let verified = run.step(last).or_ask("final-verification").await?;
         if let Some(backup) = &settings.etcd_backup {
             back_up_etcd(run, backup, "at the end").await?;
         }
         self.operators.release().await?;
-        let mut follow_up = Vec::new();
+        let remaining = verified.remaining.iter();
+        let mut follow_up: Vec<_> = remaining.map(|it| format!("at the end, {it}")).collect();
         if !waves.is_empty() && run.patched(Patch::UnusedConfigsNamed) {
             follow_up.extend(waves.iter().map(Wave::unused_configs));
         }
@@ -284,6 +286,7 @@ impl Procedure<'_> {
             pools,
             evidence: [verified.evidence, run.evidence()].concat(),
             follow_up,
+            accepted: run.accepted_findings(),
         })
     }
 }

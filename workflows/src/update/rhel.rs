@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use windlass_activities::card::minutes;
+use windlass_activities::condition::health::NextStep;
 use windlass_activities::hooks::StageKind;
 use windlass_activities::openshift::pool::{AwaitPool, PoolState, rollout_limit};
 use windlass_activities::preflight::AcceptChecks as _;
@@ -25,6 +26,7 @@ use super::safeguards::Safeguards;
 use super::settings::UpdateSettings;
 use crate::activities::{Activities, Purpose, cards};
 use crate::duration::format_duration;
+use crate::patch::Patch;
 use crate::run::{Basis, Change, Clearance, Disruption, Rank, Reverted, Run};
 use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
 use crate::steps::nodes;
@@ -204,7 +206,7 @@ impl<'a> Playbooks<'a> {
     }
 
     /// Waits until every node of an unpaused pool is back. If the run can close the pool, this returns
-    /// false as soon as it is paused, or a freeze is at most `ahead` away.
+    /// false as soon as it is paused or held, or a freeze is at most `ahead` away.
     pub(super) async fn await_rollout(
         &self,
         pool: &PoolState,
@@ -216,6 +218,8 @@ impl<'a> Playbooks<'a> {
                 pool: pool.name.clone(),
                 was: was.cloned(),
                 stall_seconds: self.stall_seconds(),
+                ends_when_held: ahead.is_some() && self.run.patched_onward(Patch::JudgedByNextStep),
+                accepted: self.run.accepted_findings(),
             };
             let step = self.run.step(wait).timeout(rollout_limit(pool.nodes));
             let step = step.or_ask(format!("rollout-{}", pool.name)).into_future();
@@ -227,7 +231,7 @@ impl<'a> Playbooks<'a> {
                 return Ok(false);
             };
             let Some(node) = seen.stalled else {
-                return Ok(true);
+                return Ok(!seen.is_held);
             };
             self.repair(&node, None).await?;
         }
@@ -361,7 +365,11 @@ impl<'a> Playbooks<'a> {
         let start = start.within(windows, USUAL_DRAIN + self.settings.playbook_needs());
         start.checking(move |_| {
             let name = name.clone();
-            async move { self.safeguards.check_health(&name, false).await }
+            async move {
+                self.safeguards
+                    .check_health(&name, NextStep::Other, false)
+                    .await
+            }
         })
     }
 

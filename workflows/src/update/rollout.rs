@@ -181,7 +181,7 @@ impl Rollout<'_> {
         run.finish_disruption().await
     }
 
-    /// A stop closes the pool, which goes on afterwards.
+    /// A stop closes the pool, and so do nodes that hold it up. It goes on afterwards.
     async fn roll_at_once(self) -> WorkflowResult<()> {
         let Self { pool, was, .. } = self;
         let WorkerPools {
@@ -259,6 +259,7 @@ impl Rollout<'_> {
             goal: RoundGoal::Rest,
             until: None,
             stall_seconds: self.workers.playbooks.stall_seconds(),
+            accepted: run.accepted_findings(),
         };
         let rest = run.step(rest).or_ask(gate).into_future();
         self.unblocking(Some(&chosen), rest).await?;

@@ -131,7 +131,7 @@ impl Rounds<'_> {
                 Box::pin(accounts.settle_and_open(Opened::Nothing)).await?;
             }
             let is_late = until.is_some_and(|until| run.now() >= until);
-            if !goes_on(&self.seen) || is_late || run.is_stopped() {
+            if !goes_on(&self.seen) || self.seen.is_held || is_late || run.is_stopped() {
                 break;
             }
             let Rollout { workers, .. } = self.rollout;
@@ -238,6 +238,7 @@ impl Rounds<'_> {
             goal,
             until,
             stall_seconds: workers.playbooks.stall_seconds(),
+            accepted: self.run.accepted_findings(),
         };
         let gate = format!("rollout-{}", wait.seen.pool);
         loop {

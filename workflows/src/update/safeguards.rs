@@ -3,6 +3,7 @@
 
 use std::sync::OnceLock;
 
+use windlass_activities::condition::health::NextStep;
 use windlass_activities::openshift::accounts::Opened;
 use windlass_activities::openshift::deadline::PausedPool;
 use windlass_activities::openshift::health::ProbeHealth;
@@ -150,7 +151,12 @@ impl<'a> Safeguards<'a> {
     }
 
     /// Waits until the cluster is healthy and the probes pass. `name` is the step that follows.
-    pub(super) async fn check_health(&self, name: &str, before_hop: bool) -> WorkflowResult<()> {
+    pub(super) async fn check_health(
+        &self,
+        name: &str,
+        next: NextStep,
+        before_hop: bool,
+    ) -> WorkflowResult<()> {
         let Self { run, settings, .. } = *self;
         unpin_images(run).await?;
         Box::pin(self.unplanned.pause_new()).await?;
@@ -159,6 +165,7 @@ impl<'a> Safeguards<'a> {
         let check = CheckHealth {
             before_hop,
             ignore_hosted: accepted.any(|one| one.check == "hosted-clusters"),
+            ..run.health_before(next)
         };
         run.step(check)
             .or_ask(format!("health-before-{name}"))

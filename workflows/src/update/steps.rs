@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::check::AcceptedFindings;
 use windlass_activities::openshift::channel::SetChannel;
 use windlass_activities::openshift::rendering::FindSkippedPools;
 use windlass_activities::preflight::Preflight;
@@ -90,6 +91,9 @@ pub struct UpdateReport {
     /// Manual tasks for the user.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub follow_up: Vec<String>,
+    /// The findings despite which it went on.
+    #[serde(default, skip_serializing_if = "AcceptedFindings::is_empty")]
+    pub accepted: AcceptedFindings,
 }
 
 /// The releases of an update, and where the cluster gets them.
@@ -134,6 +138,7 @@ pub(crate) async fn preflight(run: &Run, checks: Preflight) -> WorkflowResult<Pr
     report
         .refuse_blocked()
         .map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))?;
+    run.accept_findings(report.accepted_findings());
     let evidence = report.checks.into_iter().flat_map(|check| check.evidence);
     Ok(PreflightOutcome {
         shown: evidence.collect::<Vec<_>>().join("\n"),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::card::minutes;
+use windlass_activities::condition::health::NextStep;
 use windlass_activities::openshift::verify::CheckHealth;
 use windlass_activities::vsphere::{
     AwaitNodeBack, AwaitQuorum, AwaitVmStop, FindNodeVm, NodeVm, PowerOnVm, Stop, UpgradeVm,
@@ -243,8 +244,8 @@ pub(super) async fn check_health(
 ) -> WorkflowResult<()> {
     let mut accepted = input.settings.accepted_checks.iter();
     let check = CheckHealth {
-        before_hop: false,
         ignore_hosted: accepted.any(|it| it.check == "hosted-clusters"),
+        ..run.health_before(NextStep::AllNodes)
     };
     run.step(check).or_ask(gate).await.map(drop)
 }

@@ -7,6 +7,7 @@ use windlass_cluster::{PoolName, Snapshot};
 use windlass_engine::Timestamp;
 
 use super::acceptance::not_accepted;
+use super::health::{echoes_operators, is_core};
 use super::recorded::UPDATE;
 use super::{Concern, Reason, Verdict, operator_troubles, pool_rolled_out};
 use crate::overtaken::{OVERTAKEN, control_plane_beyond};
@@ -36,8 +37,16 @@ pub fn control_plane_done(snapshot: &Snapshot, release: &Release) -> Verdict {
         .collect();
     // During the update, report only unhealthy operators, not those awaiting their turn.
     let under_way = !reasons.is_empty();
-    let troubles = operators().flat_map(|operator| operator_troubles(operator, snapshot.now));
-    reasons.extend(troubles.filter(|trouble| !under_way || trouble.concern != Concern::Waiting));
+    for operator in operators() {
+        let mut troubles = operator_troubles(operator, snapshot.now);
+        if under_way {
+            troubles.retain(|trouble| trouble.concern != Concern::Waiting);
+        } else if rolled_out(&operator) && !is_core(operator) {
+            // It gets time to settle. What lasts longer is for the next step's check to judge.
+            troubles.retain(|it| it.concern == Concern::Waiting && it.since.is_some());
+        }
+        reasons.extend(troubles);
+    }
     if let [first, ..] = behind.as_slice() {
         let (verb, among) = if behind.len() == 1 {
             ("is", ":")
@@ -148,7 +157,9 @@ fn progress_of(version: &ClusterVersion, release: &Release) -> Vec<Reason> {
         }
         None => reasons.push(Reason::waiting(UPDATE, "is accepted but has not started")),
     }
+    let is_complete = head.is_some_and(|head| head.state == HistoryState::Completed);
     let failing = version.condition("Failing");
+    let failing = failing.filter(|it| !(is_complete && echoes_operators(it)));
     if let Some(failing) = failing.filter(|failing| failing.status == Status::True) {
         let what = format!("is failing: {}", failing.explanation());
         reasons.push(

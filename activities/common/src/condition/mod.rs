@@ -8,6 +8,7 @@ mod acceptance;
 mod control_plane;
 mod diagnostics;
 mod evictions;
+pub mod health;
 mod nodes;
 mod operators;
 mod pods;
@@ -27,10 +28,9 @@ pub use evictions::{
 };
 pub use nodes::{configuring, not_ready};
 pub use nodes::{drains_blocked, nodes_healthy};
-pub use operators::{objections, operator_progress};
-pub use operators::{operator_troubles, operators_healthy};
+pub use operators::{objections, operator_progress, operator_troubles};
 pub use pods::{pod_trouble, stays_unready, unschedulable};
-pub use pools::{pool_rolled_out, pool_troubles};
+pub use pools::{pool_rolled_out, pool_troubles, rolled_out_config};
 pub use report::{
     Finding, NodePhase, NodeRollout, PoolRollout, READING, Severity, WaitReport, rollouts,
 };

@@ -7,7 +7,7 @@ use windlass_cluster::views::{ClusterOperator, Condition, Conditions as _, Statu
 use windlass_engine::Timestamp;
 
 use super::recorded::{SubjectKind, Symptom};
-use super::{Concern, Reason, Verdict};
+use super::{Concern, Reason};
 
 /// `oc adm upgrade status` mentions an operator that is unavailable or degraded this long.
 const NOTEWORTHY: Duration = Duration::from_secs(5 * 60);
@@ -19,25 +19,6 @@ const DEGRADED_LIMIT: Duration = Duration::from_secs(40 * 60);
 const ROLLOUT_LIMIT: Duration = Duration::from_secs(20 * 60);
 /// The same for `machine-config`, which reboots nodes.
 const MACHINE_CONFIG_LIMIT: Duration = Duration::from_secs(90 * 60);
-
-/// Whether all the release's operators are available, not degraded and not progressing in one
-/// snapshot.
-pub fn operators_healthy(snapshot: &Snapshot) -> Verdict {
-    if snapshot.operators.is_empty() {
-        return Verdict::not_yet(Reason::waiting("the cluster", "shows no operators"));
-    }
-    let operators = snapshot.release_operators();
-    let reasons = operators
-        .clone()
-        .flat_map(|operator| operator_troubles(operator, snapshot.now))
-        .collect();
-    Verdict::from_reasons(reasons, || {
-        format!(
-            "{} operators available, not progressing, not degraded",
-            operators.count()
-        )
-    })
-}
 
 /// What stands against a new minor release. The ClusterVersion sums the operators up only every two
 /// minutes, and accepts a request by that sum, so each operator is asked too.
@@ -68,6 +49,7 @@ pub fn objections(snapshot: &Snapshot) -> Vec<Reason> {
 /// An operator's health problems, graded by duration.
 pub fn operator_troubles(operator: &ClusterOperator, now: Timestamp) -> Vec<Reason> {
     operator_faults(operator, now)
+        .map(|(_, fault)| fault)
         .chain(operator_progress(operator, now))
         .collect()
 }
@@ -91,19 +73,21 @@ pub fn operator_progress(operator: &ClusterOperator, now: Timestamp) -> Option<R
     )
 }
 
-/// Whether an operator is unavailable or degraded.
+/// Whether an operator is unavailable or degraded, each with that word.
 pub(super) fn operator_faults(
     operator: &ClusterOperator,
     now: Timestamp,
-) -> impl Iterator<Item = Reason> {
+) -> impl Iterator<Item = (&'static str, Reason)> {
     let faults = [
         (
+            "unavailable",
             "Available",
             Status::True,
             "is not available",
             UNAVAILABLE_LIMIT,
         ),
         (
+            "degraded",
             "Degraded",
             Status::False,
             Symptom::Degraded.words(),
@@ -112,8 +96,8 @@ pub(super) fn operator_faults(
     ];
     faults
         .into_iter()
-        .filter_map(move |(kind, good, what, limit)| {
-            trouble(operator, now, kind, good, what, NOTEWORTHY, limit)
+        .filter_map(move |(symptom, kind, good, what, limit)| {
+            trouble(operator, now, kind, good, what, NOTEWORTHY, limit).map(|it| (symptom, it))
         })
 }
 
@@ -157,6 +141,7 @@ mod tests {
     use windlass_cluster::testing::fixtures::{at, healthy, operator};
 
     use super::*;
+    use crate::testing::operators_healthy;
 
     #[test]
     fn an_unhealthy_operator_is_named_with_its_message_and_graded_by_age() {

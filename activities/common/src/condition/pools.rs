@@ -6,9 +6,9 @@
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View as _};
 use windlass_cluster::{PoolName, RenderedConfig, Snapshot};
 
-use super::nodes::{configuring, held_by_cordon, not_ready};
+use super::nodes::{configuring, not_ready};
 use super::recorded::{SubjectKind, Symptom};
-use super::{Concern, Reason, Verdict, moves};
+use super::{Concern, Reason, Round, Verdict};
 
 /// Whether every node of a pool has the target config and is back up.
 ///
@@ -39,15 +39,18 @@ pub fn pool_rolled_out(
         return Verdict::not_yet(reason);
     }
     let mut reasons = pool_troubles(pool);
-    reasons.extend(unfinished(pool));
-    let nodes: Vec<&Node> = snapshot.nodes_of(pool).collect();
+    let round = Round::of(snapshot, pool);
+    let nodes = &round.nodes;
+    if !round.is_done() || !is_status_frozen(pool) {
+        reasons.extend(unfinished(pool));
+    }
     reasons.extend(
         nodes
             .iter()
             .filter_map(|node| not_ready(node).or_else(|| configuring(node))),
     );
-    reasons.extend(waiting_for_their_turn(&nodes, target(pool)));
-    reasons.extend(standstill(pool, &nodes));
+    reasons.extend(waiting_for_their_turn(nodes, target(pool)));
+    reasons.extend(round.standstill());
     reasons.extend(super::drains_blocked(snapshot).into_iter().filter(|blocked| {
         nodes.iter().any(|node| matches!(&blocked.concern, Concern::BlockedDrain(name) if name.as_str() == node.name()))
     }));
@@ -81,41 +84,24 @@ pub fn pool_troubles(pool: &MachineConfigPool) -> Vec<Reason> {
     reason.into_iter().collect()
 }
 
-/// The nodes that keep a pool from going on, although its update has not touched them: they use up
-/// `maxUnavailable`, or are all that is left.
-pub(super) fn standstill(pool: &MachineConfigPool, nodes: &[&Node]) -> Vec<Reason> {
-    let unavailable = usize::try_from(pool.status.unavailable_machine_count).unwrap_or_default();
-    if unavailable <= nodes.iter().filter(|node| moves(node)).count() {
-        return Vec::new();
+/// The configuration that all nodes of a pool have.
+pub fn rolled_out_config(pool: &MachineConfigPool) -> &str {
+    if is_status_frozen(pool) {
+        target(pool)
+    } else {
+        &pool.status.configuration.name
     }
-    let effect = format!("pool {} can't go on", pool.name());
-    let mut holding = Vec::new();
-    let mut has_work = false;
-    for node in nodes {
-        let unfit = || {
-            let unready = node
-                .condition("Ready")
-                .filter(|it| it.status != Status::True);
-            let pressed = || {
-                ["DiskPressure", "NetworkUnavailable"]
-                    .into_iter()
-                    .find_map(|it| node.holds(it))
-            };
-            let cause = unready.or_else(pressed)?;
-            let why = cause.explanation();
-            let what = format!("has {}={:?} ({why}): {effect}", cause.kind, cause.status);
-            let reason = Reason::waiting(super::nodes::subject(node), what);
-            Some(reason.since(cause.since()).graded(Concern::Slow))
-        };
-        match held_by_cordon(node, &effect).or_else(unfit) {
-            Some(reason) if !moves(node) => holding.push(reason),
-            Some(_) | None => has_work |= moves(node) || node.current_config() != target(pool),
-        }
-    }
-    if has_work && holding.len() < pool.at_once(nodes.len()) {
-        holding.clear();
-    }
-    holding
+}
+
+/// Whether all nodes of a worker pool are updated, and one is cordoned or not ready. The pool then
+/// keeps its old `status.configuration`, and does not say `Updated`.
+fn is_status_frozen(pool: &MachineConfigPool) -> bool {
+    let status = &pool.status;
+    !pool.is_required_for_upgrade()
+        && pool.is_observed()
+        && status.updated_machine_count == status.machine_count
+        && status.unavailable_machine_count > 0
+        && status.degraded_machine_count == 0
 }
 
 fn not_started(pool: &MachineConfigPool, was: Option<&RenderedConfig>) -> Option<Reason> {
@@ -431,15 +417,16 @@ mod tests {
         };
         let cordon = |node: &mut Node| node.spec.unschedulable = true;
         let held = "is cordoned, and not by the update: pool worker can't go on find out why, \
-                    then: oc adm uncordon worker-0";
+                    then `oc adm uncordon worker-0`; or remove the node, or cancel the run";
         check(1, "rendered-worker-r1", cordon, &[held]);
         check(2, "rendered-worker-r1", cordon, &[]);
-        check(2, "rendered-worker-r0", cordon, &[held]);
+        check(2, "rendered-worker-r0", cordon, &[]);
         let full = |node: &mut Node| {
             let pressure = condition("DiskPressure", Status::True, "the disk is full");
             node.status.conditions.insert(0, pressure);
         };
-        let pressed = "has DiskPressure=True (the disk is full): pool worker can't go on -";
+        let pressed = "has DiskPressure=True (the disk is full): pool worker can't go on repair or \
+                       remove the node, or cancel the run";
         check(1, "rendered-worker-r1", full, &[pressed]);
     }
 }

@@ -2,12 +2,15 @@
 //! so only the nodes tell.
 
 use windlass_cluster::Snapshot;
-use windlass_cluster::views::{MachineConfigPool, Node, View as _};
+use windlass_cluster::shell::quote;
+use windlass_cluster::views::{
+    Condition, Conditions as _, MachineConfigPool, Node, Status, View as _,
+};
 
-use super::nodes::{configuring, not_ready, not_settled, subject};
-use super::operators::operator_faults;
-use super::pools::{standstill, unfinished, waiting_for_their_turn};
-use super::{Concern, Reason, drains_blocked, pool_troubles};
+use super::health::is_new;
+use super::nodes::{configuring, held_by_cordon, is_scaled_down, not_ready, subject};
+use super::pools::{rolled_out_config, unfinished, waiting_for_their_turn};
+use super::{Concern, Reason, drains_blocked};
 
 /// A pool's nodes, by how far they are.
 pub struct Round<'a> {
@@ -16,6 +19,8 @@ pub struct Round<'a> {
     pub nodes: Vec<&'a Node>,
     /// Chosen, and not back yet.
     pub under_way: Vec<&'a Node>,
+    /// Cordoned or unfit, though not under way. Each takes a slot, and is never chosen.
+    out_of_service: Vec<&'a Node>,
     /// How many have not been chosen for the pool's target.
     pub waiting: usize,
 }
@@ -27,6 +32,7 @@ impl<'a> Round<'a> {
             pool,
             nodes: Vec::with_capacity(snapshot.nodes.len()),
             under_way: Vec::new(),
+            out_of_service: Vec::new(),
             waiting: 0,
         };
         for node in snapshot.nodes_of(pool) {
@@ -34,17 +40,105 @@ impl<'a> Round<'a> {
             round.waiting += usize::from(node.desired_config() != pool.spec.configuration.name);
             if moves(node) {
                 round.under_way.push(node);
+            } else if !node.is_at_rest() && is_out_of_service(node) {
+                round.out_of_service.push(node);
             }
+        }
+        // A node at rest can be unfit too. Only the pool's count makes that worth a search.
+        let unavailable = usize::try_from(pool.status.unavailable_machine_count).unwrap_or(0);
+        if unavailable > round.under_way.len() + round.out_of_service.len() {
+            let resting = round.nodes.iter().filter(|node| node.is_at_rest());
+            round
+                .out_of_service
+                .extend(resting.filter(|node| unfitness(node).is_some()));
         }
         round
     }
 
-    /// Whether half the slots are free, or all that are still needed. Waiting for the slowest node
-    /// of each round would take up to twice as long.
+    /// Whether half the usable slots are free, or all that are still needed. Waiting for the slowest
+    /// node of each round would take up to twice as long.
     pub fn has_room(&self) -> bool {
-        let slots = self.pool.at_once(self.nodes.len());
+        let slots = self.usable_slots();
         let free = slots.saturating_sub(self.under_way.len());
-        free >= slots.div_ceil(2).min(self.waiting).max(1)
+        self.can_choose() && free >= slots.div_ceil(2).min(self.candidates())
+    }
+
+    /// Whether every node has the pool's target. The status follows the last one by some seconds.
+    pub fn is_done(&self) -> bool {
+        self.waiting == 0
+            && self.under_way.is_empty()
+            && rolled_out_config(self.pool) == self.pool.spec.configuration.name
+    }
+
+    /// Whether no node moves, or would if the pool were open.
+    pub fn is_idle(&self) -> bool {
+        self.pool.is_observed() && self.under_way.is_empty() && !self.can_choose()
+    }
+
+    pub fn has_nodes_out_of_service(&self) -> bool {
+        !self.out_of_service.is_empty()
+    }
+
+    fn can_choose(&self) -> bool {
+        self.usable_slots() > 0 && self.candidates() > 0
+    }
+
+    fn usable_slots(&self) -> usize {
+        let slots = self.pool.at_once(self.nodes.len());
+        slots.saturating_sub(self.out_of_service.len())
+    }
+
+    fn candidates(&self) -> usize {
+        let lost = self.out_of_service.iter().filter(|it| self.is_behind(it));
+        self.waiting - lost.count()
+    }
+
+    fn is_behind(&self, node: &Node) -> bool {
+        node.desired_config() != self.pool.spec.configuration.name
+    }
+
+    /// The nodes that keep the pool from going on, although its update has not touched them: they
+    /// use up `maxUnavailable`, or are all that is left.
+    pub fn standstill(&self) -> Vec<Reason> {
+        let mut holding = self.out_of_service.clone();
+        if self.can_choose() || self.candidates() == 0 && !self.under_way.is_empty() {
+            holding.clear();
+        } else if self.candidates() == 0 && !self.pool.is_required_for_upgrade() {
+            holding.retain(|node| self.is_behind(node));
+        }
+        holding.iter().map(|node| self.hold_up(node)).collect()
+    }
+
+    /// Whether the rollout can't end while this node is out of service.
+    pub fn would_stop_at(&self, name: &str) -> bool {
+        let node = self.out_of_service.iter().find(|node| node.name() == name);
+        node.is_some_and(|it| self.is_behind(it) || self.usable_slots() == 0 && self.waiting > 0)
+    }
+
+    fn hold_up(&self, node: &Node) -> Reason {
+        if is_scaled_down(node) {
+            return Reason::waiting(subject(node), "is being removed by the autoscaler");
+        }
+        if is_new(node, self.snapshot.now) {
+            return Reason::waiting(subject(node), "is joining");
+        }
+        let effect = format!("pool {} can't go on", self.pool.name());
+        let other_ways = "or remove the node, or cancel the run";
+        if let Some(cordon) = held_by_cordon(node, &effect) {
+            let name = quote(node.name());
+            return cordon.remedy(format!(
+                "find out why, then `oc adm uncordon {name}`; {other_ways}"
+            ));
+        }
+        let cause = unfitness(node);
+        let what = match cause {
+            Some(it) => format!("has {}={:?} ({})", it.kind, it.status, it.explanation()),
+            None => "has no configuration".to_owned(),
+        };
+        Reason::waiting(subject(node), format!("{what}: {effect}"))
+            .since(cause.and_then(Condition::since))
+            .remedy(format!("repair {other_ways}"))
+            .graded(Concern::Slow)
     }
 
     /// What the nodes under way are doing, and how far the pool is.
@@ -57,7 +151,7 @@ impl<'a> Round<'a> {
         (unfinished(self.pool).into_iter())
             .chain(self.under_way.iter().map(of_node))
             .chain(self.blocked_drains())
-            .chain(standstill(self.pool, &self.nodes))
+            .chain(self.standstill())
             .chain(waiting_for_their_turn(&self.nodes, target))
             .collect()
     }
@@ -71,18 +165,7 @@ impl<'a> Round<'a> {
         blocked
     }
 
-    /// What is wrong apart from the nodes under way. Operators progress while those reboot.
-    pub fn troubles(&self) -> Vec<Reason> {
-        let snapshot = self.snapshot;
-        let operators = snapshot.release_operators();
-        let others = (snapshot.restless_nodes()).filter(|node| !self.is_under_way(node.name()));
-        (operators.flat_map(|operator| operator_faults(operator, snapshot.now)))
-            .chain(snapshot.pools.values().flat_map(|pool| pool_troubles(pool)))
-            .chain(others.filter_map(not_settled))
-            .collect()
-    }
-
-    fn is_under_way(&self, name: &str) -> bool {
+    pub fn is_under_way(&self, name: &str) -> bool {
         self.under_way.iter().any(|node| node.name() == name)
     }
 }
@@ -96,34 +179,16 @@ pub fn moves(node: &Node) -> bool {
             || node.has_pending_drain_request())
 }
 
-#[cfg(test)]
-mod tests {
-    use windlass_cluster::testing::fixtures::{condition, healthy, operator};
-    use windlass_cluster::views::Status;
+fn is_out_of_service(node: &Node) -> bool {
+    node.spec.unschedulable || node.is_joining() || unfitness(node).is_some()
+}
 
-    use super::*;
-
-    /// upstream: operators-of-the-payload
-    #[test]
-    fn a_degraded_operator_without_an_owner_stops_the_rounds() {
-        let mut snapshot = healthy();
-        let owner = serde_json::json!([
-            {"apiVersion": "v1", "kind": "ClusterVersion", "name": "version", "uid": "u"}
-        ]);
-        operator(&mut snapshot, "etcd", |it| {
-            it.metadata.owner_references = serde_json::from_value(owner).unwrap();
-        });
-        for (version, operators, troubles) in
-            [("4.16.20", 4, 1), ("3f2a9c1", 3, 0), ("4.2.0", 3, 0)]
-        {
-            operator(&mut snapshot, "dns", |it| {
-                it.metadata.owner_references = None;
-                it.status.versions[0].version = version.to_owned();
-                it.status.conditions[2] = condition("Degraded", Status::True, "no pods");
-            });
-            assert_eq!(snapshot.release_operators().count(), operators);
-            let round = Round::of(&snapshot, &snapshot.pools["worker"]);
-            assert_eq!(round.troubles().len(), troubles, "{version}");
-        }
-    }
+/// upstream: unavailable-nodes-use-up-slots
+fn unfitness(node: &Node) -> Option<&Condition> {
+    let unready = node
+        .condition("Ready")
+        .filter(|it| it.status != Status::True);
+    unready
+        .or_else(|| node.holds("DiskPressure"))
+        .or_else(|| node.holds("NetworkUnavailable"))
 }

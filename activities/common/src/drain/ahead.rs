@@ -79,6 +79,23 @@ impl CheckDrains {
         Some(size)
     }
 
+    /// The nodes that have yet to drain. If none has, the pool's next target is not rendered yet.
+    fn nodes_to_drain<'a>(&self, pools: &[MachineConfigPool], nodes: &'a [Node]) -> Vec<&'a str> {
+        let mut members = Vec::new();
+        let mut behind = Vec::new();
+        for node in nodes {
+            let pool = membership(node, pools.iter());
+            let Some(pool) = pool.filter(|it| it.name() == self.pool.as_str()) else {
+                continue;
+            };
+            members.push(node.name());
+            if node.current_config() != pool.spec.configuration.name {
+                behind.push(node.name());
+            }
+        }
+        if behind.is_empty() { members } else { behind }
+    }
+
     fn foreign_pause(&self, pools: &[MachineConfigPool]) -> Option<PoolPause> {
         let pool = pools.iter().find(|it| it.name() == self.pool.as_str())?;
         PoolPause::of(pool).filter(|pause| !pause.is_ours())
@@ -141,12 +158,9 @@ impl ClusterActivity for CheckDrains {
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         let pods = cx.world().list_pods_for_drains().await?;
         let budgets: Vec<Budget> = cx.world().list(&Query::default()).await?;
-        let is_inside = |node: &&Node| {
-            membership(node, pools.iter()).is_some_and(|pool| pool.name() == self.pool.as_str())
-        };
-        let inside: Vec<&str> = nodes.iter().filter(is_inside).map(Node::name).collect();
+        let drained = self.nodes_to_drain(&pools, &nodes);
         Ok(DrainsChecked {
-            blocked: blocked(&inside, &pods, &budgets, self.deletion.as_ref()),
+            blocked: blocked(&drained, &pods, &budgets, self.deletion.as_ref()),
             foreign_pause: self.foreign_pause(&pools),
             size: self.size(&pools, &nodes),
         })
@@ -183,7 +197,7 @@ impl ClusterActivity for FindBlockedDrains {
         swap_budgets(&mut last);
         let budgets = cx.world().list_again(&mut last).await?;
         // This runs before each round, and a list of all pods can take minutes.
-        let is_doubtful = may_any_be_blocked(cx.world(), budgets).await?;
+        let is_doubtful = may_any_be_blocked(&self.0, cx.world(), budgets).await?;
         swap_budgets(&mut last);
         if !is_doubtful {
             let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
@@ -208,7 +222,11 @@ fn swap_budgets(with: &mut LastList<Budget>) {
 }
 
 /// Reads only the pods beside doubtful PDBs. Other pods can lift a block, but never cause one.
-async fn may_any_be_blocked(cluster: &Cluster, budgets: &[Budget]) -> Result<bool, ActivityError> {
+async fn may_any_be_blocked(
+    check: &CheckDrains,
+    cluster: &Cluster,
+    budgets: &[Budget],
+) -> Result<bool, ActivityError> {
     let namespaces = BudgetIndex::new(budgets, &[]).doubtful_namespaces();
     if namespaces.len() > MAX_NAMESPACES {
         return Ok(true);
@@ -222,10 +240,18 @@ async fn may_any_be_blocked(cluster: &Cluster, budgets: &[Budget]) -> Result<boo
         pods.extend(cluster.select_pods_for_drains(&query).await?);
     }
     let index = BudgetIndex::new(budgets, &pods);
-    Ok(pods
-        .iter()
-        .filter_map(|pod| index.hold(pod))
-        .any(|hold| hold.is_lasting()))
+    let is_held = |pod: &&Pod| index.hold(pod).is_some_and(|hold| hold.is_lasting());
+    let held = pods.iter().filter(is_held);
+    let hosts: Vec<&str> = held
+        .filter_map(|pod| pod.spec.node_name.as_deref())
+        .collect();
+    if hosts.is_empty() {
+        return Ok(false);
+    }
+    let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
+    let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
+    let drained = check.nodes_to_drain(&pools, &nodes);
+    Ok(drained.iter().any(|node| hosts.contains(node)))
 }
 
 /// The PDBs that never allow an eviction from these nodes, each with one of its pods.

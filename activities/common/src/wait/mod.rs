@@ -14,6 +14,8 @@ use futures::future::BoxFuture;
 use windlass_cluster::{ApiState, Cluster, Snapshot};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
+use crate::check::AcceptedFindings;
+use crate::condition::health::{Bearing, NextStep, findings};
 use crate::condition::recorded::{API_SERVER, LOGIN, Symptom};
 use crate::condition::{Concern, READING, Reason, Verdict};
 use crate::recorder::record_changes;
@@ -82,7 +84,38 @@ pub async fn wait_for(
     wait: WaitOptions,
     mut judge: impl FnMut(&Snapshot) -> Verdict + Send,
 ) -> Result<WaitOutcome, ActivityError> {
-    wait_boxed(cx, wait, &mut judge).await
+    wait_boxed(cx, wait, &AcceptedFindings::new(), &mut judge).await
+}
+
+/// The same, but its reports call no one for what a person has `accepted`.
+pub async fn wait_despite(
+    cx: &ActivityContext<Cluster>,
+    wait: WaitOptions,
+    accepted: &AcceptedFindings,
+    mut judge: impl FnMut(&Snapshot) -> Verdict + Send,
+) -> Result<WaitOutcome, ActivityError> {
+    wait_boxed(cx, wait, accepted, &mut judge).await
+}
+
+/// Leaves out the diagnostics of an object whose findings all pass, unless the wait is for it.
+fn omit_accepted(
+    noticed: &mut Vec<Reason>,
+    verdict: &Verdict,
+    snapshot: &Snapshot,
+    accepted: &AcceptedFindings,
+) {
+    if accepted.is_empty() {
+        return;
+    }
+    let stopping = |accepted: &AcceptedFindings| -> Vec<String> {
+        let mut found = findings(snapshot, &[], &NextStep::Other, accepted);
+        found.retain(|it| it.bearing != Bearing::Passes);
+        found.into_iter().map(|it| it.key.object).collect()
+    };
+    let mut left = stopping(accepted);
+    left.extend(verdict.reasons().iter().map(|it| it.subject.clone()));
+    let all = stopping(&AcceptedFindings::new());
+    noticed.retain(|it| !all.contains(&it.subject) || left.contains(&it.subject));
 }
 
 type Predicate<'a> = dyn FnMut(&Snapshot) -> Verdict + Send + 'a;
@@ -91,14 +124,16 @@ type Predicate<'a> = dyn FnMut(&Snapshot) -> Verdict + Send + 'a;
 fn wait_boxed<'a>(
     cx: &'a ActivityContext<Cluster>,
     wait: WaitOptions,
+    accepted: &'a AcceptedFindings,
     judge: &'a mut Predicate<'a>,
 ) -> BoxFuture<'a, Result<WaitOutcome, ActivityError>> {
-    Box::pin(wait_loop(cx, wait, judge))
+    Box::pin(wait_loop(cx, wait, accepted, judge))
 }
 
 async fn wait_loop(
     cx: &ActivityContext<Cluster>,
     wait: WaitOptions,
+    accepted: &AcceptedFindings,
     judge: &mut Predicate<'_>,
 ) -> Result<WaitOutcome, ActivityError> {
     let mut snapshots = cx.world().snapshots();
@@ -146,7 +181,8 @@ async fn wait_loop(
                     samples = Samples::default();
                     reporter.give(verdict.reasons());
                 }
-                (verdict @ Verdict::NotYet { .. }, noticed) => {
+                (verdict @ Verdict::NotYet { .. }, mut noticed) => {
+                    omit_accepted(&mut noticed, &verdict, &snapshot, accepted);
                     samples = Samples::default();
                     reporter.explain(&verdict, noticed, &snapshot).await;
                     pause = reporter

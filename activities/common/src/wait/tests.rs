@@ -8,7 +8,7 @@ use windlass_cluster::views::{MachineConfigPool, View};
 use windlass_engine::FailureKind;
 
 use super::*;
-use crate::condition::operators_healthy;
+use crate::testing::operators_healthy;
 
 fn worker_paused(snapshot: &Snapshot) -> Verdict {
     if snapshot

@@ -11,8 +11,7 @@ use super::grants::Grants;
 use super::names::TICKETS;
 use crate::enforce_pause::{HELD_BY, POLICY};
 
-/// The annotation of a held pool. The cluster shows no refusal, so this tells a stranger.
-pub const HELD: &str = "windlass.dev/held";
+pub use windlass_common::condition::health::HELD;
 
 /// The annotation of a pool that is held, or was. It stays as long as the policies do, so that a later
 /// run finds the guard of a lost one.

@@ -3,6 +3,7 @@
 
 use chrono::{DateTime, Datelike as _, Utc};
 use windlass_cluster::views::{MachineConfigPool, View as _};
+use windlass_common::condition::rolled_out_config;
 use windlass_common::undone;
 
 use super::names::TICKETS;
@@ -31,7 +32,7 @@ pub fn rolls_by_hand(pool: &MachineConfigPool) -> bool {
 }
 
 pub(crate) fn has_rolled_by_hand(pool: &MachineConfigPool) -> bool {
-    is_asked_for(pool) && pool.status.configuration.name == pool.spec.configuration.name
+    is_asked_for(pool) && rolled_out_config(pool) == pool.spec.configuration.name
 }
 
 /// The commands that start such a rollout, one on each line.

@@ -88,10 +88,24 @@ pub fn with_acceptance(mut check: Check, accepted: &[AcceptedCheck]) -> Check {
         && why_firm(&check.id).is_none()
         && let Some(acceptance) = accepted.iter().find(|one| one.check == check.id)
     {
-        check.verdict = CheckVerdict::Warn;
-        check.accepted = Some(acceptance.clone());
+        if check.has_firm_finding() {
+            check.remedy = Some(refusal(&check));
+        } else {
+            check.verdict = CheckVerdict::Warn;
+            check.accepted = Some(acceptance.clone());
+        }
     }
     check
+}
+
+fn refusal(check: &Check) -> String {
+    let firm = check.blocks_on.iter().filter(|finding| finding.is_firm);
+    let mut objects: Vec<&str> = firm.map(|finding| finding.key.object.as_str()).collect();
+    objects.dedup();
+    format!(
+        "--accept-check does not pass this, because the run could not get past {}; mend that first",
+        super::named(&objects)
+    )
 }
 
 /// Reads findings in the light of what the user has accepted, as far as the table allows it.

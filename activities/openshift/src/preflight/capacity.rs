@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use windlass_cluster::views::{MachineConfigPool, View as _};
-use windlass_common::drain::{BlockCause, BudgetIndex, SchedulingFailure};
+use windlass_common::check::FindingKey;
+use windlass_common::drain::{BlockCause, Blocker, BudgetIndex, SchedulingFailure};
 
 use super::{CheckFindings, CheckOutcome, Facts, Preflight, named};
 use crate::preflight::deletions::Deletions;
-use crate::preflight::drains::DrainPredictor;
+use crate::preflight::drains::{DrainPredictor, machine_of};
 
 /// With a pool's `maxUnavailable` largest nodes down, their pods fit on the others.
 pub(super) fn capacity(facts: &Facts, _: &Preflight) -> CheckOutcome {
@@ -87,20 +88,34 @@ fn allowed_by_budgets(facts: &Facts, pool: &MachineConfigPool) -> usize {
     limits.fold(members.len() / 2, usize::min)
 }
 
+/// Names the virtual machine or the PDB, which outlive their pods.
+fn eviction_key(blocker: &Blocker, facts: &Facts) -> FindingKey {
+    let Blocker { namespace, pod, .. } = blocker;
+    let mut pods = facts.pods.iter();
+    let found = pods.find(|it| it.name() == pod && it.namespace_name() == namespace);
+    let object = match (found.and_then(machine_of), &blocker.budget) {
+        (Some(machine), _) => format!("virtual machine {namespace}/{machine}"),
+        (None, Some(budget)) => format!("PDB {namespace}/{budget}"),
+        (None, None) => format!("pod {namespace}/{pod}"),
+    };
+    FindingKey::new("evictable", object, "no-eviction")
+}
+
 /// No drain loses or takes down a pod (F15, F35): bare pods, pinned pods, non-migratable VMs.
 pub(super) fn evictable(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
-    let mut by_cause: BTreeMap<(bool, BlockCause), Vec<String>> = BTreeMap::new();
+    let mut by_cause: BTreeMap<(bool, BlockCause), Vec<(String, Blocker)>> = BTreeMap::new();
     for drain in Deletions::new(facts, plan).predict() {
         for blocker in drain.blockers {
             let pod = format!("{}/{} on {}", blocker.namespace, blocker.pod, drain.node);
             by_cause
                 .entry((blocker.for_ever, blocker.cause))
                 .or_default()
-                .push(pod);
+                .push((pod, blocker));
         }
     }
-    for ((for_ever, cause), pods) in by_cause {
+    for ((for_ever, cause), blockers) in by_cause {
+        let (pods, blockers): (Vec<_>, Vec<_>) = blockers.into_iter().unzip();
         let line = format!("{}: {cause}", named(&pods));
         match cause {
             // Reported by the PDB and capacity checks.
@@ -114,7 +129,7 @@ pub(super) fn evictable(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             | BlockCause::Terminating
                 if for_ever =>
             {
-                found.block([line]);
+                found.block_on(blockers.iter().map(|it| eviction_key(it, facts)), line);
             }
             BlockCause::BudgetWithoutPlace
             | BlockCause::VirtualMachine

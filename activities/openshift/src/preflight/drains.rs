@@ -262,7 +262,7 @@ fn blocker(pod: &Pod, cause: BlockCause, for_ever: bool) -> Blocker {
 }
 
 /// The virtual machine that a launcher pod runs.
-fn machine_of(pod: &Pod) -> Option<&str> {
+pub(super) fn machine_of(pod: &Pod) -> Option<&str> {
     let owners = pod.metadata.owner_references.as_deref().unwrap_or_default();
     owners
         .iter()

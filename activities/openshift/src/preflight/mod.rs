@@ -7,6 +7,7 @@ mod deletions;
 pub mod drains;
 pub mod facts;
 mod family;
+mod health;
 mod input;
 mod nodes;
 mod others;

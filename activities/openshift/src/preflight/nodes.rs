@@ -2,8 +2,10 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, SigningRequest, View};
-use windlass_common::condition::{configuring, not_ready};
-use windlass_common::release::{Minor, Release};
+use windlass_common::condition::Round;
+use windlass_common::condition::health::Bearing;
+use windlass_common::condition::recorded::SubjectKind;
+use windlass_common::release::Minor;
 use windlass_common::text::plural::count;
 
 use super::{CheckFindings, CheckOutcome, Facts, Preflight};
@@ -16,22 +18,11 @@ const ONLY_COREOS: Minor = Minor::new(4, 19);
 /// (F12), has a kubelet too old for the target (F27), or runs a RHEL that can't be updated (F10).
 pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
-    if facts.nodes.is_empty() {
-        found.blocking.push("the cluster has no nodes".to_owned());
-    }
-    let left = left_rhel_nodes(facts, plan);
-    let mut are_all_healthy = true;
+    let mut are_all_healthy = !add_unhealthy(&mut found, facts, plan);
     for node in &facts.nodes {
-        let trouble = not_ready(node).or_else(|| configuring(node));
-        let trouble = trouble.map(|reason| reason.to_string());
         let pressure = pressure(node);
-        if trouble.is_some() || pressure.is_some() || node.holds("NetworkUnavailable").is_some() {
+        if pressure.is_some() || node.holds("NetworkUnavailable").is_some() {
             are_all_healthy = false;
-        }
-        if (left.iter()).any(|it| it.is_down && it.name.as_str() == node.name()) {
-            found.warn(trouble);
-        } else {
-            found.block(trouble);
         }
         found.warn(pressure);
         found.block(torn(node, facts));
@@ -55,6 +46,30 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         "bring these nodes back first (`oc describe node`)"
     };
     found.conclude(remedy)
+}
+
+/// Returns whether there are any.
+fn add_unhealthy(found: &mut CheckFindings, facts: &Facts, plan: &Preflight) -> bool {
+    let mut left = left_rhel_nodes(facts, plan);
+    left.retain(|node| node.is_down);
+    let snapshot = facts.snapshot();
+    let mut unhealthy = plan.health(facts, "nodes", &[]);
+    // The check `cordons` names these.
+    unhealthy.retain(|it| it.bearing != Bearing::Passes);
+    let is_any = !unhealthy.is_empty();
+    for mut finding in unhealthy {
+        let name = SubjectKind::Node
+            .name_in(&finding.key.object)
+            .unwrap_or_default();
+        let stops_at_it = |pool| Round::of(&snapshot, pool).would_stop_at(name);
+        if left.iter().any(|node| node.name.as_str() == name) {
+            finding.bearing = Bearing::Passes;
+        } else if finding.bearing == Bearing::Asks && facts.pools.iter().any(stops_at_it) {
+            finding.bearing = Bearing::Holds;
+        }
+        found.add_health(finding);
+    }
+    is_any
 }
 
 fn pressure(node: &Node) -> Option<String> {
@@ -139,8 +154,7 @@ fn unmanaged(node: &Node, plan: &Preflight, found: &mut CheckFindings) {
 
 /// The RHEL nodes that an update has left behind, for a run that only finishes that update.
 pub(super) fn left_rhel_nodes(facts: &Facts, plan: &Preflight) -> Vec<RhelNode> {
-    let is_applied = |release: &Release| release.image == facts.version.status.desired.image;
-    let has_no_hop = facts.minor() == Some(plan.target) && plan.releases.iter().all(is_applied);
+    let has_no_hop = !plan.has_hop(facts);
     let mut nodes = RhelNode::all(&facts.pools, &facts.nodes);
     nodes.retain(|node| node.is_behind && plan.updates_rhel && has_no_hop);
     nodes
@@ -168,7 +182,8 @@ pub(super) fn cordons(facts: &Facts, _: &Preflight) -> CheckOutcome {
     found.warn(facts.pools.iter().filter_map(|pool| eaten(pool, facts)));
     found.fine.push("no node is cordoned".to_owned());
     found.conclude(
-        "uncordon it with `oc adm uncordon NODE`; until then it counts as unavailable in its pool",
+        "uncordon it with `oc adm uncordon NODE`; until then it takes a slot of its pool, and is \
+         not updated",
     )
 }
 

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use windlass_cluster::views::{Conditions as _, HistoryState, Status};
+use windlass_cluster::views::{Conditions as _, HistoryState, Node, Status, View as _};
+use windlass_common::check::FindingKey;
+use windlass_common::condition::health::echoes_operators;
 use windlass_common::condition::operator_troubles;
 use windlass_common::release::Minor;
 
@@ -95,10 +97,18 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             .push("the installation is not finished".to_owned()),
     }
     for kind in ["Progressing", "Failing", "Invalid"] {
-        if let Some(condition) = version.holds(kind) {
-            found
-                .blocking
-                .push(format!("{kind}: {}", condition.explanation()));
+        let Some(condition) = version.holds(kind) else {
+            continue;
+        };
+        let line = format!("{kind}: {}", condition.explanation());
+        if facts.is_updating() || kind == "Invalid" {
+            found.block([line]);
+        } else if kind == "Failing" && echoes_operators(condition) && !facts.operators.is_empty() {
+            // The check of the operators decides, in a run that has read them.
+            found.warn([line]);
+        } else {
+            let key = FindingKey::new("version", "the cluster version", &kind.to_lowercase());
+            found.hold_on(key, line);
         }
     }
     if let Some(refused) = version
@@ -147,18 +157,29 @@ pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> CheckOutcome 
 }
 
 /// Every operator is available, not degraded and not progressing.
-pub(super) fn operators(facts: &Facts, _: &Preflight) -> CheckOutcome {
+pub(super) fn operators(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
-    if facts.operators.is_empty() {
-        found
-            .blocking
-            .push("the cluster has no operators".to_owned());
+    // A node that is down degrades some operators, and one acceptance covers both.
+    let rhel_nodes = super::nodes::left_rhel_nodes(facts, plan);
+    let mut down: Vec<&str> = rhel_nodes.iter().map(|node| node.name.as_str()).collect();
+    if plan.accepted_checks.iter().any(|it| it.check == "nodes") {
+        down.extend(facts.nodes.iter().map(Node::name));
     }
+    for finding in plan.health(facts, "operators", &down) {
+        found.add_health(finding);
+    }
+    // No step waits for the operators of other products.
+    let snapshot = facts.snapshot();
     for operator in &facts.operators {
+        if snapshot
+            .release_operators()
+            .any(|it| it.name() == operator.name())
+        {
+            continue;
+        }
         let troubles = operator_troubles(operator, facts.now)
             .into_iter()
             .map(|trouble| trouble.to_string());
-        // The run waits for progressing operators before each step.
         if operator.says("Available") == Status::True && operator.says("Degraded") == Status::False
         {
             found.warn(troubles);

@@ -4,8 +4,11 @@ use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use windlass_cluster::PoolName;
-use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View};
-use windlass_common::condition::pool_troubles;
+use windlass_cluster::views::{MachineConfigPool, Node, View};
+use windlass_common::check::FindingKey;
+use windlass_common::condition::health::Bearing;
+use windlass_common::condition::recorded::SubjectKind;
+use windlass_common::condition::rolled_out_config;
 use windlass_common::release::Minor;
 use windlass_common::text::plural::count;
 use windlass_engine::Timestamp;
@@ -60,8 +63,11 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         )]);
     }
     let rhel_nodes = super::nodes::left_rhel_nodes(facts, plan);
+    let health = plan.health(facts, "pools", &[]);
     for pool in &facts.pools {
         let name = pool.name();
+        let key = |symptom| FindingKey::new("pools", SubjectKind::Pool.named(name), symptom);
+        let finding = |symptom| health.iter().find(|it| it.key == key(symptom));
         let by = pool
             .paused_by()
             .map(|(by, since)| format!(", by {by} since {since}"))
@@ -72,7 +78,7 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             } else {
                 "the control plane's update would never finish; unpause it"
             };
-            found.block([format!("pool {name} is paused: {why}")]);
+            found.hold_on(key("paused"), format!("pool {name} is paused: {why}"));
         } else if pool.spec.paused && is_left_behind(pool, facts) {
             found.warn([format!(
                 "pool {name} is paused behind the control plane{by}"
@@ -88,21 +94,22 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             let has_change = facts.members(pool).iter().any(lacks);
             found.warn(has_change.then(|| format!("pool {name} is already paused{by}")));
         } else if pool.spec.paused {
-            found.block([format!(
-                "pool {name} is already paused{by}; perhaps its nodes must not reboot"
-            )]);
+            let line =
+                format!("pool {name} is already paused{by}; perhaps its nodes must not reboot");
+            found.block_on([key("paused")], line);
         }
         if !pool.is_observed() {
             found.blocking.push(format!(
                 "pool {name}: the machine-config operator has not processed its last change yet"
             ));
         }
-        found
-            .blocking
-            .extend(pool_troubles(pool).iter().map(ToString::to_string));
+        if let Some(degraded) = finding("degraded") {
+            found.add_health(degraded.clone());
+        }
         let target = &pool.spec.configuration.name;
-        let rolled_out = &pool.status.configuration.name;
-        if !pool.spec.paused && (target != rolled_out || pool.says("Updated") != Status::True) {
+        let rolled_out = rolled_out_config(pool);
+        let rolling = finding("rolling");
+        if !pool.spec.paused && (target != rolled_out || rolling.is_some()) {
             let updated = pool.status.updated_machine_count;
             let all = pool.status.machine_count;
             let moving =
@@ -115,8 +122,10 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
                      {TICKETS} holds its nodes; pause it: oc patch mcp/{name} --type=merge -p \
                      '{{\"spec\":{{\"paused\":true}}}}'"
                 )]);
+            } else if rolling.is_some_and(|it| it.bearing == Bearing::Holds) {
+                found.hold_on(key("rolling"), moving);
             } else {
-                found.block([moving]);
+                found.block_on([key("rolling")], moving);
             }
         }
         let nodes = count(

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use windlass_cluster::views::{Condition, Node, Status, View};
+use windlass_common::condition::health::{NextStep, storage_findings};
 use windlass_common::release::Minor;
 use windlass_common::text::plural::count;
 
@@ -137,10 +138,12 @@ pub(super) fn storage(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             "HEALTH_OK" => found.fine(format!("storage cluster {name} is healthy")),
             "HEALTH_WARN" => found.warn([format!("storage cluster {name} reports {health}")]),
             "" => found.warn([format!("storage cluster {name} does not report its health")]),
-            _ => found.block([format!(
-                "storage cluster {name} reports {health}: another reboot may lose data"
-            )]),
+            _ => {}
         }
+    }
+    for finding in storage_findings(facts.storage.all(), &NextStep::Other) {
+        let reason = finding.reason;
+        found.hold_on(finding.key, format!("{} {}", reason.subject, reason.what));
     }
     let local: BTreeSet<&str> = facts
         .volumes
@@ -238,6 +241,7 @@ pub(super) fn alerts(facts: &Facts, _: &Preflight) -> CheckOutcome {
             verdict: own.verdict,
             evidence: own.evidence.clone(),
             remedy: own.remedy.clone(),
+            blocks_on: own.blocks_on.clone(),
         },
         Some(_) | None => probed,
     }

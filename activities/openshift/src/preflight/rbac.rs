@@ -52,7 +52,7 @@ const REBOOT_READS: &[Permission] = &[
     LIST_SETTINGS[0],
     LIST_SETTINGS[1],
     on("list", "", "persistentvolumes"),
-    on("list", "ceph.rook.io", "cephclusters"),
+    crate::storage::LIST_STORAGE,
     on("list", "kubevirt.io", "virtualmachineinstances"),
     on("list", "metal3.io", "baremetalhosts"),
     on("list", "remediation.medik8s.io", "nodehealthchecks"),

@@ -2,6 +2,7 @@
 
 use semver::Version;
 use windlass_cluster::views::{ConditionalUpdate, Conditions as _, Status, View as _};
+use windlass_common::check::FindingKey;
 use windlass_common::release::Minor;
 
 use super::{CheckFindings, CheckOutcome, Facts, Preflight};
@@ -283,11 +284,9 @@ pub(super) fn images(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     for node in &facts.nodes {
         if let Some(pressure) = node.holds("DiskPressure") {
-            found.block([format!(
-                "node {} has disk pressure: {}",
-                node.name(),
-                pressure.explanation()
-            )]);
+            let object = format!("node {}", node.name());
+            let line = format!("{object} has disk pressure: {}", pressure.explanation());
+            found.block_on([FindingKey::new("images", object, "disk-pressure")], line);
         }
         let disk = node
             .status

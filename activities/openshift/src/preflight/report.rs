@@ -1,7 +1,7 @@
 //! The report of a preflight, and how findings become a verdict.
 
 use serde::{Deserialize, Serialize};
-use windlass_common::check::{Check, CheckVerdict};
+use windlass_common::check::{AcceptedFindings, BlockingFinding, Check, CheckVerdict, FindingKey};
 use windlass_common::drain::PredictedDrain;
 use windlass_engine::ActivityError;
 
@@ -33,6 +33,13 @@ impl PreflightReport {
             .filter(|check| check.verdict == CheckVerdict::Block)
     }
 
+    /// What `--accept-check` has accepted: the findings of this report, and no later ones.
+    pub fn accepted_findings(&self) -> AcceptedFindings {
+        let accepted = self.checks.iter().filter(|check| check.accepted.is_some());
+        let findings = accepted.flat_map(|check| &check.blocks_on);
+        findings.map(|finding| finding.key.clone()).collect()
+    }
+
     /// The checks that warned or could not run.
     pub fn warnings(&self) -> impl Iterator<Item = &Check> {
         self.checks
@@ -59,6 +66,7 @@ pub struct CheckOutcome {
     pub verdict: CheckVerdict,
     pub evidence: Vec<String>,
     pub remedy: Option<String>,
+    pub blocks_on: Vec<BlockingFinding>,
 }
 
 impl CheckOutcome {
@@ -83,6 +91,7 @@ const GRANT: &str = "if a permission is missing, ask an administrator to run the
 #[derive(Clone, Default)]
 pub struct CheckFindings {
     pub(super) blocking: Vec<String>,
+    blocks_on: Vec<BlockingFinding>,
     pub(super) worrying: Vec<String>,
     pub(super) unchecked: Vec<String>,
     pub(super) fine: Vec<String>,
@@ -96,6 +105,22 @@ const SHOWN: usize = 12;
 impl CheckFindings {
     pub fn block(&mut self, found: impl IntoIterator<Item = String>) {
         self.blocking.extend(found);
+    }
+
+    /// Blocks on findings that a run can tell from later ones. They share one line.
+    pub fn block_on(&mut self, keys: impl IntoIterator<Item = FindingKey>, line: String) {
+        let finding = |key| BlockingFinding {
+            key,
+            is_firm: false,
+        };
+        self.blocks_on.extend(keys.into_iter().map(finding));
+        self.blocking.push(line);
+    }
+
+    /// Blocks on a finding that would hold the run, and so can't be accepted.
+    pub fn hold_on(&mut self, key: FindingKey, line: String) {
+        self.blocks_on.push(BlockingFinding { key, is_firm: true });
+        self.blocking.push(line);
     }
 
     pub fn blocks(&self) -> bool {
@@ -153,6 +178,7 @@ impl CheckFindings {
             verdict,
             evidence,
             remedy,
+            blocks_on: self.blocks_on,
         }
     }
 }

@@ -167,6 +167,7 @@ impl CheckRow {
             verdict,
             evidence: vec![text],
             remedy: None,
+            blocks_on: Vec::new(),
         })
     }
 
@@ -184,6 +185,7 @@ impl CheckRow {
             evidence: outcome.evidence,
             remedy: outcome.remedy,
             accepted: None,
+            blocks_on: outcome.blocks_on,
         }
     }
 }

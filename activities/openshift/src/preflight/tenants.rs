@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use windlass_cluster::views::hosted::HostedCluster;
 use windlass_cluster::views::{Conditions as _, HistoryState, Pod, Status, View as _};
+use windlass_common::check::FindingKey;
 use windlass_common::release::{ENGINES, EngineRelease, Minor};
 use windlass_common::text::duration::span;
 use windlass_common::text::plural::count;
@@ -33,13 +34,21 @@ pub(super) fn hosted_clusters(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         let name = hosted.hosted_name();
         let of_it = |what: String| format!("hosted cluster {name} {what}");
         let members = etcd_pods(hosted, &facts.pods);
-        found.block(single_replica(hosted, facts).map(of_it));
-        found.block(etcd_shortage(hosted, &facts.pods).map(of_it));
-        found.block(shared_node(&members).map(of_it));
-        match updating(hosted, facts.now) {
-            Some((what, age)) if age < LONGEST_UPDATE => found.block([of_it(what)]),
-            stalled => found.warn(stalled.map(|(what, _)| of_it(what))),
+        let mut update = updating(hosted, facts.now);
+        let stalled = update.take_if(|(_, age)| *age >= LONGEST_UPDATE);
+        for (symptom, what) in [
+            ("single-replica", single_replica(hosted, facts)),
+            ("etcd-short", etcd_shortage(hosted, &facts.pods)),
+            ("on-one-node", shared_node(&members)),
+            ("updating", update.map(|(what, _)| what)),
+        ] {
+            if let Some(what) = what {
+                let key =
+                    FindingKey::new("hosted-clusters", format!("hosted cluster {name}"), symptom);
+                found.block_on([key], of_it(what));
+            }
         }
+        found.warn(stalled.map(|(what, _)| of_it(what)));
         found.warn(shared_wave(&members, facts).map(of_it));
         found.warn(unmovable(hosted).map(of_it));
     }

@@ -6,6 +6,7 @@ use windlass_cluster::views::{Status, TlsSecret};
 
 use super::*;
 
+mod acceptance;
 mod catalogue;
 mod catalogue_rest;
 mod objections;

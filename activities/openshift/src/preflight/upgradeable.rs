@@ -2,6 +2,8 @@
 //! varies with the release and the number of blockers, so each is evaluated separately.
 
 use windlass_cluster::views::{ClusterOperator, Condition, Conditions as _, Status, View as _};
+use windlass_common::check::FindingKey;
+use windlass_common::condition::recorded::SubjectKind;
 
 use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 use crate::admin_ack::open_gates;
@@ -15,6 +17,10 @@ const UNPREPARED: &str = "MissingUpgradeableAnnotation";
 
 /// How the reason ends if an operator's limit is in the way, in OLM v0 and v1.
 const OPERATOR_LIMIT: &str = "IncompatibleOperatorsInstalled";
+
+/// What older machine-config operators say while an open pool has a cordoned node. The run's pause
+/// ends that, and the check `pools` judges a pool that really rolls.
+const POOL_UPDATING: &str = "PoolUpdating";
 
 /// Transient blockers, as worded before and since 4.22. The first lasts up to two minutes after an
 /// update.
@@ -69,20 +75,24 @@ impl CheckFindings {
                 objection.explanation()
             );
             let is_handled = name == CREDENTIALS && objection.reason == UNPREPARED
+                || objection.reason == POOL_UPDATING
                 || updates_operators && objection.reason.ends_with(OPERATOR_LIMIT);
-            Some((is_handled, text))
+            let key = objection_key(SubjectKind::Operator.named(&name));
+            Some((is_handled, key, text))
         };
         let (asked, refusing): (Vec<_>, Vec<_>) = facts
             .operators
             .iter()
             .filter_map(objecting)
-            .partition(|(in_the_run, _)| *in_the_run);
+            .partition(|(in_the_run, ..)| *in_the_run);
         let missing = open_gates(&facts.version, &facts.gates, &facts.acks)
             .missing
             .len();
         let explained = !asked.is_empty() || !refusing.is_empty() || missing > 0;
-        self.block(refusing.into_iter().map(|(_, text)| text));
-        self.warn(asked.into_iter().map(|(_, text)| text));
+        for (_, key, text) in refusing {
+            self.refuse_hop(facts, key, text);
+        }
+        self.warn(asked.into_iter().map(|(.., text)| text));
         let Some(sum) = sum else { return };
         if missing > 0 {
             self.warn([format!(
@@ -96,7 +106,20 @@ impl CheckFindings {
             }
             _ if explained => {}
             reason if IN_THE_RUN.contains(&reason) => self.warn([sum.explanation().to_owned()]),
-            _ => self.block([text]),
+            _ => self.refuse_hop(facts, objection_key("the cluster version".to_owned()), text),
         }
     }
+
+    /// A hop that is under way is past the cluster's objections.
+    fn refuse_hop(&mut self, facts: &Facts, key: FindingKey, text: String) {
+        if facts.is_updating() {
+            self.block_on([key], text);
+        } else {
+            self.hold_on(key, text);
+        }
+    }
+}
+
+fn objection_key(object: String) -> FindingKey {
+    FindingKey::new("upgradeable", object, "objects")
 }

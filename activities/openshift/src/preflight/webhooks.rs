@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use windlass_cluster::views::{AdmissionRequest, LabelSelector, Pod, Service, View, Webhook};
+use windlass_common::check::FindingKey;
 use windlass_common::text::plural::count;
 
 use super::{CheckFindings, CheckOutcome, Facts, Preflight};
@@ -99,11 +100,17 @@ impl<'a> ClosedHook<'a> {
 
     /// Match conditions can't be evaluated here, so a webhook with any only warns.
     fn report(&self, found: &mut CheckFindings, blocks: bool, what: &str) {
-        let line = [format!("{}, and {what}", self.subject)];
+        let line = format!("{}, and {what}", self.subject);
         if blocks && self.hook.match_conditions.is_empty() {
-            found.block(line);
+            let symptom = if self.endpoints.is_empty() {
+                "down"
+            } else {
+                "on-one-node"
+            };
+            let object = format!("webhook {}", self.hook.name);
+            found.block_on([FindingKey::new("webhooks", object, symptom)], line);
         } else {
-            found.warn(line);
+            found.warn([line]);
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use windlass_cluster::views::View as _;
+use windlass_common::check::FindingKey;
 use windlass_common::drain::{Allowance, BudgetIndex, full_name};
 use windlass_common::release::Minor;
 use windlass_common::text::plural::count;
@@ -71,16 +72,17 @@ impl CheckFindings {
             let line = format!("PDB {name} {line}{}", advice.unwrap_or_default());
             let mut held = budgets.under(budget).collect::<Vec<_>>();
             held.retain(|pod| pod.must_be_evicted() && !pod.skips_budgets());
+            let key = FindingKey::new("budgets", format!("PDB {name}"), "no-eviction");
             if allowance == Allowance::NotNow {
                 self.warn([line]);
             } else if budgets.holds_none(budget) {
                 self.warn([format!("{line}; its pods can go only until they are ready")]);
             } else if let Some(refusal) = held.iter().find_map(|pod| deletions.refusal(pod)) {
-                self.block([format!("{line}; {refusal}")]);
+                self.block_on([key], format!("{line}; {refusal}"));
             } else if held.iter().any(|pod| deletions.covers(&full_name(*pod))) {
                 self.warn([format!("{line}; the run deletes its pods")]);
             } else {
-                self.block([line]);
+                self.block_on([key], line);
             }
         }
         let evicted = facts.pods.iter().filter(|pod| pod.must_be_evicted());
@@ -90,9 +92,12 @@ impl CheckFindings {
             .filter(|hold| hold.allowance == Allowance::Several)
             .map(|hold| hold.names().join(" and "))
             .collect();
-        self.block(names.into_iter().map(|names| {
-            format!("PDBs {names} cover the same pods, which therefore can't be evicted")
-        }));
+        for names in names {
+            let key = FindingKey::new("budgets", format!("PDBs {names}"), "overlap");
+            let line =
+                format!("PDBs {names} cover the same pods, which therefore can't be evicted");
+            self.block_on([key], line);
+        }
         self.fine(format!(
             "{}, none blocks a drain",
             count(facts.budgets.len(), "PDB")

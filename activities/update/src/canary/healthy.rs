@@ -3,14 +3,17 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::{Cluster, Snapshot};
 use windlass_common::card::{
-    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits_for_healing,
 };
+use windlass_common::check::AcceptedFindings;
 use windlass_common::condition::Verdict;
+use windlass_common::condition::health::NextStep;
 use windlass_common::rbac::{Permission, WAIT};
 use windlass_common::text::requests::ASSUMED;
-use windlass_common::wait::{SETTLED, wait_for};
+use windlass_common::wait::{SETTLED, wait_despite};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
-use windlass_openshift::verify::healthy;
+use windlass_openshift::storage::{LIST_STORAGE, await_storage};
+use windlass_openshift::verify::CheckHealth;
 use windlass_openshift::wave::Wave;
 
 /// Waits until the cluster is healthy with a wave on the new release. Fails permanently on timeout.
@@ -21,6 +24,8 @@ use windlass_openshift::wave::Wave;
 pub struct AwaitWaveHealthy {
     pub wave: Wave,
     pub limit_minutes: u32,
+    #[serde(default, skip_serializing_if = "AcceptedFindings::is_empty")]
+    pub accepted: AcceptedFindings,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -48,7 +53,7 @@ impl ClusterActivity for AwaitWaveHealthy {
     }
 
     fn permissions() -> Vec<Permission> {
-        WAIT.to_vec()
+        [WAIT, &[LIST_STORAGE]].concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -57,27 +62,39 @@ impl ClusterActivity for AwaitWaveHealthy {
 
     /// It has its own timeout; this one covers outages of the API server.
     fn limits(&self) -> ActivityOptions {
-        waits(minutes(2 * 60))
+        waits_for_healing(minutes(2 * 60))
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveHealthy, ActivityError> {
-        let until = cx
-            .now()
-            .plus(Duration::from_secs(60 * u64::from(self.limit_minutes)));
-        let seen = wait_for(&cx, SETTLED, |snapshot| {
-            judge(snapshot, &self.wave, cx.now(), until)
-        })
-        .await?;
-        Ok(WaveHealthy {
-            evidence: seen.evidence,
-        })
+        let limit = Duration::from_secs(60 * u64::from(self.limit_minutes));
+        let health = CheckHealth {
+            next: Some(NextStep::Other),
+            accepted: self.accepted,
+            ..CheckHealth::default()
+        };
+        loop {
+            let until = cx.now().plus(limit);
+            let seen = wait_despite(&cx, SETTLED, &health.accepted, |snapshot| {
+                judge(snapshot, &health, &self.wave, cx.now(), until)
+            });
+            let evidence = seen.await?.evidence;
+            if !await_storage(&cx).await? {
+                return Ok(WaveHealthy { evidence });
+            }
+        }
     }
 }
 
-fn judge(snapshot: &Snapshot, wave: &Wave, now: Timestamp, until: Timestamp) -> Verdict {
+fn judge(
+    snapshot: &Snapshot,
+    health: &CheckHealth,
+    wave: &Wave,
+    now: Timestamp,
+    until: Timestamp,
+) -> Verdict {
     let verdict = match gone(snapshot, wave) {
         Some(gone) => return gone,
-        None => healthy(snapshot, false),
+        None => health.judge(snapshot),
     };
     if verdict.is_met() || now < until {
         return verdict;
@@ -117,7 +134,13 @@ mod tests {
         let check = |minute: i64, edit: &dyn Fn(&mut Snapshot), expect: &str| {
             let mut snapshot = healthy_cluster();
             edit(&mut snapshot);
-            let shown = match judge(&snapshot, &wave(), at(minute), at(20)) {
+            let shown = match judge(
+                &snapshot,
+                &CheckHealth::default(),
+                &wave(),
+                at(minute),
+                at(20),
+            ) {
                 Verdict::Met { evidence } => format!("met: {evidence}"),
                 Verdict::NotYet { .. } => "not yet".to_owned(),
                 Verdict::Failed { message, .. } => format!("failed: {message}"),

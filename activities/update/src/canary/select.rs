@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{MachineConfigPool, Node, View};
 use windlass_cluster::{NodeName, RenderedConfig, membership};
+use windlass_common::condition::rolled_out_config;
 use windlass_common::condition::{configuring, not_ready, pool_troubles};
 use windlass_common::parse::{find_node, in_natural_order};
 use windlass_openshift::wave::{CanaryNode, Wave};
@@ -65,7 +66,7 @@ fn source_problems(
         .map(ToString::to_string)
         .collect();
     let target = &pool.spec.configuration.name;
-    let rolled_out = &pool.status.configuration.name;
+    let rolled_out = rolled_out_config(pool);
     if starts_paused {
         if !pool.spec.paused || target == rolled_out || pool.status.updated_machine_count > 0 {
             problems.push(format!(

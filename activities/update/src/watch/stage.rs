@@ -8,6 +8,7 @@ use windlass_cluster::views::{
 };
 use windlass_cluster::{NodeName, PoolName, Snapshot};
 use windlass_common::condition::moves;
+use windlass_common::condition::rolled_out_config;
 use windlass_common::release::{Minor, Release};
 use windlass_engine::Timestamp;
 
@@ -262,7 +263,7 @@ pub(super) fn pools_behind<'a>(
     for pool in snapshot.pools.values() {
         let is_reported = pool.spec.paused
             || pool.status.machine_count == 0
-            || pool.status.configuration.name == pool.spec.configuration.name;
+            || rolled_out_config(pool) == pool.spec.configuration.name;
         let mut nodes = snapshot.nodes_of(pool);
         if !is_reported
             || skipped.contains(pool)

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::check::AcceptedFindings;
 use windlass_activities::openshift::return_pool::ReturnPool;
 use windlass_activities::openshift::round::{AwaitRound, OpenRound, PoolProgress, RoundGoal};
 use windlass_activities::openshift::settle_pool::SettlePool;
@@ -67,6 +68,7 @@ impl RollingPool {
             goal: RoundGoal::Room,
             until: None,
             stall_seconds: None,
+            accepted: AcceptedFindings::new(),
         };
         let summary = follow.released_summary();
         Some(Self {

@@ -92,7 +92,7 @@ fn rolled_out(step: &StepView) -> Option<PoolRolledOut> {
 fn is_finished(last: &StepView) -> bool {
     last.state == StepState::Done
         && rounds_after(last).is_none_or(|it| it.waiting == 0 && it.under_way.is_empty())
-        && rolled_out(last).is_none_or(|it| it.stalled.is_none())
+        && rolled_out(last).is_none_or(|it| it.is_done())
 }
 
 fn nodes(steps: &[&StepView]) -> Option<String> {

@@ -164,7 +164,7 @@ impl PoolCourses {
             let pool = self.entry(steps::input::<AwaitPool>(step)?.pool.as_str());
             pool.has_open_step = step.ended_at.is_none();
             let rolled: PoolRolledOut = output?.to().ok()?;
-            if rolled.stalled.is_none() {
+            if rolled.is_done() {
                 pool.nodes = pool.nodes.max(rolled.pool.nodes as usize);
                 pool.counts = (pool.nodes, 0);
                 pool.done_at = rolled.completed_at.or(step.ended_at);

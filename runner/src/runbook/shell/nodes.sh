@@ -1,8 +1,9 @@
 DEFINITIONS+='
   def mco($key): .metadata.annotations["machineconfiguration.openshift.io/" + $key] // "";
-  def at_rest: mco("currentConfig") == mco("desiredConfig") and mco("currentImage") == mco("desiredImage")
+  def idle: mco("currentConfig") == mco("desiredConfig") and mco("currentImage") == mco("desiredImage")
     and (mco("state") | IN("Done", "")) and mco("desiredDrain") == mco("lastAppliedDrain")
-    and (mco("desiredDrain") | startswith("drain-") | not) and is("Ready");
+    and (mco("desiredDrain") | startswith("drain-") | not);
+  def at_rest: idle and is("Ready");
   def selects($labels): . != null and all(.matchLabels // {} | to_entries[]; $labels[.key] == .value)
     and all(.matchExpressions[]?; $labels[.key] as $value | any(.values[]?; . == $value) as $in
       | {In: $in, NotIn: ($in | not), Exists: ($value != null), DoesNotExist: ($value == null)}[.operator]);
@@ -16,25 +17,27 @@ DEFINITIONS+='
       | min_by({master: 0, worker: 2}[.] // 1)));
   def behind($name): pool($name) as $pool | $pool.spec.configuration.name as $target
     | ($pool | need(observed; "the status of pool \($name) is stale")),
-      (members($name) | need(mco("currentConfig") == $target and at_rest;
+      (members($name) | need(mco("currentConfig") == $target and idle;
         "node \(.metadata.name) is not back with \($target)"));
   def cordons($name): members($name) | select(.spec.unschedulable and at_rest)
     | "node \(.metadata.name) is cordoned; if it may take pods: oc adm uncordon \(.metadata.name)";
-  def unfinished($name): behind($name), need(pool($name) | is("Updated"); cordons($name)), (pool($name)
-    | need(.spec.paused | not; "pool \($name) is paused"),
-      need(.status.configuration.name == .spec.configuration.name and is("Updated");
-        "pool \($name) is not updated"));'
+  def unreported($name): need(pool($name) | .status.configuration.name == .spec.configuration.name and is("Updated");
+    cordons($name), "pool \($name) is not updated");
+  def unfinished($name): behind($name), need(pool($name).spec.paused | not; "pool \($name) is paused"),
+    if (pool($name) | of_control_plane) or all(members($name); is("Ready") and (.spec.unschedulable | not))
+    then unreported($name) else empty end;'
 
 target_of() { get "machineconfigpools/$1" | query .spec.configuration.name; }
 pool_updated() { get machineconfigpools,nodes | query 'unfinished($pool)' --arg pool "$1"; }
 
-# Cordoned nodes count as unavailable, and can leave the controller no node to choose.
+# Cordoned and unready nodes take slots, and can leave the controller no node to choose.
 cordons() { get machineconfigpools,nodes | query 'cordons($pool)' --arg pool "$1"; }
 pool_has_room() {
   get machineconfigpools,nodes | query '([members($pool)] | length) as $nodes
     | (pool($pool).spec.maxUnavailable // 1
       | if type == "string" then (rtrimstr("%") | tonumber) * $nodes / 100 | floor else . end) as $most
-    | [cordons($pool)] | select(length >= $most)[]' --arg pool "$1"
+    | [cordons($pool), (members($pool) | select(idle and (at_rest | not)) | "node \(.metadata.name) is not ready")]
+    | select(length >= $most)[]' --arg pool "$1"
 }
 
 # Once the controller has seen the pause, it chooses no further node.
@@ -42,21 +45,33 @@ pool_paused() {
   get "machineconfigpools/$1" | query 'need(.spec.paused and observed; "the pause is not in force")'
 }
 
+# healthy [NEXT]: for a "hop", for the "rest" of an update, or for work on "all" nodes.
 healthy() {
   get clusterversions,clusteroperators,machineconfigpools,nodes | query '
-    (kind("ClusterVersion") | need(is("Failing") or is("Progressing") | not;
-      "the cluster version is failing or progressing")),
-    (kind("ClusterOperator") | need(is("Available") and (is("Degraded") or is("Progressing") | not);
-      "operator \(.metadata.name) is unavailable, degraded or progressing")),
-    (kind("Node") | need(at_rest; "node \(.metadata.name) is updating or not ready")),
+    def accepted($finding): any($accepted[]; . == $finding);
+    def excused: $next == "rest" and idle and accepted("node \(.metadata.name) not-ready");
+    any(kind("Node"); excused and (is("Ready") | not)) as $has_dead_node
+    | (kind("ClusterVersion").status.conditions[]? | select(.status == "True")
+      | select(.type == "Progressing" or .type == "Failing"
+        and ($next == "all" or (.reason // "" | startswith("ClusterOperator") | not)))
+      | "the cluster version is failing or progressing"),
+    (kind("ClusterOperator") | .metadata.name as $name
+      | (need(is("Available"); "unavailable"), need(is("Degraded") | not; "degraded"))
+        // need($next == "rest" or (is("Progressing") | not); "progressing")
+      | need(accepted("operator \($name) \(.)")
+        or $has_dead_node and . == "degraded" and ($name | IN("machine-config", "network"));
+        "operator \($name) is \(.)")),
+    (kind("Node") | need(at_rest or excused; "node \(.metadata.name) is updating or not ready")),
     (pools | need(is("Degraded") | not; "pool \(.metadata.name) is degraded")),
-    unfinished(pools | select(.spec.paused | not).metadata.name)'
+    ((pools | select(.spec.paused | not).metadata.name) as $open
+      | unfinished($open) // need($next != "all"; unreported($open)))
+  ' --arg next "${1:-all}" --argjson accepted "${ACCEPTED:-[]}"
 }
 
 # Operators flap after a rollout, so it takes three good looks in a row.
 await_healthy() {
   local end=$((SECONDS + WAIT_MINUTES * 60))
-  until await healthy && pause && holds healthy && pause && holds healthy; do
+  until await healthy "$@" && pause && holds healthy "$@" && pause && holds healthy "$@"; do
     ((SECONDS < end)) || give_up healthy
   done
 }
@@ -91,9 +106,9 @@ node_check_pauses() {
   oc patch "nodehealthchecks/$1" --type merge -p "$patch"
 }
 
-# await_clearance NIGHT SECONDS: a healthy cluster, a window and no stop. Health checks work meanwhile.
+# [NEXT=…] await_clearance NIGHT SECONDS: health, a window and no stop. Health checks work meanwhile.
 await_clearance() {
-  until await healthy && may_begin "$@"; do
+  until await healthy "${NEXT:-all}" && may_begin "$@"; do
     if ! holds our_checks; then
       keep checks-to-pause our_checks
       mark_checks cluster.x-k8s.io/paused-

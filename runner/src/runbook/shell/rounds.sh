@@ -6,7 +6,7 @@ waiting() {
 at_most_waiting() { waiting "$1" | query 'need(. <= $most; "\(.) nodes wait")' --argjson most "$2"; }
 pool_at_rest() {
   get machineconfigpools,nodes |
-    query 'members($pool) | need(at_rest; "node \(.metadata.name) is under way")' --arg pool "$1"
+    query 'members($pool) | need(idle; "node \(.metadata.name) is under way")' --arg pool "$1"
 }
 
 end_round() {
@@ -35,7 +35,7 @@ roll() {
   local target before
   until holds at_most_waiting "$1" "$2"; do
     require pool_paused "$1"
-    await_clearance "$3" "$4"
+    NEXT=rest await_clearance "$3" "$4"
     require pool_has_room "$1"
     target=$(target_of "$1")
     before=$(waiting "$1")

@@ -132,11 +132,10 @@ fn neither_the_wait_nor_the_verification_believes_a_skipped_pool() {
         break_during_the_hop(&cluster).await;
         unpause_workers(&cluster.sim).await;
         let pools = cluster.run_alone(ListPools {}, drop).await.unwrap();
-        let wait = AwaitPool {
-            pool: "worker".into(),
-            was: pools.last().map(|pool| pool.target.clone()),
-            stall_seconds: None,
-        };
+        let wait = AwaitPool::new(
+            "worker".into(),
+            pools.last().map(|pool| pool.target.clone()),
+        );
         let error = cluster.run_alone(wait, drop).await.unwrap_err();
         assert!(error.message.contains(CAUSE), "{error}");
 

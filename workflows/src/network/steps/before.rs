@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use windlass_activities::condition::health::NextStep;
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::backup::BackUpNetwork;
 use windlass_activities::network::check::{CheckMigration, MigrationReport};
@@ -11,7 +12,6 @@ use windlass_activities::network::policies::{
 };
 use windlass_activities::network::reboot::{CheckLogins, CheckServers, RebootMethod};
 use windlass_activities::network::tunnels::CheckTunnels;
-use windlass_activities::openshift::verify::CheckHealth;
 use windlass_activities::preflight::AcceptChecks as _;
 use windlass_engine::{RetryPolicy, WorkflowError, WorkflowResult};
 
@@ -30,7 +30,7 @@ impl Migration<'_> {
     pub(crate) async fn preflight(&self) -> WorkflowResult<MigrationReport> {
         let found = self.refuse_blockers().await?;
         let limit = Duration::from_secs(self.input.health_seconds.unwrap_or(HEALTH_SECONDS));
-        let health = self.run.step(CheckHealth::default());
+        let health = self.run.step(self.run.health_before(NextStep::AllNodes));
         let health = health.timeout(limit).retry(RetryPolicy::default());
         let (_, healthy) = self.run.checks(health.into_future()).await?;
         self.seen().healthy = healthy;

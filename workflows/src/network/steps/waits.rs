@@ -1,11 +1,11 @@
 //! Waits for the network operator, the pools and the cluster's health.
 
 use windlass_activities::card::THROUGH_OUTAGE;
+use windlass_activities::condition::health::NextStep;
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::infer::Inferred;
 use windlass_activities::network::operator::AwaitNetworkOperator;
 use windlass_activities::openshift::pool::{ListPools, PoolState};
-use windlass_activities::openshift::verify::CheckHealth;
 use windlass_engine::{Either, WorkflowResult};
 
 use super::Migration;
@@ -74,7 +74,7 @@ impl Migration<'_> {
     }
 
     pub(crate) async fn await_health(&self, name: &str) -> WorkflowResult<()> {
-        let wait = self.run.step(CheckHealth::default());
+        let wait = self.run.step(self.run.health_before(NextStep::AllNodes));
         let wait = wait.or_ask(format!("health-{name}")).into_future();
         let (_, healthy) = self.run.checks(wait).await?;
         self.seen().healthy = healthy;
@@ -83,7 +83,10 @@ impl Migration<'_> {
 
     /// The API may go down again while operators and API servers settle.
     pub(crate) async fn await_health_after_outage(&self) -> WorkflowResult<()> {
-        let wait = self.run.step(CheckHealth::default()).retry(THROUGH_OUTAGE);
+        let wait = self
+            .run
+            .step(self.run.health_before(NextStep::AllNodes))
+            .retry(THROUGH_OUTAGE);
         let wait = Box::pin(async { wait.or_ask("health-after-reboots").await });
         let Either::First(waited) = self.run.race(wait, self.accounts.follow()).await;
         waited.map(drop)

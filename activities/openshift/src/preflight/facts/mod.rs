@@ -13,10 +13,10 @@ use windlass_cluster::lease::Holder;
 use windlass_cluster::views::hosted::HostedCluster;
 use windlass_cluster::views::{
     AdmissionPolicy, ApiRequestCount, BareMetalHost, Budget, CephCluster, ClusterNetwork,
-    ClusterOperator, ClusterVersion, ConfigMap, EtcdOperator, Infrastructure, InstalledOperator,
-    Lease, MachineConfigPool, MachineHealthCheck, Namespace, Node, NodeHealthCheck,
-    PersistentVolume, Pod, Service, SigningRequest, TlsSecret, View as _, VirtualMachineInstance,
-    Webhook,
+    ClusterOperator, ClusterVersion, ConfigMap, EtcdOperator, HistoryState, Infrastructure,
+    InstalledOperator, Lease, MachineConfigPool, MachineHealthCheck, Namespace, Node,
+    NodeHealthCheck, PersistentVolume, Pod, Service, SigningRequest, TlsSecret, View as _,
+    VirtualMachineInstance, Webhook,
 };
 use windlass_cluster::{CallError, Cluster, Query, membership};
 use windlass_common::rbac::Permission;
@@ -300,6 +300,12 @@ impl Facts {
     /// The fully applied minor release.
     pub(super) fn minor(&self) -> Option<Minor> {
         Some(Minor::of(&self.version.completed()?.version.parse().ok()?))
+    }
+
+    /// Whether the control plane is in the middle of an update.
+    pub(super) fn is_updating(&self) -> bool {
+        let history = self.version.status.history.as_slice();
+        matches!(history, [head, _, ..] if head.state != HistoryState::Completed)
     }
 
     /// Whether nodes are drained before they reboot: not where there is only one control-plane

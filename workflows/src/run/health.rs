@@ -1,0 +1,28 @@
+//! What a run's checks of the cluster's health are told: the next step, and the accepted findings.
+
+use windlass_activities::check::AcceptedFindings;
+use windlass_activities::condition::health::NextStep;
+use windlass_activities::openshift::verify::CheckHealth;
+
+use super::Run;
+use crate::patch::Patch;
+
+impl Run {
+    /// They stay accepted until the run ends.
+    pub(crate) fn accept_findings(&self, findings: AcceptedFindings) {
+        self.state().accepted.extend(findings);
+    }
+
+    pub(crate) fn accepted_findings(&self) -> AcceptedFindings {
+        self.state().accepted.clone()
+    }
+
+    /// The wait until the cluster is healthy enough for the `next` step.
+    pub(crate) fn health_before(&self, next: NextStep) -> CheckHealth {
+        CheckHealth {
+            next: self.patched_onward(Patch::JudgedByNextStep).then_some(next),
+            accepted: self.accepted_findings(),
+            ..CheckHealth::default()
+        }
+    }
+}

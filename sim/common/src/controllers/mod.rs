@@ -10,6 +10,7 @@ pub mod daemons;
 pub mod databases;
 mod deployments;
 pub mod disruptions;
+pub mod drains;
 pub mod fault_schedule;
 pub mod guards;
 pub mod hosts;

@@ -1,13 +1,8 @@
 //! Node drain: retries evictions within budgets until the node is empty.
 
 use chrono::{DateTime, TimeDelta, Utc};
-use serde_json::{Value, json};
 use windlass_sim_common::controllers::ReconcileContext;
-use windlass_sim_common::controllers::informer::{CachedPod, PodKey};
-use windlass_sim_common::store::Preconditions;
-use windlass_sim_common::store::resources::{PDBS, PODS};
-use windlass_sim_common::world::json::{name, selects};
-use windlass_sim_common::world::virtual_machines::refuse_eviction;
+use windlass_sim_common::controllers::drains::evict_pods;
 
 /// Duration of one attempt.
 const ATTEMPT: TimeDelta = TimeDelta::seconds(90);
@@ -45,18 +40,8 @@ impl Drain {
 
     /// Tries to evict the remaining pods; returns whether the node is empty.
     pub(super) fn request_evictions(&mut self, cx: &ReconcileContext<'_>, node: &str) -> bool {
-        let left: Vec<(&PodKey, &CachedPod)> = cx
-            .informer
-            .pods_on(node)
-            .filter(|(_, pod)| pod.evictable())
-            .collect();
-        if left.is_empty() {
+        if evict_pods(cx, node).is_empty() {
             return true;
-        }
-        for (key, pod) in left {
-            if !pod.terminating && !cx.store.delegate_eviction(key) {
-                evict(cx, key, pod);
-            }
         }
         self.plan_next(cx.now);
         false
@@ -84,43 +69,6 @@ impl Drain {
             // A long back-off must not delay the report.
             self.next = self.next.min(self.since + GIVE_WARNING).max(now + WITHIN);
         }
-    }
-}
-
-/// Evicts a pod if its budget allows, as `pods/eviction` does.
-fn evict(cx: &ReconcileContext<'_>, (ns, pod_name): &PodKey, pod: &CachedPod) {
-    // The refusal triggers a VM migration.
-    if refuse_eviction(cx.store, &pod.object, false).is_some() {
-        return;
-    }
-    let Ok((_, budgets)) = cx.store.snapshot(&PDBS, Some(ns), None) else {
-        return;
-    };
-    let guards: Vec<&Value> = budgets
-        .iter()
-        .map(|b| &**b)
-        .filter(|b| pod.ready && selects(&b["spec"]["selector"], &pod.object["metadata"]["labels"]))
-        .collect();
-    match guards.as_slice() {
-        [] => {}
-        [budget] => {
-            let allowed = budget["status"]["disruptionsAllowed"].as_u64().unwrap_or(0);
-            if allowed == 0 {
-                return;
-            }
-            cx.modify(&PDBS, Some(ns), name(budget), |b| {
-                b["status"]["disruptionsAllowed"] = json!(allowed - 1);
-            });
-        }
-        // The server always returns 500 for a pod with two budgets.
-        [..] => return,
-    }
-    if cx
-        .store
-        .delete(&PODS, Some(ns), pod_name, &Preconditions::default())
-        .is_err()
-    {
-        tracing::debug!(ns, pod_name, "an evicted pod was already gone");
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::json;
+use windlass_sim_common::controllers::drains::cordon;
 use windlass_sim_common::controllers::hosts::Host;
 use windlass_sim_common::controllers::informer::ChangeSet;
 use windlass_sim_common::controllers::rhel_boot::RhelPackages;
@@ -18,7 +19,7 @@ use windlass_sim_common::world::nodes::install;
 use windlass_sim_common::world::rhel::{is_rhel, pool_of};
 
 use super::drain::Drain;
-use super::update::{cordon, make_schedulable};
+use super::update::make_schedulable;
 use crate::rhel::{PLAYBOOK, PlaybookEnd, PlaybookFault, RUN, RhelHosts};
 
 /// Gathering facts, and the first hook.

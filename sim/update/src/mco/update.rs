@@ -1,11 +1,12 @@
 //! The config update of a single node.
 
 use chrono::{DateTime, Utc};
-use serde_json::{Value, json};
-use windlass_sim_common::clock::{minutes, rfc3339};
+use serde_json::Value;
+use windlass_sim_common::clock::minutes;
 use windlass_sim_common::controllers::ReconcileContext;
+use windlass_sim_common::controllers::drains::{UNSCHEDULABLE, cordon};
 use windlass_sim_common::controllers::fault_schedule::differ_by_script;
-use windlass_sim_common::controllers::hosts::{add_taint, remove_taints};
+use windlass_sim_common::controllers::hosts::remove_taints;
 use windlass_sim_common::controllers::pulls::BACK_OFF;
 use windlass_sim_common::disruption::{Cause, Disruption, Kind};
 use windlass_sim_common::rng::Rng;
@@ -18,8 +19,6 @@ use super::configs::{self, ConfigChange};
 use super::drain::Drain;
 use super::image;
 
-/// The taint that goes with a cordon.
-const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
 /// The longest back-off of a daemon whose update fails.
 const RETRY_SECONDS: u64 = 60;
 /// The spread of image write times.
@@ -309,17 +308,6 @@ fn set(cx: &ReconcileContext<'_>, node: &str, annotations: &[(&str, &str)]) {
     cx.modify(&NODES, None, node, |n| {
         for (key, value) in annotations {
             annotate(n, &mco(key), value);
-        }
-    });
-}
-
-pub(super) fn cordon(cx: &ReconcileContext<'_>, node: &str) {
-    cx.modify(&NODES, None, node, |n| {
-        n["spec"]["unschedulable"] = json!(true);
-        add_taint(n, UNSCHEDULABLE, "NoSchedule");
-        let taints = n["spec"]["taints"].as_array_mut().into_iter().flatten();
-        for taint in taints.filter(|t| t["key"] == UNSCHEDULABLE) {
-            taint["timeAdded"] = json!(rfc3339(cx.now));
         }
     });
 }

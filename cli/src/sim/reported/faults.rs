@@ -83,11 +83,13 @@ fn may_be_of_migration(found: &Unexpected, workflow: &str) -> bool {
         && (is_delay || SubjectKind::Operator.is_kind_of(&found.subject))
 }
 
-/// An operator is late because it is degraded, and `machine-config` because of a node.
+/// An operator is late because it is degraded, and two operators because of a node.
 fn is_consequence(found: &Unexpected, carried: &[&Unexpected]) -> bool {
     carried.iter().any(|cause| {
         let is_late = found.subject == cause.subject && Symptom::Progressing.is_in(&found.what);
-        let waits = found.subject == SubjectKind::Operator.named("machine-config")
+        let waits = ["machine-config", "network"]
+            .iter()
+            .any(|it| found.subject == SubjectKind::Operator.named(it))
             && SubjectKind::Node.is_kind_of(&cause.subject);
         (is_late || waits) && cause.until.is_none_or(|until| until >= found.at)
     })

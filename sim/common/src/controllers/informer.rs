@@ -10,6 +10,7 @@ use super::node_facts::NodeFacts;
 use crate::store::resources::{NODES, PINNEDIMAGESETS, PODS};
 use crate::store::{ChangeKind, ResourceType, Store, StoreChange};
 use crate::world::json::{condition_is, has_annotation, meta, name, namespace, text};
+use crate::world::placement::is_windows;
 
 /// Number of changes read from the store per batch.
 const BATCH: usize = 1_000;
@@ -138,6 +139,14 @@ impl Informer {
                 self.take(change, &mut change_set);
             }
         }
+    }
+
+    /// The nodes that are not ready, among those that run the platform's DaemonSets.
+    pub fn unready_nodes(&self) -> impl Iterator<Item = &Arc<Value>> {
+        let unready = self.facts.values().filter(|node| !node.ready);
+        unready
+            .filter_map(|node| self.nodes.get(&node.name))
+            .filter(|node| !is_windows(node))
     }
 
     pub fn pods_on(&self, node: &str) -> impl Iterator<Item = (&PodKey, &CachedPod)> {

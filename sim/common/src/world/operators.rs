@@ -50,6 +50,8 @@ const fn with(operator: PayloadOperator, operands: &'static [&'static str]) -> P
 
 /// The operator that updates nodes, last of all.
 pub const MACHINE_CONFIG: &str = "machine-config";
+/// The operator of the pod network.
+pub const NETWORK: &str = "network";
 
 /// All of them, in the order of `oc get clusteroperators`.
 pub const OPERATORS: [PayloadOperator; 33] = [

@@ -7,6 +7,7 @@
 mod connectivity;
 mod deploy;
 mod live;
+mod pods;
 mod reboots;
 mod spec;
 mod subnets;
@@ -24,10 +25,12 @@ use windlass_sim_common::store::resources::{
 use windlass_sim_common::world::graph::{ordinal, parse};
 use windlass_sim_common::world::json::{ConditionValue, set_condition, text};
 use windlass_sim_common::world::network::CLUSTER;
+use windlass_sim_common::world::operators::NETWORK;
 use windlass_sim_common::world::shape::NetworkPlugin;
 
 use crate::egress::{self, Conversion};
 use connectivity::Connectivity;
+use pods::DaemonPods;
 use reboots::ProxyExceptions;
 use spec::Spec;
 
@@ -41,7 +44,6 @@ const MAX_BACK_OFF: u64 = 1000;
 const OWN_NAMESPACE: &str = "openshift-network-operator";
 /// The first minor release that converts egress objects only once the target is the default plugin.
 const CONVERTS_AFTER_SWITCH: u64 = 16;
-const NETWORK: &str = "network";
 const EDIT_CONFIG: &str = "Use 'oc edit network.config.openshift.io cluster'";
 const EDIT_OPERATOR: &str = "Use 'oc edit network.operator.openshift.io cluster'";
 
@@ -54,6 +56,9 @@ pub struct Cno {
     due: Option<DateTime<Utc>>,
     /// Why it was not applied.
     refusal: Option<ConditionValue>,
+    /// What is wrong with either of the two objects.
+    misconfigured: Option<ConditionValue>,
+    pods: DaemonPods,
     /// The last reported conditions.
     degraded: ConditionValue,
     progressing: ConditionValue,
@@ -73,6 +78,8 @@ impl Cno {
             applied: None,
             due: None,
             refusal: None,
+            misconfigured: None,
+            pods: DaemonPods::default(),
             degraded: ConditionValue::no(),
             progressing: ConditionValue::no(),
             connectivity: Connectivity::Full,
@@ -108,17 +115,14 @@ impl Cno {
                 o["spec"] = spec.0.clone();
             }
         });
-        let degraded = invalid.or_else(|| self.refusal.clone());
+        self.misconfigured = invalid.or_else(|| self.refusal.clone());
         // An idle cluster needs no timer.
         if !is_due
-            || degraded.is_some()
+            || self.misconfigured.is_some()
             || !spec.target().is_empty()
             || live::is_in_progress(&config)
         {
             self.due = earlier(self.due, Some(cx.in_seconds(self.pause(cx.now))));
-        }
-        if !cx.shared.faults.degraded(NETWORK) {
-            report(cx, "Degraded", &mut self.degraded, degraded);
         }
         self.seen = spec.0;
     }
@@ -210,6 +214,7 @@ impl Controller for Cno {
             || change_set.of(&NETWORKS_OPERATOR)
             || !change_set.nodes.is_empty()
             || self.is_prompted(change_set)
+            || (self.pods.are_missing() && change_set.of(&CLUSTEROPERATORS))
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
@@ -223,7 +228,15 @@ impl Controller for Cno {
             // Still due only if one of the two objects was deleted.
             self.due.take_if(|at| *at <= cx.now);
         }
-        earlier(self.due, self.connectivity.follow(cx, &mut self.rng))
+        let due = earlier(self.due, self.pods.follow(cx));
+        if cx.shared.faults.degraded(NETWORK) {
+            // The end of the fault clears the condition.
+            self.degraded = ConditionValue::no();
+        } else {
+            let degraded = self.misconfigured.clone().or_else(|| self.pods.hung(cx));
+            report(cx, "Degraded", &mut self.degraded, degraded);
+        }
+        earlier(due, self.connectivity.follow(cx, &mut self.rng))
     }
 }
 

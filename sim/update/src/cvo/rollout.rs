@@ -10,7 +10,9 @@ use windlass_sim_common::store::resources::{CLUSTEROPERATORS, CONFIGMAPS, MACHIN
 use windlass_sim_common::world::config::{ADMIN_GATES, MCO_IMAGES, gates};
 use windlass_sim_common::world::graph::Release;
 use windlass_sim_common::world::json::{ConditionValue, condition_is, set_condition, text};
-use windlass_sim_common::world::operators::{LEVELS, MACHINE_CONFIG, OPERATORS, PayloadOperator};
+use windlass_sim_common::world::operators::{
+    LEVELS, MACHINE_CONFIG, NETWORK, OPERATORS, PayloadOperator,
+};
 
 /// Number of manifests in a payload.
 const MANIFESTS: usize = 901;
@@ -173,12 +175,14 @@ impl PayloadRollout {
             return;
         };
         let operator = task.operator;
-        let held = cx.shared.faults.degraded(operator.name);
+        // The network operator reports its new version only once each node runs its pods.
+        let lacks_pods = operator.name == NETWORK && cx.informer.unready_nodes().next().is_some();
+        let held = lacks_pods || cx.shared.faults.degraded(operator.name);
         let finished = match due {
-            Some(at) => at <= cx.now && !held,
+            Some(at) => at <= cx.now,
             None => runs(cx, operator, &self.release.version),
         };
-        if !finished || !task.has_pulled(cx, &self.image) {
+        if held || !finished || !task.has_pulled(cx, &self.image) {
             return;
         }
         task.state = TaskProgress::Done;

@@ -7,6 +7,7 @@ mod generator;
 mod image;
 mod membership;
 mod operator;
+mod passes;
 mod pinned;
 mod playbook;
 mod pool;
@@ -48,6 +49,7 @@ use configs::ConfigChange;
 use generator::{Generator, is_outdated};
 use image::Image;
 use membership::PoolAssignments;
+use passes::{Passes, silent_daemons};
 use status::StatusWriter;
 use sync::{Choice, SYNC_DELAY, Step, Steps};
 use tickets::Refusal;
@@ -64,7 +66,9 @@ pub struct Mco {
     pools: BTreeMap<String, PoolSync>,
     membership: PoolAssignments,
     generator: Generator,
-    rolling: operator::Rolling,
+    passes: Passes,
+    /// The release whose templates the controller renders from.
+    controller: String,
     /// Whether the operator's status holds until an object changes.
     is_reported: bool,
     /// Nodes that are being updated.
@@ -108,7 +112,8 @@ impl Mco {
             rng,
             pools: BTreeMap::new(),
             membership: PoolAssignments::default(),
-            rolling: operator::Rolling::default(),
+            passes: Passes::default(),
+            controller: String::new(),
             is_reported: false,
             updates: BTreeMap::new(),
             installed_no_proxy: String::new(),
@@ -141,7 +146,9 @@ impl Controller for Mco {
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let revision = cx.store.revision();
-        let release = release(cx);
+        let own = release(cx);
+        let is_redeployed = self.update_controller(cx, &own);
+        let release = find_release(cx, &self.controller);
         let pools = cx.store.list(&MACHINECONFIGPOOLS);
         let reshaped = self.forget_deleted(cx, &pools) | self.track_new_pools(&pools);
         registries::sync(cx, &release);
@@ -155,6 +162,7 @@ impl Controller for Mco {
             .any(|r| cx.change_set.of(r))
             || reconfigured
             || recovered
+            || is_redeployed
         {
             self.plan_renders(cx, &pools, &release);
             configs::check_node_configs(cx);
@@ -168,7 +176,7 @@ impl Controller for Mco {
         self.step_updates(cx);
         let mut timeout = None;
         if !self.is_reported || self.concerns(cx.change_set) || cx.store.revision() != revision {
-            timeout = operator::report(cx, &release, &mut self.rolling);
+            timeout = operator::report(cx, &own, &mut self.passes);
             self.is_reported = timeout.is_none();
         }
         let due = earlier(timeout, self.generator.due());
@@ -181,7 +189,7 @@ impl Controller for Mco {
     }
 }
 
-/// The release whose templates the operator renders from.
+/// The release of the operator's pod.
 fn release(cx: &ReconcileContext<'_>) -> Release {
     let images = cx.store.get(&CONFIGMAPS, Some(MCO_IMAGES.0), MCO_IMAGES.1);
     let version = images
@@ -195,6 +203,18 @@ fn selectors(pool: &Value) -> [&Value; 2] {
 }
 
 impl Mco {
+    /// The controller gets a release only after every daemon has; returns whether it got one.
+    fn update_controller(&mut self, cx: &ReconcileContext<'_>, own: &Release) -> bool {
+        if self.controller.is_empty() {
+            self.controller.clone_from(&own.version);
+        }
+        if self.controller == own.version || !silent_daemons(cx).is_empty() {
+            return false;
+        }
+        self.controller.clone_from(&own.version);
+        true
+    }
+
     /// Drops deleted pools and their rendered configs; returns whether there were any.
     fn forget_deleted(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>]) -> bool {
         let lives = |state: &PoolSync| pools.iter().any(|p| p["metadata"]["uid"] == state.uid);

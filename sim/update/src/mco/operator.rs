@@ -14,6 +14,8 @@ use windlass_sim_common::world::pools::REQUIRED;
 use windlass_sim_common::world::render::{GENERATED_BY, RELEASE, controller_version};
 use windlass_sim_common::world::rhel::LAST_WITH_RHEL;
 
+use super::passes::{FailedWait, PassState, Passes};
+
 /// The last minor release that blocks a minor update while pools are updating.
 const OBJECTS_WHILE_UPDATING: u64 = 15;
 /// The last minor release whose operator reports kubelet skew. Only the API server operator blocks
@@ -24,54 +26,40 @@ const SUPPORTED_SKEW: u64 = 1;
 /// Timeout per node of the required pools before the operator goes degraded.
 const NODE_TIMEOUT: TimeDelta = TimeDelta::minutes(10);
 
-/// The release being rolled out, and its start time.
-#[derive(Debug, Default)]
-pub(super) struct Rolling(Option<(String, DateTime<Utc>)>);
-
-impl Rolling {
-    /// When this release's rollout started.
-    fn since(&mut self, version: &str, now: DateTime<Utc>) -> DateTime<Utc> {
-        if self.0.as_ref().is_none_or(|(known, _)| known != version) {
-            self.0 = Some((version.to_owned(), now));
-        }
-        self.0.as_ref().map_or(now, |(_, since)| *since)
-    }
-}
-
-/// Writes the operator's status for the release it renders from; returns when it times out.
+/// Writes the operator's status for its own release; returns when it times out.
 pub(super) fn report(
     cx: &ReconcileContext<'_>,
     release: &Release,
-    rolling: &mut Rolling,
+    passes: &mut Passes,
 ) -> Option<DateTime<Utc>> {
     let operator = PayloadOperator::named(MACHINE_CONFIG)?;
     let object = cx.store.get(&CLUSTEROPERATORS, None, MACHINE_CONFIG)?;
     let pools = cx.store.list(&MACHINECONFIGPOOLS);
     let pools: Vec<&Value> = pools.iter().map(|p| &**p).collect();
     let running = operator_version(&object);
-    let obstacle = (running != release.version)
-        .then(|| pools.iter().find_map(|pool| obstacle(cx, pool, release)));
-    let complete = obstacle == Some(None);
-    let obstacle = obstacle.flatten();
+    let is_updating = running != release.version;
+    let obstacle = if is_updating {
+        pools.iter().find_map(|pool| obstacle(cx, pool, release))
+    } else {
+        None
+    };
     let required: u64 = pools
         .iter()
         .filter(|p| is_required(p))
         .filter_map(|p| p["status"]["machineCount"].as_u64())
         .sum();
     let timeout = NODE_TIMEOUT * i32::try_from(required).unwrap_or(i32::MAX);
-    let overdue = obstacle
-        .as_ref()
-        .map(|_| rolling.since(&release.version, cx.now) + timeout);
+    let pools_timeout = obstacle.is_some().then_some(timeout);
+    let (complete, due) = match passes.advance(cx, &release.version, pools_timeout) {
+        PassState::Succeeded => (is_updating, None),
+        PassState::Waiting(due) => (false, due),
+    };
     let upgradeable = upgradeable(
         cx,
         &pools,
         ordinal(&parse(if complete { &release.version } else { &running })),
     );
-    let degraded = obstacle
-        .as_ref()
-        .filter(|obstacle| obstacle.is_final || overdue.is_some_and(|at| at <= cx.now));
-    let degraded = degraded.map(|obstacle| obstacle.degraded(&release.version));
-    let degraded = degraded
+    let degraded = failed_pass(passes, obstacle.as_ref(), &release.version, is_updating)
         .or_else(|| failed_resync(cx, &pools, release))
         .unwrap_or_else(ConditionValue::no);
     let scripted = cx.shared.faults.degraded(MACHINE_CONFIG);
@@ -84,7 +72,6 @@ pub(super) fn report(
     let found = pools.iter().map(|p| (name(p), json!(summary(p))));
     let last_error = obstacle.iter().map(|o| ("lastSyncError", json!(o.message)));
     let extension: Value = found.chain(last_error).collect();
-    let due = overdue.filter(|at| *at > cx.now);
     if !complete
         && object["status"]["extension"] == extension
         && has_condition(&object, "Degraded", &degraded)
@@ -105,6 +92,29 @@ pub(super) fn report(
         }
     });
     due
+}
+
+/// `Degraded`, if the last pass has failed.
+fn failed_pass(
+    passes: &Passes,
+    obstacle: Option<&Obstacle>,
+    version: &str,
+    is_updating: bool,
+) -> Option<ConditionValue> {
+    if let Some(FailedWait::Daemons(error)) = &passes.failure {
+        let message = if is_updating {
+            format!("Unable to apply {version}: {error}")
+        } else {
+            format!("Failed to resync {version} because: {error}")
+        };
+        return Some(ConditionValue::new(
+            "True",
+            "MachineConfigDaemonFailed",
+            message,
+        ));
+    }
+    let obstacle = obstacle?;
+    (obstacle.is_final || passes.failure.is_some()).then(|| obstacle.degraded(version))
 }
 
 /// Reports that the operator has reached `release`.

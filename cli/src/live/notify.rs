@@ -4,6 +4,7 @@
 //! run, and its failure is only reported.
 
 use std::path::Path;
+use std::sync::mpsc::Sender;
 
 use windlass_engine::Timestamp;
 use windlass_runner::run::model::RunModel;
@@ -22,10 +23,19 @@ pub(crate) struct Channels {
     pub(crate) bell: bool,
 }
 
+#[derive(serde::Serialize)]
+pub(crate) struct Notification {
+    at: Timestamp,
+    event: NotifyEvent,
+    text: String,
+}
+
 pub(crate) struct Notifier {
     ui: Ui,
     bell: bool,
     command: CommandNotifier,
+    /// Gets the notifications instead of a person.
+    recorder: Option<Sender<Notification>>,
 }
 
 impl Notifier {
@@ -35,6 +45,7 @@ impl Notifier {
             ui: ui.clone(),
             bell: channels.bell,
             command: CommandNotifier::new(channels.command.clone(), Some(dir)),
+            recorder: None,
         }
     }
 
@@ -45,6 +56,16 @@ impl Notifier {
             ui: ui.clone(),
             bell: channels.bell,
             command: CommandNotifier::new(typed, None),
+            recorder: None,
+        }
+    }
+
+    /// For a rehearsal, which calls no one.
+    #[cfg(feature = "sim")]
+    pub(crate) fn recording(ui: &Ui, recorder: Sender<Notification>) -> Self {
+        Self {
+            recorder: Some(recorder),
+            ..Self::following(ui, &Channels::default())
         }
     }
 
@@ -52,6 +73,19 @@ impl Notifier {
     /// the log has, and errors from earlier notifications.
     pub(crate) fn poll(&mut self, board: &RunModel, now: Timestamp) -> Vec<String> {
         let new = self.command.poll(board, now);
+        if let Some(recorder) = &self.recorder {
+            let sent = new.into_iter().map(|(event, text)| {
+                recorder.send(Notification {
+                    at: now,
+                    event,
+                    text,
+                })
+            });
+            return sent
+                .filter_map(Result::err)
+                .map(|error| error.to_string())
+                .collect();
+        }
         if self.bell {
             (0..new.len()).for_each(|_| self.ui.ring());
         }

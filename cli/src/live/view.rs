@@ -236,6 +236,10 @@ impl<'a> LiveView<'a> {
                         self.catch_up();
                         break;
                     };
+                    if !self.ticks {
+                        // The event may end what has become due since the last one.
+                        self.notify();
+                    }
                     self.on_event(event);
                 }
                 () = stopped(worker.as_deref_mut()) => {

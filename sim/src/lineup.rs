@@ -3,7 +3,9 @@
 
 use windlass_sim_common::controllers::alert_history::AlertHistory;
 use windlass_sim_common::controllers::aro::AroOperator;
+use windlass_sim_common::controllers::autoscaler::Autoscaler;
 use windlass_sim_common::controllers::budgets::BudgetController;
+use windlass_sim_common::controllers::busy::Busy;
 use windlass_sim_common::controllers::certificates::Certificates;
 use windlass_sim_common::controllers::daemons::DaemonSetController;
 use windlass_sim_common::controllers::databases::Databases;
@@ -105,6 +107,8 @@ impl Lineup {
             self.openstack.as_ref(),
         ));
         controllers.add_idle(Box::new(Playbooks::new(rng.fork("playbooks"), self.rhel)));
+        controllers.add_idle(Box::new(Autoscaler));
+        controllers.add_idle(Box::new(Busy::new(rng.fork("busy"))));
         if let Some(vcenter) = self.vsphere {
             controllers.add(vec![
                 Box::new(VirtualPower::new(vcenter, rng.fork("power"))),

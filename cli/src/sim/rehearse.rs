@@ -3,7 +3,7 @@
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 
 use windlass_cluster::Settings;
 use windlass_engine::{Clock, Record, RunId};
@@ -20,6 +20,7 @@ use crate::exit::{Exit, Outcome};
 use crate::fleet::{CommandTarget, FleetFile};
 use crate::live::LiveView;
 use crate::live::drive::{DriveOutcome, gate_policy, show};
+use crate::live::notify::{Notification, Notifier};
 use crate::output::ui::Format;
 use crate::procedure::Procedure;
 use crate::render::plan::{self, Layout};
@@ -140,7 +141,8 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
     };
     let mut person = Person::starting(&sim, &prepared, &options.approvals);
     let (run, driver) = starter.start(&prepared, options).await?;
-    let outcome = rehearse(app, &args, driver.into_session()?, &dir, &mut person).await?;
+    let (outcome, notifications) =
+        rehearse(app, &args, driver.into_session()?, &dir, &mut person).await?;
     // The last lines read the run from its journal, which is not the user's.
     let exit = outcome.conclude_one(&app.with_runner(runner.clone()), run)?;
     if args.speed.is_some() {
@@ -149,6 +151,7 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
     }
     let mut rehearsal = judge(&sim, person, &baseline, &prepared.plan, run, dir).await?;
     rehearsal.lacking = lacking.unwrap_or_default();
+    rehearsal.notifications = notifications;
     report(app, &rehearsal, exit)
 }
 
@@ -158,7 +161,7 @@ async fn rehearse(
     session: Session,
     dir: &Path,
     person: &mut Person<'_>,
-) -> Result<DriveOutcome, Failure> {
+) -> Result<(DriveOutcome, Vec<Notification>), Failure> {
     let mut ui = app.ui.clone();
     ui.asks = ui.asks && args.ask;
     let gates = if args.ask {
@@ -171,14 +174,19 @@ async fn rehearse(
     if args.speed.is_none() {
         live = live.virtual_time();
     }
+    let (recorder, notifications) = mpsc::channel();
+    if args.shape.faults().is_some() {
+        live = live.notifying(Notifier::recording(&ui, recorder));
+    }
     let worker = session.drive(gates)?;
     let handle = worker.handle().clone();
     let shown = Box::pin(show(live, worker));
-    if args.ask {
-        shown.await
+    let outcome = if args.ask {
+        shown.await?
     } else {
-        person.approve_during(handle, shown).await
-    }
+        person.approve_during(handle, shown).await?
+    };
+    Ok((outcome, notifications.try_iter().collect()))
 }
 
 /// The journal given on the command line, or a scratch directory kept for later inspection. The

@@ -17,9 +17,11 @@ use windlass_runner::report::wrap::wrap;
 use windlass_sim::Sim;
 use windlass_sim::check::requested_targets;
 use windlass_sim::openstack::OpenStack;
+use windlass_sim::scenario::WorldFault;
 use windlass_sim::store::resources::PDBS;
 use windlass_workflows::{Plan, RELEASE_MIRROR, VSPHERE_HARDWARE};
 
+use crate::live::notify::Notification;
 use crate::render::step_table::{self, StepRow, day_and_time};
 use crate::sim::baseline::{RehearsalBaseline, destination};
 use crate::sim::comparison::Comparison;
@@ -51,6 +53,11 @@ pub(crate) struct Rehearsal {
     updates_asked_for: Vec<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     cloud_writes: BTreeMap<String, usize>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    faults: Vec<PlayedFault>,
+    /// What a runner would have sent; recorded only with `--faults`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) notifications: Vec<Notification>,
     violations: Vec<String>,
     #[serde(flatten)]
     rule: RuleReport,
@@ -133,6 +140,24 @@ struct RehearsedStep {
     seconds: u64,
     attempts: u32,
     done: bool,
+}
+
+/// A fault of the cluster that began before the run ended.
+#[derive(Serialize)]
+struct PlayedFault {
+    at: Timestamp,
+    #[serde(flatten)]
+    fault: WorldFault,
+}
+
+fn played_faults(sim: &Sim) -> Vec<PlayedFault> {
+    let faults = sim.ledger().faults.into_iter();
+    faults
+        .map(|(at, fault)| PlayedFault {
+            at: at.into(),
+            fault,
+        })
+        .collect()
 }
 
 /// Above this count, objects of one kind share a line.
@@ -221,6 +246,8 @@ impl Rehearsal {
             writes: grouped(writes),
             cloud_writes,
             updates_asked_for,
+            faults: played_faults(sim),
+            notifications: Vec::new(),
             violations: before.violations(view, sim).await,
             rule: RuleReport::default(),
             kind: RehearsalKind::of(view, sim),

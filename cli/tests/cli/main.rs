@@ -5,6 +5,7 @@ mod archive;
 mod backup;
 mod borders;
 mod bug_report;
+mod busy;
 mod check;
 mod contexts;
 mod damaged;

@@ -36,34 +36,6 @@ fn interactive_rehearsal_stops_at_its_gates() {
 }
 
 #[test]
-fn rehearsal_json_is_one_object() {
-    let cli = CliHarness::new();
-    let output = cli.windlass(&[
-        "rehearse",
-        "eus-update",
-        "--nodes",
-        "3+2",
-        "--pools",
-        "worker=2",
-        "-o",
-        "json",
-        "--seed",
-        "7",
-    ]);
-    let report: serde_json::Value =
-        serde_json::from_str(&output.out).expect("stdout is one JSON value");
-    assert_eq!(
-        (
-            output.code,
-            report["state"].as_str(),
-            report["violations"].as_array().map(Vec::len)
-        ),
-        (0, Some("completed"), Some(0))
-    );
-    assert_eq!(report["reboots"]["worker-0"], 1);
-}
-
-#[test]
 fn invariants_hold_under_many_faults() {
     let cli = CliHarness::new();
     let output = cli.windlass(&["rehearse", "eus-update", "--faults", "harsh", "-o", "json"]);

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use windlass_sim_common::scenario::{Scenario, ScenarioError};
-use windlass_sim_common::world::shape::ClusterShape;
+use windlass_sim_common::world::shape::{ClusterShape, OlmOperator};
 
 use super::{
     AROUND_UPDATES, Hazard, KUBE_OVN, KUBE_OVN_UNSEEN, MIRROR, NETWORK, OPERATORS, SILENT, UNSEEN,
@@ -52,6 +52,12 @@ impl Faults {
     pub fn apply(&self, shape: &mut ClusterShape) {
         for hazard in &self.hazards {
             (hazard.apply)(shape);
+        }
+        let is_generated = shape.copied.is_none() && shape.kube_ovn.is_none();
+        if is_generated && self.built_in.contains(&Scenario::busy()) {
+            // OLM updates these by itself whenever their catalog moves.
+            let automatic = [OlmOperator::Beacon, OlmOperator::Cargo, OlmOperator::Crane];
+            *shape = std::mem::take(shape).with_operators(automatic);
         }
     }
 
@@ -155,7 +161,7 @@ mod tests {
         check("F199", Err("name one of F1, F2, "));
         check(
             "F1,no-such-file",
-            Err("(calm, harsh, clock-jump) or a hazard (F1 to F137)"),
+            Err("(calm, busy, harsh, clock-jump) or a hazard (F1 to F137)"),
         );
         check(&format!("F1,{file}"), Err("node worker/7"));
     }

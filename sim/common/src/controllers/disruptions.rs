@@ -70,6 +70,7 @@ fn step(cx: &mut ReconcileContext<'_>, fault: &WorldFault, state: FaultPhase) ->
     match state {
         FaultPhase::Waiting if begins(cx, fault.when()).is_some_and(|at| at <= cx.now) => {
             begin(cx, fault);
+            cx.shared.ledger().faults.push((cx.now, fault.clone()));
             // A refusal's duration counts from the first attempt.
             let counted = !matches!(
                 fault,
@@ -157,8 +158,13 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::NodePressure { .. }
         | WorldFault::SigningRequestPending { .. }
         | WorldFault::PodStuck { .. }
+        | WorldFault::PodsStarted { .. }
         | WorldFault::MachineDeleted { .. }
         | WorldFault::NodeReplaced { .. }
+        | WorldFault::ScaledUp { .. }
+        | WorldFault::ScaledDown { .. }
+        | WorldFault::VmsStarted { .. }
+        | WorldFault::Busy { .. }
         | WorldFault::PullSecretChanged { .. }
         | WorldFault::ReleasePublished { .. }
         | WorldFault::RiskChanged { .. }
@@ -249,6 +255,7 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         WorldFault::NodePressure { .. }
         | WorldFault::SigningRequestPending { .. }
         | WorldFault::PodStuck { .. }
+        | WorldFault::PodsStarted { .. }
         | WorldFault::RaftCut { .. }
         | WorldFault::RaftHangs { .. }
         | WorldFault::MigrationTakenBack { .. }
@@ -276,6 +283,10 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::NodeRebootsTwice { .. }
         | WorldFault::MachineDeleted { .. }
         | WorldFault::NodeReplaced { .. }
+        | WorldFault::ScaledUp { .. }
+        | WorldFault::ScaledDown { .. }
+        | WorldFault::VmsStarted { .. }
+        | WorldFault::Busy { .. }
         | WorldFault::PullSecretChanged { .. }
         | WorldFault::ReleasePublished { .. }
         | WorldFault::RiskChanged { .. }

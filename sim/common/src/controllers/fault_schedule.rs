@@ -17,6 +17,8 @@ pub struct FaultSchedule {
     pub(super) slots: Vec<(WorldFault, FaultPhase)>,
     pub log: FaultLog,
     pub(super) deleted: BTreeSet<String>,
+    /// The nodes that the autoscaler is emptying.
+    pub(super) unneeded: BTreeSet<String>,
     /// The names that the next nodes to join take over.
     pub(super) kept_names: VecDeque<String>,
 }
@@ -45,6 +47,7 @@ impl FaultSchedule {
                 .map(|fault| (fault, FaultPhase::Waiting))
                 .collect(),
             deleted: BTreeSet::new(),
+            unneeded: BTreeSet::new(),
             kept_names: VecDeque::new(),
         }
     }

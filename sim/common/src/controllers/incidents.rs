@@ -3,24 +3,30 @@
 use serde_json::{Value, json};
 
 use super::ReconcileContext;
+use super::autoscaler::{scale_down, scale_up};
 use super::fault_schedule::node_name;
 use super::hosts::{add_taint, remove_taints};
+use super::machines::machine_of;
 use crate::scenario::{Pressure, WorldFault};
 use crate::store::Preconditions;
 use crate::store::resources::{
     CERTIFICATESIGNINGREQUESTS, DEPLOYMENTS, MACHINECONFIGS, MACHINES, NAMESPACES,
     NETWORKS_OPERATOR, NODES, PODS, REPLICASETS,
 };
-use crate::world::json::{ConditionValue, annotation, cordoned, name, set_condition, text};
+use crate::world::json::{ConditionValue, annotation, cordoned, name, set_condition};
 use crate::world::network::{CLUSTER, Network};
 use crate::world::nodes::MACHINE_API;
 use crate::world::pools::mco;
 use crate::world::render::{PULL_SECRET, file};
 use crate::world::shape::PodRequests;
-use crate::world::workloads::{Workload, deployment_objects, pod_of, start};
+use crate::world::virtual_machines;
+use crate::world::workloads::{Workload, deployment_objects, pod_object, pod_of, start};
 
 /// The namespace of the pods that block drains.
 pub(super) const LEGACY: &str = "legacy";
+
+/// The namespace of the pods that come and go.
+const CI: &str = "ci";
 
 /// The finalizer of a pod stuck terminating.
 const FINALIZER: &str = "example.com/flush-before-exit";
@@ -43,6 +49,11 @@ pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
             delete_machine(cx, &node_name(node));
             cx.shared.faults.kept_names.push_back(node_name(node));
         }
+        WorldFault::ScaledUp { node, .. } => scale_up(cx, &node_name(node)),
+        WorldFault::ScaledDown { node, .. } => scale_down(cx, &node_name(node)),
+        WorldFault::VmsStarted { node, count, .. } => start_vms(cx, &node_name(node), *count),
+        WorldFault::PodsStarted { node, .. } => start_pods(cx, &node_name(node)),
+        WorldFault::Busy { .. } => cx.shared.wake("busy"),
         WorldFault::PullSecretChanged { .. } => change_pull_secret(cx),
         WorldFault::ReleasePublished { version, .. } => {
             cx.shared.republish(|graph| graph.add_patch(version));
@@ -99,6 +110,10 @@ pub(super) fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         set_pressure(cx, &node_name(node), *of, false);
     } else if let WorldFault::SigningRequestPending { node, .. } = fault {
         approve(cx, &request_name(&node_name(node)));
+    } else if let WorldFault::PodsStarted { node, .. } = fault {
+        for pod in passing_pods(&node_name(node)) {
+            cx.delete(&PODS, Some(CI), name(&pod));
+        }
     } else if let WorldFault::NodeUncordoned { node, .. } = fault {
         uncordon(cx, &node_name(node));
     } else if let WorldFault::RaftCut { node, .. } | WorldFault::RaftHangs { node, .. } = fault {
@@ -224,6 +239,46 @@ fn approve(cx: &ReconcileContext<'_>, request: &str) {
     });
 }
 
+fn start_vms(cx: &ReconcileContext<'_>, node: &str, count: u8) {
+    for _ in 0..count {
+        if let Err(error) = virtual_machines::add(cx.store, &cx.shared.shape, node) {
+            tracing::warn!(%error, "a scenario's virtual machine was not created");
+        }
+    }
+}
+
+/// The pod of a pipeline's task, and one without an owner.
+fn passing_pods(node: &str) -> [Value; 2] {
+    let [mut build, debug] = ["build", "debug"].map(|app| {
+        pod_object(
+            CI,
+            &format!("{app}-{node}"),
+            &json!({ "app": app }),
+            app,
+            30,
+        )
+    });
+    build["metadata"]["ownerReferences"] = json!([{
+        "apiVersion": "tekton.dev/v1",
+        "kind": "TaskRun",
+        "name": name(&build),
+        "uid": name(&build),
+        "controller": true,
+    }]);
+    [build, debug]
+}
+
+fn start_pods(cx: &ReconcileContext<'_>, node: &str) {
+    cx.create(
+        &NAMESPACES,
+        json!({ "metadata": { "name": CI }, "status": { "phase": "Active" } }),
+    );
+    for mut pod in passing_pods(node) {
+        pod["spec"]["nodeName"] = json!(node);
+        cx.create(&PODS, pod);
+    }
+}
+
 fn stuck(node: &str) -> Workload {
     Workload {
         namespace: LEGACY.into(),
@@ -250,11 +305,7 @@ fn change_pull_secret(cx: &ReconcileContext<'_>) {
 }
 
 fn delete_machine(cx: &mut ReconcileContext<'_>, node: &str) {
-    let machines = cx.store.list(&MACHINES);
-    let Some(machine) = machines
-        .iter()
-        .find(|m| text(m, "/status/nodeRef/name") == node)
-    else {
+    let Some(machine) = &machine_of(cx, node) else {
         return;
     };
     // Don't attribute a deletion already in progress to the scenario.

@@ -2,6 +2,7 @@
 
 use chrono::{DateTime, Utc};
 
+use crate::scenario::WorldFault;
 use crate::store::{ChangeKind, StoreChange};
 use crate::world::json::{name, namespace};
 
@@ -132,6 +133,8 @@ pub struct Ledger {
     pub api_outages: Vec<ApiOutage>,
     pub accepted: Vec<Accepted>,
     pub operators: OlmLedger,
+    /// The faults of the scenario, and when each began.
+    pub faults: Vec<(DateTime<Utc>, WorldFault)>,
     /// Changes of stored objects since the start.
     pub changes: u64,
     hasher: blake3::Hasher,

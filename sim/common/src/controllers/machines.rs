@@ -6,6 +6,7 @@ use std::sync::Arc;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
+use super::drains::{cordon, evict_pods};
 use super::informer::ChangeSet;
 use super::ledger::{Deleter, MachineDeletion};
 use super::systems::system_of;
@@ -18,7 +19,8 @@ use crate::store::resources::{
 };
 use crate::world::graph::Release;
 use crate::world::json::{
-    condition, has_annotation, name, namespace, node_ready, selects, text, time,
+    annotation, condition, cordoned, has_annotation, name, namespace, node_ready, selects, text,
+    time,
 };
 use crate::world::kubelets::{DEFAULT_MAX_PODS, max_pods, show_max_pods};
 use crate::world::nodes::{
@@ -26,10 +28,17 @@ use crate::world::nodes::{
 };
 use crate::world::workloads::daemon_pods;
 
+/// Marks the machine that a shrinking set deletes first.
+pub(super) const DELETE_FIRST: &str = "machine.openshift.io/delete-machine";
+/// The time between two attempts to drain the node of a deleted machine.
+const DRAIN_SECONDS: u64 = 20;
+
 /// The machine-api controllers.
 pub struct MachineController {
     rng: Rng,
-    /// Machines being deleted, and when each instance will be gone.
+    /// Machines being deleted, and when each drain is tried next.
+    draining: BTreeMap<String, DateTime<Utc>>,
+    /// Drained machines, and when each instance will be gone.
     leaving: BTreeMap<String, DateTime<Utc>>,
     /// Machines being provisioned, and when each node joins.
     joining: BTreeMap<String, DateTime<Utc>>,
@@ -43,6 +52,7 @@ impl MachineController {
     pub fn new(rng: Rng) -> Self {
         Self {
             rng,
+            draining: BTreeMap::new(),
             leaving: BTreeMap::new(),
             joining: BTreeMap::new(),
             remediated: vec![],
@@ -70,13 +80,15 @@ impl Controller for MachineController {
                 self.follow(cx, &machine);
             }
         }
+        self.drain(cx);
         self.leave(cx);
         if cx.change_set.of(&MACHINES) || cx.change_set.of(&MACHINESETS) {
-            self.replace(cx);
+            self.scale(cx);
         }
         self.join(cx);
         self.leaving
             .values()
+            .chain(self.draining.values())
             .chain(self.joining.values())
             .fold(check, |due, at| earlier(due, Some(*at)))
     }
@@ -135,11 +147,11 @@ impl MachineController {
     fn follow(&mut self, cx: &mut ReconcileContext<'_>, machine: &Value) {
         let machine_name = name(machine).to_owned();
         if !machine["metadata"]["deletionTimestamp"].is_string()
+            || self.draining.contains_key(&machine_name)
             || self.leaving.contains_key(&machine_name)
         {
             return;
         }
-        let gone_at = cx.in_seconds(self.rng.range(60..150));
         let by = match (
             cx.shared.faults.deleted(&machine_name),
             self.remediated.contains(&machine_name),
@@ -165,7 +177,21 @@ impl MachineController {
         cx.modify(&MACHINES, Some(MACHINE_API), &machine_name, |m| {
             m["status"]["phase"] = json!("Deleting");
         });
-        self.leaving.insert(machine_name, gone_at);
+        self.draining.insert(machine_name, cx.now);
+    }
+
+    /// An instance is terminated only once its node is drained.
+    fn drain(&mut self, cx: &ReconcileContext<'_>) {
+        for (machine, at) in std::mem::take(&mut self.draining) {
+            if at > cx.now {
+                self.draining.insert(machine, at);
+            } else if try_drain(cx, &machine) {
+                self.leaving
+                    .insert(machine, cx.in_seconds(self.rng.range(60..150)));
+            } else {
+                self.draining.insert(machine, cx.in_seconds(DRAIN_SECONDS));
+            }
+        }
     }
 
     /// Removes machines whose instance is gone, and their nodes.
@@ -196,8 +222,8 @@ impl MachineController {
         }
     }
 
-    /// Creates machines for sets that have too few.
-    fn replace(&mut self, cx: &ReconcileContext<'_>) {
+    /// Creates machines for sets that have too few, and deletes marked ones of those with too many.
+    fn scale(&mut self, cx: &ReconcileContext<'_>) {
         let machines = cx.store.list(&MACHINES);
         for set in cx.store.list(&MACHINESETS) {
             let wanted = set["spec"]["replicas"].as_u64().unwrap_or(0);
@@ -209,6 +235,13 @@ impl MachineController {
             let have = machines.iter().filter(alive).count() as u64;
             for _ in have..wanted {
                 self.provision(cx, &set);
+            }
+            let marked = machines
+                .iter()
+                .filter(alive)
+                .filter(|m| !annotation(m, DELETE_FIRST).is_empty());
+            for (machine, _) in marked.zip(wanted..have) {
+                cx.delete(&MACHINES, Some(MACHINE_API), name(machine));
             }
         }
     }
@@ -258,6 +291,12 @@ impl MachineController {
             .map(|(m, _)| m.clone())
             .collect();
         for machine in ready {
+            let kept = cx.shared.faults.kept_names.front();
+            if kept.is_some_and(|node| cx.informer.nodes.contains_key(node)) {
+                // Its host is still being drained.
+                self.joining.insert(machine, cx.in_seconds(DRAIN_SECONDS));
+                continue;
+            }
             self.joining.remove(&machine);
             let Some(object) = cx.store.get(&MACHINES, Some(MACHINE_API), &machine) else {
                 continue;
@@ -267,12 +306,7 @@ impl MachineController {
             let Some((rendered, release)) = initial_release(cx, &pool) else {
                 continue;
             };
-            let taken = cx
-                .informer
-                .nodes
-                .keys()
-                .filter_map(|n| n.strip_prefix(&format!("{pool}-"))?.parse::<usize>().ok());
-            let number = taken.max().map_or(0, |n| n + 1);
+            let number = next_number(cx, &pool);
             // The index chooses zone and address; the number only the name.
             let position = ["a", "b", "c"]
                 .iter()
@@ -316,6 +350,44 @@ impl MachineController {
             });
         }
     }
+}
+
+/// Cordons a machine's node and evicts its pods; returns whether none is left to wait for.
+fn try_drain(cx: &ReconcileContext<'_>, machine: &str) -> bool {
+    let machine = cx
+        .store
+        .get(&MACHINES, Some(MACHINE_API), machine)
+        .unwrap_or_default();
+    let Some(node) = cx
+        .informer
+        .nodes
+        .get(text(&machine, "/status/nodeRef/name"))
+    else {
+        return true;
+    };
+    if !cordoned(node) {
+        cordon(cx, name(node));
+    }
+    // A silent kubelet never confirms that a pod has ended.
+    let is_silent = !node_ready(node);
+    evict_pods(cx, name(node))
+        .iter()
+        .all(|pod| is_silent && pod.terminating)
+}
+
+/// The number in the name of a pool's next node. A cloud does not use a name again.
+fn next_number(cx: &ReconcileContext<'_>, pool: &str) -> usize {
+    let nodes = cx.store.list(&NODES);
+    let ledger = cx.shared.ledger();
+    let gone = ledger.machine_deletions.iter().map(|it| it.node.as_str());
+    let names = nodes.iter().map(|node| name(node)).chain(gone);
+    let taken = names.filter_map(|n| n.strip_prefix(&format!("{pool}-"))?.parse::<usize>().ok());
+    taken.max().map_or(0, |n| n + 1)
+}
+
+pub(super) fn machine_of(cx: &ReconcileContext<'_>, node: &str) -> Option<Arc<Value>> {
+    let mut machines = cx.store.list(&MACHINES).into_iter();
+    machines.find(|m| text(m, "/status/nodeRef/name") == node)
 }
 
 /// When a machine counts as unhealthy: now, later, or never in its current state.

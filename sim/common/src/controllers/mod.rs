@@ -3,7 +3,9 @@
 
 pub mod alert_history;
 pub mod aro;
+pub mod autoscaler;
 pub mod budgets;
+pub mod busy;
 mod capacity;
 pub mod certificates;
 pub mod daemons;
@@ -43,7 +45,7 @@ use crate::rng::Rng;
 use crate::scenario::{FaultLog, WorldFault};
 use crate::seams::Backends;
 use crate::store::resources::{NAMESPACES, NODES};
-use crate::store::{ResourceType, Store};
+use crate::store::{Preconditions, ResourceType, Store};
 use crate::world::CLUSTER_AGE;
 use crate::world::graph::{UpdateGraph, ordinal, parse};
 use crate::world::json::{node_ready, text, time};
@@ -183,6 +185,13 @@ impl ReconcileContext<'_> {
                 tracing::debug!(%error, "a controller's object was not created");
                 None
             }
+        }
+    }
+
+    /// Deletes an object if it still exists.
+    fn delete(&self, r: &ResourceType, ns: Option<&str>, name: &str) {
+        if let Err(error) = self.store.delete(r, ns, name, &Preconditions::default()) {
+            tracing::debug!(%error, "a controller's object was not deleted");
         }
     }
 

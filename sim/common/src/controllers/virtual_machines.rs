@@ -15,6 +15,8 @@ use crate::world::virtual_machines::{DOMAIN, OUTDATED, launcher};
 
 /// Seconds to copy a VM's memory.
 const COPY_SECONDS: std::ops::Range<u64> = 30..180;
+/// How many VMs leave one node at a time.
+const OUTBOUND_PER_NODE: usize = 2;
 
 /// The evacuation and migration controllers.
 pub struct VirtualMachines {
@@ -26,6 +28,7 @@ pub struct VirtualMachines {
 /// A live migration.
 struct VmMigration {
     name: String,
+    source_node: String,
     source: PodKey,
     target: PodKey,
     /// When the memory copy ends; `None` until the target runs.
@@ -75,6 +78,10 @@ impl Controller for VirtualMachines {
 impl VirtualMachines {
     fn start(&mut self, cx: &ReconcileContext<'_>, key: PodKey, machine: &Value) {
         let node = text(machine, "/status/nodeName");
+        let outbound = self.moving.values().filter(|it| it.source_node == node);
+        if outbound.count() >= OUTBOUND_PER_NODE {
+            return;
+        }
         let runs = |pod: &CachedPod| annotation(&pod.object, DOMAIN) == key.1;
         let source = cx
             .informer
@@ -98,6 +105,7 @@ impl VirtualMachines {
             key,
             VmMigration {
                 name: migration,
+                source_node: node.to_owned(),
                 source: source.clone(),
                 target,
                 copied: None,

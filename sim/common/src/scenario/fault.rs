@@ -199,6 +199,38 @@ pub enum WorldFault {
         when: When,
         node: String,
     },
+    /// The autoscaler adds a machine to the node's machine set.
+    ScaledUp {
+        #[serde(default)]
+        when: When,
+        node: String,
+    },
+    /// The autoscaler removes the node.
+    ScaledDown {
+        #[serde(default)]
+        when: When,
+        node: String,
+    },
+    /// Virtual machines start on the node. A drain migrates them two at a time.
+    VmsStarted {
+        #[serde(default)]
+        when: When,
+        node: String,
+        count: u8,
+    },
+    /// A CI pod and a pod without an owner start on the node.
+    PodsStarted {
+        #[serde(default)]
+        when: When,
+        node: String,
+        /// Minutes until they are deleted.
+        minutes: Option<f64>,
+    },
+    /// Ordinary life begins: harmless faults, drawn from the cluster's seed.
+    Busy {
+        #[serde(default)]
+        when: When,
+    },
     /// Another actor uncordons the node once, when it starts draining.
     NodeUncordoned {
         #[serde(default)]
@@ -420,6 +452,7 @@ impl WorldFault {
             | Self::NodePressure { minutes, .. }
             | Self::SigningRequestPending { minutes, .. }
             | Self::PodStuck { minutes, .. }
+            | Self::PodsStarted { minutes, .. }
             | Self::RaftCut { minutes, .. }
             | Self::RaftHangs { minutes, .. }
             | Self::OperatorDegraded { minutes, .. }
@@ -437,6 +470,10 @@ impl WorldFault {
             Self::NodeRebootsTwice { .. }
             | Self::MachineDeleted { .. }
             | Self::NodeReplaced { .. }
+            | Self::ScaledUp { .. }
+            | Self::ScaledDown { .. }
+            | Self::VmsStarted { .. }
+            | Self::Busy { .. }
             | Self::NodeUncordoned { .. }
             | Self::RaftCrashes { .. }
             | Self::RaftRejoins { .. }
@@ -465,11 +502,15 @@ impl WorldFault {
             | Self::NodePressure { when, node, .. }
             | Self::SigningRequestPending { when, node, .. }
             | Self::PodStuck { when, node, .. }
+            | Self::VmsStarted { when, node, .. }
+            | Self::PodsStarted { when, node, .. }
             | Self::RaftCut { when, node, .. }
             | Self::RaftHangs { when, node, .. }
             | Self::NodeRebootsTwice { when, node }
             | Self::MachineDeleted { when, node }
             | Self::NodeReplaced { when, node }
+            | Self::ScaledUp { when, node }
+            | Self::ScaledDown { when, node }
             | Self::NodeUncordoned { when, node }
             | Self::RaftCrashes { when, node }
             | Self::RaftRejoins { when, node }
@@ -502,6 +543,7 @@ impl WorldFault {
             | Self::ApiAway { when, .. }
             | Self::SignerEnds { when, .. }
             | Self::PullSecretChanged { when }
+            | Self::Busy { when }
             | Self::ReleasePublished { when, .. }
             | Self::ClockJump { when, .. }
             | Self::MigrationTakenBack { when } => FaultParameters::of(*when, minutes),
@@ -522,6 +564,10 @@ impl WorldFault {
             | Self::NodeRebootsTwice { node, .. }
             | Self::MachineDeleted { node, .. }
             | Self::NodeReplaced { node, .. }
+            | Self::ScaledUp { node, .. }
+            | Self::ScaledDown { node, .. }
+            | Self::VmsStarted { node, .. }
+            | Self::PodsStarted { node, .. }
             | Self::NodeUncordoned { node, .. }
             | Self::RaftCut { node, .. }
             | Self::RaftHangs { node, .. }
@@ -548,6 +594,7 @@ impl WorldFault {
             | Self::SignerEnds { .. }
             | Self::MigrationTakenBack { .. }
             | Self::ApiAway { .. }
+            | Self::Busy { .. }
             | Self::ClockJump { .. } => None,
         }
     }

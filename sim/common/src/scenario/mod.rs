@@ -64,8 +64,12 @@ pub enum ScenarioError {
 }
 
 /// The built-in scenarios, with descriptions.
-pub const BUILT_IN: [(&str, &str); 3] = [
+pub const BUILT_IN: [(&str, &str); 4] = [
     ("calm", "nothing goes wrong"),
+    (
+        "busy",
+        "ordinary life by day and by night, drawn from the seed: none of it needs a person",
+    ),
     (
         "harsh",
         "slow disks, slow and degraded operators, a late release, a blocked drain, lost replies: \
@@ -85,6 +89,17 @@ impl Scenario {
     pub fn calm() -> Self {
         Self {
             name: "calm".into(),
+            ..Self::default()
+        }
+    }
+
+    /// Ordinary life, for as long as the cluster runs.
+    pub fn busy() -> Self {
+        Self {
+            name: "busy".into(),
+            world: vec![WorldFault::Busy {
+                when: When::default(),
+            }],
             ..Self::default()
         }
     }
@@ -174,6 +189,7 @@ impl Scenario {
     pub fn named(name: &str) -> Option<Self> {
         match name {
             "calm" => Some(Self::calm()),
+            "busy" => Some(Self::busy()),
             "harsh" => Some(Self::harsh()),
             "clock-jump" => Some(Self::clock_jump()),
             _ => None,
@@ -333,6 +349,6 @@ mod tests {
         let error = Scenario::load(Path::new("no-such-file"))
             .expect_err("there is no such file")
             .to_string();
-        assert!(error.contains("calm, harsh, clock-jump"), "{error}");
+        assert!(error.contains("calm, busy, harsh, clock-jump"), "{error}");
     }
 }

@@ -29,29 +29,36 @@ pub fn install(store: &Store, shape: &ClusterShape) -> Result<(), ApiError> {
         .into_iter()
         .filter(|(pool, _)| pool == "worker")
         .flat_map(|(_, nodes)| nodes);
+    for node in workers.take(shape.add_ons.virtual_machines) {
+        add(store, shape, &node)?;
+    }
+    Ok(())
+}
+
+/// Creates a VM that runs on a node.
+pub(crate) fn add(store: &Store, shape: &ClusterShape, node: &str) -> Result<(), ApiError> {
     let since = rfc3339(store.clock().now() - CLUSTER_AGE);
-    for (index, node) in workers.take(shape.add_ons.virtual_machines).enumerate() {
-        if index == 0 {
-            create_aged(store, &NAMESPACES, namespace(NAMESPACE).object)?;
-        }
-        let condition =
-            |kind: &str| json!({ "type": kind, "status": "True", "lastTransitionTime": since });
-        let machine = json!({
-            "metadata": { "name": format!("vm-{index}"), "namespace": NAMESPACE },
-            "spec": { "evictionStrategy": "LiveMigrate", "domain": {} },
-            "status": {
-                "phase": "Running",
-                "nodeName": node,
-                "conditions": [condition("Ready"), condition("LiveMigratable")],
-            },
-        });
-        let machine = create_aged(store, &VIRTUALMACHINEINSTANCES, machine)?;
-        let mut pod = launcher(&machine, &format!("x{index}q7z"));
-        start(&mut pod, &node, &since);
-        create_aged(store, &PODS, pod)?;
-        if ordinal(&parse(&shape.version)) <= LAST_WITH_BUDGETS {
-            create_aged(store, &PDBS, budget(&machine, index))?;
-        }
+    let index = store.list_in(&VIRTUALMACHINEINSTANCES, NAMESPACE).len();
+    if store.get(&NAMESPACES, None, NAMESPACE).is_none() {
+        create_aged(store, &NAMESPACES, namespace(NAMESPACE).object)?;
+    }
+    let condition =
+        |kind: &str| json!({ "type": kind, "status": "True", "lastTransitionTime": since });
+    let machine = json!({
+        "metadata": { "name": format!("vm-{index}"), "namespace": NAMESPACE },
+        "spec": { "evictionStrategy": "LiveMigrate", "domain": {} },
+        "status": {
+            "phase": "Running",
+            "nodeName": node,
+            "conditions": [condition("Ready"), condition("LiveMigratable")],
+        },
+    });
+    let machine = create_aged(store, &VIRTUALMACHINEINSTANCES, machine)?;
+    let mut pod = launcher(&machine, &format!("x{index}q7z"));
+    start(&mut pod, node, &since);
+    create_aged(store, &PODS, pod)?;
+    if ordinal(&parse(&shape.version)) <= LAST_WITH_BUDGETS {
+        create_aged(store, &PDBS, budget(&machine, index))?;
     }
     Ok(())
 }

@@ -395,7 +395,7 @@ fn containers(name: &str, requests: PodRequests) -> Value {
 }
 
 /// A pending pod of one container.
-pub(super) fn pod_object(
+pub(crate) fn pod_object(
     ns: &str,
     name: &str,
     labels: &Value,

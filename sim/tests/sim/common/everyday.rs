@@ -8,8 +8,8 @@ use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::shape::Extra;
 
 use crate::support::{
-    VERSION, advance_minutes, call, completed, node, patch, request_update, rolled_out, small,
-    start, until,
+    VERSION, advance_minutes, call, completed, node, patch, pool, request_update, rolled_out,
+    small, start, until,
 };
 
 const CURRENT: &str = "/metadata/annotations/machineconfiguration.openshift.io~1currentConfig";
@@ -55,8 +55,9 @@ async fn a_pull_secret_or_ssh_key_costs_no_drain_and_no_reboot() {
     assert_eq!(sim.disruptions(), []);
 }
 
+/// upstream: autoscaler-order, deleted-machine-drains
 #[tokio::test(start_paused = true)]
-async fn a_replaced_node_has_its_old_name_and_a_new_uid() {
+async fn nodes_are_replaced_added_and_removed() {
     let sim = start(small(), vec![]);
     let uid = || node(&sim, "worker-0")["metadata"]["uid"].clone();
     let old = uid();
@@ -67,6 +68,28 @@ async fn a_replaced_node_has_its_old_name_and_a_new_uid() {
     advance_minutes(&sim, 10).await;
     assert_ne!(uid(), old);
     assert!(rolled_out(&sim, "worker"));
+
+    let when = When::default();
+    sim.disturb(WorldFault::ScaledUp {
+        when,
+        node: "worker-0".to_owned(),
+    });
+    advance_minutes(&sim, 10).await;
+    assert_eq!(pool(&sim, "worker")["status"]["machineCount"], 3);
+    sim.disturb(WorldFault::ScaledDown {
+        when,
+        node: "worker-1".to_owned(),
+    });
+    let spec = || node(&sim, "worker-1")["spec"].clone();
+    until(&sim, 1, "the taint", |_| {
+        spec()["taints"][0]["key"] == "ToBeDeletedByClusterAutoscaler"
+    })
+    .await;
+    assert!(spec()["unschedulable"].is_null());
+    until(&sim, 10, "the cordon", |_| spec()["unschedulable"] == true).await;
+    advance_minutes(&sim, 15).await;
+    assert!(sim.ledger().lost("worker-1"));
+    assert_eq!(pool(&sim, "worker")["status"]["machineCount"], 2);
 }
 
 /// upstream: aro-health-check

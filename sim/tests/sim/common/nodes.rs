@@ -6,11 +6,12 @@ use windlass_sim::ClusterShape;
 use windlass_sim::ledger::Deleter;
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::Preconditions;
-use windlass_sim::store::resources::{CLUSTEROPERATORS, MACHINES, NODES, PDBS};
+use windlass_sim::store::resources::{CLUSTEROPERATORS, MACHINES, NODES, PDBS, PODS};
 
 use crate::support::{
-    advance_minutes, calm, condition, condition_status, get, hop, node, pause, pause_health_check,
-    pool, prepare, rolled_out, set_channel, start, until, version,
+    advance_minutes, calm, completed, condition, condition_status, get, hop, node, patch, pause,
+    pause_health_check, pool, prepare, request_update, rolled_out, set_channel, start, until,
+    version,
 };
 
 const MCO: &str = "machineconfiguration.openshift.io/";
@@ -20,6 +21,20 @@ fn annotation(object: &Value, key: &str) -> String {
         .as_str()
         .unwrap_or_default()
         .to_owned()
+}
+
+/// The reason, if the operator is degraded.
+fn degraded_for(sim: &windlass_sim::Sim, operator: &str) -> Option<String> {
+    let (status, reason, _) = condition(&get(sim, &CLUSTEROPERATORS, None, operator), "Degraded");
+    (status == "True").then_some(reason)
+}
+
+/// What the two operators say that have a pod on every node.
+fn daemon_faults(sim: &windlass_sim::Sim) -> Vec<String> {
+    ["network", "machine-config"]
+        .iter()
+        .filter_map(|it| degraded_for(sim, it))
+        .collect()
 }
 
 /// A cluster whose workers wait, paused, for 4.17.11.
@@ -70,6 +85,18 @@ async fn a_blocked_drain_degrades_the_pool_after_an_hour_and_resolves_with_the_b
         "{message}"
     );
     assert_eq!(pool(&sim, "worker")["status"]["degradedMachineCount"], 1);
+    // An unready pod is protected too, while its budget is not met.
+    let pod = &sim.store().list_in(&PODS, "legacy")[0];
+    sim.store()
+        .modify(
+            &PODS,
+            Some("legacy"),
+            pod["metadata"]["name"].as_str().expect("it has a name"),
+            |pod| {
+                pod["status"]["conditions"] = json!([{ "type": "Ready", "status": "False" }]);
+            },
+        )
+        .expect("the pod is there");
     advance_minutes(&sim, 24 * 60).await;
     assert_eq!(sim.reboot_counts()["worker-0"], 0, "it waits indefinitely");
     sim.store()
@@ -139,6 +166,7 @@ async fn a_rebooting_node_is_not_ready_after_the_grace_period_and_comes_back_wit
         "NodeStatusUnknown"
     );
     let back = until(&sim, 60, "Ready", |sim| {
+        assert!(daemon_faults(sim).is_empty());
         condition_status(&node(sim, "worker-0"), "Ready") == "True"
     })
     .await;
@@ -173,6 +201,13 @@ async fn external_cordon_counts_against_the_budget() {
             .all(|(n, times)| !n.starts_with("worker") || *times == 0),
         "nothing moves"
     );
+    let path = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools/worker";
+    patch(&sim, path, json!({ "spec": { "maxUnavailable": 2 } })).await;
+    advance_minutes(&sim, 120).await;
+    let status = &pool(&sim, "worker")["status"];
+    assert_eq!(status["updatedMachineCount"], 3, "a spare slot is used");
+    assert_eq!(sim.reboot_counts()["worker-1"], 0);
+    assert_eq!(status["configuration"], worker["status"]["configuration"]);
     until(&sim, 24 * 60, "the pool", |sim| rolled_out(sim, "worker")).await;
 }
 
@@ -218,12 +253,11 @@ async fn a_node_that_never_returns_holds_its_pool_and_the_update() {
     };
     let sim = start(ClusterShape::default(), vec![fault]);
     prepare(&sim).await;
-    crate::support::request_update(&sim, "4.17.11").await;
-    advance_minutes(&sim, 8 * 60).await;
-    assert_eq!(
-        condition(&version(&sim), "Failing").1,
-        "ClusterOperatorDegraded"
-    );
+    request_update(&sim, "4.17.11").await;
+    until(&sim, 8 * 60, "the timeout", |sim| {
+        degraded_for(sim, "machine-config").is_some()
+    })
+    .await;
     let (_, reason, message) = condition(
         &get(&sim, &CLUSTEROPERATORS, None, "machine-config"),
         "Degraded",
@@ -232,6 +266,15 @@ async fn a_node_that_never_returns_holds_its_pool_and_the_update() {
     assert!(
         message.contains("MachineConfigPool master has not progressed to latest configuration"),
         "{message}"
+    );
+    advance_minutes(&sim, 8 * 60).await;
+    assert_eq!(
+        condition(&version(&sim), "Failing").1,
+        "ClusterOperatorDegraded"
+    );
+    assert_eq!(
+        degraded_for(&sim, "machine-config").as_deref(),
+        Some("MachineConfigDaemonFailed")
     );
     assert_eq!(pool(&sim, "master")["status"]["unavailableMachineCount"], 1);
     assert_eq!(sim.reboot_counts().values().sum::<usize>(), 0);
@@ -252,7 +295,7 @@ async fn an_operator_that_stays_degraded_fails_the_update_until_it_recovers() {
     };
     let sim = start(ClusterShape::default(), vec![fault]);
     prepare(&sim).await;
-    crate::support::request_update(&sim, "4.17.11").await;
+    request_update(&sim, "4.17.11").await;
     until(&sim, 120, "the failure", |sim| {
         condition_status(&version(sim), "Failing") == "True"
     })
@@ -261,10 +304,7 @@ async fn an_operator_that_stays_degraded_fails_the_update_until_it_recovers() {
         condition(&version(&sim), "Failing").1,
         "ClusterOperatorDegraded"
     );
-    until(&sim, 24 * 60, "the hop", |sim| {
-        crate::support::completed(sim, "4.17.11")
-    })
-    .await;
+    until(&sim, 24 * 60, "the hop", |sim| completed(sim, "4.17.11")).await;
     assert_eq!(condition_status(&version(&sim), "Failing"), "False");
 }
 
@@ -360,18 +400,54 @@ async fn scripted_pool_faults_begin_and_end() {
     assert_eq!(condition(&version(&sim), "Upgradeable").1, "");
 }
 
+/// upstream: network-needs-every-node, daemon-needs-every-node
 #[tokio::test(start_paused = true)]
-async fn pods_leave_an_unresponsive_node_when_its_machine_is_deleted() {
-    let fault = WorldFault::NodeSilent {
-        when: When {
-            after_minutes: 10.0,
-            ..When::default()
-        },
-        node: "worker/2".into(),
-        minutes: None,
+async fn a_dead_worker_of_a_paused_pool_hangs_a_hop_until_it_is_back_or_removed() {
+    let sim = calm();
+    let silence = |minutes| {
+        sim.disturb(WorldFault::NodeSilent {
+            when: When::default(),
+            node: "worker/2".into(),
+            minutes,
+        });
     };
-    let sim = start(ClusterShape::default(), vec![fault]);
-    advance_minutes(&sim, 60).await;
+    let both = ["RolloutHung", "MachineConfigDaemonFailed"];
+    prepare(&sim).await;
+    silence(Some(300.0));
+    advance_minutes(&sim, 10).await;
+    assert!(daemon_faults(&sim).is_empty());
+    advance_minutes(&sim, 2).await;
+    assert_eq!(daemon_faults(&sim), both);
+    request_update(&sim, "4.17.11").await;
+    advance_minutes(&sim, 280).await;
+    assert_eq!(
+        condition(&version(&sim), "Failing").2,
+        "Cluster operator network is degraded"
+    );
+    until(&sim, 10, "the node's return", |sim| {
+        daemon_faults(sim).is_empty()
+    })
+    .await;
+
+    // The hop is past the network operator, and has not reached the nodes.
+    sim.disturb(WorldFault::OperatorDegraded {
+        when: When::default(),
+        operator: "dns".into(),
+        reason: "Blip".into(),
+        message: String::new(),
+        minutes: Some(2.0),
+    });
+    silence(None);
+    advance_minutes(&sim, 240).await;
+    assert_eq!(
+        condition(&version(&sim), "Failing").2,
+        "Cluster operator machine-config is degraded"
+    );
+    assert_eq!(daemon_faults(&sim), both);
+    assert_eq!(sim.reboots(), []);
+    pause_health_check(&sim, false).await;
+    until(&sim, 120, "the hop", |sim| completed(sim, "4.17.11")).await;
+    assert!(daemon_faults(&sim).is_empty());
     assert!(sim.store().get(&NODES, None, "worker-2").is_none());
     let ready = sim
         .store()
@@ -382,7 +458,7 @@ async fn pods_leave_an_unresponsive_node_when_its_machine_is_deleted() {
     assert_eq!(ready, 9);
     let stranded = sim
         .store()
-        .list(&windlass_sim::store::resources::PODS)
+        .list(&PODS)
         .iter()
         .filter(|p| p["spec"]["nodeName"] == "worker-2")
         .count();

@@ -25,14 +25,12 @@ impl Planner {
         settings: Settings,
         dump: DumpSource,
     ) -> Result<Self, Failure> {
+        let clock = settings.clock.clone();
+        let cluster = Arc::new(Cluster::from_client(client, settings).await?);
         Ok(Self {
             is_advisory: true,
-            clock: settings.clock.clone(),
-            cluster: Arc::new(Cluster::from_client(client, settings).await?),
-            open: Vec::new(),
-            learns_from: None,
-            name: None,
             dump: Some(Box::new(dump)),
+            ..Self::without_journal(cluster, clock)
         })
     }
 

@@ -112,7 +112,7 @@ impl WorkflowInput {
     }
 
     /// The recorded form.
-    pub(crate) fn json(&self) -> Result<Json, Failure> {
+    pub fn json(&self) -> Result<Json, Failure> {
         let written = match self {
             Self::Eus(input) => Json::of(input),
             Self::Cluster(input) => Json::of(input),
@@ -164,7 +164,7 @@ impl WorkflowInput {
     }
 
     /// An update's settings other than its target.
-    pub(crate) fn settings(&self) -> Option<&UpdateSettings> {
+    pub fn settings(&self) -> Option<&UpdateSettings> {
         match self {
             Self::Eus(input) => Some(&input.settings),
             Self::Cluster(input) => Some(&input.settings),
@@ -209,7 +209,7 @@ impl WorkflowInput {
         }
     }
 
-    pub(super) fn settings_mut(&mut self) -> Option<&mut UpdateSettings> {
+    pub fn settings_mut(&mut self) -> Option<&mut UpdateSettings> {
         match self {
             Self::Eus(input) => Some(&mut input.settings),
             Self::Cluster(input) => Some(&mut input.settings),

@@ -67,6 +67,19 @@ impl Runner {
 }
 
 impl Planner {
+    /// Knows of earlier runs only what they have left in the cluster.
+    pub fn without_journal(cluster: Arc<Cluster>, clock: Arc<dyn Clock>) -> Self {
+        Self {
+            cluster,
+            clock,
+            open: Vec::new(),
+            learns_from: None,
+            name: None,
+            dump: None,
+            is_advisory: false,
+        }
+    }
+
     /// The open run that would keep this input from starting.
     pub fn blocking_run(&self, input: &WorkflowInput) -> Option<&BlockingRun> {
         self.open.iter().find(|run| !run.allows(input))
@@ -105,7 +118,7 @@ impl Planner {
     }
 
     /// Fills in the settings that depend on the cluster.
-    pub(crate) fn resolve(
+    pub fn resolve(
         &self,
         mut input: WorkflowInput,
         detect_layered: bool,

@@ -14,11 +14,13 @@ async fn rollout(max_unavailable: u32, rounds: bool, seed: u64) -> anyhow::Resul
     shape.workloads_per_node = 1;
     shape.timing.uneven_workers = true;
     let days = ["mon", "tue", "wed", "thu", "fri", "sat"];
-    let input = json!({"wanted": "newest", "pause_days": 14, "terms": {
-        "windows": {"zone": "UTC", "slots": [{"days": days, "from": "00:00", "until": "24:00"}]},
+    let mut input = json!({"wanted": "newest", "pause_days": 14, "terms": {
         "max_unavailable": {"worker": max_unavailable.to_string()},
-        "rounds": rounds,
     }});
+    if rounds {
+        let slot = json!({"days": days, "from": "00:00", "until": "24:00"});
+        input["terms"]["windows"] = json!({"zone": "UTC", "slots": [slot]});
+    }
     let cluster = TestCluster::new("cluster-update", shape, Scenario::default());
     let gates = ["release-pool-worker".to_owned()];
     cluster.start(&input, &gates, None, None).await?;

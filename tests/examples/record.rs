@@ -74,7 +74,7 @@ impl AttemptHook for GoneAtRequest {
 impl<'a> Recording<'a> {
     fn new(dir: &'a Path, workflow: &'static str, shape: ClusterShape) -> Self {
         Self {
-            test_cluster: TestCluster::new(workflow, shape, Scenario::default()),
+            test_cluster: TestCluster::new(workflow, shape, Scenario::default()).without_defaults(),
             dir,
         }
     }
@@ -94,7 +94,7 @@ impl<'a> Recording<'a> {
         until: Option<(&'static str, usize)>,
     ) -> anyhow::Result<()> {
         let approvals: Vec<String> = approvals.iter().map(|gate| (*gate).to_owned()).collect();
-        let first = self.test_cluster.creation(input, &approvals)?;
+        let first = self.test_cluster.creation(input, &approvals).await?;
         self.drive(Some(first), until).await
     }
 
@@ -251,7 +251,8 @@ async fn in_doubt(dir: &Path) -> anyhow::Result<()> {
     let take = Recording::new(dir, "eus-update", ClusterShape::default());
     let first = take
         .test_cluster
-        .creation(&input(), &GATES.map(str::to_owned))?;
+        .creation(&input(), &GATES.map(str::to_owned))
+        .await?;
     let hook = Arc::new(GoneAtRequest(take.test_cluster.sim.faults().clone()));
     take.test_cluster
         .drive(Box::new(take.open()?), Some(first), Some(hook))

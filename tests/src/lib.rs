@@ -33,8 +33,8 @@ pub use cli_harness::CliHarness;
 pub use command::TIMEOUT;
 pub use dying::DyingJournal;
 pub use fixture::{
-    ConnectedCluster, Fixture, RunOutcome, ServedCluster, SimulatedTime, TestCluster, attempt,
-    cloud_access, failing, failing_with, on_activity, serve,
+    ConnectedCluster, Fixture, ResolvedInput, RunOutcome, ServedCluster, SimulatedTime,
+    TestCluster, attempt, cloud_access, failing, failing_with, on_activity, serve,
 };
 pub use proof::{
     Baseline, Hooks, Proof, assert_judge_sees, assert_rule, cancel_after_every_rejection,

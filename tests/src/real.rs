@@ -347,12 +347,10 @@ impl RealOvnHarness {
         hook: Option<Arc<dyn AttemptHook>>,
     ) -> Result<RunOutcome> {
         let (input, approvals) = self.input_and_gates();
-        let first = self
-            .cluster
-            .state()
-            .is_none()
-            .then(|| self.cluster.creation(&input, &approvals))
-            .transpose()?;
+        let first = match self.cluster.state() {
+            None => Some(self.cluster.creation(&input, &approvals).await?),
+            Some(_) => None,
+        };
         let driven = self.cluster.drive(Box::new(journal), first, hook);
         tokio::select! {
             driven = driven => driven?,

@@ -72,7 +72,7 @@ pub fn cancel_at_every_append(proof: &Proof, check_left_behind: impl Fn(&TestClu
         moments(appends.start.max(1)..appends.end),
         async |what, moment| {
             let (cluster, clusters) = proof.set_up().await;
-            let creation = cluster.creation(&proof.input, &proof.approvals);
+            let creation = cluster.creation(&proof.input, &proof.approvals).await;
             cancel(&cluster, Some(creation.expect("valid input")), moment).await;
             super::assert_stopped_safely(&cluster, &clusters, what, &check_left_behind).await;
         },

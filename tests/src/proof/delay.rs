@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::json;
-use windlass_workflows::{CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN};
+use windlass_workflows::{KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN};
 
 use super::recover::{Fault, FaultyAttempts};
 use super::{Proof, assert_completed, assert_rule};
@@ -43,8 +43,5 @@ fn with_windows(mut proof: Proof) -> Proof {
         "zone": "UTC",
         "slots": [{"days": ["mon", "wed", "fri"], "from": "00:00", "until": "24:00"}],
     });
-    if [EUS_UPDATE, CLUSTER_UPDATE].contains(&proof.workflow) {
-        proof.input["terms"]["rounds"] = json!(true);
-    }
     proof
 }

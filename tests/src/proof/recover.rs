@@ -128,10 +128,11 @@ async fn drive_through(proof: &Proof, faults: &[Fault]) -> TestCluster {
             journal.fail_after(append - journal.appends());
         }
         // After a crash at the first append, the person sees a failed start and repeats it.
-        let first = cluster.state().is_none().then(|| {
-            let creation = cluster.creation(&proof.input, &proof.approvals);
-            creation.expect("valid input")
-        });
+        let mut first = None;
+        if cluster.state().is_none() {
+            let creation = cluster.creation(&proof.input, &proof.approvals).await;
+            first = Some(creation.expect("valid input"));
+        }
         let driven = cluster.drive(Box::new(journal), first, Some(hook.clone()));
         driven.await.expect("the worker runs");
         if cluster.ending() == RunOutcome::Completed {

@@ -17,9 +17,6 @@ use windlass_tests::{TestCluster, on_paused_time};
 
 use crate::shapes::quick;
 
-/// In the middle of the second hop.
-const CRASH_AT: usize = 20;
-
 fn input() -> Value {
     json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14})
 }
@@ -30,7 +27,7 @@ fn approvals() -> Vec<String> {
         .to_vec()
 }
 
-/// Notifies when a given attempt starts.
+/// Notifies when the wait for the second hop starts.
 #[derive(Default)]
 struct SendAt {
     seen: AtomicUsize,
@@ -38,8 +35,9 @@ struct SendAt {
 }
 
 impl AttemptHook for SendAt {
-    fn before(&self, _: &AttemptInfo) -> Before {
-        if self.seen.fetch_add(1, Ordering::Relaxed) == CRASH_AT {
+    fn before(&self, info: &AttemptInfo) -> Before {
+        if info.activity == "await-control-plane" && self.seen.fetch_add(1, Ordering::Relaxed) == 1
+        {
             self.reached.notify_one();
         }
         Before::Proceed
@@ -56,7 +54,7 @@ async fn half_way(cluster: &TestCluster, dir: &Path) {
     let journal = Box::new(open(cluster, dir).unwrap());
     // Creates the store, as the CLI does.
     journal.recovery();
-    let creation = cluster.creation(&input(), &approvals()).unwrap();
+    let creation = cluster.creation(&input(), &approvals()).await.unwrap();
     tokio::select! {
         driven = cluster.drive(journal, Some(creation), Some(hook.clone())) => driven.unwrap(),
         () = hook.reached.notified() => {}
@@ -83,7 +81,7 @@ fn undisturbed() -> Vec<String> {
     on_paused_time(async {
         let dir = tempfile::tempdir().unwrap();
         let cluster = TestCluster::new("eus-update", quick(), Scenario::default());
-        let creation = cluster.creation(&input(), &approvals()).unwrap();
+        let creation = cluster.creation(&input(), &approvals()).await.unwrap();
         cluster
             .drive(
                 Box::new(open(&cluster, dir.path()).unwrap()),

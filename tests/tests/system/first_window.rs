@@ -32,8 +32,6 @@ fn settings() -> Value {
     json!({
         "windows": windows(),
         "estimates": {"hop": spread(180), "node": spread(12), "source": []},
-        "credentials": {},
-        "deadlines": true,
     })
 }
 
@@ -71,19 +69,14 @@ fn early_writes(
 #[test]
 fn a_run_that_starts_on_friday_changes_nothing_before_sunday() {
     let none = Vec::<String>::new();
-    let eus =
+    let mut eus =
         json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": settings()});
     let pools = ["release-pool-infra", "release-pool-worker"];
-    let of_eus = [["ack-hop-1", "ack-hop-2"], pools].concat();
-    assert_eq!(early_writes("eus-update", &eus, &of_eus, quick()), none);
-    let mut canary = eus.clone();
-    canary["terms"]["canary"] =
+    eus["terms"]["canary"] =
         json!({"waves": [{"name": "first", "select": {"percent": 25}}], "soak_minutes": 10});
-    let of_canary = [of_eus.as_slice(), &["release-pool-workerpool-first"]].concat();
-    assert_eq!(
-        early_writes("eus-update", &canary, &of_canary, quick()),
-        none
-    );
+    let mut gates = vec!["ack-hop-1", "ack-hop-2", "release-pool-workerpool-first"];
+    gates.extend(pools);
+    assert_eq!(early_writes("eus-update", &eus, &gates, quick()), none);
     let cluster = json!({"wanted": "newest", "pause_days": 14, "terms": settings()});
     assert_eq!(
         early_writes("cluster-update", &cluster, &pools, quick()),

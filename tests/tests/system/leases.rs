@@ -594,7 +594,10 @@ async fn drive(test_cluster: &TestCluster, laptop: &Laptop, held: &LeaseGuard, b
             ]
             .map(str::to_owned);
             let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60});
-            let creation = test_cluster.creation(&input, &approvals).expect("an input");
+            let creation = test_cluster
+                .creation(&input, &approvals)
+                .await
+                .expect("an input");
             handle
                 .send(creation)
                 .await

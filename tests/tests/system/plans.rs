@@ -1,13 +1,13 @@
 //! A run matches its plan: the same steps and summaries, and no unplanned writes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use windlass_activities::openshift::estimate::Estimates;
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::dry_run::DryRunStep;
-use windlass_engine::{Effect, Event, Json, Registry};
+use windlass_engine::{Effect, Event, Registry};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{TestCluster, on_paused_time};
 use windlass_workflows::plan::{Draft, draft};
@@ -24,13 +24,13 @@ async fn draft_of(test_cluster: &TestCluster, workflow: &str, input: &Value) -> 
         .await
         .expect("the cluster answers");
     let cluster = Arc::new(cluster);
-    let input = Json::of(input).expect("the input is JSON");
+    let input = test_cluster.resolve(input).await.expect("it is an input");
     let draft = draft(
         &cluster,
         test_cluster.clock(),
         workflow,
-        &input,
-        &Estimates::default(),
+        &input.json,
+        &input.estimates,
     )
     .await
     .expect("the run can be planned");
@@ -115,6 +115,20 @@ fn method_path_body(line: &str) -> String {
     format!("{method} {path} {body}")
 }
 
+/// Of the guard's writes, only the methods and objects are as in the plan. That has placeholders
+/// for its grants, and leaves out the removal of its marks.
+fn split_off_guard(mut lines: Vec<String>) -> (Vec<String>, BTreeSet<String>) {
+    let is_of_guard = |line: &String| {
+        line.contains("/validatingadmissionpolic") || line.contains("windlass.dev/guarded")
+    };
+    let of_guard = lines.iter().filter(|line| is_of_guard(line));
+    let objects = of_guard
+        .map(|line| line.split_inclusive(' ').take(2).collect())
+        .collect();
+    lines.retain(|line| !is_of_guard(line));
+    (lines, objects)
+}
+
 fn check(workflow: &'static str, input: &Value, shape: ClusterShape) {
     on_paused_time(async {
         let test_cluster = TestCluster::new(workflow, shape, Scenario::default());
@@ -126,14 +140,22 @@ fn check(workflow: &'static str, input: &Value, shape: ClusterShape) {
         let shown = shown(&draft, &registry);
         test_cluster.run(input, &gates(&draft)).await;
         test_cluster.assert_completed();
+        let has_rounds = input["terms"]["windows"].is_object();
+        let comparable = |lines: &[String]| {
+            let mut lines = known(lines);
+            // A plan shows one round for all of a pool's.
+            let mut seen = BTreeSet::new();
+            lines.retain(|line| seen.insert(line.clone()) || !has_rounds);
+            split_off_guard(lines)
+        };
         assert_eq!(
-            known(&done(&test_cluster)),
-            known(&shown.steps),
+            comparable(&done(&test_cluster)),
+            comparable(&shown.steps),
             "the steps"
         );
         assert_eq!(
-            known(&test_cluster.effects()),
-            known(&shown.requests),
+            comparable(&test_cluster.effects()),
+            comparable(&shown.requests),
             "the writes"
         );
     });
@@ -161,9 +183,7 @@ fn an_eus_update_with_canary_waves_and_windows_does_what_its_plan_shows() {
                 "waves": [{"name": "first", "select": {"percent": 25}}],
                 "soak_minutes": 30,
             },
-            "credentials": {},
             "layered": ["OpenShift Data Foundation"],
-            "deadlines": true,
         },
     });
     check("eus-update", &input, ClusterShape::default());
@@ -171,6 +191,6 @@ fn an_eus_update_with_canary_waves_and_windows_does_what_its_plan_shows() {
 
 #[test]
 fn a_cluster_update_does_what_its_plan_shows() {
-    let input = json!({"wanted": "newest", "pause_days": 14, "terms": {"deadlines": true}});
+    let input = json!({"wanted": "newest", "pause_days": 14});
     check("cluster-update", &input, ClusterShape::default());
 }

@@ -11,9 +11,9 @@ use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::command::expect_exit;
 use windlass_tests::migration::{by_openstack, to_ovn};
 use windlass_tests::served::Served;
-use windlass_tests::{Fixture, RunOutcome, TestCluster};
+use windlass_tests::{Fixture, TestCluster};
 
-use crate::shapes::{lean, short_timing};
+use crate::shapes::{lean, quick, short_timing};
 
 /// Grants that these runs don't use, by description prefix, and when each is needed.
 const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
@@ -246,9 +246,17 @@ async fn used(
         ..shape
     };
     let cluster = TestCluster::new(workflow, shape, Scenario::calm());
+    used_on(&cluster, &input, approvals).await
+}
+
+async fn used_on(
+    cluster: &TestCluster,
+    input: &Value,
+    approvals: &[&str],
+) -> BTreeSet<AuditedAccess> {
     let approvals: Vec<String> = approvals.iter().map(|gate| (*gate).to_owned()).collect();
-    cluster.run(&input, &approvals).await;
-    assert_eq!(cluster.ending(), RunOutcome::Completed, "{workflow}");
+    cluster.run(input, &approvals).await;
+    cluster.assert_completed();
     let mut used = cluster.sim.audit().accesses();
     // The simulated server picks the verb by what a command does; a real one may require either.
     for command in used
@@ -264,8 +272,11 @@ async fn used(
     used
 }
 
+/// Without the two optional roles that a run uses if it has them.
 fn settings() -> Value {
     json!({
+        "no_enforce_pause": true,
+        "extras": {"alerts": {"mode": "off"}},
         "windows": {
             "zone": "UTC",
             "slots": [{
@@ -279,8 +290,6 @@ fn settings() -> Value {
             "waves": [{"name": "first", "select": {"percent": 20}}],
             "soak_minutes": 30,
         },
-        "credentials": {},
-        "deadlines": true,
     })
 }
 
@@ -315,6 +324,7 @@ async fn the_role_for_an_enforced_pause_matches_usage() {
     let mut eus =
         json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": settings()});
     eus["terms"]["canary"] = Value::Null;
+    eus["terms"]["no_enforce_pause"] = json!(false);
     eus["terms"]["enforce_pause"] = json!(true);
     let gates = [
         "ack-hop-1",
@@ -323,8 +333,8 @@ async fn the_role_for_an_enforced_pause_matches_usage() {
         "release-pool-worker",
     ];
     // As in a plan of an earlier release, and as in a new one.
-    let mut both = used(lean(), "eus-update", eus.clone(), &gates).await;
-    eus["terms"]["tickets"] = json!(true);
+    let earlier = TestCluster::new("eus-update", quick(), Scenario::calm()).without_defaults();
+    let mut both = used_on(&earlier, &eus, &gates).await;
     both.extend(used(lean(), "eus-update", eus, &gates).await);
     compare("eus-update --with enforce-pause,secrets", &both);
 }

@@ -11,7 +11,8 @@ use windlass_workflows::{CATALOGUE, Plan, roles};
 /// Compares the plan of a proof's run with the snapshot `name`. Call it beside the proof.
 pub(crate) fn assert_plan(name: &str, proof: &Proof) {
     on_paused_time(async {
-        let cluster = proof.cluster();
+        // A recorded digest belongs to its recorded input.
+        let cluster = proof.cluster().without_defaults();
         (proof.hooks.before)(&cluster).await;
         // The operators take a minute for their first reconcile.
         tokio::time::sleep(Duration::from_secs(120)).await;

@@ -30,7 +30,7 @@ fn warn_reports_what_is_new_in_each_step_and_stops_nothing() {
         cluster.sim.clock().sleep(MINUTE).await;
         let plan = cluster.plan(&input(&json!({}))).await.unwrap();
         assert_has(&plan.warnings.join("\n"), "alerts: Old has been firing");
-        let without = cluster.plan(&input(&Value::Null)).await.unwrap();
+        let without = cluster.plan(&input(&json!({"mode": "off"}))).await.unwrap();
         let summaries = |plan: &windlass_workflows::Plan| {
             let steps = plan.steps.iter().map(|step| step.summary.clone());
             (steps.collect::<Vec<_>>(), plan.blockers.clone())

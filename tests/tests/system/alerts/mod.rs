@@ -44,7 +44,6 @@ fn nightly(alerts: &Value, until: &str) -> Value {
     json!({"wanted": "newest", "pause_days": 14, "terms": {
         "windows": {"zone": "UTC", "slots": [{"days": days, "from": "00:00", "until": until}]},
         "estimates": {"hop": spread(30), "node": spread(12), "source": []},
-        "rounds": true,
         "extras": {"alerts": alerts},
     }})
 }

@@ -14,7 +14,7 @@ fn cluster() -> TestCluster {
 }
 
 async fn start(cluster: &TestCluster) {
-    let terms = json!({"guards_cluster": true, "no_enforce_pause": true});
+    let terms = json!({"no_enforce_pause": true});
     let input = json!({"wanted": "newest", "pause_days": 14, "terms": terms});
     cluster.run(&input, &[]).await;
 }

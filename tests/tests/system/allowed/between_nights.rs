@@ -161,7 +161,6 @@ fn a_continuing_run_keeps_the_date_of_the_pause_and_resumes_the_health_checks() 
         let cluster = cluster.next_run("cluster-update");
         let sim = &cluster.sim;
         input["wanted"] = json!({"version": version(sim)["status"]["desired"]["version"]});
-        input["terms"]["left_paused"] = json!(["worker"]);
         cluster.run(&input, &[]).await;
         cluster.assert_at_gate(GATE);
         assert!(paused_checks(sim.store()).is_empty());
@@ -173,7 +172,6 @@ fn a_continuing_run_keeps_the_date_of_the_pause_and_resumes_the_health_checks() 
 
         // The pool finishes under the pause, and a lost journal knows nothing of that.
         sim.clock().sleep(MINUTE * 30).await;
-        input["terms"]["left_paused"] = json!([]);
         assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
         cluster.resume(None).await.unwrap();
         let annotations = &pool(sim, "worker")["metadata"]["annotations"];

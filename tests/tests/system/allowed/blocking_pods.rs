@@ -23,8 +23,6 @@ fn input(minutes: u64, has_windows: bool) -> Value {
     let mut terms = json!({
         "delete_blocking_pods": {"namespaces": ["legacy"], "after_seconds": minutes * 60},
         "estimates": {"hop": spread(30), "node": spread(12), "source": []},
-        "guards_cluster": true,
-        "rounds": has_windows,
     });
     if has_windows {
         terms["windows"] = windows("11:00");

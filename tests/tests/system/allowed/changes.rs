@@ -31,13 +31,12 @@ async fn cluster(pools: &str, version: &str) -> TestCluster {
 
 /// With windows, in the first hour of each day. A node takes about eight minutes.
 fn input(has_windows: bool) -> Value {
-    let mut terms = json!({"rounds": true, "guards_cluster": true});
+    let mut terms = json!({});
     if has_windows {
         let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
         let slot = json!({"days": days, "from": "00:00", "until": "01:00"});
         let spread = json!({"p50_seconds": 480, "p90_seconds": 720});
         terms["windows"] = json!({"zone": "UTC", "slots": [slot]});
-        terms["longest_window_seconds"] = json!(3600);
         terms["estimates"] = json!({"hop": spread, "node": spread, "source": []});
     }
     json!({"wanted": "current", "pause_days": 14, "terms": terms})

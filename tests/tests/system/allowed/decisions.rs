@@ -65,7 +65,9 @@ fn an_approval_that_took_a_day_is_followed_by_a_new_health_check() {
             let before = activities(&cluster).len();
             cluster.sim.clock().sleep(waited).await;
             cluster.approve("release-pool-worker").await.unwrap();
-            let after = activities(&cluster).split_off(before);
+            let mut after = activities(&cluster).split_off(before);
+            // Every disruption begins with a reading of the alerts.
+            after.retain(|name| name != "find-new-alerts");
             assert_eq!(after[0], first);
             assert_eq!(after.contains(&"check-health".into()), waited == DAY);
         });

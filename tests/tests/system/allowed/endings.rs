@@ -150,7 +150,12 @@ fn neither_a_cancel_nor_a_failed_revert_holds_back_the_other_reverts() {
         for part in ["rejected gate ack-hop-2", "Not everything", "To continue"] {
             assert!(error.contains(part), "{error}");
         }
-        assert_eq!(held(&cluster), ["pool/infra/paused", "pool/worker/paused"]);
+        // The mark of the policy can't be taken off that pool either.
+        let policy = "admission-policy/windlass-tickets";
+        assert_eq!(
+            held(&cluster),
+            [policy, "pool/infra/paused", "pool/worker/paused"]
+        );
         assert!(paused_checks(cluster.sim.store()).is_empty());
     });
 }
@@ -160,7 +165,7 @@ fn neither_a_cancel_nor_a_failed_revert_holds_back_the_other_reverts() {
 fn a_cancel_during_a_write_ends_a_run_that_watches_deadlines() {
     on_paused_time(async {
         let cluster = update(Scenario::default());
-        drive(&cluster, json!({"deadlines": true}), &[], async {}).await;
+        drive(&cluster, json!({}), &[], async {}).await;
         let fault = ApiFault {
             on: Match {
                 name: Some("admin-acks".to_owned()),

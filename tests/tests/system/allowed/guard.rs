@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 use windlass_activities::openshift::guard::policy::{TICKETS, VERSION};
 use windlass_activities::openshift::guard::{GUARDED, HELD};
-use windlass_sim::check::paused_pools;
+use windlass_sim::check::{paused_checks, paused_pools};
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultScript, FaultTrigger, Match};
 use windlass_sim::store::resources::{BINDINGS, CLUSTEROPERATORS, MACHINECONFIGPOOLS, POLICIES};
 use windlass_tests::{assert_rule, on_paused_time};
@@ -29,12 +29,11 @@ fn cluster_of(shape: ClusterShape) -> TestCluster {
 
 /// With windows, in the first four hours of each day.
 pub(super) fn input(has_windows: bool) -> Value {
-    let mut terms = json!({"guards_cluster": true});
+    let mut terms = json!({});
     if has_windows {
         let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
         let slot = json!({"days": days, "from": "00:00", "until": "04:00"});
         terms["windows"] = json!({"zone": "UTC", "slots": [slot]});
-        terms["rounds"] = json!(true);
     }
     json!({"wanted": "newest", "pause_days": 14, "terms": terms})
 }
@@ -225,7 +224,7 @@ fn a_new_pool_does_not_bring_back_a_policy_that_a_person_has_lifted() {
     });
 }
 
-/// Catches: the policies stay for good, and no record names them.
+/// Catches: the policies, or the pauses of the health checks, stay for good.
 #[test]
 fn the_next_run_finds_and_lifts_the_guard_of_one_that_was_lost_in_its_last_rollout() {
     on_paused_time(async {
@@ -238,14 +237,16 @@ fn the_next_run_finds_and_lifts_the_guard_of_one_that_was_lost_in_its_last_rollo
         cluster.sim.clock().sleep(DAY).await;
         let pool = cluster.sim.store().get(&MACHINECONFIGPOOLS, None, "worker");
         assert_eq!(pool.unwrap()["metadata"]["annotations"][GUARDED], "true");
+        assert!(!paused_checks(cluster.sim.store()).is_empty());
 
         let release = version(&cluster.sim)["status"]["desired"]["version"].clone();
         let cluster = cluster.next_run("cluster-update");
         let mut input = input(false);
         input["wanted"] = json!({"version": release});
-        input["terms"]["left_guard"] = json!(true);
+        assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
         cluster.run(&input, &[]).await;
         cluster.assert_completed();
+        assert!(paused_checks(cluster.sim.store()).is_empty() && held(&cluster).is_empty());
         assert_guard_is_gone(&cluster.sim);
     });
 }
@@ -303,10 +304,11 @@ fn a_condition_that_is_dated_in_the_future_does_not_prolong_a_ticket() {
 #[test]
 fn the_plan_states_the_weaker_promise_only_without_tickets() {
     on_paused_time(async {
+        let cluster = cluster();
         for is_off in [false, true] {
             let mut input = input(false);
             input["terms"]["no_enforce_pause"] = json!(is_off);
-            let plan = cluster().plan(&input).await.unwrap();
+            let plan = cluster.plan(&input).await.unwrap();
             assert!(!plan.restores.concat().contains("requested"));
             let warnings = plan.warnings.concat();
             assert_eq!(warnings.contains("reboot if others unpause"), is_off);

@@ -51,6 +51,10 @@ fn update(scenario: Scenario) -> TestCluster {
     TestCluster::new("eus-update", lean(), scenario)
 }
 
+fn eus_input(settings: &Value) -> Value {
+    json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": settings})
+}
+
 /// Drives the update with these settings and approvals, beside what other people and programs `act`.
 async fn drive(
     cluster: &TestCluster,
@@ -58,8 +62,7 @@ async fn drive(
     gates: &[&str],
     act: impl Future<Output = ()>,
 ) {
-    let input =
-        json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": settings});
+    let input = eus_input(&settings);
     let gates: Vec<String> = gates.iter().map(|gate| (*gate).to_owned()).collect();
     let (started, ()) = tokio::join!(cluster.start(&input, &gates, None, None), act);
     started.expect("the worker runs");

@@ -84,15 +84,13 @@ fn a_wave_that_renders_differently_after_the_hops_does_not_boot() {
 
 #[test]
 fn a_wave_that_was_left_between_the_hops_goes_first_soaks_and_is_dissolved() {
-    for mut settings in [canary(), json!({})] {
+    for settings in [canary(), json!({})] {
         on_paused_time(async {
             let cluster = update(Scenario::default());
             drive(&cluster, canary(), &["ack-hop-1"], async {}).await;
             cluster.send(Action::Cancel).unwrap().unwrap();
             cluster.resume(None).await.unwrap();
             let cluster = cluster.next_run("eus-update");
-            let find = windlass_activities::update::canary::FindLeftWaves {};
-            settings["left_waves"] = json!(cluster.run_alone(find, drop).await.unwrap());
             let gates = [&GATES[..], &[WAVE_GATE]].concat();
             drive(&cluster, settings, &gates, async {}).await;
             cluster.assert_completed();

@@ -6,12 +6,17 @@ use windlass_tests::on_paused_time;
 
 use super::*;
 
+/// Only its pause holds a pool then.
+fn without_policy() -> Value {
+    json!({"no_enforce_pause": true})
+}
+
 #[test]
 fn an_unpaused_pool_is_paused_again_before_a_node_moves_and_the_report_says_so() {
     on_paused_time(async {
         let cluster = update(Scenario::default());
         let sim = &cluster.sim;
-        drive(&cluster, json!({}), &GATES, async {
+        drive(&cluster, without_policy(), &GATES, async {
             until(sim, || is_open(&cluster, "await-control-plane")).await;
             until(sim, || is_updating(sim)).await;
             until(sim, || !is_updating(sim)).await;
@@ -67,7 +72,7 @@ fn the_second_unpause_stops_the_run_before_its_next_hop() {
     on_paused_time(async {
         let cluster = update(Scenario::default());
         let sim = &cluster.sim;
-        drive(&cluster, json!({}), &GATES, async {
+        drive(&cluster, without_policy(), &GATES, async {
             until(sim, || is_updating(sim)).await;
             for _ in 0..2 {
                 unpause_workers(sim).await;
@@ -113,7 +118,7 @@ fn a_resumed_health_check_is_paused_again_within_a_minute() {
 fn an_unpause_while_no_worker_ran_is_found_before_the_next_step() {
     on_paused_time(async {
         let cluster = update(Scenario::default());
-        drive(&cluster, json!({}), &GATES[..3], async {}).await;
+        drive(&cluster, without_policy(), &GATES[..3], async {}).await;
         unpause_workers(&cluster.sim).await;
         cluster.sim.clock().sleep(MINUTE).await;
         cluster.approve("release-pool-worker").await.unwrap();

@@ -59,7 +59,8 @@ async fn a_pool_that_is_raised_at_its_gate_stays_paused_until_that_is_approved()
 async fn a_round_does_not_open_for_more_nodes_and_goes_on_once_the_size_is_back() {
     let cluster = cluster();
     let sim = &cluster.sim;
-    let input = input(&json!({"rounds": true, "guards_cluster": true}));
+    let today = json!({"days": ["mon"], "from": "00:00", "until": "24:00"});
+    let input = input(&json!({"windows": {"zone": "UTC", "slots": [today]}}));
     let gates = [GATE.to_owned()];
     tokio::join!(cluster.run(&input, &gates), async {
         until(sim, || !drains(sim).is_empty()).await;

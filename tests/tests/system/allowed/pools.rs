@@ -122,7 +122,7 @@ async fn a_cancel_in_a_hop_leaves_an_empty_pool_paused() {
 #[tokio::test(start_paused = true)]
 async fn the_next_run_guards_an_empty_pool_that_was_left_paused() {
     let cluster = super::guard::cluster();
-    let mut input = super::guard::input(false);
+    let input = super::guard::input(false);
     create_gpu_pool(&cluster.sim).await;
     let cancel = async {
         until(&cluster.sim, || is_updating(&cluster.sim)).await;
@@ -133,7 +133,6 @@ async fn the_next_run_guards_an_empty_pool_that_was_left_paused() {
 
     let cluster = cluster.next_run("cluster-update");
     let sim = &cluster.sim;
-    input["terms"]["left_paused"] = json!(["gpu", "worker"]);
     cluster.run(&input, &[]).await;
     cluster.assert_at_gate("release-pool-worker");
     move_node_to_gpu(sim).await;

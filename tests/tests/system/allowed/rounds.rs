@@ -29,10 +29,7 @@ fn input(node_minutes: u64) -> Value {
     let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
     json!({"wanted": "newest", "pause_days": 14, "terms": {
         "windows": {"zone": "UTC", "slots": [{"days": days, "from": "00:00", "until": "01:00"}]},
-        "longest_window_seconds": 3600,
         "estimates": {"hop": spread(30), "node": spread(node_minutes), "source": []},
-        "rounds": true,
-        "guards_cluster": true,
     }})
 }
 
@@ -442,7 +439,6 @@ fn a_schedule_blocks_if_it_passes_a_limit_or_the_calendar_runs_out() {
     let check = |edit: &dyn Fn(&mut Value), expect: &str| {
         on_paused_time(async {
             let mut input = input(45);
-            input["terms"]["deadlines"] = json!(true);
             input["terms"]["windows"]["slots"][0]["days"] = json!(["sat"]);
             edit(&mut input);
             let plan = cluster().plan(&input).await.unwrap();
@@ -470,12 +466,23 @@ fn a_schedule_blocks_if_it_passes_a_limit_or_the_calendar_runs_out() {
     );
 }
 
-/// Catches: a window with no time for its checks is planned, and then missed every night.
+/// Catches: such a window is planned, and then missed every night; the plan tries one window after
+/// the other, and never answers.
 #[test]
-fn a_window_must_have_time_for_the_checks_before_its_round() {
+fn a_window_must_have_time_for_the_checks_and_the_preparation_of_its_step() {
     on_paused_time(async {
-        let blockers = cluster().blockers(&input(57)).await.unwrap().join(" ");
-        assert!(blockers.contains("unpause pool worker"), "{blockers}");
+        let cluster = cluster();
+        for (node_minutes, close, expect) in [
+            (57, "01:00", "unpause pool worker"),
+            (12, "00:40", "45m are needed, the longest has 40m"),
+            (12, "00:40", "the first hop needs 15 min more"),
+            (12, "00:45", "are needed, the longest has 45m"),
+        ] {
+            let mut input = input(node_minutes);
+            input["terms"]["windows"]["slots"][0]["until"] = json!(close);
+            let blockers = cluster.blockers(&input).await.unwrap().concat();
+            assert!(blockers.contains(expect), "{blockers}");
+        }
     });
 }
 
@@ -646,37 +653,6 @@ fn a_continuing_plan_and_its_gate_count_only_the_nodes_that_wait() {
         cluster.run(&input, &[]).await;
         let text = cluster.gate_text(GATE);
         assert!(text.contains("10 of its 12 nodes will drain"), "{text}");
-    });
-}
-
-#[test]
-fn a_window_that_is_too_short_for_the_first_hop_names_the_preparation() {
-    on_paused_time(async {
-        let mut input = input(12);
-        input["terms"]["windows"]["slots"][0]["until"] = json!("00:40");
-        let blockers = cluster().plan(&input).await.unwrap().blockers.concat();
-        assert!(
-            blockers.contains("45m are needed, the longest has 40m"),
-            "{blockers}"
-        );
-        assert!(
-            blockers.contains("the first hop needs 15 min more"),
-            "{blockers}"
-        );
-    });
-}
-
-/// Catches: the plan tries one window after the other, and never answers.
-#[test]
-fn a_window_that_the_first_hop_would_miss_after_its_checks_blocks() {
-    on_paused_time(async {
-        let mut input = input(12);
-        input["terms"]["windows"]["slots"][0]["until"] = json!("00:45");
-        let blockers = cluster().plan(&input).await.unwrap().blockers.concat();
-        assert!(
-            blockers.contains("are needed, the longest has 45m"),
-            "{blockers}"
-        );
     });
 }
 

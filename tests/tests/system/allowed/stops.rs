@@ -43,7 +43,7 @@ fn list(freezes: Vec<Stop>) -> Action {
 
 /// Starts the run during a freeze without an end, and drives it as far as it gets in a day.
 pub(crate) async fn run_frozen(cluster: &TestCluster, input: &Value, gates: &[String]) {
-    let start = cluster.creation(input, gates).unwrap().what;
+    let start = cluster.creation(input, gates).await.unwrap().what;
     for action in [start, freeze(None, None)] {
         cluster.send(action).unwrap().unwrap();
     }
@@ -84,7 +84,7 @@ async fn stop_for_a_day(
     } else {
         (freeze(None, None), lift())
     };
-    drive(cluster, json!({"guards_cluster": true}), &GATES, async {
+    drive(cluster, json!({}), &GATES, async {
         until(sim, is_due).await;
         send(cluster, stop).await;
         sim.clock().sleep(DAY).await;
@@ -183,8 +183,12 @@ fn the_approval_to_work_outside_of_any_window_does_not_override_a_freeze() {
     on_paused_time(async {
         let cluster = update(Scenario::default());
         let sim = &cluster.sim;
-        let settings = json!({"windows": nights(sim, &[-2])});
-        drive(&cluster, settings, &GATES, async {}).await;
+        // The only window passes before a worker takes the run up.
+        let input = eus_input(&json!({"windows": nights(sim, &[1])}));
+        let creation = cluster.creation(&input, &GATES.map(str::to_owned)).await;
+        cluster.send(creation.unwrap().what).unwrap().unwrap();
+        sim.clock().sleep(DAY * 2).await;
+        cluster.resume(None).await.unwrap();
         let end = sim.clock().now() + DAY;
         send(&cluster, freeze(None, Some(end))).await;
         cluster.approve("window-hop-1").await.unwrap();

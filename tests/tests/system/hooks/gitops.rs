@@ -56,7 +56,8 @@ async fn the_freeze_ends_after_the_commit_and_the_wait_needs_a_new_status() {
     assert_eq!(cluster.ending(), at_gate(COMMIT));
     assert!(is_frozen(sim));
     let sync = async {
-        sim.clock().sleep(Duration::from_secs(180)).await;
+        // The tool gets four minutes to see the commit.
+        sim.clock().sleep(Duration::from_secs(7 * 60)).await;
         assert!(!is_frozen(sim) && cluster.state().unwrap().ended.is_none());
         let refresh = |app: &mut Value| app["data"]["at"] = json!("after");
         let store = sim.store();

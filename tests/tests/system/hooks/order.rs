@@ -47,9 +47,7 @@ fn nightly(extras: &Value) -> Value {
     let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
     json!({"wanted": "newest", "pause_days": 14, "terms": {
         "windows": {"zone": "UTC", "slots": [{"days": days, "from": "00:00", "until": "01:00"}]},
-        "longest_window_seconds": 3600,
         "estimates": {"hop": spread(30), "node": spread(6), "source": []},
-        "rounds": true,
         "extras": extras,
     }})
 }

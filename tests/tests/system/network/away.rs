@@ -85,7 +85,7 @@ async fn begin(cluster: &TestCluster, listener: Listener) -> anyhow::Result<()> 
     cluster
         .drive(
             Box::new(journal),
-            Some(cluster.creation(&proof.input, &proof.approvals)?),
+            Some(cluster.creation(&proof.input, &proof.approvals).await?),
             None,
         )
         .await

@@ -16,9 +16,7 @@ fn nightly() -> Trial {
     let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
     trial.input["terms"] = json!({
         "windows": {"zone": "UTC", "slots": [{"days": days, "from": "00:00", "until": "01:00"}]},
-        "longest_window_seconds": 3600,
         "estimates": {"hop": spread(30), "node": spread(12), "source": []},
-        "rounds": true,
         "operators": {"update": true, "rules": {"operators": {"anchor-operator": {"minutes": 18}}}},
     });
     trial

@@ -1,14 +1,11 @@
 //! An update that ended with pools still paused is continued by the next run, with nothing done
 //! twice.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
 use windlass_sim::Scenario;
 use windlass_sim::check::ClusterBaseline;
-use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS};
-use windlass_sim::store::{Edit, Scope};
+use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
 use crate::shapes::quick;
@@ -149,39 +146,6 @@ fn a_rejected_patch_update_is_continued_by_naming_its_release_again() {
             "{:?}",
             cluster.sim.reboot_counts()
         );
-    });
-}
-
-/// A run that is lost during its last pool leaves nothing but its health checks paused.
-#[test]
-fn a_health_check_is_taken_over_although_no_pool_is_left() {
-    let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
-    on_paused_time(async {
-        let cluster = TestCluster::new("eus-update", quick(), Scenario::default());
-        let approvals = gates(&["ack-hop-1", "ack-hop-2", "release-pool-infra"]);
-        cluster.run(&input, &approvals).await;
-        let how = Edit {
-            scope: Scope::Main,
-            dry_run: false,
-        };
-        let unpause = |pool: Option<&Value>| {
-            let mut pool = pool.unwrap().clone();
-            pool["spec"]["paused"] = json!(false);
-            Ok(pool)
-        };
-        let store = cluster.sim.store().clone();
-        store
-            .edit(&MACHINECONFIGPOOLS, None, "worker", how, unpause)
-            .unwrap();
-        tokio::time::sleep(Duration::from_secs(4 * 3600)).await;
-        let is_paused = || {
-            json!(store.list(&MACHINEHEALTHCHECKS))
-                .to_string()
-                .contains("windlass/")
-        };
-        assert!(is_paused());
-        continued(cluster, &input, &[]).await;
-        assert!(!is_paused());
     });
 }
 

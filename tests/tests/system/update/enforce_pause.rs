@@ -15,9 +15,9 @@ fn input() -> Value {
     json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": settings})
 }
 
-/// An update from 4.16 that waits before its second hop.
+/// An update from 4.16 that waits before its second hop. It is of a release that had no tickets.
 async fn after_first_hop() -> TestCluster {
-    let cluster = TestCluster::new("eus-update", quick(), Scenario::default());
+    let cluster = TestCluster::new("eus-update", quick(), Scenario::default()).without_defaults();
     let approvals = ["ack-hop-1".to_owned()];
     cluster.run(&input(), &approvals).await;
     cluster.assert_at_gate("ack-hop-2");

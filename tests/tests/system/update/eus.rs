@@ -28,8 +28,7 @@ fn proof() -> Proof {
     }
 }
 
-/// The same with every option: a canary wave, windows, credentials, and concurrent deadline
-/// monitoring.
+/// The same with a canary wave and windows, so in rounds with tickets.
 fn proof_with_settings() -> Proof {
     let settings = json!({
         "windows": {
@@ -37,36 +36,65 @@ fn proof_with_settings() -> Proof {
             "slots": [{"days": ["mon", "tue", "wed"], "from": "00:00", "until": "24:00"}],
         },
         "canary": {"waves": [{"name": "first", "select": {"percent": 25}}], "soak_minutes": 10},
-        "credentials": {},
-        "deadlines": true,
     });
     let mut proof = proof();
     proof.input["terms"] = settings;
     proof
         .approvals
         .push("release-pool-workerpool-first".to_owned());
+    proof.hooks = hooks_of_rounds();
     proof
 }
 
 const POOLS: &str = "worker=2,infra=1";
 
-proofs!(plain, proof().quick_on(POOLS), assert_changes_recorded);
+// `delay_every_step` adds windows, so only the variants that have some run it.
+proofs!(
+    @tests plain,
+    proof().quick_on(POOLS),
+    recover_from_every_fault(),
+    repeat_every_activity(),
+    fail_every_activity(assert_changes_recorded),
+    cancel_at_every_append(assert_changes_recorded),
+    cancel_after_every_rejection(assert_changes_recorded),
+    stop_at_every_append(),
+    undo_every_change(),
+    overtake_every_wait()
+);
 proofs!(
     with_settings,
     proof_with_settings().quick_on(POOLS),
     |_, _| ()
 );
 
-proofs!(one_hop, cluster_update().quick_on(POOLS), |_, _| ());
-
-// Three workers take two rounds.
 proofs!(
-    in_rounds,
-    cluster_update_in_rounds().quick_on("worker=3,infra=1"),
-    |_, _| ()
+    @tests one_hop,
+    cluster_update().quick_on(POOLS),
+    recover_from_every_fault(),
+    repeat_every_activity(),
+    fail_every_activity(|_, _| ()),
+    cancel_at_every_append(|_, _| ()),
+    cancel_after_every_rejection(|_, _| ()),
+    stop_at_every_append(),
+    undo_every_change(),
+    overtake_every_wait()
 );
 
-/// How often a pool is opened depends on the disturbance. What its nodes do does not.
+// Three workers take two rounds. `with_settings` rejects the same gates.
+proofs!(
+    @tests in_rounds,
+    cluster_update_in_rounds().quick_on("worker=3,infra=1"),
+    recover_from_every_fault(),
+    repeat_every_activity(),
+    fail_every_activity(|_, _| ()),
+    cancel_at_every_append(|_, _| ()),
+    delay_every_step(),
+    stop_at_every_append(),
+    undo_every_change(),
+    overtake_every_wait()
+);
+
+/// Its release has no admission policies.
 fn cluster_update_in_rounds() -> Proof {
     let mut proof = cluster_update();
     proof.input["terms"] = json!({
@@ -74,23 +102,38 @@ fn cluster_update_in_rounds() -> Proof {
             "zone": "UTC",
             "slots": [{"days": ["mon", "tue", "wed"], "from": "00:00", "until": "24:00"}],
         },
-        "rounds": true,
         "max_unavailable": {"worker": "2"},
     });
-    proof.hooks.effect = |effect| (!effect.contains("pause")).then(|| effect.to_owned());
-    proof.hooks.after = |cluster| {
-        Box::pin(async {
-            assert!(
-                cluster
-                    .sim
-                    .reboot_counts()
-                    .values()
-                    .all(|count| *count == 1)
-            );
-            assert_eq!(temporary_changes(cluster), [""; 0]);
-        })
-    };
+    proof.hooks = hooks_of_rounds();
     proof
+}
+
+fn hooks_of_rounds() -> Hooks {
+    Hooks {
+        effect: |effect| (!is_of_a_round(effect)).then(|| effect.to_owned()),
+        after: |cluster| {
+            Box::pin(async {
+                assert_no_extra_reboot(cluster);
+                assert_eq!(temporary_changes(cluster), [""; 0]);
+            })
+        },
+        ..Hooks::default()
+    }
+}
+
+/// How often a pool is opened depends on the disturbance. What its nodes do does not.
+pub(super) fn is_of_a_round(write: &str) -> bool {
+    write.contains("pause") || write.contains("/spec/variables/")
+}
+
+pub(super) fn assert_no_extra_reboot(cluster: &TestCluster) {
+    let is_eus = cluster
+        .state()
+        .is_some_and(|run| run.workflow == "eus-update");
+    for (node, count) in cluster.sim.reboot_counts() {
+        let has_two_hops = is_eus && node.starts_with("master");
+        assert_eq!(count, 1 + usize::from(has_two_hops), "{node}");
+    }
 }
 
 fn cluster_update() -> Proof {
@@ -139,7 +182,11 @@ fn temporary_changes(cluster: &TestCluster) -> Vec<String> {
     };
     let node_checks = node_checks.iter().map(|check| &**check).filter(requested);
     let node_checks = node_checks.map(|check| format!("node-health-check/{}/paused", name(check)));
-    checks
+    let policy = store.get(&resources::POLICIES, None, "windlass-tickets");
+    let policy = policy.map(|policy| format!("admission-policy/{}", name(&policy)));
+    policy
+        .into_iter()
+        .chain(checks)
         .chain(node_checks)
         .chain(pools.map(|pool| format!("pool/{}/paused", name(pool))))
         .collect()
@@ -156,7 +203,12 @@ fn the_judge_sees_hops_and_pools() {
 #[test]
 fn the_plans_are_as_recorded() {
     crate::recorded::assert_plan("eus_update", &proof());
-    crate::recorded::assert_plan("eus_update_canary", &proof_with_settings());
+    let mut canary = proof_with_settings();
+    canary.input["terms"]["credentials"] = json!({});
+    canary.input["terms"]["deadlines"] = json!(true);
+    crate::recorded::assert_plan("eus_update_canary", &canary);
     crate::recorded::assert_plan("cluster_update", &cluster_update());
-    crate::recorded::assert_plan("cluster_update_rounds", &cluster_update_in_rounds());
+    let mut in_rounds = cluster_update_in_rounds();
+    in_rounds.input["terms"]["rounds"] = json!(true);
+    crate::recorded::assert_plan("cluster_update_rounds", &in_rounds);
 }

@@ -11,7 +11,7 @@ use windlass_activities::update::path::ResolvePath;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{
-    ActivityError, Event, Json, Record, Registry, RunId, Until, Update, Worker, WorkerHandle,
+    ActivityError, Event, Record, Registry, RunId, Until, Update, Worker, WorkerHandle,
     WorkerOptions,
 };
 use windlass_sim::hazards::{self, Hazard};
@@ -20,7 +20,7 @@ use windlass_sim::store::resources::{
     CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINECONFIGS, MACHINES, NODES, PODS,
 };
 use windlass_sim::{ClusterShape, Sim};
-use windlass_tests::{ConnectedCluster, Fixture};
+use windlass_tests::{ConnectedCluster, Fixture, ResolvedInput};
 
 /// How a hazard is detected.
 enum Detector {
@@ -289,8 +289,10 @@ async fn look<A: ClusterActivity>(
 }
 
 async fn start_update(connected: &ConnectedCluster, handle: &WorkerHandle, revision: u32) {
-    let input = Json::of(&json!({ "channel": "eus-4.18", "target": "4.18", "pause_days": 14 }))
-        .expect("an input");
+    let given = json!({ "channel": "eus-4.18", "target": "4.18", "pause_days": 14 });
+    let cluster = connected.cluster.clone();
+    let resolved = ResolvedInput::of_update(cluster, connected.clock.clone(), "eus-update", &given);
+    let input = resolved.await.expect("an input").json;
     let approvals = [
         "ack-hop-1",
         "ack-hop-2",

@@ -11,6 +11,7 @@ use windlass_tests::{Hooks, Proof, TestCluster, on_paused_time, proofs};
 use crate::update::etcd_backup::{
     assert_hosts_are_clean, gates, nights, notices, small, times_of, with_faults,
 };
+use crate::update::eus::{assert_no_extra_reboot, is_of_a_round};
 
 fn shape() -> ClusterShape {
     small().with_version("4.20.8")
@@ -208,13 +209,15 @@ fn with_backups() -> Proof {
                 async {
                     assert_nothing_left(cluster, "at the end");
                     assert_hosts_are_clean(cluster);
+                    assert_no_extra_reboot(cluster);
                     assert!(notices(cluster, "etcd backup").len() >= 2);
                 }
                 .boxed_local()
             },
             effect: |effect| {
                 let without_uid = effect.split("\"uid\"").next()?;
-                (!effect.contains("/pods")).then(|| without_uid.to_owned())
+                let may_repeat = effect.contains("/pods") || is_of_a_round(effect);
+                (!may_repeat).then(|| without_uid.to_owned())
             },
             ..Hooks::default()
         },

@@ -1,5 +1,5 @@
-//! An EUS-to-EUS update of a large cluster over four weekends, with all the usual faults. It stays
-//! within its windows, succeeds, and makes the same writes if killed at any journal boundary.
+//! An EUS-to-EUS update over three weekends, with all the usual faults. It stays within its
+//! windows, succeeds, and makes the same writes if killed at any journal boundary.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -11,10 +11,11 @@ use windlass_engine::{Event, Record};
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{DyingJournal, RunOutcome, TestCluster, on_paused_time};
+use windlass_tests::{DyingJournal, RunOutcome, TestCluster, assert_rule, on_paused_time};
 
-/// Half of Saturday night. A hop takes up to seven hours, ten rounds of nodes just over seven: one
-/// hop or one pool fits, never two.
+use super::eus::{assert_no_extra_reboot, is_of_a_round};
+
+/// Half of Saturday night. A hop takes up to seven hours, so two never fit.
 fn input() -> Value {
     json!({
         "channel": "eus-4.18",
@@ -30,8 +31,6 @@ fn input() -> Value {
                 "node": {"p50_seconds": 600, "p90_seconds": 43 * 60},
                 "source": ["told"],
             },
-            "credentials": {},
-            "deadlines": true,
         },
     })
 }
@@ -54,11 +53,11 @@ fn shape() -> ClusterShape {
         ..ClusterShape::default()
     };
     let shape = shape
-        .with_pools("worker=49,infra=10")
+        .with_pools("worker=8,infra=1")
         .expect("these pools can be");
-    let mut shape = shape.with_nodes("3+59").expect("these nodes can be");
+    let mut shape = shape.with_nodes("3+9").expect("these nodes can be");
     for pool in &mut shape.pools {
-        let limit = if pool.name == "worker" { "12%" } else { "1" };
+        let limit = if pool.name == "worker" { "50%" } else { "1" };
         limit.clone_into(&mut pool.max_unavailable);
     }
     shape
@@ -72,9 +71,8 @@ fn scenario() -> Scenario {
         after_minutes,
         ..When::default()
     };
-    // The worker pool's night, counted from the second hop's request, minus an hour for daylight
-    // saving time.
-    let workers = 21.0 * 24.0 * 60.0 - 60.0;
+    // The worker pool's turn, in minutes after the second hop's request.
+    let workers = 80.0;
     Scenario {
         name: "weekends".into(),
         world: vec![
@@ -104,7 +102,8 @@ fn scenario() -> Scenario {
 }
 
 fn test_cluster() -> TestCluster {
-    TestCluster::new("eus-update", shape(), scenario())
+    let monday = "2026-03-16T06:00:00Z".parse().expect("it is a time");
+    TestCluster::beginning_at(monday, "eus-update", shape(), scenario())
 }
 
 /// Acts as the operator: fixes what gates report and resumes the run.
@@ -150,7 +149,7 @@ async fn fix(cluster: &TestCluster) {
     }
 }
 
-/// The weekend on which each disruptive step started.
+/// The weekend on which each hop was requested.
 fn weekends(history: &[Record]) -> Vec<(String, String)> {
     let disruptive = |record: &Record| {
         let Event::ActivityScheduled {
@@ -166,8 +165,7 @@ fn weekends(history: &[Record]) -> Vec<(String, String)> {
             .unwrap_or_default()
             .trim()
             .to_owned();
-        let counts = activity == "request-update" || activity == "release-pool";
-        counts.then(|| (at.format("%Y-%m-%d").to_string(), what))
+        (activity == "request-update").then(|| (at.format("%Y-%m-%d").to_string(), what))
     };
     history.iter().filter_map(disruptive).collect()
 }
@@ -188,6 +186,7 @@ fn calm_run() -> &'static CalmRun {
             cluster.run(&input(), &approvals()).await;
             drive_to_end(&cluster).await;
             cluster.assert_completed();
+            assert_rule(&cluster, "without kills").await;
             let violations = baseline.check_update(&cluster.sim, &["4.17.11", "4.18.5"]);
             CalmRun {
                 started: weekends(&cluster.history()),
@@ -199,16 +198,14 @@ fn calm_run() -> &'static CalmRun {
 }
 
 #[test]
-fn completes_within_four_windows() {
+fn completes_within_its_windows() {
     let calm = calm_run();
-    // Clocks go forward in the night of 28 March: its window has seven hours, and the worker
-    // pool needs more.
+    // Clocks go forward in the night of 28 March: its window has seven hours, and a hop with its
+    // checks needs more.
     let expect = [
-        ("2026-03-07", "ask the cluster to update to 4.17.11"),
-        ("2026-03-07", "ask the cluster to update to 4.17.11"),
-        ("2026-03-14", "ask the cluster to update to 4.18.5"),
-        ("2026-03-21", "unpause pool infra"),
-        ("2026-04-04", "unpause pool worker"),
+        ("2026-03-21", "ask the cluster to update to 4.17.11"),
+        ("2026-03-21", "ask the cluster to update to 4.17.11"),
+        ("2026-04-04", "ask the cluster to update to 4.18.5"),
     ];
     let started: Vec<(&str, &str)> = calm
         .started
@@ -243,19 +240,22 @@ fn kills_at_every_journal_boundary_produce_the_same_writes() {
                 .expect("the worker runs");
             kills += 1;
         }
+        assert_no_extra_reboot(&cluster);
+        assert_rule(&cluster, "after the kills").await;
         (kills, cluster.effects())
     });
     assert!(kills > 50, "{kills} kills are not every boundary");
     assert_eq!(lasting(stormy), lasting(calm_run().effects.clone()));
 }
 
-/// Without the requests that were withdrawn. A kill restarts the wait for a refusal to pass.
+/// Without the rounds, and the requests that were withdrawn. A kill restarts the wait for a refusal
+/// to pass.
 fn lasting(writes: Vec<String>) -> Vec<String> {
     let mut lasting = Vec::new();
     for write in writes {
         if write.contains(r#""op":"remove","path":"/spec/desiredUpdate""#) {
             lasting.pop();
-        } else {
+        } else if !is_of_a_round(&write) {
             lasting.push(write);
         }
     }
@@ -263,4 +263,4 @@ fn lasting(writes: Vec<String>) -> Vec<String> {
 }
 
 /// Twice as many as the run has boundaries.
-const MAX_KILLS: usize = 400;
+const MAX_KILLS: usize = 800;

@@ -164,7 +164,6 @@ async fn waves_and_rounds_keep_to_the_pools_limit_over_several_nights() {
     let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
     let input = eus(json!({
         "windows": {"zone": "UTC", "slots": [{"days": days, "from": "01:00", "until": "02:00"}]},
-        "rounds": true,
         "estimates": {
             "hop": {"p50_seconds": 1800, "p90_seconds": 2400},
             "node": {"p50_seconds": 360, "p90_seconds": 720},
@@ -193,7 +192,7 @@ async fn waves_and_rounds_keep_to_the_pools_limit_over_several_nights() {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_is_down_at_the_close_calls_a_person_and_waits_for_the_next_window() {
     let slots = json!([{"days": ["mon", "wed"], "from": "00:00", "until": "24:00"}]);
-    let input = eus(json!({"windows": {"zone": "UTC", "slots": slots}, "rounds": true}));
+    let input = eus(json!({"windows": {"zone": "UTC", "slots": slots}}));
     let cluster = cluster(2, true);
     let sim = &cluster.sim;
     let crash = async {
@@ -388,7 +387,7 @@ async fn without_an_inventory_a_gate_shows_the_command_and_the_next_run_finishes
 #[tokio::test(start_paused = true)]
 async fn the_next_run_brings_back_a_node_that_was_left_down() {
     let slots = json!([{"days": ["mon", "tue", "wed"], "from": "00:00", "until": "24:00"}]);
-    let in_rounds = json!({"windows": {"zone": "UTC", "slots": slots}, "rounds": true});
+    let in_rounds = json!({"windows": {"zone": "UTC", "slots": slots}});
     for settings in [json!({}), in_rounds] {
         let input = eus(settings);
         let cluster = cluster(3, true);
@@ -453,7 +452,7 @@ async fn an_inventory_that_needs_sudo_on_this_machine_blocks_the_plan() {
 #[tokio::test(start_paused = true)]
 async fn a_pause_after_the_last_playbook_resumes_the_health_checks() {
     let cluster = cluster(2, false);
-    let input = eus(json!({"guards_cluster": true}));
+    let input = eus(json!({}));
     crate::allowed::pause_at(&cluster, &input, &gates(), "lift-guard").await;
     assert_eq!(playbooks(&cluster.sim), ["worker-0"]);
 }

@@ -68,6 +68,13 @@ pub fn operators_healthy(snapshot: &Snapshot) -> Verdict {
     })
 }
 
+/// Taints and cordons a node, as the autoscaler and the machine controller do.
+pub fn scale_down(node: &mut windlass_cluster::views::Node) {
+    let taint = json!({"key": "ToBeDeletedByClusterAutoscaler", "effect": "NoSchedule"});
+    node.spec.taints.push(view(taint));
+    node.spec.unschedulable = true;
+}
+
 pub fn noon() -> DateTime<Utc> {
     "2026-01-05T12:00:00Z".parse().unwrap()
 }

@@ -58,8 +58,8 @@ pub struct Evictions {
     pub held: Option<BlockedEvictions>,
     /// The pods that block the drain, as `namespace/name`.
     pub blockers: Vec<String>,
-    /// If all its pods are terminating: when the last of them would count as stuck.
-    pub stopping_until: Option<Timestamp>,
+    /// Until when the drain's age is no sign of trouble: pods leave, or all use their grace period.
+    pub moves_until: Option<Timestamp>,
     /// When a terminating pod, or one that its operator should move, would count as stuck.
     pub look_again_at: Option<Timestamp>,
 }
@@ -117,10 +117,12 @@ pub fn held_together(drains: &[(&NodeName, &BlockedEvictions, Timestamp)]) -> Op
     )
 }
 
-/// Finds the pods and PDBs blocking a drain that started at `since`.
+/// Finds the pods and PDBs blocking a drain that started at `since`. If it has moved since, a PDB
+/// that can yield counts only from then.
 pub fn evictions(
     node: &NodeName,
     since: Timestamp,
+    moved_at: Option<Timestamp>,
     pods: &[Pod],
     budgets: &[Budget],
     now: Timestamp,
@@ -130,9 +132,12 @@ pub fn evictions(
     let left: Vec<&Pod> = pods.iter().filter(here).collect();
     let ending = left.iter().filter_map(|pod| deadline(pod));
     let mut held = blocked(node, pods, budgets).held;
-    let lifted_by = since.plus(LIFTING);
-    let lifting = held.iter().any(|held| held.is_lifted).then_some(lifted_by);
-    held.retain(|held| !held.is_lifted || lifted_by <= now);
+    let stalls_at = moved_at.map(|at| at.plus(SLOW_DRAIN));
+    let yields_by = stalls_at.unwrap_or(since.plus(LIFTING));
+    let may_yield =
+        |held: &BlockedEvictions| held.is_lifted || moved_at.is_some() && !held.for_ever;
+    let lifting = held.iter().any(may_yield).then_some(yields_by);
+    held.retain(|held| !may_yield(held) || yields_by <= now);
     let late = left
         .iter()
         .filter(|pod| deadline(pod).is_some_and(|at| at <= now));
@@ -144,16 +149,22 @@ pub fn evictions(
     let is_stopping = late.is_empty() && ending.clone().count() == left.len();
     let stopping_until = ending.clone().max().filter(|_| is_stopping);
     let slow_at = stopping_until.map(|_| since.plus(SLOW_DRAIN));
-    let times = ending.chain(lifting).chain(slow_at);
+    let times = ending.chain(lifting).chain(slow_at).chain(stalls_at);
     let look_again_at = times.filter(|at| *at > now).min();
     let subject = || SubjectKind::Node.named(node);
     let causes = held
         .iter()
         .map(|held| held.reason(subject(), "does"))
         .chain(stuck(subject(), &late));
+    let is_lasting = !late.is_empty() || held.iter().any(|held| held.for_ever);
+    let blocked_since = if is_lasting {
+        since
+    } else {
+        moved_at.unwrap_or(since)
+    };
     let graded = |reason: Reason| {
         reason
-            .since(Some(since))
+            .since(Some(blocked_since))
             .graded(Concern::BlockedDrain(node.clone()))
     };
     let mut reasons: Vec<Reason> = causes.map(graded).collect();
@@ -174,7 +185,7 @@ pub fn evictions(
         reasons,
         held,
         blockers,
-        stopping_until,
+        moves_until: stopping_until.max(stalls_at),
         look_again_at,
     }
 }
@@ -283,6 +294,7 @@ mod tests {
         evictions(
             &NodeName::new("worker-0"),
             at(-minutes),
+            None,
             pods,
             budgets,
             at(0),

@@ -26,7 +26,7 @@ pub use diagnostics::{Diagnostics, merged};
 pub use evictions::{
     BlockedEvictions, DrainObstacle, Evictions, evictions, held_together, namespaces_left,
 };
-pub use nodes::{configuring, not_ready};
+pub use nodes::{configuring, is_scaled_down, not_ready};
 pub use nodes::{drains_blocked, nodes_healthy};
 pub use operators::{objections, operator_progress, operator_troubles};
 pub use pods::{pod_trouble, stays_unready, unschedulable};

@@ -35,6 +35,12 @@ pub(super) fn not_settled(node: &Node) -> Option<Reason> {
     if node.is_at_rest() {
         return None;
     }
+    if is_scaled_down(node) {
+        return Some(Reason::waiting(
+            subject(node),
+            "is being removed by the autoscaler",
+        ));
+    }
     // Everything else on a Windows node is managed by its own operator.
     if node.is_windows() {
         return not_ready(node);
@@ -47,12 +53,21 @@ pub(super) fn not_settled(node: &Node) -> Option<Reason> {
     })
 }
 
+/// Whether the cluster autoscaler is removing it. It is then cordoned, shut down and deleted.
+pub fn is_scaled_down(node: &Node) -> bool {
+    let mut taints = node.spec.taints.iter();
+    taints.any(|taint| taint.key == "ToBeDeletedByClusterAutoscaler")
+}
+
 /// How every report of a foreign cordon starts.
 pub(super) const CORDONED: &str = "is cordoned, and not by the update";
 
-/// Cordoned although the operator is neither draining it nor about to uncordon it.
+/// Cordoned although the operator is neither draining it nor about to uncordon it, and it stays.
 pub(super) fn has_foreign_cordon(node: &Node) -> bool {
-    node.spec.unschedulable && !node.is_drained_by_operator() && !node.has_pending_drain_request()
+    node.spec.unschedulable
+        && !node.is_drained_by_operator()
+        && !node.has_pending_drain_request()
+        && !is_scaled_down(node)
 }
 
 /// A foreign cordon as the reason why a wait can't end.
@@ -191,6 +206,10 @@ mod tests {
             &|node| node.status.conditions[0].status = Status::Unknown,
             "node worker-1 is not ready: kubelet is posting ready status (since 2026-03-01 \
              10:00:00Z)",
+        );
+        check(
+            &crate::testing::scale_down,
+            "node worker-1 is being removed by the autoscaler",
         );
         check(
             &|node| node.status.conditions.clear(),

@@ -3,14 +3,20 @@
 use std::time::Duration;
 
 use windlass_cluster::Snapshot;
-use windlass_cluster::views::{Conditions as _, Node, View as _};
+use windlass_cluster::views::{Condition, Conditions as _, Node, View as _};
 use windlass_engine::Timestamp;
 
 use crate::condition::recorded::{SubjectKind, Symptom, UPDATE};
-use crate::condition::{Concern, Reason, Severity};
+use crate::condition::{Concern, Reason, Severity, moves, pool_troubles};
 
 /// In a hop, pools are degraded for some seconds after their controller has restarted.
 const CONTROLLER_RESTART: Duration = Duration::from_secs(60);
+
+/// After a master's return, the next one starts, or both operators have noticed the end.
+const AFTER_A_MASTER: Duration = Duration::from_secs(10 * 60);
+
+/// The ClusterVersion's message, if no other operator fails.
+const ECHO: &str = "Cluster operator machine-config is degraded";
 
 pub(super) fn put_causes_first(reasons: &mut [Reason], snapshot: &Snapshot) {
     let version = snapshot.version();
@@ -23,6 +29,12 @@ pub(super) fn put_causes_first(reasons: &mut [Reason], snapshot: &Snapshot) {
         {
             reason.concern = Concern::Waiting;
         }
+        if reason.concern == Concern::Broken
+            && is_timeout_of_masters(reason, snapshot)
+            && masters_advance(snapshot)
+        {
+            reason.concern = Concern::Slow;
+        }
         if reason.since.is_none() {
             reason.since = failing_since(reason, snapshot);
         }
@@ -31,6 +43,33 @@ pub(super) fn put_causes_first(reasons: &mut [Reason], snapshot: &Snapshot) {
         let severity = Severity::of(&reason.concern);
         (severity, Rank::of(reason, snapshot), reason.concern.clone())
     });
+}
+
+/// The machine-config operator allows ten minutes for each master, and then reports a failure.
+fn is_timeout_of_masters(reason: &Reason, snapshot: &Snapshot) -> bool {
+    let is_its_own = SubjectKind::Operator.name_in(&reason.subject) == Some("machine-config")
+        && Symptom::Degraded.is_in(&reason.what);
+    let operator = snapshot.operators.get("machine-config");
+    let degraded = operator.and_then(|it| it.holds("Degraded"));
+    // The echo outlasts its cause.
+    (is_its_own || reason.what.ends_with(ECHO))
+        && degraded.is_none_or(|it| it.reason == "RequiredPoolsFailed")
+}
+
+/// Whether a master is under way, or has just come back. One that hangs has its own alarm.
+fn masters_advance(snapshot: &Snapshot) -> bool {
+    let is_active = |node: &Node| {
+        let back = node.holds("Ready").and_then(Condition::since);
+        moves(node) || back.is_some_and(|at| snapshot.now.since(at) < AFTER_A_MASTER)
+    };
+    snapshot
+        .pools
+        .values()
+        .all(|pool| pool_troubles(pool).is_empty())
+        && snapshot.required_pools().all(|pool| !pool.spec.paused)
+        && snapshot
+            .required_pools()
+            .any(|pool| snapshot.nodes_of(pool).any(is_active))
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -87,7 +126,7 @@ fn node_of<'a>(reason: &Reason, snapshot: &'a Snapshot) -> Option<&'a Node> {
 #[cfg(test)]
 mod tests {
     use windlass_cluster::NodeName;
-    use windlass_cluster::testing::fixtures::{at, condition, healthy, node, pool};
+    use windlass_cluster::testing::fixtures::{at, condition, healthy, node, operator, pool};
     use windlass_cluster::views::Status;
 
     use super::*;
@@ -131,5 +170,47 @@ mod tests {
                 ("node worker-0", None),
             ]
         );
+    }
+
+    /// upstream: required-pools-time-out
+    #[test]
+    fn a_timeout_of_masters_is_slow_only_while_they_advance() {
+        use Concern::{Broken, Slow};
+        const TIMEOUT: &str = "RequiredPoolsFailed";
+        for (cause, state, back_at, is_pool_degraded, expect) in [
+            (TIMEOUT, "Working", -120, false, Slow),
+            (TIMEOUT, "Done", -9, false, Slow),
+            (TIMEOUT, "Done", -10, false, Broken),
+            (TIMEOUT, "Working", -120, true, Broken),
+            ("MachineConfigDaemonFailed", "Working", -120, false, Broken),
+        ] {
+            let mut snapshot = healthy();
+            operator(&mut snapshot, "machine-config", |it| {
+                it.status.conditions[2].status = Status::True;
+                it.status.conditions[2].reason = cause.to_owned();
+            });
+            node(&mut snapshot, "master-1", |it| {
+                it.status.conditions[0].last_transition_time = Some(at(back_at).to_datetime());
+                let key = "machineconfiguration.openshift.io/state".to_owned();
+                it.metadata
+                    .annotations
+                    .get_or_insert_default()
+                    .insert(key, state.to_owned());
+            });
+            if is_pool_degraded {
+                pool(&mut snapshot, "worker", |it| {
+                    it.status.conditions = vec![condition("NodeDegraded", Status::True, "")];
+                });
+            }
+            let grade = |subject: &str, what: &str| {
+                let mut reasons = [Reason::waiting(subject, what).graded(Broken)];
+                put_causes_first(&mut reasons, &snapshot);
+                reasons[0].concern.clone()
+            };
+            assert_eq!(grade("operator machine-config", "is degraded"), expect);
+            assert_eq!(grade(UPDATE, &format!("is failing: {ECHO}")), expect);
+            let both = "is failing: Cluster operators etcd, machine-config are degraded";
+            assert_eq!(grade(UPDATE, both), Broken);
+        }
     }
 }

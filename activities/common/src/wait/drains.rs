@@ -7,9 +7,10 @@ use windlass_cluster::views::{Budget, Pod};
 use windlass_cluster::{CallError, Cluster, NodeName, Query, Snapshot};
 use windlass_engine::Timestamp;
 
+use super::motion::{drain_moves, inspect_drain};
 use crate::condition::recorded::SubjectKind;
 use crate::condition::{
-    BlockedEvictions, Concern, Evictions, Reason, evictions, held_together, namespaces_left,
+    BlockedEvictions, Concern, Evictions, Reason, held_together, namespaces_left,
 };
 
 /// Delay before the first inspection: most pods terminate within 30 seconds.
@@ -34,7 +35,7 @@ struct DrainObservation {
     found: Vec<Reason>,
     held: Option<BlockedEvictions>,
     blockers: Vec<String>,
-    stopping_until: Option<Timestamp>,
+    moves_until: Option<Timestamp>,
 }
 
 impl DrainObservation {
@@ -46,7 +47,7 @@ impl DrainObservation {
             found: Vec::new(),
             held: None,
             blockers: Vec::new(),
-            stopping_until: None,
+            moves_until: None,
         }
     }
 
@@ -61,7 +62,7 @@ impl DrainObservation {
         (self.found, self.held) = (found.reasons, found.held);
         self.blockers = found.blockers;
         // The drain's controller takes some minutes to notice that the last pod is gone.
-        self.stopping_until = found.stopping_until.or(self.stopping_until);
+        self.moves_until = found.moves_until.or(self.moves_until);
     }
 }
 
@@ -81,7 +82,7 @@ impl DrainTracker {
             };
             match read(cluster, &node).await {
                 Ok((pods, budgets)) => {
-                    look.note(evictions(&node, look.since, &pods, &budgets, now), now);
+                    look.note(inspect_drain(&node, look.since, &pods, &budgets, now), now);
                 }
                 Err(error) => {
                     // Keep waiting; the next check may succeed.
@@ -110,13 +111,14 @@ impl DrainTracker {
         self.looks.get(node).map_or(&[], |look| &look.blockers)
     }
 
-    /// Whether it calls a drain blocked only for its age, while its pods use their grace period.
+    /// Whether it calls a drain blocked only for its age, while its pods leave or stop.
     pub(super) fn is_false_alarm(&self, reason: &Reason, now: Timestamp) -> bool {
         let Concern::BlockedDrain(node) = &reason.concern else {
             return false;
         };
         self.looks.get(node).is_some_and(|look| {
-            look.blockers.is_empty() && look.stopping_until.is_some_and(|until| now < until)
+            look.blockers.is_empty()
+                && (look.moves_until.is_some_and(|until| now < until) || drain_moves(node, now))
         })
     }
 
@@ -197,7 +199,7 @@ pub async fn blocked_now(
     for (node, since) in draining_since {
         let node = NodeName::new(node);
         let (pods, budgets) = read(cluster, &node).await?;
-        let reasons = evictions(&node, *since, &pods, &budgets, now).reasons;
+        let reasons = inspect_drain(&node, *since, &pods, &budgets, now).reasons;
         if reasons
             .iter()
             .any(|it| matches!(it.concern, Concern::BlockedDrain(_)))
@@ -287,7 +289,7 @@ mod tests {
             let now = at(minute);
             let mut look = DrainObservation::new(at(0), now);
             let pods = std::slice::from_ref(&pod);
-            look.note(evictions(&node, at(0), pods, &[], now), now);
+            look.note(inspect_drain(&node, at(0), pods, &[], now), now);
             assert!(look.found[0].what.starts_with(what), "{}", look.found[0]);
             let looks = [(node.clone(), look)].into();
             let drains = DrainTracker { looks };

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use windlass_cluster::views::{Conditions as _, Machine, Node, Status, View as _};
+use windlass_cluster::views::{Conditions as _, Machine, Node, Status, View as _, timestamp};
 use windlass_cluster::{CallError, Cluster, Query, Snapshot};
 use windlass_engine::Timestamp;
 
 use crate::condition::recorded::SubjectKind;
-use crate::condition::{Concern, Reason, not_ready};
+use crate::condition::{Concern, Reason, is_scaled_down, not_ready};
 
 const NAMESPACE: &str = "openshift-machine-api";
 /// Names the machine of a node.
@@ -17,6 +17,8 @@ const MACHINE: &str = "machine.openshift.io/machine";
 const PAUSE: Duration = Duration::from_secs(45);
 /// Up to this many are fetched by name: a large cluster has hundreds, but few are down at once.
 const FEW: usize = 3;
+/// A node that outlives its machine's deletion for this long does not drain, or does not stop.
+const REMOVAL_LIMIT: Duration = Duration::from_secs(30 * 60);
 
 /// Machine state carried between checks.
 #[derive(Default)]
@@ -27,6 +29,8 @@ pub(super) struct MachineTracker {
     found: Vec<Reason>,
     /// The machines reported in `found`.
     deleted: BTreeSet<String>,
+    /// The nodes of those whose removal is routine.
+    leaving: BTreeSet<String>,
 }
 
 impl MachineTracker {
@@ -48,6 +52,11 @@ impl MachineTracker {
                 let off = switched_off(&machines, snapshot);
                 machines.retain(|machine| machine.metadata.deletion_timestamp.is_some());
                 self.found = [deleted(&machines, snapshot), off].concat();
+                self.leaving = machines
+                    .iter()
+                    .filter(|machine| is_routine(machine, snapshot))
+                    .filter_map(|machine| Some(node_of(machine, snapshot)?.name().to_owned()))
+                    .collect();
                 self.deleted = machines
                     .iter()
                     .map(|machine| machine.name().to_owned())
@@ -64,6 +73,17 @@ impl MachineTracker {
             Err(_) => {}
         }
         self.found.clone()
+    }
+
+    /// No one needs to uncordon or repair a node that is being removed.
+    pub(super) fn regrade(&self, reasons: &mut [Reason]) {
+        for reason in reasons {
+            let node = SubjectKind::Node.name_in(&reason.subject);
+            if reason.concern == Concern::Broken && node.is_some_and(|it| self.leaving.contains(it))
+            {
+                reason.concern = Concern::Odd;
+            }
+        }
     }
 
     /// Time until the next check, if one is needed.
@@ -134,30 +154,46 @@ fn switched_off(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
     away(snapshot).into_iter().filter_map(describe).collect()
 }
 
+fn node_of<'a>(machine: &Machine, snapshot: &'a Snapshot) -> Option<&'a Node> {
+    let mut nodes = snapshot.nodes.values();
+    nodes
+        .find(|node| machine_of(node) == Some(machine.name()))
+        .map(AsRef::as_ref)
+}
+
+fn deleted_at(machine: &Machine) -> Option<Timestamp> {
+    machine.metadata.deletion_timestamp.as_ref().map(timestamp)
+}
+
+/// Autoscalers and health checks remove workers all day.
+fn is_routine(machine: &Machine, snapshot: &Snapshot) -> bool {
+    let is_recent = deleted_at(machine).is_some_and(|at| snapshot.now.since(at) < REMOVAL_LIMIT);
+    node_of(machine, snapshot).is_none_or(|node| is_recent && !node.is_control_plane())
+}
+
 fn deleted(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
     let describe = |machine: &Machine| {
-        let since =
-            windlass_cluster::views::timestamp(machine.metadata.deletion_timestamp.as_ref()?);
-        let full_name = format!("{NAMESPACE}/{}", machine.name());
-        let node = snapshot
-            .nodes
-            .values()
-            .find(|node| node.annotation(MACHINE) == Some(full_name.as_str()));
-        let node = node.map_or_else(
-            || "no known node".to_owned(),
-            |node| SubjectKind::Node.named(node.name()),
-        );
-        let what = format!(
-            "is being deleted ({node}); the usual cause is a machine health check that is not \
-             paused: `oc -n {NAMESPACE} get machinehealthchecks`"
-        );
-        Some(
-            Reason::waiting(SubjectKind::Machine.named(machine.name()), what)
-                .since(Some(since))
-                .graded(Concern::Broken),
-        )
+        let what = match node_of(machine, snapshot) {
+            None => "is being deleted (no known node)".to_owned(),
+            Some(node) if is_scaled_down(node) => {
+                format!("is being deleted (node {}) by the autoscaler", node.name())
+            }
+            Some(node) => format!(
+                "is being deleted (node {}); the usual cause is a machine health check that is \
+                 not paused: `oc -n {NAMESPACE} get machinehealthchecks`",
+                node.name()
+            ),
+        };
+        let concern = if is_routine(machine, snapshot) {
+            Concern::Odd
+        } else {
+            Concern::Broken
+        };
+        Reason::waiting(SubjectKind::Machine.named(machine.name()), what)
+            .since(deleted_at(machine))
+            .graded(concern)
     };
-    machines.iter().filter_map(describe).collect()
+    machines.iter().map(describe).collect()
 }
 
 #[cfg(test)]
@@ -202,7 +238,7 @@ mod tests {
             .iter()
             .map(ToString::to_string)
             .collect();
-        let expect = "!! machine m-0 is being deleted (node worker-0); the usual cause is a \
+        let expect = "note: machine m-0 is being deleted (node worker-0); the usual cause is a \
              machine health check that is not paused: `oc -n openshift-machine-api get \
              machinehealthchecks` (since 2026-03-01 11:58:00Z)";
         assert_eq!(lines, [expect]);
@@ -269,5 +305,30 @@ mod tests {
              namespace openshift-machine-api; ask for it, then retry",
         ])
         .await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_removal_that_hangs_or_takes_a_master_is_a_problem() {
+        let server = FakeApiServer::healthy();
+        server.put(&machine("m-0", true));
+        let cluster = server.cluster().await;
+        for (role, minute, expect) in [
+            ("worker", 27, Concern::Odd),
+            ("worker", 28, Concern::Broken),
+            ("master", 0, Concern::Broken),
+        ] {
+            let mut snapshot = away();
+            snapshot.now = at(minute);
+            node(&mut snapshot, "worker-0", |node| {
+                let label = format!("node-role.kubernetes.io/{role}");
+                node.metadata.labels = Some([(label, String::new())].into());
+            });
+            let mut machines = MachineTracker::default();
+            assert_eq!(machines.look(&cluster, &snapshot).await[0].concern, expect);
+            let mut lost = ["node worker-0", "node worker-1"]
+                .map(|node| Reason::waiting(node, "has not come back").graded(Concern::Broken));
+            machines.regrade(&mut lost);
+            assert_eq!(lost.map(|it| it.concern), [expect, Concern::Broken]);
+        }
     }
 }

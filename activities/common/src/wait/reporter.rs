@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use windlass_cluster::{Cluster, Snapshot};
+use windlass_cluster::{Cluster, NodeName, Snapshot};
 use windlass_engine::{ActivityContext, Timestamp};
 
 use super::causes::put_causes_first;
 use super::drains::DrainTracker;
 use super::machines::MachineTracker;
+use super::motion::drain_moves;
 use super::neighbours::NeighbourTracker;
 use super::unblocking::regrade;
 use crate::condition::recorded::delay;
@@ -133,6 +134,15 @@ impl<'a> Reporter<'a> {
 
     /// Compares a snapshot with earlier ones. Must see every snapshot, or changes are missed.
     pub(super) fn compare(&mut self, snapshot: &Snapshot) -> Vec<Reason> {
+        for name in snapshot.draining_since.keys() {
+            let is_master = snapshot
+                .nodes
+                .get(name)
+                .is_some_and(|it| it.is_control_plane());
+            if is_master && drain_moves(&NodeName::new(name), snapshot.now) {
+                self.diagnostics.note_progress();
+            }
+        }
         self.diagnostics.look(snapshot)
     }
 
@@ -154,6 +164,7 @@ impl<'a> Reporter<'a> {
         noticed.splice(..0, causes.iter().cloned());
         let mut each = merged(verdict.reasons(), noticed);
         each.retain(|reason| !self.drains.is_false_alarm(reason, snapshot.now));
+        self.machines.regrade(&mut each);
         put_causes_first(&mut each, snapshot);
         record_holds(&each, snapshot.now);
         regrade(&mut each, &self.drains, self.cx.now());

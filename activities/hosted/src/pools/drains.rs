@@ -13,6 +13,7 @@ use windlass_common::condition::{Concern, Reason, pod_trouble, unschedulable};
 use windlass_common::drain::{BlockCause, Blocker, PredictedDrain, blocked};
 use windlass_common::rbac::Permission;
 use windlass_common::text::list;
+use windlass_common::wait::{drain_moves, inspect_drain};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 use windlass_openshift::preflight::drains::predict_every_node;
 use windlass_openshift::preflight::{Facts, OptionalRead};
@@ -59,7 +60,11 @@ pub(crate) async fn explain_drain(
         }
     };
     let drain = blocked(&name, &pods, &budgets);
-    let is_late = since.is_some_and(|since| now.since(since) > USUAL_DRAIN);
+    let mut is_late = false;
+    if let Some(since) = since {
+        inspect_drain(&name, since, &pods, &budgets, now);
+        is_late = now.since(since) > USUAL_DRAIN && !drain_moves(&name, now);
+    }
     let holds = |budget: &&Budget| {
         let full_name = format!("{}/{}", budget.namespace_name(), budget.name());
         (drain.held.iter()).any(|one| one.budgets.contains(&full_name))

@@ -278,7 +278,9 @@ impl NodeLedger {
             return None;
         }
         let is_reboot_planned = self.opened == Opened::Reboots;
-        let cordoned = (now.is_cordoned && !before.is_cordoned).then_some(Deed::Cordoned);
+        // The drain of a node that is down interrupts nothing.
+        let cordoned =
+            (now.is_cordoned && !before.is_cordoned && !now.is_down).then_some(Deed::Cordoned);
         if now.config == before.config {
             let has_booted = before.boot.is_some() && now.boot.is_some() && now.boot != before.boot;
             return if has_booted && !is_reboot_planned {
@@ -341,6 +343,7 @@ mod tests {
             config: config.to_owned(),
             boot: (!boot.is_empty()).then(|| boot.to_owned()),
             is_cordoned: false,
+            is_down: false,
             uid: Some("first".to_owned()),
             pool: Some("worker".into()),
             unsettled: boot.is_empty().then(|| Unsettled {
@@ -590,5 +593,20 @@ mod tests {
             serde_json::json!(ledger.unasked(&survey("new"))),
             serde_json::json!({"what": what, "marks": {"a": {"config": "new", "boot": "1"}}})
         );
+    }
+
+    #[test]
+    fn the_cordon_of_a_node_that_is_scaled_down_or_dead_is_not_news() {
+        let mut ledger = NodeLedger::default();
+        ledger.start_from(NodeSurvey::of(&healthy()).unwrap());
+        let is_news = |change: fn(&mut Node)| {
+            let mut now = healthy();
+            node(&mut now, "worker-0", |it| it.spec.unschedulable = true);
+            node(&mut now, "worker-0", change);
+            ledger.unasked(&NodeSurvey::of(&now).unwrap()).is_some()
+        };
+        assert!(is_news(|_| {}));
+        assert!(!is_news(windlass_common::testing::scale_down));
+        assert!(!is_news(|it| it.status.conditions.clear()));
     }
 }

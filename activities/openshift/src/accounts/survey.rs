@@ -6,7 +6,7 @@ use std::ops::Not;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{MachineConfigPool, Node, View as _};
 use windlass_cluster::{Cluster, FIELD_MANAGER, NodeName, PoolName, Query, Snapshot, membership};
-use windlass_common::condition::moves;
+use windlass_common::condition::{is_scaled_down, moves, not_ready};
 use windlass_common::undone;
 use windlass_engine::ActivityError;
 
@@ -41,9 +41,12 @@ pub(super) struct NodeMark {
     /// `None` while its update may still reboot it, and for a RHEL node, whose playbook does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) boot: Option<String>,
-    /// By another actor than its update or a run.
+    /// By another actor than its update, a run or an autoscaler.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) is_cordoned: bool,
+    /// Cordoned and not ready, as when a health check replaces it.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(super) is_down: bool,
     /// The marks of release 0.3 lack this, and the fields below.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) uid: Option<String>,
@@ -182,6 +185,10 @@ impl NodeMark {
 
     pub(super) fn of(node: &Node) -> Self {
         let should_rest = !moves(node) && !is_rhel(node);
+        let is_cordoned = should_rest
+            && node.spec.unschedulable
+            && !is_cordoned_by_us(node)
+            && !is_scaled_down(node);
         let boot = &node.status.node_info.boot_id;
         let phase = if !moves(node) {
             UpdatePhase::Idle
@@ -193,7 +200,8 @@ impl NodeMark {
         Self {
             config: content_of(node.desired_config()).to_owned(),
             boot: (should_rest && !boot.is_empty()).then(|| shortened(boot).to_owned()),
-            is_cordoned: should_rest && node.spec.unschedulable && !is_cordoned_by_us(node),
+            is_cordoned,
+            is_down: is_cordoned && not_ready(node).is_some(),
             uid: Some(shortened(node.uid_text()).to_owned()),
             pool: pool_of(node.desired_config()),
             unsettled: (!should_rest).then(|| Unsettled {

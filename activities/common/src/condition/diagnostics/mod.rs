@@ -25,6 +25,11 @@ pub struct Diagnostics {
 }
 
 impl Diagnostics {
+    /// The update has made progress that no snapshot shows.
+    pub fn note_progress(&mut self) {
+        self.progress = UpdateProgress::default();
+    }
+
     /// Compares a snapshot with earlier ones and returns notable findings.
     pub fn look(&mut self, snapshot: &Snapshot) -> Vec<Reason> {
         let mut found = self.nodes.look(snapshot);

@@ -9,7 +9,7 @@ use windlass_engine::Timestamp;
 
 use crate::condition::nodes::{CORDONED, configuring, has_foreign_cordon, not_ready, subject};
 use crate::condition::recorded::{SubjectKind, Symptom};
-use crate::condition::{Concern, Reason};
+use crate::condition::{Concern, Reason, is_scaled_down, moves};
 use crate::seen::{Differences, SeenObjects};
 
 /// The boot timeout, as a multiple of the slowest observed boot.
@@ -20,6 +20,9 @@ const SHORTEST: Duration = Duration::from_secs(10 * 60);
 const LONGEST: Duration = Duration::from_secs(60 * 60);
 /// Used until a boot is observed: a bare-metal node returns within 18 minutes.
 const UNKNOWN: Duration = Duration::from_secs(20 * 60);
+/// Nine of ten large servers are back by then. Until then, a control-plane node's update, or a new
+/// node's first start, is only slow.
+const SLOW_BOOT: Duration = Duration::from_secs(30 * 60);
 
 /// How long a removed node is reported. By then it was replaced or removed on purpose.
 const REMEMBERED: Duration = Duration::from_secs(30 * 60);
@@ -38,6 +41,7 @@ pub(super) struct NodeDiagnostics {
 
 #[derive(Debug, Default)]
 struct NodeHistory {
+    is_control_plane: bool,
     boot_id: String,
     boots: u32,
     away_since: Option<Timestamp>,
@@ -74,11 +78,10 @@ impl NodeDiagnostics {
             .iter()
             .filter(|(_, memory)| memory.gone_since.is_some());
         found.extend(gone.map(|(name, memory)| {
-            let what =
-                "has left the cluster: its Node object is gone; find out who deleted its machine";
-            Reason::waiting(SubjectKind::Node.named(name), what)
+            let subject = SubjectKind::Node.named(name);
+            memory
+                .departure(subject, "has left the cluster")
                 .since(memory.gone_since)
-                .graded(Concern::Broken)
         }));
         found
     }
@@ -100,7 +103,11 @@ impl NodeDiagnostics {
             self.slowest_boot = self.slowest_boot.max(boot);
         }
         for node in gone {
-            self.remember(&node).gone_since.get_or_insert(now);
+            if is_scaled_down(&node) {
+                self.known.remove(node.name());
+            } else {
+                self.remember(&node).gone_since.get_or_insert(now);
+            }
         }
     }
 
@@ -109,6 +116,7 @@ impl NodeDiagnostics {
         self.known
             .entry(node.name().to_owned())
             .or_insert_with(|| NodeHistory {
+                is_control_plane: node.is_control_plane(),
                 boot_id: node.status.node_info.boot_id.clone(),
                 ..NodeHistory::default()
             })
@@ -123,18 +131,26 @@ impl NodeDiagnostics {
         let Some(memory) = self.known.get(node.name()) else {
             return Vec::new();
         };
+        let limit = if is_scaled_down(node) { LONGEST } else { limit };
         let lost = memory
             .away_since
             .filter(|since| now.since(*since) >= limit && not_ready(node).is_some());
         let lost = lost.map(|since| {
+            let may_be_slow = node.is_joining() || node.is_control_plane() && moves(node);
+            let concern = if may_be_slow && now.since(since) < SLOW_BOOT {
+                Concern::Slow
+            } else {
+                Concern::Broken
+            };
             Reason::waiting(subject(node), self.lost(node))
                 .since(Some(since))
-                .graded(Concern::Broken)
+                .graded(concern)
         });
-        let leaving = node.metadata.deletion_timestamp.is_some().then(|| {
-            let what = "is being deleted; find out what is deleting its machine, and pause that";
-            Reason::waiting(subject(node), what).graded(Concern::Broken)
-        });
+        let leaving = node
+            .metadata
+            .deletion_timestamp
+            .is_some()
+            .then(|| memory.departure(subject(node), "is being deleted"));
         let broken = configuring(node).filter(|reason| reason.concern == Concern::Broken);
         [
             lost,
@@ -170,6 +186,15 @@ impl NodeDiagnostics {
 }
 
 impl NodeHistory {
+    /// Workers come and go, and one that has gone holds nothing up.
+    fn departure(&self, subject: String, what: &str) -> Reason {
+        if self.is_control_plane {
+            let what = format!("{what}; find out who deleted its machine");
+            return Reason::waiting(subject, what).graded(Concern::Broken);
+        }
+        Reason::waiting(subject, what).graded(Concern::Odd)
+    }
+
     /// Records the node's state; returns the boot duration if a boot just finished.
     fn note(&mut self, node: &Node, now: Timestamp) -> Option<Duration> {
         let boot_id = &node.status.node_info.boot_id;
@@ -368,8 +393,7 @@ mod tests {
         let leaves = |snapshot: &mut Snapshot| {
             drop(std::sync::Arc::make_mut(&mut snapshot.nodes).remove("worker-1"));
         };
-        let gone = "!! node worker-1 has left the cluster: its Node object is gone; find out who \
-             deleted its machine (since 2026-03-01 12:01:00Z)";
+        let gone = "note: node worker-1 has left the cluster (since 2026-03-01 12:01:00Z)";
         assert_eq!(problems(&[(0, &|_| {}), (1, &leaves)]), [gone]);
         assert_eq!(
             problems(&[(0, &|_| {}), (1, &leaves), (30, &|_| {})]),
@@ -388,14 +412,47 @@ mod tests {
             problems(&[(0, &failing)]),
             ["!! node worker-0 cannot apply its configuration: unexpected on-disk state"]
         );
-        let deleted = on("worker-0", |node| {
+        let deleted = on("master-0", |node| {
             node.metadata.deletion_timestamp =
                 Some(serde_json::from_value(serde_json::json!("2026-03-01T12:00:00Z")).unwrap());
         });
         let problems = problems(&[(0, &deleted)]);
         assert!(
-            problems[0].starts_with("!! node worker-0 is being deleted;"),
+            problems[0].starts_with("!! node master-0 is being deleted;"),
             "{problems:?}"
         );
+    }
+
+    /// upstream: scale-down-taint
+    #[test]
+    fn a_scale_down_is_no_news_unless_it_hangs() {
+        let cordoned = on("worker-0", crate::testing::scale_down);
+        let off = on("worker-0", ready(1, Status::Unknown));
+        let gone = |snapshot: &mut Snapshot| {
+            std::sync::Arc::make_mut(&mut snapshot.nodes).remove("worker-0");
+        };
+        let story: [Picture<'_>; 3] = [(0, &cordoned), (25, &off), (26, &gone)];
+        for length in 1..=story.len() {
+            assert_eq!(problems(&story[..length]), [""; 0]);
+        }
+        assert!(problems(&[(0, &cordoned), (61, &off)])[0].starts_with("!! "));
+    }
+
+    #[test]
+    fn an_updating_master_and_a_new_node_are_slow_before_they_are_lost() {
+        for (name, key, value, minute, mark) in [
+            ("master-0", "state", "Working", 29, "slow: "),
+            ("master-0", "state", "Working", 30, "!! "),
+            ("master-0", "state", "Done", 20, "!! "),
+            ("worker-0", "currentConfig", "", 29, "slow: "),
+            ("worker-0", "currentConfig", "", 30, "!! "),
+        ] {
+            let away = on(name, move |node| {
+                ready(0, Status::Unknown)(node);
+                annotate(node, key, value);
+            });
+            let found = problems(&[(minute, &away)]);
+            assert!(found[0].starts_with(mark), "{found:?}");
+        }
     }
 }

@@ -1,0 +1,152 @@
+//! Tells a slow drain from a blocked one. The cluster keeps no record of the pods that have left, so
+//! the run's memory does: a drain may outlast several waits.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use windlass_cluster::NodeName;
+use windlass_cluster::views::{Budget, Pod};
+use windlass_engine::{Observer, Timestamp};
+
+use crate::condition::{Evictions, evictions};
+use crate::drain::{blocked, full_name};
+
+/// Finds what blocks a drain that started at `since`, given how it has moved. `pods` are the node's.
+pub fn inspect_drain(
+    node: &NodeName,
+    since: Timestamp,
+    pods: &[Pod],
+    budgets: &[Budget],
+    now: Timestamp,
+) -> Evictions {
+    with_motion(node, |motion| {
+        motion.inspect(node, since, pods, budgets, now)
+    })
+}
+
+/// Whether the last inspection found the node's pods leaving, and nothing that blocks the rest.
+pub fn drain_moves(node: &NodeName, now: Timestamp) -> bool {
+    with_motion(node, |motion| motion.moves(now))
+}
+
+fn with_motion<T>(node: &NodeName, work: impl FnOnce(&mut DrainMotion) -> T) -> T {
+    let Some(observer) = Observer::current() else {
+        return work(&mut DrainMotion::default());
+    };
+    observer.with_memory(|all: &mut BTreeMap<NodeName, DrainMotion>| {
+        work(all.entry(node.clone()).or_default())
+    })
+}
+
+#[derive(Default)]
+struct DrainMotion {
+    since: Option<Timestamp>,
+    /// How many pods were still to be evicted.
+    left: usize,
+    /// Those of them that a PDB has held at some time.
+    held: BTreeSet<String>,
+    moved_at: Option<Timestamp>,
+    moves_until: Option<Timestamp>,
+}
+
+impl DrainMotion {
+    fn inspect(
+        &mut self,
+        node: &NodeName,
+        since: Timestamp,
+        pods: &[Pod],
+        budgets: &[Budget],
+        now: Timestamp,
+    ) -> Evictions {
+        if self.since != Some(since) {
+            *self = Self {
+                since: Some(since),
+                ..Self::default()
+            };
+        }
+        let left = pods.iter().filter(|pod| pod.must_be_evicted());
+        let left: BTreeSet<String> = left.map(full_name).collect();
+        let holds = blocked(node, pods, budgets).held;
+        self.held.extend(holds.into_iter().flat_map(|it| it.pods));
+        // Free pods also leave a drain that is blocked.
+        if !self.held.is_subset(&left) || self.held.is_empty() && left.len() < self.left {
+            self.moved_at = Some(now);
+        }
+        self.held.retain(|pod| left.contains(pod));
+        self.left = left.len();
+        let found = evictions(node, since, self.moved_at, pods, budgets, now);
+        self.moves_until = if found.blockers.is_empty() {
+            found.moves_until
+        } else {
+            None
+        };
+        found
+    }
+
+    fn moves(&self, now: Timestamp) -> bool {
+        self.moves_until.is_some_and(|until| now < until)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use windlass_cluster::testing::fixtures::at;
+
+    use super::*;
+    use crate::testing::view;
+
+    /// Its first letter is its application.
+    fn pod(name: &str) -> Pod {
+        view(json!({
+            "metadata": {"name": name, "namespace": "shop", "labels": {"app": name.get(..1)}},
+            "spec": {"nodeName": "worker-0"},
+            "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
+        }))
+    }
+
+    fn budget(app: &str, owner: &str, expected: u32) -> Budget {
+        let owners = json!([{"apiVersion": owner, "kind": "Owner", "name": app, "uid": "u"}]);
+        view(json!({
+            "metadata": {"name": app, "namespace": "shop", "ownerReferences": owners},
+            "spec": {"minAvailable": 3, "selector": {"matchLabels": {"app": app}}},
+            "status": {"currentHealthy": 3, "desiredHealthy": 3, "expectedPods": expected},
+        }))
+    }
+
+    /// `v` is a VM, `r` waits for a replica, `s` has a strict PDB, and `f` has none.
+    #[test]
+    fn a_drain_counts_from_the_last_held_pod_that_left() {
+        let budgets = [
+            budget("v", "kubevirt.io/v1", 3),
+            budget("r", "v1", 4),
+            budget("s", "v1", 3),
+        ];
+        for (before, after, minute, blocked_since) in [
+            ("v1 v2", "v2", 29, None),
+            ("v1 v2", "v2", 30, Some(20)),
+            ("v1 v2", "v1 v2", 21, Some(0)),
+            ("r1 r2", "r2", 29, None),
+            ("r1 r2", "r2", 30, Some(20)),
+            ("f1 f2", "f2", 29, None),
+            ("s1", "", 29, None),
+            ("f1 r1", "r1", 21, Some(0)),
+            ("s1 v1 v2", "s1 v2", 21, Some(0)),
+        ] {
+            let mut motion = DrainMotion::default();
+            let mut inspect = |names: &str, minute| {
+                let pods: Vec<Pod> = names.split_whitespace().map(pod).collect();
+                motion.inspect(&"worker-0".into(), at(0), &pods, &budgets, at(minute))
+            };
+            inspect(before, 1);
+            inspect(after, 20);
+            let found = inspect(after, minute);
+            let since = found.blockers.first().and_then(|_| found.reasons[0].since);
+            assert_eq!(since, blocked_since.map(at), "{before} to {after}");
+            assert_eq!(
+                motion.moves(at(minute)),
+                since.is_none(),
+                "{before} to {after}"
+            );
+        }
+    }
+}

@@ -17,7 +17,7 @@ use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{Reason, Round, Verdict, moves};
 use windlass_common::rbac::{LIST_OS_CONFIGS, PATCH_POOL, Permission, READ_POOL, WAIT};
 use windlass_common::text::requests::patch_line;
-use windlass_common::wait::{STALL, WaitOptions, blocked_now, wait_despite};
+use windlass_common::wait::{STALL, WaitOptions, blocked_now, drain_moves, wait_despite};
 use windlass_engine::{
     ActivityContext, ActivityError, FailureKind, OutcomeCheck, RetryPolicy, Timestamp,
 };
@@ -545,7 +545,7 @@ impl AwaitRound {
         self.until.is_some_and(|until| cx.now() >= until)
     }
 
-    /// The pool has no room until the `blocked` drains have ended.
+    /// The pool has no room until the `blocked` drains have ended, or move again.
     async fn follow(
         &self,
         cx: &ActivityContext<Cluster>,
@@ -623,7 +623,9 @@ impl AwaitRound {
         snapshot: &Snapshot,
         blocked: &[NodeName],
     ) -> Vec<Reason> {
-        let still_drains = |node: &NodeName| snapshot.draining_since.contains_key(node.as_str());
+        let stands_still = |node: &NodeName| {
+            snapshot.draining_since.contains_key(node.as_str()) && !drain_moves(node, snapshot.now)
+        };
         let pool = round.pool;
         let target = &pool.spec.configuration.name;
         let mut troubles = Vec::new();
@@ -635,9 +637,11 @@ impl AwaitRound {
         let is_met = match self.goal {
             RoundGoal::Room if round.waiting == 0 || target != self.seen.target.as_str() => true,
             RoundGoal::Room if rolls_by_hand(pool) => false,
-            RoundGoal::Room if round.has_room() && !blocked.iter().any(still_drains) => {
+            RoundGoal::Room if round.has_room() && !blocked.iter().any(stands_still) => {
                 troubles = self.troubles(round, snapshot);
-                troubles.is_empty() && round.blocked_drains().is_empty()
+                let old = round.blocked_drains();
+                let mut old = old.iter().filter_map(|it| it.concern.drained());
+                troubles.is_empty() && !old.any(stands_still)
             }
             RoundGoal::Room => false,
             RoundGoal::Rest => round.is_done() || round.under_way.is_empty() && round.waiting > 0,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use windlass_cluster::{Cluster, PoolName};
+use windlass_cluster::{Cluster, NodeName, PoolName};
 pub use windlass_engine::context::ActivityOptions;
 use windlass_engine::{
     ActivityContext, ActivityError, ActivityName, Effect, Json, OutcomeCheck, Progress, Registry,
@@ -76,6 +76,18 @@ pub trait ClusterActivity: Serialize + DeserializeOwned + Clone + Send + Sync + 
     /// The result in a plan, or if the step is skipped or marked done.
     fn assumed(&self) -> Option<Self::Output> {
         None
+    }
+
+    /// The one node that it works on. If it fails and that node is gone, the run notes that, and
+    /// takes [`Self::without_node`]. This needs the permission to get nodes.
+    fn node(&self) -> Option<&NodeName> {
+        None
+    }
+
+    /// The result if its [node](Self::node) is gone. By default, that of a step that is skipped.
+    fn without_node(&self) -> Result<Self::Output, ActivityError> {
+        self.assumed()
+            .ok_or_else(|| ActivityError::permanent("not-found", "its node no longer exists"))
     }
 
     /// The words that identify the step in digests and stored plans.

@@ -8,6 +8,7 @@ pub mod check;
 pub mod condition;
 pub mod drain;
 pub mod findings;
+pub mod gone;
 pub mod helper_pod;
 pub mod lasting;
 pub mod local;

@@ -10,6 +10,7 @@ use windlass_cluster::{Cluster, HostedName, Query};
 use windlass_common::card::{ActivityOptions, Card, ClusterActivity, PlanState, Planning, Spread};
 use windlass_common::condition::recorded::IN_GUEST;
 use windlass_common::condition::{Reason, not_ready, operator_progress, operator_troubles};
+use windlass_common::gone;
 use windlass_common::rbac::Permission;
 use windlass_engine::{ActivityContext, ActivityError, ActivityName, Clock, Effect, Timestamp};
 use windlass_openshift::admin_ack::AcknowledgeGate;
@@ -232,7 +233,7 @@ impl<A: HostedActivity> ClusterActivity for InHosted<A> {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<A::Output, ActivityError> {
         let api = connect(&self.cluster, cx.world()).await?;
-        let outcome = self.step.run(with_world(&cx, api)).await;
+        let outcome = gone::run(self.step, with_world(&cx, api)).await;
         outcome.map_err(|error| ActivityError {
             message: format!("{IN_GUEST}{}: {}", self.cluster, error.message),
             ..error

@@ -20,6 +20,8 @@ pub struct NodeCordoned {
     pub node: NodeName,
     /// Whether this run owns the cordon; only then is it reverted.
     pub ours: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_gone: bool,
 }
 
 pub fn is_cordoned_by_us(node: &Node) -> bool {
@@ -51,6 +53,19 @@ impl ClusterActivity for CordonNode {
         Some(NodeCordoned {
             node: self.node.clone(),
             ours: false,
+            is_gone: false,
+        })
+    }
+
+    fn node(&self) -> Option<&NodeName> {
+        Some(&self.node)
+    }
+
+    fn without_node(&self) -> Result<Self::Output, ActivityError> {
+        Ok(NodeCordoned {
+            node: self.node.clone(),
+            ours: false,
+            is_gone: true,
         })
     }
 
@@ -64,6 +79,7 @@ impl ClusterActivity for CordonNode {
         if node.spec.unschedulable {
             return Ok(NodeCordoned {
                 ours: node.annotation(OWNER) == Some(owner.as_str()),
+                is_gone: false,
                 node: self.node,
             });
         }
@@ -78,6 +94,7 @@ impl ClusterActivity for CordonNode {
             .map_err(retry_on_conflict)?;
         Ok(NodeCordoned {
             ours: true,
+            is_gone: false,
             node: self.node,
         })
     }
@@ -130,16 +147,21 @@ impl ClusterActivity for UncordonNode {
         Some(NodeUncordoned::NotOurs)
     }
 
+    fn node(&self) -> Option<&NodeName> {
+        Some(&self.node)
+    }
+
+    fn without_node(&self) -> Result<Self::Output, ActivityError> {
+        Ok(NodeUncordoned::Gone)
+    }
+
     fn permissions() -> Vec<Permission> {
         EDIT_NODE.to_vec()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NodeUncordoned, ActivityError> {
         let owner = owner_of(cx.attempt().run);
-        let found: Option<Node> = cx.world().get(None, self.node.as_str()).await?;
-        let Some(node) = found else {
-            return Ok(NodeUncordoned::Gone);
-        };
+        let node: Node = cx.world().must_get(None, self.node.as_str()).await?;
         if node.annotation(OWNER) != Some(owner.as_str()) {
             return Ok(NodeUncordoned::NotOurs);
         }

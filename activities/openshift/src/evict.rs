@@ -8,6 +8,7 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use windlass_common::drain::explain_blocked_drain;
+use windlass_common::gone::GoneNode;
 use windlass_common::rbac::{Permission, on};
 use windlass_common::text::requests::ASSUMED;
 use windlass_engine::{ActivityContext, ActivityError};
@@ -61,6 +62,19 @@ impl ClusterActivity for DrainNode {
             node: self.node.clone(),
             evicted: 0,
             left: vec![format!("node {}: {ASSUMED}", self.node)],
+            is_blocked: false,
+        })
+    }
+
+    fn node(&self) -> Option<&NodeName> {
+        Some(&self.node)
+    }
+
+    fn without_node(&self) -> Result<Self::Output, ActivityError> {
+        Ok(NodeDrained {
+            node: self.node.clone(),
+            evicted: 0,
+            left: vec![GoneNode::new(&self.node).to_string()],
             is_blocked: false,
         })
     }

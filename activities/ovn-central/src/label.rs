@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{Cluster, NodeName, Patch};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::gone::GoneNode;
 use windlass_common::rbac::{Permission, on};
 use windlass_common::text::requests::patch_line;
 use windlass_engine::{ActivityContext, ActivityError};
@@ -117,15 +118,23 @@ impl ClusterActivity for LabelNode {
         Some(NodeLabelled { already: false })
     }
 
+    fn node(&self) -> Option<&NodeName> {
+        Some(&self.node)
+    }
+
+    fn without_node(&self) -> Result<Self::Output, ActivityError> {
+        if self.central {
+            return Err(member_is_gone(&self.node));
+        }
+        Ok(NodeLabelled { already: true })
+    }
+
     fn permissions() -> Vec<Permission> {
         vec![on("get", "", "nodes"), on("patch", "", "nodes")]
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NodeLabelled, ActivityError> {
-        let node: Option<Node> = cx.world().get(None, self.node.as_str()).await?;
-        let Some(node) = node else {
-            return self.without_node();
-        };
+        let node: Node = cx.world().must_get(None, self.node.as_str()).await?;
         if self.label.is_on(&node) == self.central {
             return Ok(NodeLabelled { already: true });
         }
@@ -136,18 +145,14 @@ impl ClusterActivity for LabelNode {
     }
 }
 
-impl LabelNode {
-    /// A node that is gone has no label either.
-    fn without_node(&self) -> Result<NodeLabelled, ActivityError> {
-        if !self.central {
-            return Ok(NodeLabelled { already: true });
-        }
-        let message = format!(
-            "node {} does not exist on this cluster, so it can't be labelled; plan again",
-            self.node
-        );
-        Err(ActivityError::permanent("not-found", message))
-    }
+/// To go on without a node that is to be a member would leave ovn-central one short.
+pub(crate) fn member_is_gone(node: &NodeName) -> ActivityError {
+    let message = format!(
+        "{}, so it can't be a member of ovn-central; no retry passes until it is back, so \
+         otherwise end this run and plan again with another node",
+        GoneNode::new(node)
+    );
+    ActivityError::permanent("not-found", message)
 }
 
 #[cfg(test)]
@@ -201,13 +206,12 @@ mod tests {
         });
         let cluster = server.cluster().await;
         let label = async |node: &str, central| {
-            LabelNode {
+            let step = LabelNode {
                 node: node.into(),
                 central,
                 label: NodeLabel::default(),
-            }
-            .run(attempt(&cluster).0)
-            .await
+            };
+            windlass_common::gone::run(step, attempt(&cluster).0).await
         };
         assert!(label("worker-9", false).await.unwrap().already);
         assert_eq!(label("worker-9", true).await.unwrap_err().code, "not-found");

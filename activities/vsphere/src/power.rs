@@ -11,6 +11,7 @@ use windlass_cluster::views::Node;
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, through_outage,
 };
+use windlass_common::gone::GoneNode;
 use windlass_common::rbac::{Permission, on};
 use windlass_engine::{ActivityContext, ActivityError, FailureKind, OutcomeCheck, Upkeep};
 
@@ -61,6 +62,8 @@ pub enum VmUpgrade {
     Off,
     /// It has been deleted.
     Gone,
+    /// It is no longer a node, and was left alone.
+    NoNode,
 }
 
 impl ClusterActivity for UpgradeVm {
@@ -113,6 +116,9 @@ impl ClusterActivity for UpgradeVm {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<VmUpgrade, ActivityError> {
+        if self.stop == Stop::Guest && GoneNode::check(cx.world(), &self.node.boot.node).await? {
+            return Ok(VmUpgrade::NoNode);
+        }
         // The others finish what a shutdown has begun.
         let stops = match self.stop {
             Stop::Guest => Some(KnownStops::read(&cx).await?),
@@ -150,6 +156,7 @@ impl ClusterActivity for UpgradeVm {
             Some(seen @ VmUpgrade::NotUpgraded { .. }) => (seen, "has been restarted"),
             Some(seen @ VmUpgrade::StillRunning) => (seen, "is on, and its guest is silent"),
             Some(seen @ VmUpgrade::Gone) => (seen, "has been deleted"),
+            Some(seen @ VmUpgrade::NoNode) => (seen, "was left alone"),
         };
         let evidence = format!("the VM of node {node} {what}");
         Ok(OutcomeCheck::Happened { output, evidence })

@@ -1,5 +1,7 @@
 //! What an overtaken run leaves to do, as the input of a new run.
 
+use std::net::IpAddr;
+
 use windlass_activities::in_force::is_in_force;
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::openshift::pool::ListPools;
@@ -172,11 +174,20 @@ async fn rest_from(
         follow_in_cluster_update(update, found);
     } else if let Some(before) = steps::first_output::<CheckCentral>(&run.view) {
         let leaving = before.leaving.map(|it| it.address);
-        let removes = leaving != before.joining && leaving.is_some_and(|it| found.has_member(it));
-        let adds = before.joining.is_some_and(|it| !found.has_member(it));
+        let staying = before
+            .central
+            .node_ips
+            .iter()
+            .filter(|it| before.all_leaving().all(|old| old.address != **it));
+        let (removes, adds) = halves_left(leaving, before.joining, staying.count(), found);
         if !removes && !adds {
             if Unfinished::of(run).is_empty() {
-                return Ok(Rest::Nothing("NODE_IPS has the wanted members".to_owned()));
+                let why = if before.joining.is_none_or(|it| found.has_member(it)) {
+                    "NODE_IPS has the wanted members"
+                } else {
+                    "another node has replaced the member"
+                };
+                return Ok(Rest::Nothing(why.to_owned()));
             }
             // No workflow does that, but its checks print the commands.
             return Ok(Rest::Work {
@@ -226,6 +237,23 @@ async fn rest_from(
             Ok(rest)
         }
     }
+}
+
+/// Whether a member of ovn-central is still to leave, and whether one is still to join. Any node
+/// beyond the `staying` members serves as the replacement.
+fn halves_left(
+    leaving: Option<IpAddr>,
+    joining: Option<IpAddr>,
+    staying: usize,
+    found: &FieldValue,
+) -> (bool, bool) {
+    let removes = leaving != joining && leaving.is_some_and(|it| found.has_member(it));
+    let is_replaced =
+        leaving.is_some() && found.name.split(',').count() > staying + usize::from(removes);
+    (
+        removes,
+        !is_replaced && joining.is_some_and(|it| !found.has_member(it)),
+    )
 }
 
 /// The adoption of the opposite migration, if people have switched back to the former plugin.
@@ -437,6 +465,27 @@ mod tests {
                 format!("windlass adopt-procedure {opposite} --reboot-by ssh:core")
             );
             assert!(what.contains("pods have no network"), "{what}");
+        }
+    }
+
+    #[test]
+    fn any_new_member_of_ovn_central_is_the_replacement() {
+        let address = |host: u8| IpAddr::from([10, 0, 0, host]);
+        for (leaving, members, left) in [
+            (Some(3), &[1, 2, 3][..], (true, true)),
+            (Some(3), &[1, 2], (false, true)),
+            (Some(3), &[1, 2, 4], (false, false)),
+            (Some(3), &[1, 2, 5], (false, false)),
+            (Some(3), &[1, 2, 3, 5], (true, false)),
+            (Some(4), &[1, 2, 5], (false, false)),
+            (None, &[1, 2, 5], (false, true)),
+        ] {
+            let found = FieldValue::members(members.iter().copied().map(address).collect());
+            assert_eq!(
+                halves_left(leaving.map(address), Some(address(4)), 2, &found),
+                left,
+                "{members:?}"
+            );
         }
     }
 }

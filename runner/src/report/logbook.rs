@@ -17,6 +17,7 @@ use serde::Deserialize;
 use windlass_activities::alerts::AlertNote;
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::condition::recorded::delays_in;
+use windlass_activities::gone::GoneNode;
 use windlass_activities::hooks::{HookOutput, is_hook_activity};
 use windlass_activities::openshift::deadline::ReadDeadlines;
 use windlass_activities::overtaken::wrote_nothing;
@@ -652,6 +653,9 @@ impl Logbook {
     }
 
     fn observed(&mut self, seen: &Observation) -> Option<(Tone, String)> {
+        if let Some(gone) = seen.read::<GoneNode>(GoneNode::KIND) {
+            return Some((Tone::Dim, gone.to_string()));
+        }
         match observation::of_watch(seen, &mut self.warnings) {
             Some(line) => Some((Tone::Bad, line)),
             None => self

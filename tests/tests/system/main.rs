@@ -21,6 +21,7 @@ mod damage;
 mod dry_runs;
 mod exec;
 mod first_window;
+mod gone_nodes;
 mod histories;
 mod hooks;
 mod hosted;

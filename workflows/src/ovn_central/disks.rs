@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use windlass_activities::gone::GoneNode;
 use windlass_activities::ovn_central::check::Leaving;
 use windlass_activities::ovn_central::directory::{
     DatabaseDirectory, DirectoryFound, LookAtDirectory, MoveDirectoryAside, SweepHostPods,
@@ -84,22 +85,40 @@ impl Central<'_> {
         Ok(found)
     }
 
-    pub(super) async fn move_files_of_former_member(&self, old: &Leaving) -> WorkflowResult<()> {
+    pub(super) async fn move_files_of_former_member(
+        &mut self,
+        old: &Leaving,
+    ) -> WorkflowResult<()> {
         let node = old.node.clone();
         let address = old.address;
         // Pods can't reach a machine that is not a node. If it rejoins, its disk is checked first.
-        if old.gone && matches!(self.access(), HostAccess::Pod { .. }) {
+        let is_out_of_reach = old.gone && matches!(self.access(), HostAccess::Pod { .. });
+        if is_out_of_reach || !self.try_to_move_files(&Host { node, address }).await? {
             let directory = self.directory().unwrap_or_default();
             self.run.add_evidence(format!(
                 "{address} is no longer a node: the files in {directory} on its disk were left \
                  there"
             ));
-            return Ok(());
+            if let Some(leaving) = &mut self.found.leaving {
+                leaving.gone = true;
+            }
         }
-        self.move_files_aside(&Host { node, address }).await
+        Ok(())
     }
 
+    /// For the node that joins. Without it, no member may leave.
     pub(super) async fn move_files_aside(&self, host: &Host) -> WorkflowResult<()> {
+        if self.try_to_move_files(host).await? {
+            return Ok(());
+        }
+        Err(WorkflowError::Failed(format!(
+            "{}, so it can't join; plan again with another node",
+            GoneNode::new(&host.node)
+        )))
+    }
+
+    /// False if the node is gone.
+    async fn try_to_move_files(&self, host: &Host) -> WorkflowResult<bool> {
         let run = self.run;
         let node = &host.node;
         run.status(format!("moving the databases on {node} aside"));
@@ -111,12 +130,13 @@ impl Central<'_> {
             namespace: self.found.namespace(),
             directory: self.directory(),
         });
-        if let Some(to) = aside.or_ask(format!("directory-{node}")).await?.to {
+        let moved = aside.or_ask(format!("directory-{node}")).await?;
+        if let Some(to) = moved.to {
             run.add_evidence(format!(
                 "the databases of {node} were moved to {to} on its disk"
             ));
         }
-        Ok(())
+        Ok(!moved.is_gone)
     }
 
     /// Records that pods may exist, before the first is created. Every ending deletes them.

@@ -127,6 +127,7 @@ impl NodeUpgrade<'_> {
                 return Err(WorkflowError::Activity { summary, error });
             }
             VmUpgrade::Gone => format!("the VM of node {name} has been deleted"),
+            VmUpgrade::NoNode => format!("node {name} is gone, so its VM was left alone"),
             VmUpgrade::Upgraded | VmUpgrade::StillRunning | VmUpgrade::Off => {
                 format!("node {name} has hardware version {version}")
             }
@@ -149,7 +150,7 @@ impl NodeUpgrade<'_> {
         loop {
             state = match state {
                 VmUpgrade::Upgraded | VmUpgrade::NotUpgraded { .. } => break,
-                VmUpgrade::Gone => {
+                VmUpgrade::Gone | VmUpgrade::NoNode => {
                     run.settle(&power_key(node));
                     return Ok(state);
                 }

@@ -9,6 +9,7 @@ use windlass_engine::{
 };
 
 use super::ClusterActivity;
+use crate::gone;
 
 /// A [`ClusterActivity`] as the engine runs it. The journal stores only the activity inside.
 #[derive(Clone, Serialize, Deserialize)]
@@ -40,14 +41,14 @@ impl<A: ClusterActivity> Activity for OnCluster<A> {
         self,
         cx: ActivityContext<Cluster>,
     ) -> impl Future<Output = Result<A::Output, ActivityError>> + Send {
-        self.0.run(cx)
+        gone::run(self.0, cx)
     }
 
     fn check_outcome(
         &self,
         cx: ActivityContext<Cluster>,
     ) -> impl Future<Output = Result<OutcomeCheck<A::Output>, ActivityError>> + Send {
-        self.0.check_outcome(cx)
+        gone::check_outcome(&self.0, cx)
     }
 
     fn check_undone(

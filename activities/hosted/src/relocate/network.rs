@@ -2,12 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{Pod, View as _};
-use windlass_cluster::{Cluster, Query};
+use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use windlass_common::condition::recorded::FOR_GUEST;
 use windlass_common::condition::{Reason, Verdict};
+use windlass_common::gone::GoneNode;
 use windlass_common::poll;
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::ASSUMED;
@@ -132,6 +133,7 @@ pub struct RestartNetworkPod {
 impl RestartNetworkPod {
     async fn observe(&self, hosted_api: &Cluster) -> Result<Verdict, ActivityError> {
         let NetworkPod { node, uid, .. } = &self.pod;
+        let name = NodeName::new(node);
         let is_successor = |pod: &&Pod| {
             pod.spec.node_name.as_ref() == Some(node) && pod.uid_text() != uid && pod.is_ready()
         };
@@ -139,6 +141,9 @@ impl RestartNetworkPod {
             match network_pods(hosted_api).await?.iter().find(is_successor) {
                 Some(pod) => Verdict::Met {
                     evidence: format!("pod {} is ready on {node}", pod.name()),
+                },
+                None if GoneNode::check(hosted_api, &name).await? => Verdict::Met {
+                    evidence: GoneNode::new(&name).to_string(),
                 },
                 None => Verdict::not_yet(
                     Reason::waiting(

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::Cluster;
 use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::hosts::HostAccess;
+use windlass_cluster::{Cluster, NodeName};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, Planning, card, requests_per_node, through_outage,
 };
@@ -46,6 +46,8 @@ pub enum RebootArmed {
     Armed,
     /// The reboot was already scheduled.
     AlreadyArmed,
+    /// The node no longer exists.
+    Gone,
     AlreadyRebooted {
         /// The current boot ID.
         boot_id: String,
@@ -85,6 +87,14 @@ impl ClusterActivity for ArmReboot {
 
     fn assumed(&self) -> Option<RebootArmed> {
         Some(RebootArmed::Armed)
+    }
+
+    fn node(&self) -> Option<&NodeName> {
+        Some(&self.boot.node)
+    }
+
+    fn without_node(&self) -> Result<Self::Output, ActivityError> {
+        Ok(RebootArmed::Gone)
     }
 
     /// The main role of every migration adds the network and the watches.

@@ -6,11 +6,12 @@ use std::time::Duration;
 use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use windlass_cluster::Cluster;
 use windlass_cluster::openstack::{CloudError, Server};
+use windlass_cluster::{Cluster, NodeName};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, Planning, card, minutes, through_outage,
 };
+use windlass_common::gone::GoneNode;
 use windlass_common::overtaken::OVERTAKEN;
 use windlass_common::rbac::{Permission, WAIT, on};
 use windlass_common::text::requests::ASSUMED;
@@ -79,6 +80,16 @@ impl ClusterActivity for RebootServer {
     fn assumed(&self) -> Option<ServerRebooted> {
         Some(ServerRebooted {
             evidence: ASSUMED.to_owned(),
+        })
+    }
+
+    fn node(&self) -> Option<&NodeName> {
+        Some(&self.host.node)
+    }
+
+    fn without_node(&self) -> Result<Self::Output, ActivityError> {
+        Ok(ServerRebooted {
+            evidence: GoneNode::new(&self.host.node).to_string(),
         })
     }
 
@@ -171,6 +182,8 @@ impl RebootServer {
         // suffice.
         let boot_id = match node {
             Err(error) if [OVERTAKEN, TAKEN_BACK].contains(&&*error.code) => return Err(error),
+            // The server of a deleted node is no longer the cluster's to reboot.
+            Err(error) if error.code == "not-found" => return Err(error),
             read => read.ok(),
         };
         self.judge(boot_id.as_deref(), seen)

@@ -7,6 +7,7 @@ use windlass_cluster::{Cluster, NodeName, Query, ServerId};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, Planning, card, minutes, slow, through_outage,
 };
+use windlass_common::gone::GoneNode;
 use windlass_common::rbac::{Permission, on};
 use windlass_engine::{ActivityContext, ActivityError, FailureKind};
 
@@ -117,7 +118,7 @@ impl ClusterActivity for ReadServers {
     }
 
     fn permissions() -> Vec<Permission> {
-        Vec::new()
+        vec![on("get", "", "nodes")]
     }
 
     fn limits(&self) -> ActivityOptions {
@@ -125,8 +126,19 @@ impl ClusterActivity for ReadServers {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<HostServers, ActivityError> {
-        let found = read_all(cx.world(), &self.cloud, self.boots.all()).await;
-        let troubles = troubles(self.boots.all(), &found);
+        let read = read_all(cx.world(), &self.cloud, self.boots.all()).await;
+        let mut boots = Vec::new();
+        let mut found = Vec::new();
+        for (boot, server) in self.boots.all().zip(read) {
+            let is_lost = server
+                .as_ref()
+                .is_err_and(|error| error.code == "no-server");
+            if !is_lost || !GoneNode::check(cx.world(), &boot.node).await? {
+                boots.push(boot);
+                found.push(server);
+            }
+        }
+        let troubles = troubles(boots.into_iter(), &found);
         if !troubles.is_empty() {
             let message = format!("{}; fix that, then retry", troubles.join("; "));
             let passes = found
@@ -140,8 +152,12 @@ impl ClusterActivity for ReadServers {
             };
             return Err(error("servers", message));
         }
-        let mut workers: Vec<HostServer> = found.into_iter().flatten().collect();
-        let control_plane = workers.split_off(self.boots.workers.len());
+        let (control_plane, workers) = found.into_iter().flatten().partition(|host| {
+            self.boots
+                .control_plane
+                .iter()
+                .any(|it| it.node == host.node)
+        });
         Ok(HostServers {
             control_plane,
             workers,

@@ -10,6 +10,7 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use windlass_common::condition::{Reason, Verdict};
+use windlass_common::gone::GoneNode;
 use windlass_common::rbac::{Permission, WAIT};
 use windlass_common::text::list;
 use windlass_common::text::requests::ASSUMED;
@@ -101,10 +102,14 @@ impl ClusterActivity for AwaitReboots {
 impl AwaitReboots {
     fn judge(&self, snapshot: &Snapshot) -> Verdict {
         let mut waiting: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        let mut gone = Vec::new();
         for boot in &self.boots {
             let name = boot.node.as_str();
             let what = match snapshot.nodes.get(name) {
-                None => "not there",
+                None => {
+                    gone.push(GoneNode::new(&boot.node).to_string());
+                    continue;
+                }
                 Some(node) if node.status.node_info.boot_id == boot.boot_id => "not rebooted yet",
                 Some(node) if node.says("Ready") != Status::True => "rebooted but not ready",
                 Some(_) => continue,
@@ -119,7 +124,9 @@ impl AwaitReboots {
             )
         });
         Verdict::from_reasons(reasons.collect(), || {
-            format!("{} nodes have rebooted and are ready", self.boots.len())
+            let back = self.boots.len() - gone.len();
+            gone.insert(0, format!("{back} nodes have rebooted and are ready"));
+            gone.join("; ")
         })
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tokio::fs;
 use tokio::io::AsyncWriteExt as _;
 use windlass_cluster::exec::CommandEffect;
-use windlass_cluster::{Cluster, command, copies};
+use windlass_cluster::{Cluster, NodeName, command, copies};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow, waits,
 };
@@ -44,6 +44,14 @@ impl ClusterActivity for CopyEtcdBackup {
 
     fn assumed(&self) -> Option<String> {
         Some(String::new())
+    }
+
+    fn node(&self) -> Option<&NodeName> {
+        Some(self.host.node())
+    }
+
+    fn without_node(&self) -> Result<Self::Output, ActivityError> {
+        Err(self.host.gone())
     }
 
     fn permissions() -> Vec<Permission> {
@@ -189,6 +197,14 @@ impl ClusterActivity for UploadEtcdBackup {
 
     fn assumed(&self) -> Option<()> {
         Some(())
+    }
+
+    fn node(&self) -> Option<&NodeName> {
+        Some(self.copy.host.node())
+    }
+
+    fn without_node(&self) -> Result<Self::Output, ActivityError> {
+        Err(self.copy.host.gone())
     }
 
     fn permissions() -> Vec<Permission> {

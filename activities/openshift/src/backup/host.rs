@@ -12,6 +12,7 @@ use windlass_cluster::{Cluster, NodeName, Query, copies};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, HEALTH_LIMIT, Planning, card, minutes, slow,
 };
+use windlass_common::gone::GoneNode;
 use windlass_common::poll::{self, Limit, Look};
 use windlass_common::rbac::{CONFIG, Permission, on};
 use windlass_common::text::bytes::bytes_text;
@@ -60,6 +61,11 @@ impl BackupHost {
             host: NodeHost::open(cluster, &self.boot, &self.access).await?,
             node: self.node(),
         })
+    }
+
+    /// No backup was made, so the run tries another host.
+    pub(super) fn gone(&self) -> ActivityError {
+        ActivityError::permanent(super::BACKUP_FAILED, GoneNode::new(self.node()).to_string())
     }
 
     /// How a plan shows a command.
@@ -293,8 +299,7 @@ impl ClusterActivity for RemoveBackupScratch {
             Ok(()) | Err(_) => Ok(()),
         };
         // A node that has left the cluster took its disk with it.
-        let node: Option<Node> = cluster.get(None, self.host.node().as_str()).await?;
-        if node.is_some() {
+        if !GoneNode::check(cluster, self.host.node()).await? {
             self.host.open(cluster).await?.clear(run).await?;
         }
         local

@@ -94,6 +94,14 @@ impl ClusterActivity for StartEtcdBackup {
         Some(String::new())
     }
 
+    fn node(&self) -> Option<&NodeName> {
+        Some(self.host.node())
+    }
+
+    fn without_node(&self) -> Result<Self::Output, ActivityError> {
+        Err(self.host.gone())
+    }
+
     fn permissions() -> Vec<Permission> {
         EXEC_ON_HOSTS.to_vec()
     }
@@ -146,6 +154,14 @@ impl ClusterActivity for AwaitEtcdBackup {
 
     fn assumed(&self) -> Option<EtcdBackup> {
         Some(EtcdBackup::default())
+    }
+
+    fn node(&self) -> Option<&NodeName> {
+        Some(self.host.node())
+    }
+
+    fn without_node(&self) -> Result<Self::Output, ActivityError> {
+        Err(self.host.gone())
     }
 
     fn permissions() -> Vec<Permission> {

@@ -41,6 +41,9 @@ pub struct DirectoryMoved {
     /// The new path; `None` if there was nothing to move.
     pub to: Option<String>,
     pub already: bool,
+    /// The node is gone and its disk out of reach, so the files stay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_gone: bool,
 }
 
 impl ClusterActivity for MoveDirectoryAside {
@@ -71,6 +74,19 @@ impl ClusterActivity for MoveDirectoryAside {
         Some(DirectoryMoved {
             to: None,
             already: false,
+            is_gone: false,
+        })
+    }
+
+    fn node(&self) -> Option<&NodeName> {
+        Some(&self.node)
+    }
+
+    fn without_node(&self) -> Result<Self::Output, ActivityError> {
+        Ok(DirectoryMoved {
+            to: None,
+            already: false,
+            is_gone: true,
         })
     }
 
@@ -193,9 +209,16 @@ impl MoveDirectoryAside {
                 return Ok(DirectoryMoved {
                     to: None,
                     already: false,
+                    is_gone: false,
                 });
             }
-            MoveDecision::Moved => return Ok(DirectoryMoved { to, already: true }),
+            MoveDecision::Moved => {
+                return Ok(DirectoryMoved {
+                    to,
+                    already: true,
+                    is_gone: false,
+                });
+            }
             MoveDecision::Both => {
                 let message = format!(
                     "{directory} and {} both exist on {}: something was created there after the \
@@ -216,7 +239,11 @@ impl MoveDirectoryAside {
             .await?;
         // A no-clobber `mv` may report success without moving anything.
         if self.judge(directory.name(), &host.names("").await?) == MoveDecision::Moved {
-            return Ok(DirectoryMoved { to, already: false });
+            return Ok(DirectoryMoved {
+                to,
+                already: false,
+                is_gone: false,
+            });
         }
         let message = format!(
             "{from} was not moved: mv ended with {}: {}; fix that, then retry",

@@ -13,6 +13,7 @@ use super::host::HostDisk;
 use super::location::DiskLocation;
 use super::{DatabaseDirectory, ports};
 use crate::OvnNamespace;
+use crate::label::member_is_gone;
 use crate::rbac::{REACH_DISK, READ_CENTRAL};
 
 /// Lists database files left on a node by an earlier membership, and tests its way to the members.
@@ -60,6 +61,14 @@ impl ClusterActivity for LookAtDirectory {
 
     fn assumed(&self) -> Option<DirectoryFound> {
         Some(DirectoryFound::default())
+    }
+
+    fn node(&self) -> Option<&NodeName> {
+        Some(&self.node)
+    }
+
+    fn without_node(&self) -> Result<Self::Output, ActivityError> {
+        Err(member_is_gone(&self.node))
     }
 
     fn permissions() -> Vec<Permission> {

@@ -10,6 +10,7 @@ use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{
     Concern, Reason, Verdict, configuring, pool_rolled_out, pool_troubles,
 };
+use windlass_common::gone::GoneNode;
 use windlass_common::rbac::{EDIT_NODE, Permission, WAIT};
 use windlass_common::text::plural::count;
 use windlass_common::text::requests::{ASSUMED, patch_line};
@@ -211,7 +212,10 @@ impl ClusterActivity for LabelWave {
             already: Vec::new(),
         };
         for chosen in &wave.nodes {
-            let node: Node = cx.world().must_get(None, chosen.name.as_str()).await?;
+            let Some(node) = cx.world().get::<Node>(None, chosen.name.as_str()).await? else {
+                GoneNode::new(&chosen.name).record();
+                continue;
+            };
             if node.has_label(&wave.label) {
                 outcome.already.push(chosen.name.clone());
                 continue;
@@ -231,10 +235,16 @@ impl ClusterActivity for LabelWave {
                 );
                 return Err(ActivityError::permanent("would-reboot", message));
             }
-            cx.world()
-                .patch::<Node>(None, chosen.name.as_str(), &labelled(wave, true))
-                .await?;
-            outcome.labelled.push(chosen.name.clone());
+            let patch = labelled(wave, true);
+            match cx
+                .world()
+                .patch::<Node>(None, chosen.name.as_str(), &patch)
+                .await
+            {
+                Ok(_) => outcome.labelled.push(chosen.name.clone()),
+                Err(error) if error.is_not_found() => GoneNode::new(&chosen.name).record(),
+                Err(error) => return Err(error.into()),
+            }
         }
         Ok(outcome)
     }
@@ -298,18 +308,24 @@ impl ClusterActivity for AwaitWaveFormed {
     }
 }
 
-fn formed(snapshot: &Snapshot, wave: &Wave) -> Verdict {
-    for chosen in &wave.nodes {
-        let Some(node) = snapshot.nodes.get(chosen.name.as_str()) else {
-            let message = format!(
-                "node {} of wave {} no longer exists; start again without it",
-                chosen.name, wave.name
-            );
-            return Verdict::Failed {
-                code: "not-found",
-                message,
-            };
+fn formed(snapshot: &Snapshot, planned: &Wave) -> Verdict {
+    let mut wave = planned.clone();
+    wave.nodes
+        .retain(|it| snapshot.nodes.contains_key(it.name.as_str()));
+    let wave = &wave;
+    // An empty wave would prove nothing.
+    if let ([], [chosen, ..]) = (&wave.nodes[..], &planned.nodes[..]) {
+        let message = format!(
+            "node {} of wave {} no longer exists; start again without it",
+            chosen.name, wave.name
+        );
+        return Verdict::Failed {
+            code: "not-found",
+            message,
         };
+    }
+    for chosen in &wave.nodes {
+        let node = &snapshot.nodes[chosen.name.as_str()];
         let boot = &node.status.node_info.boot_id;
         let seen = match node.config_state() {
             _ if *boot != chosen.boot_id => {

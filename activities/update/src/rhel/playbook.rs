@@ -13,6 +13,7 @@ use windlass_cluster::{Cluster, NodeName, Patch};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
+use windlass_common::gone::GoneNode;
 use windlass_common::poll;
 use windlass_common::rbac::{Permission, WAIT, on};
 use windlass_engine::{ActivityContext, ActivityError, FailureKind, OutcomeCheck};
@@ -62,6 +63,14 @@ impl ClusterActivity for RunPlaybook {
         Some(None)
     }
 
+    fn node(&self) -> Option<&NodeName> {
+        Some(&self.node)
+    }
+
+    fn without_node(&self) -> Result<Self::Output, ActivityError> {
+        Ok(Some(format!("RHEL {}", GoneNode::new(&self.node))))
+    }
+
     fn permissions() -> Vec<Permission> {
         [WAIT, &[on("get", "", "nodes"), PATCH_NODE]].concat()
     }
@@ -77,9 +86,12 @@ impl ClusterActivity for RunPlaybook {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Option<String>, ActivityError> {
         await_earlier_playbook(&cx, &self.node).await?;
         let found = Surroundings::read(cx.world(), &self.node).await?;
-        let Some(found) = found.filter(|found| !found.has_succeeded()) else {
-            return Ok(None);
+        let Some(found) = found else {
+            return self.without_node();
         };
+        if found.has_succeeded() {
+            return Ok(None);
+        }
         if let Some(objection) = found.objection(&owner_of(cx.attempt().run)) {
             return Err(objection);
         }
@@ -99,14 +111,17 @@ impl ClusterActivity for RunPlaybook {
             let guarded = found.node.is_drained_by_operator().then_some(boot);
             let end = self.await_end(&cx, &mut playbook, guarded).await?;
             let missing = settle(&cx, &[(&self.node, boot)]).await?;
-            Ok((end, missing, self.lag(cx.world()).await?))
+            if GoneNode::check(cx.world(), &self.node).await? {
+                return Ok(self.without_node());
+            }
+            let remark = self.lag(cx.world()).await?;
+            Ok(self.judge(&end, &missing, &log).map(|it| it.or(remark)))
         };
         // Whatever fails now must not start it again.
-        let (end, missing, remark) = ended.await.map_err(|error: ActivityError| ActivityError {
+        ended.await.map_err(|error: ActivityError| ActivityError {
             kind: FailureKind::Unknown,
             ..error
-        })?;
-        Ok(self.judge(&end, &missing, &log)?.or(remark))
+        })?
     }
 
     async fn check_outcome(

@@ -6,7 +6,7 @@ use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{Cluster, NodeName, Patch, retry_on_conflict};
 use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::condition::moves;
-use windlass_common::rbac::Permission;
+use windlass_common::rbac::{Permission, on};
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::rhel::mark::{LAGS, Mark, PATCH_NODE, PLAYBOOK_MARK};
 use windlass_openshift::rhel::nodes::{LIST_NODES, Surroundings};
@@ -37,8 +37,12 @@ impl ClusterActivity for ReturnRhelNode {
         Some(true)
     }
 
+    fn node(&self) -> Option<&NodeName> {
+        Some(&self.node)
+    }
+
     fn permissions() -> Vec<Permission> {
-        [LIST_NODES, &[PATCH_NODE]].concat()
+        [LIST_NODES, &[on("get", "", "nodes"), PATCH_NODE]].concat()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {

@@ -189,3 +189,14 @@ fn a_wave_is_formed_when_its_nodes_took_its_configuration_without_a_reboot() {
          node-role.kubernetes.io/workerpool-canary",
     );
 }
+
+#[test]
+fn a_wave_forms_without_a_node_that_is_gone() {
+    let mut wave = wave();
+    wave.nodes.push(wave.nodes[0].clone());
+    wave.nodes[0].name = "worker-9".into();
+    assert_eq!(
+        shown(&formed(&picture(true), &wave)),
+        "met: wave canary: 1 node in pool workerpool-canary, without a reboot"
+    );
+}

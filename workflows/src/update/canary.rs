@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::gone::GoneNode;
 use windlass_activities::openshift::health::ProbeHealth;
 use windlass_activities::openshift::pool::PoolState;
 use windlass_activities::update::canary::{
@@ -15,7 +16,7 @@ use windlass_activities::update::canary::{
 };
 use windlass_activities::windows::Calendar;
 use windlass_cluster::NodeName;
-use windlass_engine::{WorkflowError, WorkflowResult};
+use windlass_engine::{ActivityError, WorkflowError, WorkflowResult};
 
 use crate::activities::{Activities, Purpose, cards};
 use crate::declaration::{Declaration, InputForm, RoleScope};
@@ -158,7 +159,7 @@ pub(crate) async fn verify(
 
 /// Probes immediately, so a broken wave is not soaked for half an hour, and again after the soak.
 async fn soak(run: &Run, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
-    check_health(run, wave, spec, "right after its rollout").await?;
+    let gone_before = check_health(run, wave, spec, "right after its rollout").await?;
     run.status(format!(
         "canary wave {}: watching it for {} min",
         wave.name, spec.soak_minutes
@@ -168,16 +169,30 @@ async fn soak(run: &Run, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
     let soak = run.sleep(length);
     soak.because(format!("the soak of canary wave {} to end", wave.name))
         .await?;
-    check_health(run, wave, spec, "after its soak").await
+    let gone = check_health(run, wave, spec, "after its soak").await?;
+    // The new release may have killed it, and a health check removed it.
+    match gone.iter().find(|node| !gone_before.contains(node)) {
+        None => Ok(()),
+        Some(node) => Err(WorkflowError::Activity {
+            summary: "during its soak".to_owned(),
+            error: ActivityError::permanent("not-healthy", GoneNode::new(node).to_string()),
+        }),
+    }
 }
 
-async fn check_health(run: &Run, wave: &Wave, spec: &CanarySpec, when: &str) -> WorkflowResult<()> {
+/// Returns the wave's nodes that no longer exist.
+async fn check_health(
+    run: &Run,
+    wave: &Wave,
+    spec: &CanarySpec,
+    when: &str,
+) -> WorkflowResult<Vec<NodeName>> {
     let health = AwaitWaveHealthy {
         wave: wave.clone(),
         limit_minutes: SETTLE_MINUTES,
         accepted: run.accepted_findings(),
     };
-    run.step(health).await?;
+    let gone = run.step(health).await?.gone;
     if !spec.probes.is_empty() {
         let probe = ProbeHealth {
             probes: spec.probes.clone(),
@@ -185,7 +200,7 @@ async fn check_health(run: &Run, wave: &Wave, spec: &CanarySpec, when: &str) -> 
         };
         run.step(probe).await?;
     }
-    Ok(())
+    Ok(gone)
 }
 
 /// Cordons a failed wave, and drains it while the window lasts: its gate must not wait for the next
@@ -202,12 +217,17 @@ async fn drain(
         let name = node.name.clone();
         run.hold(cordon_key(&name), cordon_text(&name), &false)?;
         let cordon = CordonNode { node: name.clone() };
-        if run.step(cordon.clone()).await?.ours {
+        let found = run.step(cordon.clone()).await?;
+        if found.ours {
             run.keep(cordon_key(&name), &cordon);
             cordoned.push(name);
         } else {
             run.mark_reverted(cordon_key(&name));
-            notes.push(format!("node {name} was already cordoned"));
+            notes.push(if found.is_gone {
+                GoneNode::new(&name).to_string()
+            } else {
+                format!("node {name} was already cordoned")
+            });
         }
     }
     for node in &cordoned {

@@ -1,13 +1,14 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::{Cluster, Snapshot};
+use windlass_cluster::{Cluster, NodeName, Snapshot};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits_for_healing,
 };
 use windlass_common::check::AcceptedFindings;
 use windlass_common::condition::Verdict;
 use windlass_common::condition::health::NextStep;
+use windlass_common::gone::GoneNode;
 use windlass_common::rbac::{Permission, WAIT};
 use windlass_common::text::requests::ASSUMED;
 use windlass_common::wait::{SETTLED, wait_despite};
@@ -32,6 +33,9 @@ pub struct AwaitWaveHealthy {
 pub struct WaveHealthy {
     /// Describes the last sample.
     pub evidence: String,
+    /// Its nodes that no longer exist.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gone: Vec<NodeName>,
 }
 
 impl ClusterActivity for AwaitWaveHealthy {
@@ -49,6 +53,7 @@ impl ClusterActivity for AwaitWaveHealthy {
     fn assumed(&self) -> Option<WaveHealthy> {
         Some(WaveHealthy {
             evidence: ASSUMED.to_owned(),
+            gone: Vec::new(),
         })
     }
 
@@ -72,16 +77,27 @@ impl ClusterActivity for AwaitWaveHealthy {
             accepted: self.accepted,
             ..CheckHealth::default()
         };
-        loop {
+        let seen = loop {
             let until = cx.now().plus(limit);
             let seen = wait_despite(&cx, SETTLED, &health.accepted, |snapshot| {
                 judge(snapshot, &health, &self.wave, cx.now(), until)
             });
-            let evidence = seen.await?.evidence;
+            let seen = seen.await?;
             if !await_storage(&cx).await? {
-                return Ok(WaveHealthy { evidence });
+                break seen;
+            }
+        };
+        let mut gone = Vec::new();
+        for node in self.wave.nodes {
+            if !seen.snapshot.nodes.contains_key(node.name.as_str()) {
+                GoneNode::new(&node.name).record();
+                gone.push(node.name);
             }
         }
+        Ok(WaveHealthy {
+            gone,
+            evidence: seen.evidence,
+        })
     }
 }
 
@@ -105,12 +121,13 @@ fn judge(
     }
 }
 
-/// A missing node does not count as healthy.
+/// A wave that has lost all its nodes proves nothing.
 fn gone(snapshot: &Snapshot, wave: &Wave) -> Option<Verdict> {
-    let missing = wave
-        .nodes
-        .iter()
-        .find(|node| !snapshot.nodes.contains_key(node.name.as_str()))?;
+    let mut nodes = wave.nodes.iter();
+    if nodes.any(|node| snapshot.nodes.contains_key(node.name.as_str())) {
+        return None;
+    }
+    let missing = wave.nodes.first()?;
     let message = format!(
         "node {} of wave {} no longer exists; end this run and start another",
         missing.name, wave.name
@@ -165,5 +182,13 @@ mod tests {
             &|snapshot| drop(std::sync::Arc::make_mut(&mut snapshot.nodes).remove("worker-0")),
             "failed: node worker-0 of wave canary no longer exists; end this run and start another",
         );
+    }
+
+    #[test]
+    fn a_wave_is_judged_by_the_nodes_that_it_still_has() {
+        let mut wave = wave();
+        wave.nodes.push(wave.nodes[0].clone());
+        wave.nodes[0].name = "worker-9".into();
+        assert_eq!(gone(&healthy_cluster(), &wave), None);
     }
 }

@@ -235,6 +235,8 @@ patches! {
     since "0.6" {
         /// A wait for health is told the next step, and an open pool that is held is closed.
         JudgedByNextStep = "judged-by-next-step",
+        /// A run that waits long resumes the health checks, and leaves its window at the close.
+        HeldRunsRest = "held-runs-rest",
     }
 }
 

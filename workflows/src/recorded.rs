@@ -14,13 +14,22 @@ const FORMER_DEADLINE_CHECK: &str = "the next look at the deadlines";
 /// What the timer beside a rollout or a request waits for, if a freeze is announced.
 pub(crate) const NEXT_FREEZE: &str = "the next freeze";
 
+/// What the timer beside a slow step waits for.
+pub(crate) const NEXT_REST: &str = "the time to come to rest";
+
 /// The engine makes a timer's summary from these words and the timer's reason.
 const WAIT_FOR: &str = "wait for ";
 
 /// Whether a timer with this reason or summary only watches deadlines, which holds nothing up.
 pub fn is_deadline_timer(text: &str) -> bool {
     let reason = text.strip_prefix(WAIT_FOR).unwrap_or(text);
-    [DEADLINE_CHECK, FORMER_DEADLINE_CHECK, NEXT_FREEZE].contains(&reason)
+    [
+        DEADLINE_CHECK,
+        FORMER_DEADLINE_CHECK,
+        NEXT_FREEZE,
+        NEXT_REST,
+    ]
+    .contains(&reason)
 }
 
 /// The reason of the timer that holds back a round until a person has logged in again.

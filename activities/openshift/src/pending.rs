@@ -5,8 +5,8 @@ use windlass_cluster::views::{
     ClusterVersion, Conditions as _, HistoryState, MachineConfigPool, Node, Status, View as _,
 };
 use windlass_cluster::{Cluster, Query};
-use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::condition::rolled_out_config;
+use windlass_common::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use windlass_common::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
 use windlass_engine::{ActivityContext, ActivityError};
 
@@ -59,6 +59,11 @@ impl ClusterActivity for FindNodesAtRest {
         FindPendingReboots::permissions()
     }
 
+    /// It runs while the run waits anyway.
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::ZERO
+    }
+
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
         Ok(FindPendingReboots {}.run(cx).await?.is_none())
     }
@@ -95,6 +100,7 @@ pub fn open_request(version: &ClusterVersion) -> Option<String> {
     is_open.then(|| format!("an update to {} is requested", to.trim()))
 }
 
+/// Whether a pool is open, and has nodes to update.
 pub fn is_rolling(pool: &MachineConfigPool) -> bool {
     !pool.spec.paused
         && pool.status.machine_count > 0
@@ -127,6 +133,28 @@ mod tests {
     use windlass_cluster::views::DesiredUpdate;
 
     use super::*;
+
+    /// upstream: pool-configuration-moves-last
+    #[test]
+    fn a_pool_rolls_until_its_nodes_are_updated_even_if_one_is_unavailable() {
+        for (paused, observed, updated, expected) in [
+            (false, 2, 2, true),
+            (false, 2, 3, false),
+            (false, 1, 3, true),
+            (true, 2, 2, false),
+        ] {
+            let pool = serde_json::json!({
+                "metadata": {"name": "worker", "generation": 2},
+                "spec": {"paused": paused, "configuration": {"name": "new"}},
+                "status": {
+                    "observedGeneration": observed, "configuration": {"name": "old"},
+                    "machineCount": 3, "updatedMachineCount": updated, "unavailableMachineCount": 1,
+                },
+            });
+            let view = serde_json::from_value(pool.clone()).unwrap();
+            assert_eq!(is_rolling(&view), expected, "{pool}");
+        }
+    }
 
     /// upstream: request-is-retried
     #[test]

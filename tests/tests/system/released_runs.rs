@@ -15,6 +15,7 @@ use windlass_engine::journal::{DiskJournal, Journal, JournalOptions, JournalRead
 use windlass_engine::{Event, Record};
 use windlass_sim::audit::AuditRecord;
 use windlass_sim::check::ClusterBaseline;
+use windlass_sim::store::resources::NODES;
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::readers::corpus;
 use windlass_tests::{TestCluster, on_paused_time};
@@ -189,6 +190,24 @@ fn a_run_of_each_release_completes() {
             assert_completed(name, &cluster, &before, &whole, name != RUNS[0]);
         });
     }
+}
+
+#[test]
+fn a_run_that_a_cordon_has_parked_completes_beside_it() {
+    on_paused_time(async {
+        let name = "eus-update-r2-0.5-cordon-half-way";
+        let (cluster, _, whole) = resumed(name, Some(Action::Unpark), async |_| {}).await;
+        let end = whole.last().map(|record| &record.event);
+        assert!(matches!(end, Some(Event::RunCompleted { .. })), "{end:?}");
+        let mut rebooted = rebooted_workers(&cluster.sim);
+        rebooted.sort();
+        assert_eq!(
+            rebooted,
+            ["infra-0", "infra-1", "worker-0", "worker-1", "worker-2"]
+        );
+        let node = cluster.sim.store().get(&NODES, None, "infra-0").unwrap();
+        assert_eq!(node["spec"]["unschedulable"], true);
+    });
 }
 
 /// Catches: the audit log lacks the second update request, or has it twice.

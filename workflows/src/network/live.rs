@@ -142,7 +142,8 @@ async fn follow_phases(migration: &Migration<'_>, found: &MigrationReport) -> Wo
         if phase.reboots() {
             wait = wait.timeout(rollout_limit(largest.unwrap_or_default()));
         }
-        wait.or_ask(format!("phase-{number}")).await?;
+        let wait = wait.or_ask(format!("phase-{number}"));
+        run.despite_pause(wait.into_future()).await?;
         run.settle_request("live");
     }
     migration.nodes_are_back();

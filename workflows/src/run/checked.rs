@@ -30,16 +30,19 @@ impl Checked {
 }
 
 impl Run {
-    /// Runs `checks`, and says when they passed. If they have read nothing, they don't count.
+    /// Runs `checks`, and says when they passed. If they have read nothing, they don't count. Nor do
+    /// they if the run came to rest beside them, since it may then have seen their result late.
     pub(crate) fn checks<'a, T: 'a>(
         &'a self,
         checks: impl Future<Output = WorkflowResult<T>> + Send + 'a,
     ) -> Boxed<'a, (T, Checked)> {
         Box::pin(async move {
             let before = self.state().reads;
+            let rests = self.state().rests;
             let found = checks.await?;
             let has_read = self.state().reads > before;
-            let checked = has_read.then(|| Checked(self.now()));
+            let has_rested = self.state().rests > rests;
+            let checked = (has_read && !has_rested).then(|| Checked(self.now()));
             Ok((found, checked.unwrap_or_default()))
         })
     }

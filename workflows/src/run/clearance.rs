@@ -452,7 +452,7 @@ impl Clears for Clearance<'_> {
                     run.disturb(&stage).await?;
                 }
                 let is_void = self.state().decision.is_some_and(|it| it.is_void);
-                let has_restored = Box::pin(run.restore_if_due()).await?;
+                let has_restored = Box::pin(run.restore_before(&self.disruption.stage)).await?;
                 if run.now() == before && !is_void && !has_restored && !self.is_rescheduled() {
                     return Ok(decision);
                 }

@@ -11,6 +11,7 @@ mod health;
 pub(crate) mod hooks;
 mod irreversible;
 mod login;
+mod long_wait;
 pub(crate) mod requests;
 pub(crate) mod reschedule;
 mod rest;
@@ -43,6 +44,7 @@ pub(crate) use checked::Checked;
 pub(crate) use clearance::{Basis, Clearance};
 pub(crate) use disruption::{Disruption, ROUND_CHECKS};
 pub use extras::Extras;
+pub(crate) use long_wait::LONG_WAIT;
 pub(crate) use rest::Hindrance;
 pub(crate) use revert::{Change, Rank, Reverted};
 pub(crate) use stage::WHOLE_RUN;
@@ -81,6 +83,8 @@ struct State {
     has_worked: bool,
     /// How many steps have read something with success.
     reads: u64,
+    /// How often it has turned from a long wait to the health checks.
+    rests: u64,
     /// The ranks of changes that stay on record without being reverted.
     left: Vec<Rank>,
     /// For the person who reads why the run ended early.
@@ -238,24 +242,32 @@ impl Run {
         outcomes.into_iter().try_for_each(|it| it.map(drop))
     }
 
-    /// Waits for a person's approval. A rejection is an error. A stop brings the run to rest there.
+    /// Waits for a person's approval. A rejection is an error. The run comes to rest there.
     #[track_caller]
     pub(crate) fn ask(
         &self,
         name: impl Into<String>,
         question: impl Into<String>,
     ) -> Boxed<'_, Approval> {
-        Box::pin(self.wait_at_rest(self.ask_beside_work(name.into(), question.into())))
+        Box::pin(self.wait_at_rest(self.open_gate(name.into(), question.into(), true)))
     }
 
     /// For a gate that holds up nothing. It is for the work beside it to come to rest.
     #[track_caller]
     pub(crate) fn ask_beside_work(&self, name: String, question: String) -> Boxed<'_, Approval> {
+        self.open_gate(name, question, false)
+    }
+
+    #[track_caller]
+    fn open_gate(&self, name: String, question: String, rests: bool) -> Boxed<'_, Approval> {
         self.state()
             .gates
             .questions
             .insert(name.clone(), question.clone());
-        let gate = self.ctx.gate(Gate::new(&name, question));
+        let mut gate: Boxed<'_, Approval> = Box::pin(self.ctx.gate(Gate::new(&name, question)));
+        if rests {
+            gate = self.resting_at_gate(gate);
+        }
         Box::pin(async move {
             self.take_cancel()?;
             self.wait_at(gate, self.is_approved_in_advance(&name)).await

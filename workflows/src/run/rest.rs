@@ -1,17 +1,22 @@
-//! How a stopped run comes to rest: it lifts what keeps the cluster from repairing itself.
+//! How a run comes to rest: it lifts what keeps the cluster from repairing itself.
 
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
+use windlass_activities::hooks::StageKind;
 use windlass_engine::{Either, WorkflowError, WorkflowResult};
 
-use super::{Boxed, Rank, Run};
+use super::stage::Stage;
+use super::{Boxed, LONG_WAIT, Rank, Run};
+use crate::patch::Patch;
 
-/// Temporary changes that keep a cluster from repairing itself, and so must not outlast a stop.
+/// Temporary changes that keep a cluster from repairing itself, and so must not outlast a disruption.
 #[derive(Clone)]
 pub(crate) struct Hindrance {
+    pub(crate) ranks: &'static [Rank],
     /// False if it has lifted nothing.
     pub(crate) lift: for<'a> fn(&'a Run) -> Boxed<'a, bool>,
     pub(crate) restore: Arc<dyn Fn(Run) -> Boxed<'static, ()> + Send + Sync>,
@@ -24,13 +29,27 @@ pub(super) struct RestState {
     hindrance: Option<Hindrance>,
     /// The code that is being polled is inside `resting_at_any_step`.
     steps_rest: bool,
-    /// A pause has lifted the hindrance there.
+    /// The same for `resting_after`.
+    limit: Option<Duration>,
+    /// A pause or a long wait has lifted the hindrance.
     is_restore_due: bool,
+    /// How many [`RestBlock`] exist.
+    blocks: u32,
+}
+
+/// From [`Run::block_rest`].
+#[must_use = "it counts only until it is dropped"]
+pub(crate) struct RestBlock<'a>(&'a Run);
+
+impl Drop for RestBlock<'_> {
+    fn drop(&mut self) {
+        self.0.state().rest.blocks -= 1;
+    }
 }
 
 impl Run {
-    /// Has them lifted while a stop holds up the next disruption, and restored before that begins.
-    pub(crate) fn lift_while_stopped(&self, hindrance: Hindrance) {
+    /// Has them lifted during a stop or a long wait, and restored before the next disruption.
+    pub(crate) fn lift_while_waiting(&self, hindrance: Hindrance) {
         self.state().rest.hindrance = Some(hindrance);
         self.forget_due_restore();
     }
@@ -39,7 +58,43 @@ impl Run {
         let Some(Hindrance { lift, .. }) = self.state().rest.hindrance.clone() else {
             return Ok(false);
         };
+        if self.is_rest_blocked() {
+            return Ok(false);
+        }
+        let _one_at_a_time = self.block_rest();
         lift(self).await
+    }
+
+    /// Nothing lifts the hindrance until the result is dropped. For reboots that neither the cluster
+    /// nor the list of reverts shows.
+    pub(crate) fn block_rest(&self) -> RestBlock<'_> {
+        self.state().rest.blocks += 1;
+        RestBlock(self)
+    }
+
+    fn is_rest_blocked(&self) -> bool {
+        let blocks = self.state().rest.blocks;
+        blocks > 0 && self.patched_onward(Patch::HeldRunsRest)
+    }
+
+    /// Whether nodes may be down, or about to go, in a way that only the run knows.
+    pub(super) fn has_own_reboots(&self) -> bool {
+        let blocks = self.state().rest.blocks;
+        blocks > 0
+            || self.has_pending(&[Rank::Power, Rank::Migration, Rank::Playbook, Rank::Cordon])
+    }
+
+    /// Whether the hindrance is in force, and the run itself knows of no need for it.
+    pub(super) fn can_rest(&self) -> bool {
+        let ranks = self.state().rest.hindrance.as_ref().map(|it| it.ranks);
+        self.has_pending(ranks.unwrap_or_default())
+            && !self.has_own_reboots()
+            && !self.is_reverting()
+    }
+
+    fn is_reverting(&self) -> bool {
+        let state = self.state();
+        state.reverts_running > 0 || state.hooks.ends_with.is_some()
     }
 
     pub(super) async fn restore_hindrance(&self) -> WorkflowResult<()> {
@@ -67,20 +122,20 @@ impl Run {
 
     /// Not while the run reverts its changes, or while nodes may be down in a way that only it knows.
     fn may_lift_hindrance(&self) -> bool {
-        let own_outages = [Rank::Power, Rank::Migration];
-        if own_outages.iter().any(|it| !self.pending(*it).is_empty()) {
+        let own_outages = [Rank::Power, Rank::Migration, Rank::Rollback];
+        if self.has_pending(&own_outages) || self.is_reverting() {
             return false;
         }
         let state = self.state();
         let Some(hindrance) = &state.rest.hindrance else {
             return false;
         };
-        let is_reverting = state.reverts_running > 0 || state.hooks.ends_with.is_some();
-        !is_reverting && (hindrance.sees_reboots || !state.stages.is_disturbing)
+        hindrance.sees_reboots || !state.stages.is_disturbing
     }
 
     /// For work that reboots no node, and may wait long for a cluster that needs repair.
     pub(crate) async fn work_at_rest(&self, work: Boxed<'_, ()>) -> WorkflowResult<()> {
+        let work = Box::pin(self.resting_after(LONG_WAIT, work));
         self.rest_beside(work, self.paused()).await
     }
 
@@ -93,6 +148,9 @@ impl Run {
         let mut wait = Box::pin(self.with_resting_steps(false, wait));
         if let Either::First(done) = self.race(&mut wait, stop).await {
             return done;
+        }
+        if self.is_rest_blocked() {
+            return wait.await;
         }
         // A gate inside a check must not lift it a second time.
         let Some(hindrance) = self.state().rest.hindrance.take() else {
@@ -109,8 +167,9 @@ impl Run {
         done
     }
 
-    /// Has a pause lift the hindrance at whichever step of `work` it arrives. The next disruption
-    /// restores it, so `work` must begin no reboot without a [`Clearance`](super::Clearance).
+    /// Has a pause lift the hindrance at whichever step of `work` it arrives, and so a slow read
+    /// between two disruptions. The next disruption restores it, so `work` must begin no reboot
+    /// without a [`Clearance`](super::Clearance).
     pub(crate) async fn resting_at_any_step<F: Future>(&self, work: F) -> F::Output {
         self.with_resting_steps(true, work).await
     }
@@ -121,13 +180,40 @@ impl Run {
         self.ctx.despite_pause(work).await
     }
 
+    /// Has the run come to rest beside any read of `work` that outlasts the `limit`.
+    pub(crate) async fn resting_after<F: Future>(&self, limit: Duration, work: F) -> F::Output {
+        self.with_setting(|it| &mut it.limit, Some(limit), work)
+            .await
+    }
+
+    /// That limit for the code that is being polled. A hook has its own timeout.
+    pub(super) fn limit_before_rest(&self) -> Option<Duration> {
+        let state = self.state();
+        let is_calm = state.rest.steps_rest && !state.stages.is_disturbing;
+        let limit = state.rest.limit.or(is_calm.then_some(LONG_WAIT));
+        limit.filter(|_| !state.stages.is_in_hooks)
+    }
+
+    fn with_resting_steps<F: Future>(
+        &self,
+        rest: bool,
+        work: F,
+    ) -> impl Future<Output = F::Output> {
+        self.with_setting(|it| &mut it.steps_rest, rest, work)
+    }
+
     /// The setting holds only while `work` is polled, and so not for the tasks beside it.
-    async fn with_resting_steps<F: Future>(&self, rest: bool, work: F) -> F::Output {
+    async fn with_setting<S: Copy, F: Future>(
+        &self,
+        setting: fn(&mut RestState) -> &mut S,
+        value: S,
+        work: F,
+    ) -> F::Output {
         let mut work = pin!(work);
         poll_fn(|cx| {
-            let was = std::mem::replace(&mut self.state().rest.steps_rest, rest);
+            let was = std::mem::replace(setting(&mut self.state().rest), value);
             let polled = work.as_mut().poll(cx);
-            self.state().rest.steps_rest = was;
+            *setting(&mut self.state().rest) = was;
             polled
         })
         .await
@@ -139,38 +225,53 @@ impl Run {
         &self,
         mut step: impl Future<Output = WorkflowResult<T>> + Unpin,
     ) -> WorkflowResult<T> {
-        let sees_reboots = self
-            .state()
-            .rest
-            .hindrance
-            .as_ref()
-            .is_some_and(|it| it.sees_reboots);
-        if !sees_reboots || !self.state().rest.steps_rest {
-            return step.await;
-        }
-        if let Either::First(done) = self.race(&mut step, self.paused()).await {
-            return done;
-        }
+        let sees_reboots = (self.state().rest.hindrance.as_ref()).map(|it| it.sees_reboots);
+        let steps_rest = self.state().rest.steps_rest;
+        let lifted = match sees_reboots {
+            Some(true) if steps_rest => match self.race(&mut step, self.paused()).await {
+                Either::First(done) => return done,
+                Either::Second(()) => Box::pin(self.lift_until_next_disruption()).await,
+            },
+            Some(false) => match self.race(&mut step, self.paused_between_reboots()).await {
+                Either::First(done) => return done,
+                Either::Second(()) => Box::pin(self.rest_for_long_wait()).await,
+            },
+            Some(true) | None => Ok(()),
+        };
+        // A write in flight must end before the reverts. The history has its outcome.
+        let done = step.await;
+        lifted.and(done)
+    }
+
+    pub(super) async fn lift_until_next_disruption(&self) -> WorkflowResult<()> {
         // Set first, since a lift that fails may have done a part of its work.
         let was_due = std::mem::replace(&mut self.state().rest.is_restore_due, true);
         match self.despite_pause(self.lift_hindrance()).await {
             Ok(has_lifted) => self.state().rest.is_restore_due = was_due || has_lifted,
-            // As an error of the step, it could have that step repeated.
-            Err(error @ WorkflowError::Activity { .. }) => {
-                self.notice(format!(
-                    "the health checks stayed paused during a pause: {error}"
-                ));
-            }
-            Err(ending) => {
-                // A write in flight must end before the reverts. The history has its outcome.
-                drop(step.await);
-                return Err(ending);
-            }
+            // As an error of the step beside it, it could have that step repeated.
+            Err(error @ WorkflowError::Activity { .. }) => self.notice_failed_lift(&error),
+            Err(ending) => return Err(ending),
         }
-        step.await
+        Ok(())
     }
 
-    /// Before a disruption: restores what a pause has lifted at an earlier step, if anything.
+    pub(crate) fn notice_failed_lift(&self, error: &WorkflowError) {
+        let line = format!("the health checks stayed paused during a wait: {error}");
+        if !self.state().notices.contains(&line) {
+            self.notice(line);
+        }
+    }
+
+    /// The updates of operators reboot no node, and so need no hindrance.
+    pub(super) async fn restore_before(&self, stage: &Stage) -> WorkflowResult<bool> {
+        let is_needless = stage.kind == StageKind::Operators && self.state().rest.is_restore_due;
+        if is_needless && self.patched_onward(Patch::HeldRunsRest) {
+            return Ok(false);
+        }
+        self.restore_if_due().await
+    }
+
+    /// Before a disruption: restores what a pause or a long wait has lifted, if anything.
     pub(crate) async fn restore_if_due(&self) -> WorkflowResult<bool> {
         if !std::mem::take(&mut self.state().rest.is_restore_due) {
             return Ok(false);
@@ -192,15 +293,23 @@ impl Run {
         self.state().rest.is_restore_due = false;
     }
 
-    /// This is no command, so use it only in a race with one.
     async fn paused(&self) {
-        poll_fn(|_| {
-            if self.has_new_pause(0) {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
-        })
-        .await;
+        until(|| self.has_new_pause(0)).await;
     }
+
+    async fn paused_between_reboots(&self) {
+        until(|| self.is_paused_after(0) && self.can_rest()).await;
+    }
+}
+
+/// This is no command, so use it only in a race with one.
+async fn until(is_met: impl Fn() -> bool) {
+    poll_fn(|_| {
+        if is_met() {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
+    })
+    .await;
 }

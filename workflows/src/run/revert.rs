@@ -24,6 +24,8 @@ pub(crate) enum Rank {
     PausePolicy,
     /// Finds out what a migration that ends early must leave paused.
     Migration,
+    /// Leaves the pools of a rollback paused.
+    Rollback,
     /// Takes over the pools that were paused when they were created.
     NewPools,
     Pool,
@@ -249,6 +251,13 @@ impl Run {
 
     pub(crate) fn has_left(&self, rank: Rank) -> bool {
         self.state().left.contains(&rank)
+    }
+
+    pub(crate) fn has_pending(&self, ranks: &[Rank]) -> bool {
+        self.state()
+            .reverts
+            .iter()
+            .any(|it| ranks.contains(&it.rank))
     }
 
     /// The keys of a rank that have not been reverted, in the order in which they will be.

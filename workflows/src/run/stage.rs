@@ -7,7 +7,7 @@ use windlass_cluster::HostedName;
 use windlass_engine::{Either, Timestamp, WorkflowResult};
 
 use super::revision::Revision;
-use super::{Boxed, Report, Run};
+use super::{Boxed, LONG_WAIT, Report, Run};
 use crate::patch::Patch;
 
 /// The name of the stage that lasts for the whole run.
@@ -40,7 +40,7 @@ pub(super) struct Stages {
     pub(super) is_disturbing: bool,
     is_checking: bool,
     /// Hooks have gates too, and those must not start other hooks.
-    is_in_hooks: bool,
+    pub(super) is_in_hooks: bool,
 }
 
 impl Run {
@@ -108,6 +108,9 @@ impl Run {
     /// Says that the run starts nothing before `time`. Leaves the window if it closes by then.
     pub(crate) async fn rest_until(&self, time: Timestamp) -> WorkflowResult<()> {
         self.calm().await?;
+        if time > self.now().plus(LONG_WAIT) {
+            Box::pin(self.rest_for_long_wait()).await?;
+        }
         let not_begun = self
             .state()
             .stages
@@ -207,6 +210,14 @@ impl Run {
 
     pub(super) fn is_in_window(&self) -> bool {
         self.window_close().is_some_and(|close| self.now() < close)
+    }
+
+    /// Whether no disruption is under way, and [`Self::wait_at`] has a silence or hooks to end.
+    pub(super) fn has_stage_to_leave(&self) -> bool {
+        if self.state().stages.is_disturbing {
+            return self.state().stages.is_checking;
+        }
+        self.close_with_hooks().is_some()
     }
 
     /// Waits at a gate. Nothing stays silenced meanwhile, and a window that closes is left.

@@ -12,7 +12,7 @@ use windlass_engine::{
 };
 
 use super::clearance::Clears;
-use super::{Boxed, Clearance, Run, expired, is_expired};
+use super::{Boxed, Clearance, LONG_WAIT, Run, expired, is_expired};
 use crate::patch::Patch;
 use crate::stops::STOPS_SIGNAL;
 
@@ -300,11 +300,24 @@ impl<'a> UntypedStep<'a> {
         call
     }
 
+    /// `None` unless it is a read that may take long, between two disruptions.
+    fn limit_before_rest(&self) -> Option<Duration> {
+        let limit = self.run.limit_before_rest()?;
+        let may_wait = self.effect == Effect::Observe && self.limits.timeout > LONG_WAIT;
+        (may_wait && !self.is_revert()).then_some(limit)
+    }
+
     /// Returns the result, and whether this call may have begun.
     async fn send(&mut self, mut call: ErasedCall) -> (WorkflowResult<AnyOutput>, bool) {
         let outcome = match self.clearance {
             Some(_) => (&mut call).await,
-            None => self.run.step_at_rest(&mut call).await,
+            None => match self.limit_before_rest() {
+                Some(limit) => {
+                    let step = self.run.resting_if_slow(limit, &mut call);
+                    self.run.step_at_rest(step).await
+                }
+                None => self.run.step_at_rest(&mut call).await,
+            },
         };
         let may_have_begun = !call.has_not_begun();
         self.may_have_begun |= may_have_begun;

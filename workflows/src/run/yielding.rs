@@ -35,6 +35,11 @@ impl Run {
         self.state().yielding.changes.insert(key, keep);
     }
 
+    /// Whether such a change was made, and no revert of it has begun.
+    pub(crate) fn is_keeping(&self, key: &str) -> bool {
+        self.state().yielding.changes.contains_key(key)
+    }
+
     /// Stops keeping a change, and no end of a stop brings it back.
     pub(super) fn stop_keeping_at_all(&self, key: &str) {
         self.state().yielding.changes.remove(key);

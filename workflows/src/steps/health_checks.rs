@@ -22,7 +22,7 @@ use crate::run::{Boxed, Change, Hindrance, Rank, Reverted, Run};
 pub(crate) const ACTIVITIES: &[Activities] = &[
     Activities::Always(cards! {
         openshift::machine_health::{ListHealthChecks, PauseHealthCheck, ResumeHealthCheck},
-        openshift::pending::{FindPendingReboots},
+        openshift::pending::{FindNodesAtRest, FindPendingReboots},
     }),
     Activities::Conditional(cards! {
         openshift::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck},
@@ -49,7 +49,7 @@ pub(crate) enum Reboots {
 /// Pauses the health checks, and takes over those that an earlier run left paused.
 pub(crate) async fn pause_health_checks(run: &Run, reboots: Reboots) -> WorkflowResult<()> {
     run.on_end(PENDING_REBOOTS, Rank::Reboots, spare_rebooting_nodes);
-    run.lift_while_stopped(hindrance(reboots));
+    run.lift_while_waiting(hindrance(reboots));
     for check in run.step(ListHealthChecks {}).await? {
         let key = machine_check_key(&check.name);
         let is_wanted = match check.paused.as_deref() {
@@ -88,6 +88,7 @@ fn hindrance(reboots: Reboots) -> Hindrance {
         Box::pin(async move { pause_health_checks(&run, reboots).await })
     };
     Hindrance {
+        ranks: &RANKS,
         lift: resume_if_nodes_rest,
         restore: Arc::new(restore),
         sees_reboots: matches!(reboots, Reboots::Rolling | Reboots::Over),
@@ -97,17 +98,32 @@ fn hindrance(reboots: Reboots) -> Hindrance {
 /// Returns whether it has resumed any.
 fn resume_if_nodes_rest(run: &Run) -> Boxed<'_, bool> {
     Box::pin(async move {
-        let is_any_paused = RANKS.iter().any(|rank| !run.pending(*rank).is_empty());
-        if !is_any_paused || run.step(FindPendingReboots {}).await?.is_some() {
+        if !run.has_pending(&RANKS) || !are_nodes_at_rest(run).await? {
             return Ok(false);
         }
         revert_pauses(run).await.map(|()| true)
     })
 }
 
+/// A plan assumes that they are not, so its steps do not depend on where its run will wait.
+async fn are_nodes_at_rest(run: &Run) -> WorkflowResult<bool> {
+    if !run.patched_onward(Patch::HeldRunsRest) {
+        return Ok(run.step(FindPendingReboots {}).await?.is_none());
+    }
+    match run.step(FindNodesAtRest {}).fail_when_exhausted().await {
+        Err(error @ WorkflowError::Activity { .. }) => {
+            run.notice_failed_lift(&error);
+            Ok(false)
+        }
+        found => found,
+    }
+}
+
 /// If another actor has undone the run's own pause, the worker restores and reports that.
 fn is_kept(run: &Run, key: &str) -> bool {
-    is_pending(run, key) && run.patched_onward(Patch::ChecksPausedOnce)
+    // A revert that was cut short may have resumed it.
+    let is_in_doubt = || !run.is_keeping(key) && run.patched_onward(Patch::HeldRunsRest);
+    is_pending(run, key) && run.patched_onward(Patch::ChecksPausedOnce) && !is_in_doubt()
 }
 
 fn is_pending(run: &Run, key: &str) -> bool {

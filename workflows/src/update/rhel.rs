@@ -244,6 +244,7 @@ impl<'a> Playbooks<'a> {
         node: &RhelNode,
         round: Option<&Clearance<'_>>,
     ) -> WorkflowResult<bool> {
+        let _node_is_down = self.run.block_rest();
         let settings = self.settings.rhel.clone().unwrap_or_default();
         if settings.inventory.is_none() {
             let asked = self.ask_for_playbook(&settings, std::slice::from_ref(node));
@@ -274,6 +275,7 @@ impl<'a> Playbooks<'a> {
         };
         let mut failed: Option<(NodeName, WorkflowError)> = None;
         loop {
+            let may_be_down = run.block_rest();
             let expected = Some(self.nodes.expected_in(pool));
             let find = run.step(FindRhelNodes { expected });
             let find = find.or_ask(format!("rhel-nodes-{pool}"));
@@ -282,7 +284,8 @@ impl<'a> Playbooks<'a> {
                 it.pool == *pool && self.nodes.is_due(it) && (it.is_down || !only_down)
             });
             due.sort_by_key(|node| !node.is_down);
-            if self.settings.rounds && due.iter().all(|node| !node.is_down) {
+            let down = due.iter().any(|node| node.is_down).then_some(may_be_down);
+            if self.settings.rounds && down.is_none() {
                 run.despite_pause(resume_health_checks(run)).await?;
             }
             if let Some((node, failure)) = failed.take() {
@@ -299,6 +302,7 @@ impl<'a> Playbooks<'a> {
                 failed = failure.map(|failure| (next.name.clone(), failure));
             } else {
                 start.enter().await?;
+                let _people_reboot_nodes = run.block_rest();
                 pause_health_checks(run, Reboots::AtOnce).await?;
                 self.ask_for_playbook(settings, &due).await?;
             }
@@ -333,6 +337,7 @@ impl<'a> Playbooks<'a> {
             let gate = format!("rhel-pool-{name}");
             run.ask_with_news(&gate, question, &news).await?;
             if is_rolling(pool) {
+                let _may_be_down = run.block_rest();
                 pause_health_checks(run, Reboots::Rolling).await?;
                 self.await_rollout(pool, None, None).await?;
             }

@@ -34,7 +34,6 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         update::canary::{FindLeftWaves},
         openshift::channel::{AwaitUpdatesRetrieved, SetChannel},
         update::config_change::{FindConfigChange},
-        openshift::pending::{FindNodesAtRest},
         update::control_plane::{AwaitControlPlane, ReadUpdateState, RequestUpdate},
         openshift::deadline::{ReadDeadlines},
         openshift::estimate::{ReadEstimates},

@@ -68,6 +68,7 @@ fn an_approval_that_took_a_day_is_followed_by_a_new_health_check() {
             let mut after = activities(&cluster).split_off(before);
             // Every disruption begins with a reading of the alerts.
             after.retain(|name| name != "find-new-alerts");
+            after.retain(|it| !it.contains("health-check"));
             assert_eq!(after[0], first);
             assert_eq!(after.contains(&"check-health".into()), waited == DAY);
         });

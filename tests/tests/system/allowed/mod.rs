@@ -34,7 +34,7 @@ use windlass_tests::{RunOutcome, TestCluster};
 use crate::shapes::lean;
 
 pub(super) use calendar::change_to;
-pub(super) use rest::pause_at;
+pub(super) use rest::{degraded_etcd, pause_at};
 pub(super) use stops::{await_frozen, freeze, lift, run_frozen};
 
 const MINUTE: Duration = Duration::from_secs(60);

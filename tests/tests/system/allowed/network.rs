@@ -93,7 +93,17 @@ fn hours_of(cluster: &TestCluster, wanted: &str) -> Vec<u32> {
 async fn delayed(cluster: &TestCluster, proof: &Proof, activity: &'static str) -> Vec<u32> {
     start_until(cluster, proof, activity).await;
     until_noon(cluster).await;
-    cluster.resume(None).await.unwrap();
+    let sim = &cluster.sim;
+    let (resumed, ()) = tokio::join!(cluster.resume(None), async {
+        sim.clock().sleep(MINUTE * 10).await;
+        assert!(paused_checks(sim.store()).is_empty(), "{activity} by day");
+        if !proof.workflow.starts_with("ovn-central") {
+            let reboots = sim.reboots().len();
+            until(sim, || sim.reboots().len() > reboots).await;
+            assert!(!paused_checks(sim.store()).is_empty(), "{activity}");
+        }
+    });
+    resumed.unwrap();
     assert_eq!(cluster.ending(), RunOutcome::Completed, "{activity}");
     hours_of(cluster, activity)
 }
@@ -137,11 +147,26 @@ fn ending_an_earlier_migration_waits_for_the_next_window_too() {
 }
 
 #[test]
-fn the_reboots_that_end_an_outage_wait_for_no_window() {
+fn the_reboots_that_end_an_outage_wait_for_no_window_and_a_paused_run_rests_after_them() {
     on_paused_time(async {
         let proof = at_night(to_ovn());
-        let hours = delayed(&at_midnight(&proof), &proof, "arm-reboot").await;
-        assert_eq!(hours, [12; 5]);
+        let cluster = at_midnight(&proof);
+        let sim = &cluster.sim;
+        start_until(&cluster, &proof, "arm-reboot").await;
+        until_noon(&cluster).await;
+        let reboots = sim.reboots().len();
+        let (resumed, ()) = tokio::join!(cluster.resume(None), async {
+            until(sim, || is_open(&cluster, "await-reboots")).await;
+            send(&cluster, Action::Pause).await;
+            until(sim, || sim.reboots().len() == reboots + 5).await;
+            assert!(!paused_checks(sim.store()).is_empty());
+        });
+        resumed.unwrap();
+        assert!(paused_checks(sim.store()).is_empty());
+        send(&cluster, Action::Unpause).await;
+        cluster.resume(None).await.unwrap();
+        cluster.assert_completed();
+        assert_eq!(hours_of(&cluster, "arm-reboot"), [12; 5]);
     });
 }
 
@@ -177,6 +202,7 @@ fn a_late_approval_is_followed_by_a_new_health_check_without_windows_too() {
             let mut others = proof.approvals.clone();
             others.retain(|it| it != gate);
             cluster.run(&proof.input, &others).await;
+            assert!(paused_checks(cluster.sim.store()).is_empty(), "{gate}");
             until_noon(&cluster).await;
             let writes = cluster.sim.audit().records().len();
             cluster.approve(gate).await.unwrap();

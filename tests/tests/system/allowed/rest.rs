@@ -1,9 +1,11 @@
-//! A pause that arrives at a plain step of an update.
+//! An update comes to rest in a long wait, and if a pause arrives at a plain step.
 
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Json, WorkflowError};
 use windlass_sim::check::paused_checks;
+use windlass_sim::scenario::{When, WorldFault};
 use windlass_tests::{failing_with, on_paused_time};
 
+use super::stops::drains;
 use super::*;
 
 const GATE: &str = "release-pool-worker";
@@ -67,6 +69,49 @@ fn a_hop_that_someone_requests_during_a_pause_gets_its_health_checks_paused_agai
         .await;
         assert_next_hop_is_protected(&cluster).await;
     });
+}
+
+#[test]
+fn health_checks_work_during_a_slow_check_and_at_a_gate_but_not_while_a_pool_rolls() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let sim = &cluster.sim;
+        drive(&cluster, json!({"rounds": false}), &GATES[..3], async {
+            until(sim, || is_open(&cluster, "check-health")).await;
+            sim.disturb(degraded_etcd(20.0));
+            sim.clock().sleep(MINUTE * 4).await;
+            assert!(!paused_checks(sim.store()).is_empty());
+            sim.clock().sleep(MINUTE * 2).await;
+            assert!(paused_checks(sim.store()).is_empty());
+            until(sim, || is_updating(sim)).await;
+            assert!(!paused_checks(sim.store()).is_empty());
+        })
+        .await;
+        cluster.assert_at_gate(GATE);
+        assert!(paused_checks(sim.store()).is_empty());
+        for word in [freeze(None, None), Action::Pause, lift(), Action::Unpause] {
+            send(&cluster, word).await;
+            cluster.resume(None).await.unwrap();
+            assert!(paused_checks(sim.store()).is_empty());
+        }
+        let before = drains(sim);
+        let (approved, ()) = tokio::join!(cluster.approve(GATE), async {
+            until(sim, || drains(sim) > before).await;
+            assert!(!paused_checks(sim.store()).is_empty());
+        });
+        approved.unwrap();
+        cluster.assert_completed();
+    });
+}
+
+pub(crate) fn degraded_etcd(minutes: f64) -> WorldFault {
+    WorldFault::OperatorDegraded {
+        when: When::default(),
+        operator: "etcd".to_owned(),
+        reason: "UnhealthyMembers".to_owned(),
+        message: "a member is unhealthy".to_owned(),
+        minutes: Some(minutes),
+    }
 }
 
 struct RefusedPause;

@@ -214,34 +214,6 @@ fn a_stop_closes_a_pool_that_rolls_as_a_whole() {
 }
 
 #[test]
-fn a_stop_at_the_gate_of_a_pool_resumes_the_health_checks_until_the_pool_rolls() {
-    for is_pause in [false, true] {
-        on_paused_time(async {
-            let cluster = update(Scenario::default());
-            let sim = &cluster.sim;
-            drive(&cluster, json!({}), &GATES[..3], async {}).await;
-            assert!(!paused_checks(sim.store()).is_empty());
-            let (stop, end) = if is_pause {
-                (Action::Pause, Action::Unpause)
-            } else {
-                (freeze(None, None), lift())
-            };
-            send(&cluster, stop).await;
-            cluster.resume(None).await.unwrap();
-            assert!(paused_checks(sim.store()).is_empty());
-            send(&cluster, end).await;
-            let before = drains(sim);
-            let (approved, ()) = tokio::join!(cluster.approve(GATES[3]), async {
-                until(sim, || drains(sim) > before).await;
-                assert!(!paused_checks(sim.store()).is_empty());
-            });
-            approved.unwrap();
-            cluster.assert_completed();
-        });
-    }
-}
-
-#[test]
 fn a_stop_withdraws_a_refused_request_and_the_run_makes_it_again() {
     for is_pause in [false, true] {
         on_paused_time(async {
@@ -298,30 +270,25 @@ fn a_stopped_run_lets_a_resume_of_a_health_check_stand_until_it_goes_on() {
 }
 
 #[test]
-fn a_stop_during_a_hook_or_at_its_retry_gate_resumes_the_health_checks() {
+fn a_stop_during_a_hook_resumes_the_health_checks_also_for_its_retry_gate() {
     let hooks = "hooks: [{name: x, after: hop, timeout: 1h, wait: {api_version: v1, \
                  resource: configmaps, namespace: default, name: never, condition: Ready}}]";
-    for is_at_gate in [false, true] {
-        on_paused_time(async {
-            let cluster = super::guard::cluster();
-            let sim = &cluster.sim;
-            let mut input = super::guard::input(false);
-            let hooks = Hooks::parse(hooks, std::path::Path::new(".")).unwrap();
-            input["terms"]["extras"] = json!({"hooks": hooks});
-            let in_hook = async {
-                until(sim, || is_open(&cluster, "observe-hook")).await;
-                assert!(!paused_checks(sim.store()).is_empty());
-                if !is_at_gate {
-                    send(&cluster, Action::Pause).await;
-                }
-            };
-            tokio::join!(cluster.run(&input, &[]), in_hook);
-            if is_at_gate {
-                cluster.assert_at_gate("retry-hook-x");
-                send(&cluster, Action::Pause).await;
-                cluster.resume(None).await.unwrap();
-            }
-            assert!(paused_checks(sim.store()).is_empty());
-        });
-    }
+    on_paused_time(async {
+        let cluster = super::guard::cluster();
+        let sim = &cluster.sim;
+        let mut input = super::guard::input(false);
+        let hooks = Hooks::parse(hooks, std::path::Path::new(".")).unwrap();
+        input["terms"]["extras"] = json!({"hooks": hooks});
+        let in_hook = async {
+            until(sim, || is_open(&cluster, "observe-hook")).await;
+            assert!(!paused_checks(sim.store()).is_empty());
+            send(&cluster, Action::Pause).await;
+        };
+        tokio::join!(cluster.run(&input, &[]), in_hook);
+        assert!(paused_checks(sim.store()).is_empty());
+        send(&cluster, Action::Unpause).await;
+        cluster.resume(None).await.unwrap();
+        cluster.assert_at_gate("retry-hook-x");
+        assert!(paused_checks(sim.store()).is_empty());
+    });
 }

@@ -130,6 +130,25 @@ async fn a_gate_that_outlasts_a_window_does_not_keep_its_hooks_in_force() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_check_that_outlasts_a_window_does_not_keep_its_hooks_in_force() {
+    let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
+    let sim = &cluster.sim;
+    let mut input = nightly(&rehearsed(FILE));
+    input["terms"]["windows"]["slots"][0]["until"] = json!("03:00");
+    cluster.run(&input, &[]).await;
+    sim.disturb(crate::allowed::degraded_etcd(200.0));
+    let is_in_force = || held(&cluster).join(" ").contains("hook/night");
+    let (approved, ()) = tokio::join!(cluster.approve("release-pool-worker"), async {
+        assert!(is_in_force());
+        crate::allowed::until(sim, || !is_in_force()).await;
+        let now = sim.clock().now();
+        assert!(now.hour() == 3 && now.minute() < 10, "{now}");
+    });
+    approved.unwrap();
+    assert_completed(&cluster).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_hop_that_a_hook_makes_late_is_postponed_with_its_hooks_undone() {
     let folder = tempfile::tempdir().unwrap();
     let late = "- {name: may-we, before: hop, command: {program: 'true', idempotent: true}}\n\

@@ -1,5 +1,7 @@
 //! A rollout's temporary changes: paused health checks, and a request until it is accepted.
 
+use std::sync::Arc;
+
 use windlass_activities::card::ClusterActivity;
 use windlass_activities::hosted::guest::{InHosted, hosted_oc};
 use windlass_activities::hosted::remediation::{ListHostedHealthChecks, SetPoolHealthCheck};
@@ -13,59 +15,27 @@ use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 use super::PoolRollout;
 use super::holds::{hold_key, record_hold};
 use crate::patch::Patch;
-use crate::run::{Basis, Change, Clearance, Rank, Reverted, Run, expired, is_expired};
+use crate::run::{
+    Basis, Boxed, Change, Clearance, Hindrance, Rank, Reverted, Run, expired, is_expired,
+};
 
 const UNDER_WAY: &str = "under-way";
 
 impl PoolRollout<'_> {
     /// Pauses the health checks of one pool, or of all.
     pub(crate) async fn pause_health_checks(&self, pool: Option<&str>) -> WorkflowResult<()> {
-        let run = self.run;
-        let cluster = &self.run.cluster;
         let list = ListHostedHealthChecks {
-            cluster: cluster.clone(),
+            cluster: self.run.target(),
             pool: pool.map(str::to_owned),
             with_api: self.with_api,
         };
-        let checks = run.step(list).await?;
-        for name in checks.machines {
-            let key = format!("hosted/{cluster}/machine-health-check/{name}/paused");
-            let text = format!(
-                "machine health check {name} of {cluster} is paused. To resume it by hand: {} \
-                 annotate machinehealthchecks.cluster.x-k8s.io {name} cluster.x-k8s.io/paused-",
-                cluster.oc()
-            );
-            let set = |paused| SetPoolHealthCheck {
-                cluster: cluster.clone(),
-                name: name.clone(),
-                paused,
-            };
-            let back = set(false);
-            let change = Change::new(&key, text, Rank::HostedNode);
-            run.change(change, |run| resume(run, back))?;
-            run.step(set(true)).await?;
-            run.keep_unless_stopped(key, set(true));
-        }
-        for name in checks.nodes {
-            let key = format!("hosted/{cluster}/node-health-check/{name}/paused");
-            let text = format!(
-                "node health check {name} in {cluster} is paused. To resume it by hand: {} edit \
-                 nodehealthcheck {name}, and remove windlass/… from pauseRequests",
-                hosted_oc(&cluster.name)
-            );
-            let back = InHosted::new(cluster, ResumeNodeHealthCheck { name: name.clone() });
-            let change = Change::new(&key, text, Rank::HostedNode);
-            run.change(change, |run| resume(run, back))?;
-            let pause = InHosted::new(cluster, PauseNodeHealthCheck { name });
-            run.step(pause.clone()).await?;
-            run.keep_unless_stopped(key, pause);
-        }
-        Ok(())
+        pause_checks(self.run, list).await
     }
 
     /// Resumes them, once nothing is under way any more.
     pub(crate) async fn resume_health_checks(&self) -> WorkflowResult<()> {
         mark_at_rest(self.run);
+        self.run.forget_due_restore();
         let resume = self.run.revert(Rank::HostedNode);
         self.run.despite_pause(resume).await
     }
@@ -136,6 +106,69 @@ impl PoolRollout<'_> {
             }
         }
     }
+}
+
+async fn pause_checks(run: &Run, list: ListHostedHealthChecks) -> WorkflowResult<()> {
+    let cluster = &list.cluster;
+    run.lift_while_waiting(hindrance(list.clone()));
+    let checks = run.step(list.clone()).await?;
+    for name in checks.machines {
+        let key = format!("hosted/{cluster}/machine-health-check/{name}/paused");
+        let text = format!(
+            "machine health check {name} of {cluster} is paused. To resume it by hand: {} \
+             annotate machinehealthchecks.cluster.x-k8s.io {name} cluster.x-k8s.io/paused-",
+            cluster.oc()
+        );
+        let set = |paused| SetPoolHealthCheck {
+            cluster: cluster.clone(),
+            name: name.clone(),
+            paused,
+        };
+        let back = set(false);
+        let change = Change::new(&key, text, Rank::HostedNode);
+        run.change(change, |run| resume(run, back))?;
+        run.step(set(true)).await?;
+        run.keep_unless_stopped(key, set(true));
+    }
+    for name in checks.nodes {
+        let key = format!("hosted/{cluster}/node-health-check/{name}/paused");
+        let text = format!(
+            "node health check {name} in {cluster} is paused. To resume it by hand: {} edit \
+             nodehealthcheck {name}, and remove windlass/… from pauseRequests",
+            hosted_oc(&cluster.name)
+        );
+        let back = InHosted::new(cluster, ResumeNodeHealthCheck { name: name.clone() });
+        let change = Change::new(&key, text, Rank::HostedNode);
+        run.change(change, |run| resume(run, back))?;
+        let pause = InHosted::new(cluster, PauseNodeHealthCheck { name });
+        run.step(pause.clone()).await?;
+        run.keep_unless_stopped(key, pause);
+    }
+    Ok(())
+}
+
+fn hindrance(list: ListHostedHealthChecks) -> Hindrance {
+    let restore = move |run: Run| -> Boxed<'static, ()> {
+        let list = list.clone();
+        Box::pin(async move { pause_checks(&run, list).await })
+    };
+    Hindrance {
+        ranks: &[Rank::HostedNode],
+        lift: resume_unless_under_way,
+        restore: Arc::new(restore),
+        sees_reboots: true,
+    }
+}
+
+fn resume_unless_under_way(run: &Run) -> Boxed<'_, bool> {
+    Box::pin(async move {
+        let is_needless =
+            run.has_pending(&[Rank::HostedNode]) && !run.has_pending(&[Rank::Reboots]);
+        if !is_needless || !run.patched_onward(Patch::HeldRunsRest) {
+            return Ok(false);
+        }
+        run.revert(Rank::HostedNode).await.map(|()| true)
+    })
 }
 
 async fn resume(run: Run, step: impl ClusterActivity) -> WorkflowResult<Reverted> {

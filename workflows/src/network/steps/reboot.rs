@@ -165,7 +165,8 @@ impl Migration<'_> {
         let limit = wait.limits().timeout + self.reboot_intervals(wait.boots.len());
         self.on_early_end(Unfinished::Boots(wait.clone(), limit));
         run.status("nodes are rebooting; the API may be unavailable for a while");
-        let seen = run.step(wait).timeout(limit).or_ask("reboots").await?;
+        let wait = run.step(wait).timeout(limit).or_ask("reboots");
+        let seen = run.despite_pause(wait.into_future()).await?;
         run.add_evidence(seen.evidence);
         self.nodes_are_back();
         Ok(())

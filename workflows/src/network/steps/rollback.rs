@@ -173,7 +173,7 @@ async fn keep_paused(run: &Run, pools: &[PoolState]) -> WorkflowResult<()> {
 /// The new configuration is rendered up to a minute after the request, and a pool looks safe to
 /// unpause until then.
 fn leave_pools_on_early_end(run: &Run) {
-    run.on_end(LEAVE_POOLS, Rank::Migration, |run| async move {
+    run.on_end(LEAVE_POOLS, Rank::Rollback, |run| async move {
         run.leave(Rank::Pool);
         Ok(Reverted::Done)
     });

@@ -1,6 +1,8 @@
 //! Waits for the network operator, the pools and the cluster's health.
 
-use windlass_activities::card::THROUGH_OUTAGE;
+use std::time::Duration;
+
+use windlass_activities::card::{THROUGH_OUTAGE, minutes};
 use windlass_activities::condition::health::NextStep;
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::infer::Inferred;
@@ -9,7 +11,11 @@ use windlass_activities::openshift::pool::{ListPools, PoolState};
 use windlass_engine::{Either, WorkflowResult};
 
 use super::Migration;
+use crate::run::LONG_WAIT;
 use crate::steps::pools::await_pool;
+
+/// While the new plugin settles, a node that is back may be unready once more.
+const SETTLING: Duration = minutes(30);
 
 impl Migration<'_> {
     /// Waits until the operator reports this plugin and this migration.
@@ -70,12 +76,15 @@ impl Migration<'_> {
             let was = moves.then_some(&pool.target);
             await_pool(self.run, pool, was, &format!("{name}-{}", pool.name)).await
         });
-        self.run.side_by_side(waits).await
+        // A pool looks idle until it has its target.
+        let _rolling = self.run.block_rest();
+        self.run.despite_pause(self.run.side_by_side(waits)).await
     }
 
     pub(crate) async fn await_health(&self, name: &str) -> WorkflowResult<()> {
         let wait = self.run.step(self.run.health_before(NextStep::AllNodes));
         let wait = wait.or_ask(format!("health-{name}")).into_future();
+        let wait = self.run.resting_after(LONG_WAIT, wait);
         let (_, healthy) = self.run.checks(wait).await?;
         self.seen().healthy = healthy;
         Ok(())
@@ -88,6 +97,7 @@ impl Migration<'_> {
             .step(self.run.health_before(NextStep::AllNodes))
             .retry(THROUGH_OUTAGE);
         let wait = Box::pin(async { wait.or_ask("health-after-reboots").await });
+        let wait = self.run.resting_after(SETTLING, wait);
         let Either::First(waited) = self.run.race(wait, self.accounts.follow()).await;
         waited.map(drop)
     }

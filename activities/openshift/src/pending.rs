@@ -5,8 +5,8 @@ use windlass_cluster::views::{
     ClusterVersion, Conditions as _, HistoryState, MachineConfigPool, Node, Status, View as _,
 };
 use windlass_cluster::{Cluster, Query};
-use windlass_common::condition::rolled_out_config;
 use windlass_common::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use windlass_common::condition::rolled_out_config;
 use windlass_common::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
 use windlass_engine::{ActivityContext, ActivityError};
 

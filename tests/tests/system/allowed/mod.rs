@@ -20,6 +20,7 @@ mod rest;
 mod rounds;
 mod served;
 mod stops;
+mod untidy;
 mod writes;
 
 use std::time::Duration;

@@ -63,7 +63,7 @@ pub(super) fn scale_down(cx: &mut ReconcileContext<'_>, node: &str) {
         return;
     }
     cx.modify(&NODES, None, node, |n| {
-        add_taint(n, TO_BE_DELETED, "NoSchedule")
+        add_taint(n, TO_BE_DELETED, "NoSchedule");
     });
     cx.shared.faults.unneeded.insert(node.to_owned());
     cx.shared.wake("autoscaler");

@@ -66,7 +66,7 @@ fn cordon(snapshot: &mut Snapshot, name: &str) {
 
 fn kill(snapshot: &mut Snapshot, name: &str) {
     node(snapshot, name, |it| {
-        it.status.conditions[0].status = Status::Unknown
+        it.status.conditions[0].status = Status::Unknown;
     });
 }
 
@@ -228,7 +228,7 @@ fn a_degraded_operator_without_an_owner_counts_if_it_has_the_release() {
     let owner =
         json!([{"apiVersion": "v1", "kind": "ClusterVersion", "name": "version", "uid": "u"}]);
     operator(&mut snapshot, "etcd", |it| {
-        it.metadata.owner_references = view(owner)
+        it.metadata.owner_references = view(owner);
     });
     upset(&mut snapshot, "dns", "Degraded");
     for (version, expect) in [
@@ -237,7 +237,7 @@ fn a_degraded_operator_without_an_owner_counts_if_it_has_the_release() {
         ("4.2.0", "passes"),
     ] {
         operator(&mut snapshot, "dns", |it| {
-            it.status.versions[0].version = version.to_owned()
+            it.status.versions[0].version = version.to_owned();
         });
         assert_eq!(effect(&snapshot, &[], &rollout(1)), expect, "{version}");
     }

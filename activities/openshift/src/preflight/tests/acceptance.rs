@@ -74,7 +74,7 @@ fn no_acceptance_passes_a_plan_that_the_run_refuses() {
             it.pools[1].status.conditions[0].status = Status::False;
         }),
         ("cordoned master", [false; 3], |it| {
-            it.nodes[MASTER].spec.unschedulable = true
+            it.nodes[MASTER].spec.unschedulable = true;
         }),
         ("dead master", [false; 3], |it| kill(it, MASTER)),
         ("dead worker", [false, false, true], |it| kill(it, WORKER)),
@@ -91,7 +91,7 @@ fn no_acceptance_passes_a_plan_that_the_run_refuses() {
             it.pools[1].spec.configuration.name = "rendered-worker-r1".to_owned();
         }),
         ("failing version", [false; 3], |it| {
-            it.version.status.conditions[2].status = Status::True
+            it.version.status.conditions[2].status = Status::True;
         }),
     ];
     for (name, expect, edit) in rows {

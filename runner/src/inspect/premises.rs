@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use windlass_activities::condition::not_ready;
+use windlass_activities::condition::{is_scaled_down, not_ready};
 use windlass_activities::hosted::HostedRef;
 use windlass_activities::in_force::is_etcd_whole;
 use windlass_cluster::views::hosted::{HostedCluster, NodePool};
@@ -72,10 +72,14 @@ impl<'a> PremiseReader<'a> {
         Ok(match object {
             Untouched::Uncordoned(name) => self.node(name).await?.is_some_and(|it| {
                 it.spec.unschedulable
+                    && !is_scaled_down(it)
                     && !it.is_drained_by_operator()
                     && !it.has_pending_drain_request()
             }),
-            Untouched::Up(name) => self.node(name).await?.and_then(not_ready).is_some(),
+            Untouched::Up(name) => self
+                .node(name)
+                .await?
+                .is_some_and(|it| not_ready(it).is_some() && !is_scaled_down(it)),
             Untouched::OutOfService(name, boot) => self.is_back(name, boot).await?,
             Untouched::PoolOpen(name) => {
                 let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;

@@ -2,8 +2,8 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use windlass_cluster::views::{Deployment, View as _};
-use windlass_cluster::{Cluster, Patch, retry_on_conflict};
+use windlass_cluster::views::{Deployment, Node, View as _};
+use windlass_cluster::{Cluster, NodeName, Patch, retry_on_conflict};
 use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::lasting::LastingWrite;
 use windlass_common::rbac::Permission;
@@ -11,7 +11,7 @@ use windlass_common::text::requests::patch_line;
 use windlass_engine::{ActivityContext, ActivityError};
 
 use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, configured_addresses, permitted};
-use crate::label::NodeLabel;
+use crate::label::{NodeLabel, member_is_gone};
 use crate::placement::{self, planned_switch, switch_patch};
 use crate::rbac::{PATCH_DEPLOYMENT, READ_CENTRAL};
 use crate::template::{AddressVariable, describe_change};
@@ -114,6 +114,7 @@ impl ClusterActivity for SetCentralMembers {
         leaving.retain(|address| !self.node_ips.contains(address));
         let look = permitted(&cx, &self.namespace, DisruptiveAction::RestartAll, &leaving).await?;
         self.keeps_members(&look.central).map_err(permanent)?;
+        self.adds_only_nodes(&look.nodes)?;
         placement::guard(
             look.template(),
             self.switch_to.as_ref(),
@@ -168,6 +169,20 @@ impl SetCentralMembers {
         operations.extend(configured.change(&self.node_ips));
         operations.extend(switch);
         Ok(Some(operations))
+    }
+
+    /// An address without a node would get no pod.
+    fn adds_only_nodes(&self, nodes: &[Node]) -> Result<(), ActivityError> {
+        for address in self.node_ips.iter().filter(|it| !self.was.contains(it)) {
+            if !nodes
+                .iter()
+                .flat_map(Node::internal_addresses)
+                .any(|it| it == *address)
+            {
+                return Err(member_is_gone(&NodeName::new(address.to_string())));
+            }
+        }
+        Ok(())
     }
 
     /// Until the switch, the old template can start a pod on a non-member node. A shrinking
@@ -351,5 +366,18 @@ mod tests {
             },
         ]);
         assert_eq!(Value::Array(operations), expect);
+    }
+
+    #[test]
+    fn an_address_without_a_node_does_not_join() {
+        let set = json!({"was": ["10.0.0.1"], "node_ips": ["10.0.0.1", "10.0.0.2"]});
+        let set: SetCentralMembers = serde_json::from_value(set).unwrap();
+        let node =
+            json!({"status": {"addresses": [{"type": "InternalIP", "address": "10.0.0.2"}]}});
+        assert!(
+            set.adds_only_nodes(&[serde_json::from_value(node).unwrap()])
+                .is_ok()
+        );
+        assert_eq!(set.adds_only_nodes(&[]).unwrap_err().code, "not-found");
     }
 }

@@ -173,7 +173,7 @@ async fn rest_from(
     } else if let WorkflowInput::Cluster(update) = &mut input {
         follow_in_cluster_update(update, found);
     } else if let Some(before) = steps::first_output::<CheckCentral>(&run.view) {
-        let leaving = before.leaving.map(|it| it.address);
+        let leaving = before.leaving.as_ref().map(|it| it.address);
         let staying = before
             .central
             .node_ips

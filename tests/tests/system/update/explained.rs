@@ -118,6 +118,8 @@ fn rolling(faults: &[WorldFault], fact: impl Fn(&Sim) -> bool, expected: &str) {
             watch(
                 &connected,
                 AwaitPool {
+                    ends_when_held: false,
+                    accepted: std::collections::BTreeSet::new(),
                     stall_seconds: None,
                     pool: "worker".into(),
                     was: Some(was),

@@ -45,6 +45,7 @@ pub use goal::Goal;
 pub use inheritance::{HostedRollout, InheritsFrom, RolloutTarget};
 pub use options::Options;
 pub use plan::{PlacedStep, Plan, PlannedStep};
+pub use run::DESPITE_GATE;
 pub use run::hooks::{HOOK_SIGNAL, hook_and_stage, hook_of_run};
 pub use run::requests::{UNFINISHED, is_request};
 pub use run::window::{Override, WINDOW_SIGNAL};

@@ -237,6 +237,12 @@ patches! {
         JudgedByNextStep = "judged-by-next-step",
         /// A run that waits long resumes the health checks, and leaves its window at the close.
         HeldRunsRest = "held-runs-rest",
+        /// An update repeats its preflight before each hop, and before a pool's rollout in each window.
+        UpdatesRecheck = "updates-recheck",
+        /// A migration, or a change of ovn-central, repeats the checks of its start before it disrupts.
+        NetworksRecheck = "networks-recheck",
+        /// A canary wave fails if its nodes are worse than before their update.
+        WavesHaveBaselines = "waves-have-baselines",
     }
 }
 

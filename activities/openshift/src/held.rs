@@ -7,7 +7,7 @@ use windlass_common::card::minutes;
 use windlass_engine::Timestamp;
 
 /// Operators take a few minutes to settle after a node's return.
-const HELD_AFTER: Duration = minutes(5);
+pub(crate) const HELD_AFTER: Duration = minutes(5);
 
 #[derive(Default)]
 pub(crate) struct HoldTimer {

@@ -24,7 +24,9 @@ use windlass_common::wait::{SETTLED, wait_despite};
 use windlass_engine::{ActivityContext, ActivityError};
 
 use crate::guard::urgent::rolls_by_hand;
+use crate::held::HELD_AFTER;
 use crate::machine_health::{described, health_checks, is_ours};
+use crate::recheck::{Obstacle, PASSING};
 use crate::rendering::{READ_RENDERED, verify_nodes};
 use crate::storage::{LIST_STORAGE, await_storage, read_storage};
 use crate::tenants::{LIST_HOSTED, await_hosted_etcds};
@@ -43,6 +45,9 @@ pub struct CheckHealth {
     /// `None` in a step that 0.5 or earlier has scheduled, which is judged as a hop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<NextStep>,
+    /// Whether it returns when the cluster does not heal soon, so that a recheck can take over.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ends_when_held: bool,
     #[serde(default, skip_serializing_if = "AcceptedFindings::is_empty")]
     pub accepted: AcceptedFindings,
 }
@@ -53,6 +58,9 @@ pub struct Healthy {
     pub evidence: String,
     /// Consecutive good samples.
     pub samples: u32,
+    /// Whether it has given up, and proves nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_held: bool,
 }
 
 impl ClusterActivity for CheckHealth {
@@ -73,6 +81,7 @@ impl ClusterActivity for CheckHealth {
         Some(Healthy {
             evidence: ASSUMED.to_owned(),
             samples: 0,
+            is_held: false,
         })
     }
 
@@ -85,7 +94,7 @@ impl ClusterActivity for CheckHealth {
     }
 
     fn limits(&self) -> ActivityOptions {
-        if self.next == Some(NextStep::AllNodes) {
+        if self.next == Some(NextStep::AllNodes) && !self.ends_when_held {
             return waits(HEALTH_LIMIT);
         }
         waits_for_healing(HEALTH_LIMIT)
@@ -102,7 +111,14 @@ impl ClusterActivity for CheckHealth {
                 let lagging = reasons.iter_mut().filter(|it| objections.contains(it));
                 lagging.for_each(|reason| reason.concern = Concern::Waiting);
             }
-            verdict
+            let next = self.next.as_ref().filter(|_| self.ends_when_held);
+            or_held(
+                verdict,
+                snapshot,
+                next,
+                &self.accepted,
+                cx.now().since(began),
+            )
         };
         // A migration also waits for health to end its outage, which no storage may hold up.
         let reads_storage = self
@@ -110,8 +126,18 @@ impl ClusterActivity for CheckHealth {
             .as_ref()
             .is_some_and(|it| *it != NextStep::AllNodes);
         let seen = loop {
-            let seen = wait_despite(&cx, SETTLED, &self.accepted, judge).await?;
-            if !reads_storage || !await_storage(&cx).await? {
+            let seen = match wait_despite(&cx, SETTLED, &self.accepted, judge).await {
+                Err(error) if error.code == NOT_HEALING => {
+                    return Ok(Healthy {
+                        evidence: error.message,
+                        samples: 0,
+                        is_held: true,
+                    });
+                }
+                seen => seen?,
+            };
+            // A recheck reads the storage too.
+            if self.ends_when_held || !reads_storage || !await_storage(&cx).await? {
                 break seen;
             }
         };
@@ -121,6 +147,7 @@ impl ClusterActivity for CheckHealth {
         Ok(Healthy {
             evidence: seen.evidence,
             samples: SETTLED.samples,
+            is_held: false,
         })
     }
 }
@@ -152,6 +179,36 @@ impl CheckHealth {
     }
 }
 
+const NOT_HEALING: &str = "not-healing";
+
+/// Ends a wait that has lasted, once the cluster has an obstacle to the `next` step that is no flap.
+fn or_held(
+    verdict: Verdict,
+    snapshot: &Snapshot,
+    next: Option<&NextStep>,
+    accepted: &AcceptedFindings,
+    waited: Duration,
+) -> Verdict {
+    let Some(next) = next.filter(|_| waited >= HELD_AFTER && !verdict.reasons().is_empty()) else {
+        return verdict;
+    };
+    let has_lasted = |finding: &HealthFinding| {
+        let age = finding.reason.since.map(|since| snapshot.now.since(since));
+        finding.reason.concern == Concern::Broken || age.unwrap_or(waited) >= PASSING
+    };
+    let found = findings(snapshot, &[], next, accepted).into_iter();
+    if !found
+        .filter(has_lasted)
+        .any(|it| Obstacle::of_health("", it).is_some())
+    {
+        return verdict;
+    }
+    Verdict::Failed {
+        code: NOT_HEALING,
+        message: verdict.to_string(),
+    }
+}
+
 fn add_new(reasons: &mut Vec<Reason>, more: &[Reason]) {
     for reason in more {
         if !reasons.contains(reason) {
@@ -175,6 +232,9 @@ pub struct FinalVerification {
     /// Whether pools outside the control plane may be paused. The next change may wait in them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allows_paused: bool,
+    /// Whether it returns when the cluster does not heal soon, so that a recheck can take over.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ends_when_held: bool,
     #[serde(default, skip_serializing_if = "AcceptedFindings::is_empty")]
     pub accepted: AcceptedFindings,
 }
@@ -187,6 +247,9 @@ pub struct Verified {
     /// What is not as on a spotless cluster, though the update is done.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining: Option<String>,
+    /// Whether it has given up, and proves nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_held: bool,
 }
 
 impl ClusterActivity for FinalVerification {
@@ -206,6 +269,7 @@ impl ClusterActivity for FinalVerification {
             release: self.release.clone(),
             evidence: vec![ASSUMED.to_owned()],
             remaining: None,
+            is_held: false,
         })
     }
 
@@ -222,10 +286,29 @@ impl ClusterActivity for FinalVerification {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Verified, ActivityError> {
+        let began = cx.now();
+        let next = self.ends_when_held.then_some(&NextStep::End);
         let seen = wait_despite(&cx, SETTLED, &self.accepted, |snapshot| {
-            arrived(snapshot, &self.release, self.allows_paused, &self.accepted)
-        })
-        .await?;
+            let verdict = arrived(snapshot, &self.release, self.allows_paused, &self.accepted);
+            or_held(
+                verdict,
+                snapshot,
+                next,
+                &self.accepted,
+                cx.now().since(began),
+            )
+        });
+        let seen = match seen.await {
+            Err(error) if error.code == NOT_HEALING => {
+                return Ok(Verified {
+                    release: self.release,
+                    evidence: vec![error.message],
+                    remaining: None,
+                    is_held: true,
+                });
+            }
+            seen => seen?,
+        };
         let mut evidence = vec![seen.evidence];
         evidence.extend(seen.snapshot.pools.values().map(|pool| {
             format!(
@@ -251,6 +334,7 @@ impl ClusterActivity for FinalVerification {
         let found = findings(&seen.snapshot, &storage, &NextStep::End, &self.accepted);
         Ok(Verified {
             remaining: passed_over(&found),
+            is_held: false,
             release: self.release,
             evidence,
         })

@@ -81,6 +81,7 @@ async fn evidence(
         let mut checks = settings.accepted_checks.iter();
         let health = CheckHealth {
             before_hop: false,
+            ends_when_held: false,
             ignore_hosted: checks.any(|one| one.check == "hosted-clusters"),
             next: Some(NextStep::Other),
             accepted,

@@ -470,6 +470,9 @@ impl Clears for Clearance<'_> {
         self.state().may_have_begun = true;
         if self.disruption.is_own_stage {
             self.disruption.run.mark_begun();
+            if !self.disruption.is_in_rounds {
+                self.disruption.run.end_rechecks();
+            }
         }
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod alerts;
 mod chance;
 mod checked;
 mod clearance;
+mod despite;
 mod disruption;
 mod extras;
 mod health;
@@ -12,6 +13,7 @@ pub(crate) mod hooks;
 mod irreversible;
 mod login;
 mod long_wait;
+mod recheck;
 pub(crate) mod requests;
 pub(crate) mod reschedule;
 mod rest;
@@ -42,9 +44,11 @@ use crate::recorded::is_own_pause;
 pub(crate) use chance::Chance;
 pub(crate) use checked::Checked;
 pub(crate) use clearance::{Basis, Clearance};
+pub use despite::DESPITE_GATE;
 pub(crate) use disruption::{Disruption, ROUND_CHECKS};
 pub use extras::Extras;
 pub(crate) use long_wait::LONG_WAIT;
+pub(crate) use recheck::Rechecked;
 pub(crate) use rest::Hindrance;
 pub(crate) use revert::{Change, Rank, Reverted};
 pub(crate) use stage::WHOLE_RUN;
@@ -93,6 +97,8 @@ struct State {
     evidence: Vec<String>,
     notices: Vec<String>,
     accepted: AcceptedFindings,
+    rechecks: recheck::RecheckState,
+    despite: despite::DespiteState,
     /// What others have done, besides undoing a change that the run keeps.
     interference: Vec<String>,
     /// A cancellation that reached only a task beside the procedure.
@@ -266,7 +272,8 @@ impl Run {
             .insert(name.clone(), question.clone());
         let mut gate: Boxed<'_, Approval> = Box::pin(self.ctx.gate(Gate::new(&name, question)));
         if rests {
-            gate = self.resting_at_gate(gate);
+            let resting = self.resting_at_gate(gate);
+            gate = Box::pin(async { self.rechecking_beside(None, resting).await? });
         }
         Box::pin(async move {
             self.take_cancel()?;

@@ -70,6 +70,7 @@ impl Run {
         };
         let ended = async {
             let outcome = self.yielding_while_stopped(Box::pin(outcome)).await;
+            self.end_rechecks();
             self.state().hooks.ends_with = outcome.as_ref().err().cloned();
             self.state().stages.is_in_hooks = true;
             let result = self.end(outcome).await?;

@@ -241,7 +241,8 @@ async fn try_window(
         run.sleep_until(found.begin_at).because(window),
         run.signal::<Override>(WINDOW_SIGNAL),
     );
-    match run.race(wait, changed).await {
+    let wait = run.rechecking_beside(Some(found.begin_at), run.race(wait, changed));
+    match wait.await? {
         // A machine that wakes after the window looks for the next one.
         Either::First(Either::First(slept)) => {
             slept?;

@@ -25,7 +25,9 @@ impl Run {
             };
             // The engine has dealt with a gate that was still to come.
             let withdrawn = signal.to::<WithdrawnApproval>().ok();
-            if let Some(WithdrawnApproval { gate, .. }) = withdrawn.filter(|it| it.is_passed) {
+            if let Some(WithdrawnApproval { gate, .. }) = withdrawn.filter(|it| it.is_passed)
+                && !self.withdraw_acceptance(&gate)
+            {
                 let question = self.state().gates.questions.get(&gate).cloned();
                 let question = question.unwrap_or_else(|| format!("Approve {gate} again?"));
                 self.ask(gate, question).await?;

@@ -3,7 +3,8 @@
 //! "Updating clusters", chapter 6; docs/reference/updates.md explains the deviations.
 
 use windlass_activities::openshift::pool::{ListPools, PoolState};
-use windlass_activities::openshift::verify::FinalVerification;
+use windlass_activities::openshift::recheck::EndChecks;
+use windlass_activities::openshift::verify::{FinalVerification, Verified};
 use windlass_activities::release::Release;
 use windlass_activities::update::canary::{FindLeftWaves, Wave};
 use windlass_activities::update::path::Hop;
@@ -27,7 +28,7 @@ use super::steps::{
 use super::worker_pools::WorkerPools;
 use crate::operators::Operators;
 use crate::patch::Patch;
-use crate::run::{Rank, Run};
+use crate::run::{Rank, Rechecked, Run};
 use crate::steps::backup::back_up_etcd;
 use crate::steps::health_checks::{
     Reboots, pause_health_checks, resume_health_checks, resume_left_health_checks,
@@ -241,6 +242,26 @@ impl Procedure<'_> {
         self.verify(through, &pools, waves).await
     }
 
+    async fn await_verified(&self, release: &Release) -> WorkflowResult<Verified> {
+        let run = self.run;
+        let mut ends_when_held = run.patched_onward(Patch::UpdatesRecheck);
+        loop {
+            let last = FinalVerification {
+                release: release.clone(),
+                allows_paused: self.route.changes.is_some(),
+                ends_when_held,
+                accepted: run.accepted_findings(),
+            };
+            let verified = run.step(last).or_ask("final-verification").await?;
+            if !verified.is_held {
+                return Ok(verified);
+            }
+            // The skip of a wait verifies nothing. A person can skip the verification itself next.
+            ends_when_held = run.recheck(&EndChecks {}).await? != Rechecked::Skipped;
+            run.end_rechecks();
+        }
+    }
+
     /// Verifies that the whole cluster is at the last release that it went `through`.
     async fn verify(
         &self,
@@ -255,12 +276,8 @@ impl Procedure<'_> {
             ..
         } = *self;
         Box::pin(self.operators.await_deferred_drains()).await?;
-        let last = FinalVerification {
-            release: through.last().unwrap_or(route.from).clone(),
-            allows_paused: route.changes.is_some(),
-            accepted: run.accepted_findings(),
-        };
-        let verified = run.step(last).or_ask("final-verification").await?;
+        let release = through.last().unwrap_or(route.from);
+        let verified = Box::pin(self.await_verified(release)).await?;
         if let Some(backup) = &settings.etcd_backup {
             back_up_etcd(run, backup, "at the end").await?;
         }

@@ -46,6 +46,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         update::new_target::{FindNewTarget},
         update::path::{ResolveHop},
         openshift::pool::{AwaitPool, FindPools, ListPools, PausePool, ReleasePool},
+        openshift::recheck::{FindEndObstacles},
         openshift::rendering::{FindSkippedPools},
         openshift::return_pool::{ReturnPool},
         openshift::round::{AwaitRound, FindRollout, OpenRound},

@@ -1,0 +1,285 @@
+//! Repeats the checks of a run's start: before each disruption, by day, and until a finding heals.
+//! A [`RecheckSubject`] says what is checked, and [`RecheckTiming`] when.
+
+mod end;
+mod report;
+mod timing;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use windlass_cluster::{ApiState, Cluster, Snapshot};
+use windlass_common::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, lists_all_pods, minutes,
+    waits_for_healing,
+};
+use windlass_common::check::{AcceptedFindings, FindingKey};
+use windlass_common::condition::health::{Bearing, NextStep, findings};
+use windlass_common::condition::{Concern, Reason};
+use windlass_common::rbac::Permission;
+use windlass_common::wait::reporter::Reporter;
+use windlass_engine::{
+    ActivityContext, ActivityError, Json, OrFail as _, Registry, StepDef, Timestamp,
+};
+
+use crate::preflight::RunActivities;
+pub use end::{EndChecks, FindEndObstacles};
+pub use report::{Obstacle, RecheckFindings, RecheckReport, questions};
+pub use timing::{DayTiming, RecheckTiming};
+
+/// The signal with the [`RecheckReport`] of a recheck by day.
+pub const RECHECK_SIGNAL: &str = "recheck";
+
+/// Operators flap and nodes restart. What ends sooner than this is no reason to call a person.
+pub const PASSING: Duration = minutes(20);
+
+/// Whether this activity's output is an optional [`RecheckReport`].
+pub fn is_recheck(activity: &str) -> bool {
+    activity.starts_with("find-") && activity.ends_with("-obstacles")
+}
+
+/// The checks of one kind of workflow, for the steps that its run has ahead.
+pub trait RecheckSubject: Serialize + DeserializeOwned + Clone + Send + Sync + 'static {
+    /// It must pass [`is_recheck`].
+    const ACTIVITY: &'static str;
+
+    /// The steps that it judges, the next one first.
+    fn steps(&self) -> Vec<String>;
+
+    /// If set, a change of the cluster's health for this step is a reason to read early. That takes
+    /// the watches, so it is for runs that have them anyway.
+    fn watched_step(&self) -> Option<NextStep>;
+
+    fn permissions() -> Vec<Permission>;
+
+    /// Reads the cluster once. It need not leave out what is `accepted`.
+    fn find(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        accepted: &AcceptedFindings,
+        activities: &RunActivities,
+    ) -> impl Future<Output = Result<RecheckFindings, ActivityError>> + Send;
+}
+
+/// Its output is `None` only in a plan, and if a person has skipped it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Recheck<S> {
+    pub subject: S,
+    pub timing: RecheckTiming,
+    #[serde(default, skip_serializing_if = "AcceptedFindings::is_empty")]
+    pub accepted: AcceptedFindings,
+    /// What the last one has found.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub known: Vec<Obstacle>,
+}
+
+impl<S: RecheckSubject> ClusterActivity for Recheck<S> {
+    card!(S::ACTIVITY, Observe);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = Option<RecheckReport>;
+
+    fn summary(&self) -> String {
+        match self.timing {
+            RecheckTiming::UntilChanged { .. } => "wait until the preflight passes again",
+            RecheckTiming::Now | RecheckTiming::ByDay(_) => "repeat the preflight",
+        }
+        .to_owned()
+    }
+
+    fn assumed(&self) -> Option<Self::Output> {
+        Some(None)
+    }
+
+    fn permissions() -> Vec<Permission> {
+        S::permissions()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::ZERO
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        match self.timing {
+            RecheckTiming::UntilChanged { .. } => {
+                let mut limits = waits_for_healing(2 * timing::INTERVAL);
+                limits.retry.longest = minutes(5);
+                limits
+            }
+            RecheckTiming::Now | RecheckTiming::ByDay(_) => lists_all_pods(),
+        }
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
+        let own = RunActivities {
+            required: vec![Self::card()],
+            known: Vec::new(),
+        };
+        self.run_for(cx, Arc::new(own)).await
+    }
+}
+
+impl<S: RecheckSubject> Recheck<S> {
+    /// Registers one that can check the permissions of these activities, and not only its own.
+    pub fn register(
+        registry: Registry,
+        cluster: &Arc<Cluster>,
+        activities: Arc<RunActivities>,
+    ) -> Registry {
+        let step = StepDef::new(S::ACTIVITY, Self::EFFECT);
+        registry.step(&step, cluster, move |cx, recheck: Self| {
+            recheck.run_for(cx, activities.clone())
+        })
+    }
+
+    pub async fn run_for(
+        mut self,
+        cx: ActivityContext<Cluster>,
+        activities: Arc<RunActivities>,
+    ) -> Result<Option<RecheckReport>, ActivityError> {
+        let found = match std::mem::take(&mut self.timing) {
+            RecheckTiming::Now => self.read(&cx, &activities).await?,
+            RecheckTiming::UntilChanged { since, windows } => {
+                let due = |now| timing::next_poll(since, windows.as_ref(), now);
+                self.until_changed(&cx, &activities, due).await?
+            }
+            RecheckTiming::ByDay(timing) => self.by_day(&cx, &activities, timing).await?,
+        };
+        self.known.clear();
+        Ok(Some(RecheckReport {
+            at: cx.now(),
+            steps: self.subject.steps(),
+            found,
+            activity: S::ACTIVITY.to_owned(),
+            input: Json::of(&self).permanent("unwritable")?,
+        }))
+    }
+
+    async fn read(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        activities: &RunActivities,
+    ) -> Result<RecheckFindings, ActivityError> {
+        let mut found = Box::pin(self.subject.find(cx, &self.accepted, activities)).await?;
+        found.settle(&self.known, &self.accepted);
+        Ok(found)
+    }
+
+    async fn until_changed(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        activities: &RunActivities,
+        due: impl Fn(Timestamp) -> Timestamp,
+    ) -> Result<RecheckFindings, ActivityError> {
+        let began = cx.now();
+        let reasons: Vec<Reason> = self.known.iter().map(as_reason).collect();
+        // A new runner does not know how long ago the last read was.
+        let mut next = began.plus(minutes(1));
+        loop {
+            Reporter::new(cx).give(&reasons);
+            self.await_due(cx, next, minutes(1)).await;
+            let found = self.read(cx, activities).await?;
+            let has_changed = keys(&found.obstacles) != keys(&self.known);
+            if has_changed || cx.now().since(began) >= timing::INTERVAL {
+                return Ok(found);
+            }
+            next = due(cx.now());
+        }
+    }
+
+    /// Reports a new obstacle only once it has lasted.
+    async fn by_day(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        activities: &RunActivities,
+        timing: DayTiming,
+    ) -> Result<RecheckFindings, ActivityError> {
+        let changed = self.await_due(cx, timing.next_due(cx.now()), PASSING).await;
+        let mut lasting = keys(&self.known);
+        lasting.extend(changed);
+        let read = || async {
+            let found = self.read(cx, activities).await;
+            if found.is_err() {
+                // The engine would repeat a failed watch within seconds.
+                cx.sleep(PASSING).await;
+            }
+            found
+        };
+        let first = read().await?;
+        if keys(&first.obstacles).is_subset(&lasting) {
+            return Ok(first);
+        }
+        lasting.extend(keys(&first.obstacles));
+        cx.sleep(PASSING).await;
+        let mut second = read().await?;
+        second.obstacles.retain(|it| lasting.contains(&it.key));
+        Ok(second)
+    }
+
+    /// Ends early once the cluster's health has been different for so long, and returns its findings.
+    async fn await_due(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        due: Timestamp,
+        lasting: Duration,
+    ) -> BTreeSet<FindingKey> {
+        let changed = async {
+            let next = self.subject.watched_step()?;
+            await_other_health(cx, &next, &self.accepted, lasting).await
+        };
+        tokio::select! {
+            biased;
+            () = cx.sleep(due.since(cx.now())) => BTreeSet::new(),
+            Some(changed) = changed => changed,
+        }
+    }
+}
+
+/// `None` if the watches have ended.
+async fn await_other_health(
+    cx: &ActivityContext<Cluster>,
+    next: &NextStep,
+    accepted: &AcceptedFindings,
+    lasting: Duration,
+) -> Option<BTreeSet<FindingKey>> {
+    let health = |snapshot: &Snapshot| -> Option<BTreeSet<FindingKey>> {
+        let mut snapshot = snapshot.clone();
+        snapshot.now = cx.world().time();
+        let mut found = findings(&snapshot, &[], next, accepted);
+        found.retain(|it| matches!(it.bearing, Bearing::Holds | Bearing::Asks));
+        (snapshot.api() == ApiState::Reachable)
+            .then(|| found.into_iter().map(|it| it.key).collect())
+    };
+    let mut snapshots = cx.world().snapshots_in_background();
+    let mut before = None;
+    loop {
+        let seen = health(&snapshots.borrow_and_update());
+        before = before.or_else(|| seen.clone());
+        if seen.is_none() || seen == before {
+            snapshots.changed().await.ok()?;
+            // A large cluster changes many times a second.
+            cx.sleep(Duration::from_secs(15)).await;
+            continue;
+        }
+        cx.sleep(lasting).await;
+        let still = health(&snapshots.borrow());
+        if let Some((seen, still)) = seen.zip(still.filter(|it| Some(it) != before.as_ref())) {
+            return Some(&seen & &still);
+        }
+    }
+}
+
+fn keys(obstacles: &[Obstacle]) -> BTreeSet<FindingKey> {
+    obstacles.iter().map(|it| it.key.clone()).collect()
+}
+
+/// Not graded as broken, since the run's gate or its record calls a person already.
+fn as_reason(obstacle: &Obstacle) -> Reason {
+    Reason {
+        remedy: obstacle.remedy.clone(),
+        ..Reason::waiting(format!("before {}:", obstacle.step), &obstacle.text)
+            .graded(Concern::Slow)
+    }
+}

@@ -1,0 +1,132 @@
+//! What a recheck finds, and what the history keeps of it.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use windlass_common::check::{AcceptedFindings, FindingKey};
+use windlass_common::condition::Concern;
+use windlass_common::condition::health::{Bearing, HealthFinding};
+use windlass_engine::{Json, Timestamp};
+
+/// A finding that stops one step of a run. One that stops several is listed for each.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Obstacle {
+    /// As hooks name it: `hop-2`, `pool-worker`.
+    pub step: String,
+    #[serde(flatten)]
+    pub key: FindingKey,
+    pub text: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remedy: Option<String>,
+    /// Whether it must heal. Otherwise a person may accept it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_firm: bool,
+}
+
+impl Obstacle {
+    /// `None` if it passes, or is a delay of the usual length.
+    pub fn of_health(step: &str, finding: HealthFinding) -> Option<Self> {
+        let HealthFinding {
+            key,
+            reason,
+            bearing,
+        } = finding;
+        let is_usual = bearing == Bearing::Delays && reason.concern == Concern::Waiting;
+        (bearing != Bearing::Passes && !is_usual).then(|| Self {
+            step: step.to_owned(),
+            key,
+            text: format!("{} {}", reason.subject, reason.what),
+            remedy: reason.remedy,
+            is_firm: bearing != Bearing::Asks,
+        })
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RecheckFindings {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub obstacles: Vec<Obstacle>,
+    /// The IDs of the checks that could not read all that they need. They stop nothing new.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unread: BTreeSet<String>,
+}
+
+impl RecheckFindings {
+    /// Keeps what was `known` of an unread check, and drops what is accepted.
+    pub(super) fn settle(&mut self, known: &[Obstacle], accepted: &AcceptedFindings) {
+        let unseen = known
+            .iter()
+            .filter(|it| self.unread.contains(&it.key.check));
+        self.obstacles.extend(unseen.cloned());
+        let mut listed = BTreeSet::new();
+        self.obstacles.retain(|it| {
+            (it.is_firm || !accepted.contains(&it.key))
+                && listed.insert((it.step.clone(), it.key.clone()))
+        });
+    }
+}
+
+/// Those that a person can accept, each once. To accept one that must heal for another step would
+/// gain nothing.
+pub fn questions(obstacles: &[Obstacle]) -> Vec<&Obstacle> {
+    let firm = obstacles.iter().filter(|it| it.is_firm);
+    let mut left_out: BTreeSet<&FindingKey> = firm.map(|it| &it.key).collect();
+    obstacles
+        .iter()
+        .filter(|it| left_out.insert(&it.key))
+        .collect()
+}
+
+/// The output of a recheck's step, and the payload of its signal. The newest one counts.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RecheckReport {
+    pub at: Timestamp,
+    /// The steps that it has judged, the next one first.
+    pub steps: Vec<String>,
+    pub found: RecheckFindings,
+    /// The activity and the input that repeat it at once.
+    pub activity: String,
+    pub input: Json,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn obstacle(step: &str, check: &str, is_firm: bool) -> Obstacle {
+        Obstacle {
+            step: step.to_owned(),
+            key: FindingKey::new(check, "thing", "broken"),
+            text: String::new(),
+            remedy: None,
+            is_firm,
+        }
+    }
+
+    #[test]
+    fn a_failed_read_heals_nothing_and_an_acceptance_passes_nothing_firm() {
+        let [storage, webhooks, operators] =
+            ["storage", "webhooks", "operators"].map(|check| obstacle("hop-1", check, true));
+        let mut found = RecheckFindings {
+            obstacles: vec![operators.clone(), obstacle("pool-a", "operators", false)],
+            unread: ["storage".to_owned(), "budgets".to_owned()].into(),
+        };
+        found.settle(
+            &[storage.clone(), webhooks],
+            &[operators.key.clone()].into(),
+        );
+        assert_eq!(found.obstacles, [operators, storage]);
+    }
+
+    #[test]
+    fn a_finding_is_asked_once_and_not_while_it_holds_a_hop() {
+        let all = [
+            obstacle("pool-a", "operators", false),
+            obstacle("hop-2", "operators", true),
+            obstacle("pool-a", "budgets", false),
+            obstacle("pool-b", "budgets", false),
+        ];
+        assert_eq!(questions(&all), [&all[2]]);
+    }
+}

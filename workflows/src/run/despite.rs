@@ -1,0 +1,115 @@
+//! The gate `despite-N`, at which a person accepts what a recheck has found. It stays open from the
+//! day into the night, so the run keeps it, and not the wait that has opened it.
+
+use std::collections::BTreeMap;
+use std::future::{pending, poll_fn};
+use std::task::Poll;
+
+use windlass_activities::check::AcceptedFindings;
+use windlass_activities::openshift::recheck::{Obstacle, questions};
+use windlass_engine::{Approval, Gate, WorkflowError, WorkflowResult};
+
+use super::{Boxed, NEWS, Run};
+
+/// How the gate's name begins. Each question has a number of its own.
+pub const DESPITE_GATE: &str = "despite-";
+
+#[derive(Default)]
+pub(super) struct DespiteState {
+    number: u32,
+    open: Option<OpenQuestion>,
+    /// What a person would rather wait for.
+    rejected: AcceptedFindings,
+    /// By gate.
+    approved: BTreeMap<String, AcceptedFindings>,
+}
+
+struct OpenQuestion {
+    name: String,
+    shown: AcceptedFindings,
+    gate: Boxed<'static, Approval>,
+}
+
+impl Run {
+    pub(super) fn has_questions(&self) -> bool {
+        !self.open_questions().is_empty()
+    }
+
+    fn open_questions(&self) -> Vec<Obstacle> {
+        let state = self.state();
+        let mut open = questions(&state.rechecks.obstacles);
+        open.retain(|it| {
+            !state.accepted.contains(&it.key) && !state.despite.rejected.contains(&it.key)
+        });
+        open.into_iter().cloned().collect()
+    }
+
+    /// Returns after either answer, and never if there is nothing to ask.
+    pub(super) async fn ask_despite(&self) -> WorkflowResult<()> {
+        let asked = self.open_questions();
+        if asked.is_empty() {
+            self.close_despite_gate();
+            return pending().await;
+        }
+        let before = self.state().despite.open.take();
+        let before = before.filter(|open| asked.iter().all(|it| open.shown.contains(&it.key)));
+        let question = before.unwrap_or_else(|| self.new_question(&asked));
+        self.state().despite.open = Some(question);
+        let (OpenQuestion { name, shown, .. }, answer) = poll_fn(|cx| {
+            let Some(mut question) = self.state().despite.open.take() else {
+                return Poll::Pending;
+            };
+            if let Poll::Ready(answer) = question.gate.as_mut().poll(cx) {
+                return Poll::Ready((question, answer));
+            }
+            self.state().despite.open = Some(question);
+            Poll::Pending
+        })
+        .await;
+        match answer {
+            Ok(_) => {
+                self.accept_findings(shown.clone());
+                self.state().despite.approved.insert(name, shown);
+            }
+            Err(WorkflowError::Rejected { .. }) => self.state().despite.rejected.extend(shown),
+            Err(ending) => return Err(ending),
+        }
+        Ok(())
+    }
+
+    fn new_question(&self, asked: &[Obstacle]) -> OpenQuestion {
+        let name = loop {
+            self.state().despite.number += 1;
+            let name = format!("{DESPITE_GATE}{}", self.state().despite.number);
+            if !self.is_approved_in_advance(&name) {
+                break name;
+            }
+        };
+        let lines: String = asked.iter().flat_map(|it| ["\n- ", &it.text]).collect();
+        let text = format!(
+            "Go on despite these findings of the preflight?{lines}\nApproving accepts them for the \
+             rest of this run. Rejecting keeps the run waiting until they are mended. The question \
+             then closes by itself.\n{NEWS}"
+        );
+        OpenQuestion {
+            gate: Box::pin(self.gate(Gate::new(&name, text))),
+            name,
+            shown: asked.iter().map(|it| it.key.clone()).collect(),
+        }
+    }
+
+    pub(super) fn close_despite_gate(&self) {
+        let open = self.state().despite.open.take();
+        drop(open);
+    }
+
+    /// Takes back what this gate has accepted, so that the next recheck asks again. False for any
+    /// other gate.
+    pub(super) fn withdraw_acceptance(&self, gate: &str) -> bool {
+        let mut state = self.state();
+        if let Some(findings) = state.despite.approved.remove(gate) {
+            state.accepted.retain(|key| !findings.contains(key));
+        }
+        gate.starts_with(DESPITE_GATE)
+    }
+}

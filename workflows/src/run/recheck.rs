@@ -1,0 +1,269 @@
+//! Repeats the checks of the start before a disruption, and beside the long waits for it. A finding
+//! never ends or parks the run. It waits until that heals, or until a person accepts it.
+
+use std::future::pending;
+use std::sync::Arc;
+
+use windlass_activities::card::{ClusterActivity as _, OnCluster};
+use windlass_activities::openshift::recheck::{
+    DayTiming, Obstacle, RECHECK_SIGNAL, Recheck, RecheckReport, RecheckSubject, RecheckTiming,
+};
+use windlass_activities::openshift::verify::CheckHealth;
+use windlass_engine::{Either, Timestamp, WorkflowError, WorkflowResult};
+
+use super::{Boxed, Run};
+
+#[derive(Default)]
+pub(super) struct RecheckState {
+    /// The checks for the steps ahead; `None` while it is not known which those are.
+    subject: Option<Arc<dyn Rechecker>>,
+    /// What the last recheck has found, and no one has accepted.
+    pub(super) obstacles: Vec<Obstacle>,
+    /// When that was, if it was for the same steps.
+    checked_at: Option<Timestamp>,
+    /// Whether a wait has the watch. A gate can open inside another wait.
+    is_watching: bool,
+}
+
+/// A [`RecheckSubject`] without its type.
+trait Rechecker: Send + Sync {
+    fn step_names(&self) -> Vec<String>;
+    fn read<'a>(&self, run: &'a Run, timing: RecheckTiming) -> Boxed<'a, Option<RecheckReport>>;
+    fn watch(&self, run: &Run, timing: DayTiming);
+}
+
+impl<S: RecheckSubject> Rechecker for S {
+    fn step_names(&self) -> Vec<String> {
+        self.steps()
+    }
+
+    /// It is raced against gates and timers, so it does nothing else that a step would.
+    fn read<'a>(&self, run: &'a Run, timing: RecheckTiming) -> Boxed<'a, Option<RecheckReport>> {
+        let recheck = run.recheck_of(self, timing);
+        let limits = recheck.limits();
+        let call = run.run(OnCluster(recheck));
+        Box::pin(call.timeout(limits.timeout).retry(limits.retry))
+    }
+
+    fn watch(&self, run: &Run, timing: DayTiming) {
+        run.watch(
+            RECHECK_SIGNAL,
+            &run.recheck_of(self, RecheckTiming::ByDay(timing)),
+        );
+    }
+}
+
+/// Ends the watch with the wait that it is beside.
+struct DayWatch<'a>(&'a Run);
+
+impl Drop for DayWatch<'_> {
+    fn drop(&mut self) {
+        self.0.state().rechecks.is_watching = false;
+        self.0.stop_keeping(RECHECK_SIGNAL);
+    }
+}
+
+impl Run {
+    /// Has these checks repeated while the run waits at a gate or for a window. It records nothing,
+    /// and so needs no patch.
+    pub(crate) fn recheck_by_day(&self, subject: &impl RecheckSubject) {
+        let steps = subject.steps();
+        let state = &mut self.state().rechecks;
+        let before = state.subject.replace(Arc::new(subject.clone()));
+        if before.is_none_or(|before| before.step_names() != steps) {
+            state.checked_at = None;
+            state.obstacles.retain(|it| steps.contains(&it.step));
+        }
+    }
+
+    /// The step that they were for has begun. A disruption without rounds says so by itself.
+    pub(crate) fn end_rechecks(&self) {
+        self.state().rechecks.subject = None;
+        self.close_despite_gate();
+    }
+
+    /// Returns once the cluster is healthy, and nothing stands against the subject's next step.
+    /// `retry` names the gate for a failure of the wait for health.
+    pub(crate) async fn await_health_and_recheck(
+        &self,
+        health: CheckHealth,
+        retry: &str,
+        subject: &impl RecheckSubject,
+    ) -> WorkflowResult<()> {
+        loop {
+            // Health comes first, so that the run's own writes settle.
+            let wait = self.step(CheckHealth {
+                ends_when_held: true,
+                accepted: self.accepted_findings(),
+                ..health.clone()
+            });
+            let healthy = wait.or_ask(retry).await?;
+            match self.recheck(subject).await? {
+                Rechecked::Skipped => return Ok(()),
+                Rechecked::AtOnce if !healthy.is_held => return Ok(()),
+                Rechecked::AtOnce | Rechecked::AfterWaiting => {}
+            }
+        }
+    }
+
+    /// Returns once nothing stands against the subject's next step.
+    pub(crate) async fn recheck(&self, subject: &impl RecheckSubject) -> WorkflowResult<Rechecked> {
+        self.recheck_by_day(subject);
+        let step = subject.steps().into_iter().next().unwrap_or_default();
+        let read = self.step(self.recheck_of(subject, RecheckTiming::Now));
+        let report = read.or_ask(format!("preflight-before-{step}")).await?;
+        let outcome = if !self.note_report(report) {
+            Ok(Rechecked::Skipped)
+        } else if self.has_obstacle(&step) {
+            self.status(format!("the preflight blocks {step}"));
+            self.rest_for_long_wait().await?;
+            let wait: Boxed<'_, _> = Box::pin(self.outwait_obstacles(subject, &step));
+            self.wait_at(wait, false).await
+        } else {
+            Ok(Rechecked::AtOnce)
+        };
+        self.close_despite_gate();
+        outcome
+    }
+
+    async fn outwait_obstacles(
+        &self,
+        subject: &dyn Rechecker,
+        step: &str,
+    ) -> WorkflowResult<Rechecked> {
+        let since = self.now();
+        while self.has_obstacle(step) {
+            if !self.await_change(subject, since).await? {
+                return Ok(Rechecked::Skipped);
+            }
+        }
+        Ok(Rechecked::AfterWaiting)
+    }
+
+    /// Waits for an answer, or for other findings. Beside a step, an unattended runner stays at the
+    /// gate. False if a person has skipped that step.
+    async fn await_change(
+        &self,
+        subject: &dyn Rechecker,
+        since: Timestamp,
+    ) -> WorkflowResult<bool> {
+        self.take_cancel()?;
+        let windows = self.accepted_calendar(self.windows.as_deref());
+        let poll = subject.read(self, RecheckTiming::UntilChanged { since, windows });
+        let report = match self.race(self.ask_despite(), poll).await {
+            // An acceptance can cover further findings, and the views need a record without them.
+            Either::First(answer) => {
+                answer?;
+                subject.read(self, RecheckTiming::Now).await
+            }
+            Either::Second(report) => report,
+        };
+        match report {
+            // What was known stays, and the history has the failure.
+            Err(WorkflowError::Activity { .. }) => Ok(true),
+            report => Ok(self.note_report(report?)),
+        }
+    }
+
+    /// Repeats the checks beside a long wait. It asks about findings only in the wait for a window,
+    /// since at a gate a person is being asked already.
+    pub(super) async fn rechecking_beside<T>(
+        &self,
+        window_opens: Option<Timestamp>,
+        wait: impl Future<Output = T>,
+    ) -> WorkflowResult<T> {
+        let subject = {
+            let mut state = self.state();
+            let is_free = !state.stages.is_disturbing && !state.rechecks.is_watching;
+            let subject = state.rechecks.subject.clone().filter(|_| is_free);
+            state.rechecks.is_watching |= subject.is_some();
+            subject
+        };
+        let Some(subject) = subject else {
+            return Ok(wait.await);
+        };
+        let _watch = DayWatch(self);
+        let rechecks = Box::pin(self.recheck_all_day(&*subject, window_opens));
+        match self.race(wait, rechecks).await {
+            Either::First(done) => Ok(done),
+            Either::Second(ending) => Err(ending),
+        }
+    }
+
+    async fn recheck_all_day(
+        &self,
+        subject: &dyn Rechecker,
+        window_opens: Option<Timestamp>,
+    ) -> WorkflowError {
+        let since = self.now();
+        loop {
+            let asked_at = self.now();
+            while window_opens.is_some() && self.has_questions() {
+                self.stop_keeping(RECHECK_SIGNAL);
+                if let Err(ending) = self.await_change(subject, asked_at).await {
+                    return ending;
+                }
+            }
+            if !self.has_questions() {
+                self.close_despite_gate();
+            }
+            let last = self.state().rechecks.checked_at;
+            subject.watch(
+                self,
+                DayTiming {
+                    since,
+                    last,
+                    window_opens,
+                },
+            );
+            let read = self.unread(RECHECK_SIGNAL).len();
+            self.more_unread(RECHECK_SIGNAL, read).await;
+            let signals = self.unread(RECHECK_SIGNAL);
+            match signals[signals.len() - 1].to() {
+                Ok(report) => self.note_report(report),
+                Err(error) => {
+                    self.notice(format!("a recheck by day could not be read: {error}"));
+                    pending().await
+                }
+            };
+        }
+    }
+
+    fn recheck_of<S: RecheckSubject>(&self, subject: &S, timing: RecheckTiming) -> Recheck<S> {
+        let known = self.state().rechecks.obstacles.clone();
+        Recheck {
+            subject: subject.clone(),
+            timing,
+            accepted: self.accepted_findings(),
+            known,
+        }
+    }
+
+    /// False if there is none.
+    fn note_report(&self, report: Option<RecheckReport>) -> bool {
+        let now = self.now();
+        let is_some = report.is_some();
+        let state = &mut self.state().rechecks;
+        state.checked_at = Some(now);
+        state.obstacles = report.map(|it| it.found.obstacles).unwrap_or_default();
+        is_some
+    }
+
+    fn has_obstacle(&self, step: &str) -> bool {
+        self.state()
+            .rechecks
+            .obstacles
+            .iter()
+            .any(|it| it.step == step)
+    }
+}
+
+/// How a recheck has passed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rechecked {
+    AtOnce,
+    /// The checks before it are old by now.
+    AfterWaiting,
+    /// By a person, or in a plan.
+    Skipped,
+}

@@ -11,11 +11,12 @@ use windlass_activities::openshift::health::ProbeHealth;
 use windlass_activities::openshift::pool::PoolState;
 use windlass_activities::update::canary::{
     AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered,
-    CanarySpec, ChooseWaves, CordonNode, CreateWavePool, DeleteWavePool, DrainNode, LabelWave,
-    NodeUncordoned, OnFailure, ReadWave, UncordonNode, UnlabelWave, Wave, WaveState,
+    CanarySpec, ChooseWaves, CordonNode, CreateWavePool, DeleteWavePool, DrainNode, EndedSoak,
+    FindWaveBaseline, LabelWave, NodeUncordoned, OnFailure, ReadWave, UncordonNode, UnlabelWave,
+    Wave, WaveBaseline, WaveHealthy, WaveState,
 };
 use windlass_activities::windows::Calendar;
-use windlass_cluster::NodeName;
+use windlass_cluster::{NodeName, PoolName};
 use windlass_engine::{ActivityError, WorkflowError, WorkflowResult};
 
 use crate::activities::{Activities, Purpose, cards};
@@ -31,7 +32,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
     cards! {
         update::canary::{AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy,
             AwaitWaveRendered, ChooseWaves, CordonNode, CreateWavePool, DeleteWavePool, DrainNode,
-            LabelWave, ReadWave, UncordonNode, UnlabelWave},
+            FindWaveBaseline, LabelWave, ReadWave, UncordonNode, UnlabelWave},
         openshift::health::{ProbeHealth},
     },
 )];
@@ -78,7 +79,7 @@ pub async fn canary_drill(run: Run, input: CanaryDrill) -> WorkflowResult<DrillR
     };
     let waves = form(&run, choose).await?;
     for wave in &waves {
-        verify(&run, wave, &input.spec, None).await?;
+        verify(&run, wave, &input.spec, None, WaveBaseline::new()).await?;
     }
     dissolve(&run, &waves).await?;
     Ok(DrillReport { waves })
@@ -114,14 +115,30 @@ pub(crate) async fn take_over(run: &Run, waves: &[Wave]) -> WorkflowResult<()> {
     Ok(())
 }
 
+/// Records what works on the pool's nodes, if it is a wave.
+pub(crate) async fn find_baseline(
+    run: &Run,
+    pool: &PoolName,
+    waves: &[Wave],
+) -> WorkflowResult<WaveBaseline> {
+    let wave = waves.iter().find(|it| it.pool == *pool);
+    let Some(wave) = wave.filter(|_| run.patched_onward(Patch::WavesHaveBaselines)) else {
+        return Ok(WaveBaseline::new());
+    };
+    let find = run.step(FindWaveBaseline { wave: wave.clone() });
+    find.or_ask(format!("rollout-{pool}")).await
+}
+
 /// Monitors a rolled-out wave. If it fails, applies the configured action and opens a gate.
 pub(crate) async fn verify(
     run: &Run,
     wave: &Wave,
     spec: &CanarySpec,
     windows: Option<&Calendar>,
+    baseline: WaveBaseline,
 ) -> WorkflowResult<()> {
-    let why = match run.work_at_rest(Box::pin(soak(run, wave, spec))).await {
+    let soaked = Box::pin(soak(run, wave, spec, baseline));
+    let why = match run.work_at_rest(soaked).await {
         Err(WorkflowError::Activity { summary, error }) => format!("{summary}: {error}"),
         outcome => return outcome,
     };
@@ -158,41 +175,66 @@ pub(crate) async fn verify(
 }
 
 /// Probes immediately, so a broken wave is not soaked for half an hour, and again after the soak.
-async fn soak(run: &Run, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
-    let gone_before = check_health(run, wave, spec, "right after its rollout").await?;
-    run.status(format!(
-        "canary wave {}: watching it for {} min",
-        wave.name, spec.soak_minutes
-    ));
-    let length = Duration::from_secs(60 * u64::from(spec.soak_minutes));
-    run.rest_until(run.now().plus(length)).await?;
-    let soak = run.sleep(length);
-    soak.because(format!("the soak of canary wave {} to end", wave.name))
-        .await?;
-    let gone = check_health(run, wave, spec, "after its soak").await?;
-    // The new release may have killed it, and a health check removed it.
-    match gone.iter().find(|node| !gone_before.contains(node)) {
-        None => Ok(()),
-        Some(node) => Err(WorkflowError::Activity {
-            summary: "during its soak".to_owned(),
-            error: ActivityError::permanent("not-healthy", GoneNode::new(node).to_string()),
-        }),
+async fn soak(
+    run: &Run,
+    wave: &Wave,
+    spec: &CanarySpec,
+    baseline: WaveBaseline,
+) -> WorkflowResult<()> {
+    let mut start =
+        check_health(run, wave, spec, "right after its rollout", baseline, None).await?;
+    for is_repeated in [false, true] {
+        run.status(format!(
+            "canary wave {}: watching it for {} min",
+            wave.name, spec.soak_minutes
+        ));
+        let length = Duration::from_secs(60 * u64::from(spec.soak_minutes));
+        run.rest_until(run.now().plus(length)).await?;
+        // A plan has no baseline, nor has a step that 0.5 or earlier has run.
+        let ended = (!start.baseline.is_empty()).then(|| EndedSoak {
+            ended_at: run.now().plus(length),
+            is_repeated,
+        });
+        let soak = run.sleep(length);
+        soak.because(format!("the soak of canary wave {} to end", wave.name))
+            .await?;
+        let WaveHealthy { gone, baseline, .. } = start;
+        let end = check_health(run, wave, spec, "after its soak", baseline, ended).await?;
+        // The new release may have killed it, and a health check removed it.
+        if let Some(node) = end.gone.iter().find(|node| !gone.contains(node)) {
+            return Err(WorkflowError::Activity {
+                summary: "during its soak".to_owned(),
+                error: ActivityError::permanent("not-healthy", GoneNode::new(node).to_string()),
+            });
+        }
+        if ended.is_none() || end.baseline.is_empty() {
+            break;
+        }
+        run.notice(format!(
+            "canary wave {} soaked twice: its nodes had trouble while no runner watched",
+            wave.name
+        ));
+        start = end;
     }
+    Ok(())
 }
 
-/// Returns the wave's nodes that no longer exist.
 async fn check_health(
     run: &Run,
     wave: &Wave,
     spec: &CanarySpec,
     when: &str,
-) -> WorkflowResult<Vec<NodeName>> {
+    baseline: WaveBaseline,
+    soak: Option<EndedSoak>,
+) -> WorkflowResult<WaveHealthy> {
     let health = AwaitWaveHealthy {
         wave: wave.clone(),
         limit_minutes: SETTLE_MINUTES,
         accepted: run.accepted_findings(),
+        baseline,
+        soak,
     };
-    let gone = run.step(health).await?.gone;
+    let outcome = run.step(health).await?;
     if !spec.probes.is_empty() {
         let probe = ProbeHealth {
             probes: spec.probes.clone(),
@@ -200,7 +242,7 @@ async fn check_health(
         };
         run.step(probe).await?;
     }
-    Ok(gone)
+    Ok(outcome)
 }
 
 /// Cordons a failed wave, and drains it while the window lasts: its gate must not wait for the next

@@ -6,16 +6,19 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits_for_healing,
 };
 use windlass_common::check::AcceptedFindings;
-use windlass_common::condition::Verdict;
-use windlass_common::condition::health::NextStep;
+use windlass_common::condition::health::{NextStep, dead_node_key};
+use windlass_common::condition::{Concern, Reason, Verdict};
 use windlass_common::gone::GoneNode;
-use windlass_common::rbac::{Permission, WAIT};
+use windlass_common::poll;
+use windlass_common::rbac::{Permission, WAIT, on};
 use windlass_common::text::requests::ASSUMED;
 use windlass_common::wait::{SETTLED, wait_despite};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 use windlass_openshift::storage::{LIST_STORAGE, await_storage};
 use windlass_openshift::verify::CheckHealth;
-use windlass_openshift::wave::Wave;
+use windlass_openshift::wave::{CanaryNode, Wave};
+
+use super::baseline::{NodeBaseline, NodeSample, WaveBaseline};
 
 /// Waits until the cluster is healthy with a wave on the new release. Fails permanently on timeout.
 ///
@@ -27,6 +30,26 @@ pub struct AwaitWaveHealthy {
     pub limit_minutes: u32,
     #[serde(default, skip_serializing_if = "AcceptedFindings::is_empty")]
     pub accepted: AcceptedFindings,
+    /// What must work on its nodes.
+    #[serde(default, skip_serializing_if = "WaveBaseline::is_empty")]
+    pub baseline: WaveBaseline,
+    /// Set if the baseline is from the start of a soak.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub soak: Option<EndedSoak>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct EndedSoak {
+    pub ended_at: Timestamp,
+    pub is_repeated: bool,
+}
+
+impl EndedSoak {
+    /// A runner that was away sees the incidents of days, such as a reboot by hand. Those that may
+    /// be from after the soak count only in a second one.
+    fn counts(self, incident_at: Option<Timestamp>, now: Timestamp) -> bool {
+        self.is_repeated || incident_at.unwrap_or(now).since(self.ended_at) <= minutes(60)
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -36,6 +59,9 @@ pub struct WaveHealthy {
     /// Its nodes that no longer exist.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gone: Vec<NodeName>,
+    /// For the soak that follows. After a soak it is empty, unless that must be repeated.
+    #[serde(default, skip_serializing_if = "WaveBaseline::is_empty")]
+    pub baseline: WaveBaseline,
 }
 
 impl ClusterActivity for AwaitWaveHealthy {
@@ -54,11 +80,12 @@ impl ClusterActivity for AwaitWaveHealthy {
         Some(WaveHealthy {
             evidence: ASSUMED.to_owned(),
             gone: Vec::new(),
+            baseline: WaveBaseline::new(),
         })
     }
 
     fn permissions() -> Vec<Permission> {
-        [WAIT, &[LIST_STORAGE]].concat()
+        [WAIT, &[LIST_STORAGE, on("get", "", "nodes")]].concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -74,31 +101,106 @@ impl ClusterActivity for AwaitWaveHealthy {
         let limit = Duration::from_secs(60 * u64::from(self.limit_minutes));
         let health = CheckHealth {
             next: Some(NextStep::Other),
-            accepted: self.accepted,
+            accepted: self.accepted.clone(),
             ..CheckHealth::default()
         };
-        let seen = loop {
+        let (seen, until) = loop {
             let until = cx.now().plus(limit);
             let seen = wait_despite(&cx, SETTLED, &health.accepted, |snapshot| {
                 judge(snapshot, &health, &self.wave, cx.now(), until)
             });
             let seen = seen.await?;
             if !await_storage(&cx).await? {
-                break seen;
+                break (seen, until);
             }
         };
         let mut gone = Vec::new();
-        for node in self.wave.nodes {
+        for node in &self.wave.nodes {
             if !seen.snapshot.nodes.contains_key(node.name.as_str()) {
                 GoneNode::new(&node.name).record();
-                gone.push(node.name);
+                gone.push(node.name.clone());
             }
         }
+        let baseline = Box::pin(self.compare_nodes(&cx, until)).await?;
         Ok(WaveHealthy {
             gone,
+            baseline,
             evidence: seen.evidence,
         })
     }
+}
+
+impl AwaitWaveHealthy {
+    /// Gives what the nodes have lost time to return. Returns [`WaveHealthy::baseline`].
+    async fn compare_nodes(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        until: Timestamp,
+    ) -> Result<WaveBaseline, ActivityError> {
+        loop {
+            let mut next = WaveBaseline::new();
+            let (mut incidents, mut losses) = (Vec::new(), Vec::new());
+            let mut lacking = None;
+            for CanaryNode { name, .. } in &self.wave.nodes {
+                if self.accepted.contains(&dead_node_key(name.as_str())) {
+                    continue;
+                }
+                cx.progress(format!("reading the nodes of wave {}", self.wave.name));
+                let Some(sample) = NodeSample::read(cx.world(), name).await? else {
+                    continue;
+                };
+                let before = self.baseline.get(name);
+                next.insert(name.clone(), sample.baseline(before));
+                let Some(before) = before else {
+                    continue;
+                };
+                if self.soak.is_some() {
+                    incidents.extend(sample.incidents(before));
+                }
+                for loss in sample.losses(before) {
+                    lacking = Some((name, before));
+                    losses.push(loss);
+                }
+            }
+            let now = cx.now();
+            let counts = |it: &Reason| self.soak.is_some_and(|soak| soak.counts(it.since, now));
+            if incidents.iter().any(counts) || (lacking.is_some() && now >= until) {
+                return Err(worse([incidents, losses].concat()));
+            }
+            let Some((name, before)) = lacking else {
+                if self.soak.is_some() && incidents.is_empty() {
+                    next.clear();
+                }
+                return Ok(next);
+            };
+            // One node at a time, since a wave can have thousands of pods.
+            poll::until_met(cx, 1, &|| Box::pin(has_returned(cx, name, before, until))).await?;
+        }
+    }
+}
+
+/// Also met when the time is up.
+async fn has_returned(
+    cx: &ActivityContext<Cluster>,
+    node: &NodeName,
+    before: &NodeBaseline,
+    until: Timestamp,
+) -> Result<Verdict, ActivityError> {
+    let sample = NodeSample::read(cx.world(), node).await?;
+    let losses = sample
+        .filter(|_| cx.now() < until)
+        .map(|it| it.losses(before));
+    Ok(Verdict::from_reasons(
+        losses.unwrap_or_default(),
+        String::new,
+    ))
+}
+
+fn worse(reasons: Vec<Reason>) -> ActivityError {
+    let reasons = reasons.into_iter().map(|it| it.graded(Concern::Broken));
+    let verdict = Verdict::from_reasons(reasons.collect(), String::new);
+    let message = format!("its nodes are worse than before: {verdict}");
+    ActivityError::permanent("not-healthy", message)
 }
 
 fn judge(
@@ -182,6 +284,28 @@ mod tests {
             &|snapshot| drop(std::sync::Arc::make_mut(&mut snapshot.nodes).remove("worker-0")),
             "failed: node worker-0 of wave canary no longer exists; end this run and start another",
         );
+    }
+
+    #[test]
+    fn a_runner_that_was_away_blames_the_soak_only_for_what_happened_in_it() {
+        for (incident, now, is_repeated, expected) in [
+            (None, 32, false, true),
+            (Some(50), 52, false, true),
+            (Some(20), 3000, false, true),
+            (Some(2000), 3000, false, false),
+            (None, 3000, false, false),
+            (None, 3000, true, true),
+        ] {
+            let soak = EndedSoak {
+                ended_at: at(30),
+                is_repeated,
+            };
+            assert_eq!(
+                soak.counts(incident.map(at), at(now)),
+                expected,
+                "{incident:?} {now}"
+            );
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@
 //! [`DeleteWavePool`] move them back, in the only order that leaves no node on a deleted config.
 //! See docs/update/canary.md.
 
+mod baseline;
 mod capacity;
 mod choose;
 mod dissolve;
@@ -16,6 +17,7 @@ mod select;
 mod selector;
 mod spec;
 
+pub use baseline::{FindWaveBaseline, NodeBaseline, WaveBaseline};
 pub use choose::ChooseWaves;
 pub use dissolve::{
     AwaitWaveDissolved, DeleteWavePool, Dissolved, ReadWave, UnlabelWave, WavePoolDeleted,
@@ -24,7 +26,7 @@ pub use dissolve::{
 pub use form::{
     AwaitWaveFormed, AwaitWaveRendered, LabelWave, WaveFormed, WaveLabelled, WaveRendered,
 };
-pub use healthy::{AwaitWaveHealthy, WaveHealthy};
+pub use healthy::{AwaitWaveHealthy, EndedSoak, WaveHealthy};
 pub use left::{AdoptWave, FindLeftWaves, WaveAdopted};
 pub use select::Waves;
 pub use spec::{CanarySpec, OnFailure, SpecError, WaveSelect, WaveSpec};

@@ -6,7 +6,7 @@ use windlass_activities::openshift::pool::{ListPools, PoolState};
 use windlass_activities::openshift::recheck::EndChecks;
 use windlass_activities::openshift::verify::{FinalVerification, Verified};
 use windlass_activities::release::Release;
-use windlass_activities::update::canary::{FindLeftWaves, Wave};
+use windlass_activities::update::canary::{FindLeftWaves, Wave, WaveBaseline};
 use windlass_activities::update::path::Hop;
 use windlass_cluster::PoolName;
 use windlass_engine::WorkflowResult;
@@ -152,8 +152,10 @@ impl Procedure<'_> {
             }
             // The other nodes drain and reboot once, pool by pool, each pool in a window.
             for pool in &pools {
-                workers.approve_and_unpause_pool(pool, &waves).await?;
-                soak_if_canary(run, settings, &pool.name, &waves).await?;
+                let rollout = Rollout::approve(workers, pool, &pool.target, &waves).await?;
+                let baseline = canary::find_baseline(run, &pool.name, &waves).await?;
+                rollout.run().await?;
+                soak_if_canary(run, settings, &pool.name, &waves, baseline).await?;
             }
             self.clean_up_and_verify(releases, &pools, &waves).await
         };
@@ -199,7 +201,7 @@ impl Procedure<'_> {
             // A previously failed wave is observed again before the others follow.
             for wave in &waves {
                 if pools.iter().all(|pool| pool.name != wave.pool) {
-                    soak_if_canary(run, settings, &wave.pool, &waves).await?;
+                    soak_if_canary(run, settings, &wave.pool, &waves, WaveBaseline::new()).await?;
                 }
             }
             if pools.is_empty() {
@@ -217,8 +219,9 @@ impl Procedure<'_> {
                     }
                     canary::take_over(run, &left_waves).await?;
                 }
+                let baseline = canary::find_baseline(run, &pool.name, &waves).await?;
                 rollout.run().await?;
-                soak_if_canary(run, settings, &pool.name, &waves).await?;
+                soak_if_canary(run, settings, &pool.name, &waves, baseline).await?;
             }
             Box::pin(workers.unpause_held_pools(&pools, &waves)).await?;
             self.clean_up_and_verify(Vec::new(), &pools, &waves).await

@@ -8,7 +8,7 @@ use windlass_activities::openshift::channel::SetChannel;
 use windlass_activities::openshift::rendering::FindSkippedPools;
 use windlass_activities::preflight::Preflight;
 use windlass_activities::release::Release;
-use windlass_activities::update::canary::{CanarySpec, ChooseWaves, Wave};
+use windlass_activities::update::canary::{CanarySpec, ChooseWaves, Wave, WaveBaseline};
 use windlass_activities::update::path::Hop;
 use windlass_activities::update::target::SetUpstream;
 use windlass_cluster::shell::quote;
@@ -214,6 +214,7 @@ pub(crate) async fn soak_if_canary(
     settings: &UpdateSettings,
     pool: &PoolName,
     waves: &[Wave],
+    baseline: WaveBaseline,
 ) -> WorkflowResult<()> {
     let Some(wave) = waves.iter().find(|it| it.pool == *pool) else {
         return Ok(());
@@ -223,7 +224,7 @@ pub(crate) async fn soak_if_canary(
         spec = Some(CanarySpec::of_left_waves());
     }
     match spec {
-        Some(spec) => canary::verify(run, wave, &spec, settings.windows.as_ref()).await,
+        Some(spec) => canary::verify(run, wave, &spec, settings.windows.as_ref(), baseline).await,
         None => Ok(()),
     }
 }

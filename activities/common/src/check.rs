@@ -20,7 +20,7 @@ pub struct Check {
     /// Set if it would block but was accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<AcceptedCheck>,
-    /// What it blocks on, for a check that tells its findings apart. Never cut short.
+    /// What it blocks on. Never cut short. Empty in the reports of 0.5 and earlier.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub blocks_on: Vec<BlockingFinding>,
 }
@@ -44,6 +44,11 @@ impl FindingKey {
             symptom: symptom.to_owned(),
         }
     }
+
+    /// For all findings of a check that it does not tell apart.
+    pub fn plain(check: &str) -> Self {
+        Self::new(check, "", "")
+    }
 }
 
 /// The findings that a person has accepted for one run.
@@ -56,6 +61,28 @@ pub struct BlockingFinding {
     /// Whether the run would wait until it heals, so that no one can accept it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_firm: bool,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub text: String,
+    /// Set if it stops only a step that drains one of these.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<BTreeSet<String>>,
+}
+
+impl BlockingFinding {
+    /// One that stops every step, unless it is accepted.
+    pub fn new(key: FindingKey, text: String) -> Self {
+        Self {
+            key,
+            is_firm: false,
+            text,
+            nodes: None,
+        }
+    }
+
+    pub fn concerns(&self, drained: &BTreeSet<&str>) -> bool {
+        let nodes = self.nodes.as_ref();
+        nodes.is_none_or(|nodes| nodes.iter().any(|node| drained.contains(node.as_str())))
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

@@ -16,6 +16,7 @@ pub mod new_pools;
 pub mod new_target;
 pub mod path;
 pub mod prepull;
+pub mod recheck;
 pub mod rhel;
 pub mod target;
 pub mod waiting_change;

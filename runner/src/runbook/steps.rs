@@ -107,7 +107,7 @@ pub(super) fn assemble(
 }
 
 fn accepted(known: &KnownSoFar<'_>) -> Option<String> {
-    let keys = known.accepted.iter();
+    let keys = known.accepted.iter().filter(|key| !key.object.is_empty());
     let findings: Vec<_> = keys
         .map(|key| format!("{} {}", key.object, key.symptom))
         .collect();

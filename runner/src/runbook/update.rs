@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::json;
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::drain::CheckDrains;
 use windlass_activities::openshift::admin_ack::{AcknowledgeGate, UNKNOWN_UNTIL_HOP};
 use windlass_activities::openshift::channel::{AwaitUpdatesRetrieved, SetChannel};
@@ -20,6 +21,7 @@ use windlass_activities::preflight::{Preflight, shows_pause};
 use windlass_activities::release::{Minor, Release};
 use windlass_activities::update::control_plane::{AwaitControlPlane, RequestUpdate};
 use windlass_activities::update::path::{ResolveHop, ResolvePath};
+use windlass_activities::update::recheck::FindUpdateObstacles;
 use windlass_activities::update::target::{CheckRisks, ResolveTarget, SetUpstream};
 use windlass_activities::update::waiting_change::WaitingChange;
 use windlass_cluster::PoolName;
@@ -119,11 +121,16 @@ fn before_hop(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookS
             format!("require {}", offered(&release, &pin.accept_risks))
         }]));
     }
-    if let Some(check) = call.input::<CheckRisks>() {
-        return Some(RunbookStep::run([format!(
-            "require {}",
-            offered(&check.release, &check.accepted)
-        )]));
+    // Before its first wait for the offers, the script has not set the channel.
+    let recheck = call
+        .input::<FindUpdateObstacles>()
+        .filter(|_| known.has_offers);
+    if let Some(check) = call
+        .input::<CheckRisks>()
+        .or_else(|| recheck?.subject.risks())
+    {
+        let command = format!("require {}", offered(&check.release, &check.accepted));
+        return Some(RunbookStep::run([command]).titled(check.summary()));
     }
     let ack = call.input::<AcknowledgeGate>()?;
     let step = if ack.gate.key == UNKNOWN_UNTIL_HOP {

@@ -14,6 +14,7 @@ use windlass_activities::update::control_plane::{
     AwaitControlPlane, ReadUpdateState, RequestUpdate, UpdateState,
 };
 use windlass_activities::update::path::{Hop, ResolveHop};
+use windlass_activities::update::recheck::{NextHop, UpdateChecks};
 use windlass_activities::update::target::CheckRisks;
 use windlass_activities::update::withdraw::{UpdateWithdrawal, WithdrawUpdate};
 use windlass_engine::{WorkflowError, WorkflowResult};
@@ -111,6 +112,10 @@ impl ControlPlane<'_> {
             opening: Some(Opening::default()),
         };
         if !first.seen.asks_for(&release) {
+            // The run has not named its own update service yet.
+            let is_listed = settings.upstream.is_none();
+            let checks = &self.rechecks(name, &release, &first.seen, is_listed);
+            run.recheck_by_day(checks);
             first.credentials = self.confirm_credentials(name, &release).await?;
             first.acknowledged = self.confirm_acknowledgements(name, &release).await?;
             // The cluster accepts a new minor release only once it has the acknowledgements.
@@ -120,7 +125,7 @@ impl ControlPlane<'_> {
                 .checking(move |_| async move {
                     self.mirror.check_before(name, Some(next)).await?;
                     self.safeguards
-                        .check_health(name, self.step_to(next), false)
+                        .check_health(name, self.step_to(next), false, Some(checks))
                         .await
                 });
             let opening = pull_until_ready(run, settings, self.route.hops, hop, &release)
@@ -170,7 +175,7 @@ impl ControlPlane<'_> {
         let is_requested = requested.is_some();
         let release = match requested {
             Some(release) => release,
-            None => self.prepare(&name, hop, first.as_ref()).await?,
+            None => self.prepare(&name, hop, &seen, first.as_ref()).await?,
         };
         Ok(PreparedHop {
             name,
@@ -230,7 +235,10 @@ impl ControlPlane<'_> {
         back_up_before(self.run, self.settings, name, &hop.last_backup).await?;
         let mut accepted = self.settings.accepted_checks.iter();
         let is_accepted = accepted.any(|one| one.check == "rendered-configs");
-        if !is_accepted && Minor::of(&release.version) >= WAITS_SINCE {
+        if !is_accepted
+            && Minor::of(&release.version) >= WAITS_SINCE
+            && !self.run.patched_onward(Patch::UpdatesRecheck)
+        {
             Box::pin(refuse_skipped_pools(
                 self.run,
                 name,
@@ -238,13 +246,36 @@ impl ControlPlane<'_> {
             ))
             .await?;
         }
+        let checks = (!hop.is_requested).then(|| self.rechecks(name, release, &hop.seen, true));
         self.safeguards
-            .check_health(name, self.step_to(release), self.leaves_minor(release))
+            .check_health(
+                name,
+                self.step_to(release),
+                self.leaves_minor(release),
+                checks.as_ref(),
+            )
             .await?;
         if again {
             self.check_risks(name, release).await?;
         }
         Ok(())
+    }
+
+    /// `is_listed` says whether the cluster asks the run's update service.
+    fn rechecks(
+        &self,
+        name: &str,
+        release: &Release,
+        seen: &UpdateState,
+        is_listed: bool,
+    ) -> UpdateChecks {
+        self.safeguards.checks_for_hop(NextHop {
+            name: name.to_owned(),
+            step: self.step_to(release),
+            release: release.clone(),
+            seen: seen.clone(),
+            offered_in: self.route.offered_in.filter(|_| is_listed).cloned(),
+        })
     }
 
     fn step_to(&self, release: &Release) -> NextStep {
@@ -310,6 +341,7 @@ impl ControlPlane<'_> {
         &self,
         name: &str,
         hop: &Hop,
+        seen: &UpdateState,
         first: Option<&FirstHop>,
     ) -> WorkflowResult<Release> {
         let run = self.run;
@@ -324,6 +356,7 @@ impl ControlPlane<'_> {
             run.step(wait).or_ask(format!("{name}-offered")).await?;
         }
         let release = self.pin(name, hop).await?;
+        run.recheck_by_day(&self.rechecks(name, &release, seen, true));
         let prepared_for = match first {
             Some(first) => first.credentials.clone(),
             None => self.confirm_credentials(name, &release).await?,

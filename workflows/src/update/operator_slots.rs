@@ -66,7 +66,7 @@ impl OperatorSlots<'_> {
     async fn approve_slot(&self, number: usize) -> WorkflowResult<Option<ApprovedSlot<'_>>> {
         let check = move |name: String| async move {
             self.safeguards
-                .check_health(&name, NextStep::Other, false)
+                .check_health(&name, NextStep::Other, false, None)
                 .await?;
             // A run without hops pauses the pools for its one slot by itself.
             if self.safeguards.has_paused_for_hops() {

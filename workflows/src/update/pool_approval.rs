@@ -39,6 +39,7 @@ impl<'a> Rollout<'a> {
     ) -> WorkflowResult<Self> {
         let WorkerPools { run, settings, .. } = *workers;
         run.status(format!("pool {}", pool.name));
+        run.recheck_by_day(&workers.safeguards.checks_for_pool(&pool.name));
         workers.playbooks.nodes.follow(waves);
         let gate = Arc::new(PoolGate::new(workers, pool, was, waves));
         let name = format!("pool-{}", pool.name);
@@ -58,13 +59,17 @@ impl<'a> Rollout<'a> {
                 let name = name.clone();
                 async move {
                     workers.mirror.check_before(&name, None).await?;
-                    gate.ask_again_if_drains_hang().await?;
+                    gate.ask_again_if_paused().await?;
                     gate.compare_wave().await?;
                     let next = NextStep::Pool {
                         pool: pool.name.clone(),
                         max_unavailable: settings.max_unavailable.get(&pool.name).cloned(),
                     };
-                    workers.safeguards.check_health(&name, next, false).await
+                    let checks = workers.safeguards.checks_for_pool(&pool.name);
+                    workers
+                        .safeguards
+                        .check_health(&name, next, false, Some(&checks))
+                        .await
                 }
             });
         if settings.windows.is_some() {

@@ -243,7 +243,7 @@ impl<'a> PoolGate<'a> {
         {
             size.waiting = size.waiting.saturating_sub(spared);
         }
-        news.extend(drains.beyond(self.workers.shown));
+        news.extend(drains.news(&run.accepted_findings(), self.workers.shown));
         news.extend(self.new_pause(&drains));
         self.ask_about(&drains, &news).await
     }
@@ -280,9 +280,13 @@ impl<'a> PoolGate<'a> {
         Ok(())
     }
 
-    /// Days may pass between the approval and the window.
-    pub(super) async fn ask_again_if_drains_hang(&self) -> WorkflowResult<()> {
-        if let Some((drains, news)) = self.find_new_hangs().await? {
+    /// Days may pass between the approval and the window. A new PDB is left to the recheck, except in
+    /// the history of an earlier release.
+    pub(super) async fn ask_again_if_paused(&self) -> WorkflowResult<()> {
+        if let Some((drains, news)) = self.find_new_hangs().await?
+            && (self.new_pause(&drains).is_some()
+                || !self.workers.run.patched_onward(Patch::UpdatesRecheck))
+        {
             self.ask_about(&drains, &news).await?;
         }
         Ok(())
@@ -305,7 +309,8 @@ impl<'a> PoolGate<'a> {
             return Ok(None);
         }
         let drains = run.step(FindBlockedDrains(self.check())).await?;
-        let mut news = drains.beyond(&format!("{approved} {}", self.workers.shown));
+        let known = format!("{approved} {}", self.workers.shown);
+        let mut news = drains.news(&run.accepted_findings(), &known);
         news.extend(self.new_pause(&drains));
         Ok((!news.is_empty()).then_some((drains, news)))
     }
@@ -379,6 +384,7 @@ impl<'a> PoolGate<'a> {
         let gate = format!("{POOL_GATE}{name}");
         let approval = Box::pin(run.ask_with_news(&gate, question, news)).await?;
         *self.approved.lock().unwrap_or_else(PoisonError::into_inner) = Some(hang);
+        run.accept_findings(drains.listed_keys());
         self.shown_pause().clone_from(&drains.foreign_pause);
         Ok(approval)
     }

@@ -52,7 +52,7 @@ pub(crate) async fn update_along(
     if !settings.left_paused.is_empty() {
         Box::pin(resume_left_health_checks(run)).await?;
     }
-    let safeguards = &Safeguards::new(run, settings);
+    let safeguards = &Safeguards::new(run, settings, preflight);
     let playbooks = &Playbooks::new(run, settings, route.from, safeguards);
     playbooks.check_rhel_nodes(route.hops.last()).await?;
 

@@ -372,7 +372,7 @@ impl<'a> Playbooks<'a> {
             let name = name.clone();
             async move {
                 self.safeguards
-                    .check_health(&name, NextStep::Other, false)
+                    .check_health(&name, NextStep::Other, false, None)
                     .await
             }
         })

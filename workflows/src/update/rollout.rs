@@ -174,6 +174,7 @@ impl Rollout<'_> {
             Some(approved) => rounds::roll(self, approved).await?,
             None => self.roll_at_once().await?,
         }
+        run.end_rechecks();
         run.stop_keeping(TARGET_SIGNAL);
         Box::pin(workers.playbooks.run_on_pool(pool, false)).await?;
         reset_hardware(run).await?;

@@ -11,6 +11,8 @@ use windlass_activities::openshift::pool::{ListPools, PoolState};
 use windlass_activities::openshift::verify::CheckHealth;
 use windlass_activities::release::Release;
 use windlass_activities::update::canary::Wave;
+use windlass_activities::update::recheck::{NextHop, UpdateChecks};
+use windlass_cluster::PoolName;
 use windlass_engine::{Either, WorkflowResult};
 
 use super::deadlines;
@@ -18,6 +20,7 @@ use super::enforce_pause::enforce_pause;
 use super::guard::note_when_lifted;
 use super::prepull::unpin_images;
 use super::settings::UpdateSettings;
+use super::steps::PreflightOutcome;
 use super::unplanned_pools::UnplannedPools;
 use crate::patch::Patch;
 use crate::run::{Run, Step};
@@ -28,6 +31,9 @@ use crate::steps::pools::{adopt_pool, is_single_node, pause_pool, pools_to_pause
 pub(crate) struct Safeguards<'a> {
     run: &'a Run,
     settings: &'a UpdateSettings,
+    preflight: &'a PreflightOutcome,
+    /// The planned pools in the order of their rollouts, once they are paused.
+    paused: OnceLock<Vec<PoolName>>,
     /// Whether each hop pauses the health checks for itself. Known once the pools are listed.
     hops_pause_checks: OnceLock<bool>,
     pub(super) unplanned: UnplannedPools<'a>,
@@ -35,10 +41,16 @@ pub(crate) struct Safeguards<'a> {
 }
 
 impl<'a> Safeguards<'a> {
-    pub(crate) fn new(run: &'a Run, settings: &'a UpdateSettings) -> Self {
+    pub(crate) fn new(
+        run: &'a Run,
+        settings: &'a UpdateSettings,
+        preflight: &'a PreflightOutcome,
+    ) -> Self {
         Self {
             run,
             settings,
+            preflight,
+            paused: OnceLock::new(),
             hops_pause_checks: OnceLock::new(),
             unplanned: UnplannedPools::new(run, &settings.left_paused),
             accounts: Accounts::new(run),
@@ -112,6 +124,8 @@ impl<'a> Safeguards<'a> {
         work: impl Future<Output = WorkflowResult<T>>,
     ) -> WorkflowResult<T> {
         let run = self.run;
+        self.paused
+            .get_or_init(|| pools.iter().map(|pool| pool.name.clone()).collect());
         let guard = async {
             note_when_lifted(run).await?;
             std::future::pending().await
@@ -150,26 +164,59 @@ impl<'a> Safeguards<'a> {
         run.alongside(deadlines::watch(run, &paused), work).await
     }
 
-    /// Waits until the cluster is healthy and the probes pass. `name` is the step that follows.
+    /// The checks for a hop, and for all pools.
+    pub(super) fn checks_for_hop(&self, hop: NextHop) -> UpdateChecks {
+        let pools = self.paused.get().cloned().unwrap_or_else(|| {
+            let all = self.preflight.sizes.keys();
+            all.filter(|it| it.as_str() != "master").cloned().collect()
+        });
+        self.checks(Some(Box::new(hop)), pools)
+    }
+
+    /// The checks for a pool, and for those that follow it.
+    pub(super) fn checks_for_pool(&self, pool: &PoolName) -> UpdateChecks {
+        let planned = self.paused.get().into_iter().flatten();
+        let later = planned.skip_while(|it| *it != pool).skip(1);
+        self.checks(None, std::iter::once(pool).chain(later).cloned().collect())
+    }
+
+    fn checks(&self, hop: Option<Box<NextHop>>, pools: Vec<PoolName>) -> UpdateChecks {
+        UpdateChecks {
+            preflight: self.preflight.repeated.clone(),
+            hop,
+            pools,
+            has_paused_pools: self.paused.get().is_some(),
+        }
+    }
+
+    /// Waits until the cluster is healthy, and the `rechecks` and the probes pass. `name` is the step
+    /// that follows.
     pub(super) async fn check_health(
         &self,
         name: &str,
         next: NextStep,
         before_hop: bool,
+        rechecks: Option<&UpdateChecks>,
     ) -> WorkflowResult<()> {
         let Self { run, settings, .. } = *self;
         unpin_images(run).await?;
         Box::pin(self.unplanned.pause_new()).await?;
         Box::pin(self.accounts.settle()).await?;
         let mut accepted = settings.accepted_checks.iter();
-        let check = CheckHealth {
+        let mut check = CheckHealth {
             before_hop,
             ignore_hosted: accepted.any(|one| one.check == "hosted-clusters"),
             ..run.health_before(next)
         };
-        run.step(check)
-            .or_ask(format!("health-before-{name}"))
-            .await?;
+        let retry = format!("health-before-{name}");
+        if let Some(rechecks) = rechecks
+            && run.patched_onward(Patch::UpdatesRecheck)
+        {
+            check.ignore_hosted |= check.accepted.iter().any(|it| it.symptom == "etcd-short");
+            Box::pin(run.await_health_and_recheck(check, &retry, rechecks)).await?;
+        } else {
+            run.step(check).or_ask(retry).await?;
+        }
         if let Some(probe) = self.probe(name) {
             probe.or_ask(format!("probes-before-{name}")).await?;
         }

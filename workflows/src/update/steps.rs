@@ -45,6 +45,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         update::new_pools::{PauseNewPools, WatchNewPools},
         update::new_target::{FindNewTarget},
         update::path::{ResolveHop},
+        update::recheck::{FindUpdateObstacles},
         openshift::pool::{AwaitPool, FindPools, ListPools, PausePool, ReleasePool},
         openshift::recheck::{FindEndObstacles},
         openshift::rendering::{FindSkippedPools},
@@ -128,11 +129,14 @@ pub(crate) struct PreflightOutcome {
     pub(super) asks_mirror: bool,
     /// Each pool's `maxUnavailable`, which the plan showed too. Empty in runs of earlier releases.
     pub(super) sizes: BTreeMap<PoolName, String>,
+    /// What the run asks again.
+    pub(super) repeated: Box<Preflight>,
 }
 
 /// Checks for anything that would stop the update midway.
 pub(crate) async fn preflight(run: &Run, checks: Preflight) -> WorkflowResult<PreflightOutcome> {
     let by_digest = checks.by_digest;
+    let repeated = Box::new(checks.for_rechecks());
     run.status("checking the cluster before anything is changed");
     let report = run.step(checks).await?;
     report
@@ -144,6 +148,7 @@ pub(crate) async fn preflight(run: &Run, checks: Preflight) -> WorkflowResult<Pr
         shown: evidence.collect::<Vec<_>>().join("\n"),
         asks_mirror: by_digest || report.has_mirror_rules,
         sizes: report.max_unavailable,
+        repeated,
     })
 }
 

@@ -9,6 +9,7 @@ use windlass_engine::{ActivityContext, ActivityError, Observer, Timestamp};
 
 use super::{Allowance, BudgetIndex, PodDeletion, full_name};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
+use crate::check::{AcceptedFindings, FindingKey};
 use crate::rbac::{LIST_POOLS, Permission, on};
 
 /// Finds what stands against draining a pool's nodes: PDBs that would block, and someone's pause.
@@ -24,6 +25,9 @@ pub struct CheckDrains {
 pub struct DrainsChecked {
     /// One line per PDB that needs manual intervention.
     pub blocked: Vec<String>,
+    /// Their keys, followed by those that are only counted. Empty in records of 0.5 and earlier.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<FindingKey>,
     /// The pool's pause, if that is not windlass's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub foreign_pause: Option<PoolPause>,
@@ -105,7 +109,38 @@ impl CheckDrains {
 /// Journals hold a blocked drain only as a line. Its PDBs stand before these words.
 const BEFORE_POD: &str = " (pod ";
 
+/// The key of one PDB that allows no eviction, or of several that cover the same pods.
+pub fn budget_key(names: &[String]) -> FindingKey {
+    match names {
+        [name] => FindingKey::new("budgets", format!("PDB {name}"), "no-eviction"),
+        _ => FindingKey::new(
+            "budgets",
+            format!("PDBs {}", names.join(" and ")),
+            "overlap",
+        ),
+    }
+}
+
 impl DrainsChecked {
+    /// The PDBs that its lines name.
+    pub fn listed_keys(&self) -> AcceptedFindings {
+        self.keys.iter().take(MAX_LISTED).cloned().collect()
+    }
+
+    /// The lines about PDBs that are not `accepted`. A record without keys goes by what is `known`.
+    pub fn news(&self, accepted: &AcceptedFindings, known: &str) -> Vec<String> {
+        if self.keys.is_empty() {
+            return self.beyond(known);
+        }
+        let keys = self.keys.iter().enumerate();
+        let mut lines: Vec<String> = keys
+            .filter(|(_, key)| !accepted.contains(key))
+            .filter_map(|(index, _)| self.blocked.get(index.min(MAX_LISTED)).cloned())
+            .collect();
+        lines.dedup();
+        lines
+    }
+
     /// The lines about PDBs that `known` does not name. Another node or pod is no news.
     pub fn beyond(&self, known: &str) -> Vec<String> {
         let known: Vec<&str> = objects_in(known).collect();
@@ -160,9 +195,9 @@ impl ClusterActivity for CheckDrains {
         let budgets: Vec<Budget> = cx.world().list(&Query::default()).await?;
         let drained = self.nodes_to_drain(&pools, &nodes);
         Ok(DrainsChecked {
-            blocked: blocked(&drained, &pods, &budgets, self.deletion.as_ref()),
             foreign_pause: self.foreign_pause(&pools),
             size: self.size(&pools, &nodes),
+            ..blocked(&drained, &pods, &budgets, self.deletion.as_ref())
         })
     }
 }
@@ -202,9 +237,8 @@ impl ClusterActivity for FindBlockedDrains {
         if !is_doubtful {
             let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
             return Ok(DrainsChecked {
-                blocked: Vec::new(),
                 foreign_pause: self.0.foreign_pause(&pools),
-                size: None,
+                ..DrainsChecked::default()
             });
         }
         self.0.run(cx).await
@@ -260,9 +294,9 @@ fn blocked(
     pods: &[Pod],
     budgets: &[Budget],
     deletion: Option<&PodDeletion>,
-) -> Vec<String> {
+) -> DrainsChecked {
     let all = BudgetIndex::new(budgets, pods);
-    let mut found: BTreeMap<String, String> = BTreeMap::new();
+    let mut found: BTreeMap<FindingKey, String> = BTreeMap::new();
     for pod in pods {
         let Some(node) = pod
             .spec
@@ -287,7 +321,7 @@ fn blocked(
                 format!("PDBs {names} cover the same pods, so every eviction fails")
             }
         };
-        found.entry(names).or_insert_with(|| {
+        found.entry(budget_key(&hold.names())).or_insert_with(|| {
             let advice = all.advice_on(&hold).map(|advice| format!("; {advice}"));
             let advice = advice.unwrap_or_default();
             format!("node {node}: {why}{BEFORE_POD}{}){advice}", full_name(pod))
@@ -295,7 +329,11 @@ fn blocked(
     }
     let more = found.len().saturating_sub(MAX_LISTED);
     let more = (more > 0).then(|| format!("and {more} more: `windlass preflight` lists them"));
-    found.into_values().take(MAX_LISTED).chain(more).collect()
+    DrainsChecked {
+        keys: found.keys().cloned().collect(),
+        blocked: found.into_values().take(MAX_LISTED).chain(more).collect(),
+        ..DrainsChecked::default()
+    }
 }
 
 #[cfg(test)]
@@ -376,24 +414,22 @@ mod tests {
             budget("cart", "cart", 2),
             budget("mail", "mail", 1),
         ];
-        let found = blocked(&["worker-0", "worker-1"], &pods, &budgets, None);
+        let checked = blocked(&["worker-0", "worker-1"], &pods, &budgets, None);
         assert_eq!(
-            found,
+            checked.blocked,
             ["node worker-0: PDB shop/till never allows an eviction (pod shop/till)"]
         );
-        let checked = DrainsChecked {
-            blocked: found,
-            foreign_pause: None,
-            size: None,
-        };
+        assert!(checked.news(&checked.listed_keys(), "").is_empty());
+        let only_warned_of = checked.news(&AcceptedFindings::new(), "PDB shop/till");
+        assert_eq!(only_warned_of, checked.blocked);
         assert!(checked.beyond("PDB shop/till").is_empty());
         assert_eq!(checked.beyond("PDB shop/cart"), checked.blocked);
         let twice = [budget("till", "till", 2), budget("all", "till", 2)];
-        let found = blocked(&["worker-0"], &pods, &twice, None);
+        let found = blocked(&["worker-0"], &pods, &twice, None).blocked;
         assert_eq!(found.len(), 1);
         assert!(found[0].contains("cover the same pods"), "{found:?}");
         assert_eq!(
-            blocked(&["worker-1"], &pods, &budgets, None),
+            blocked(&["worker-1"], &pods, &budgets, None).blocked,
             Vec::<String>::new()
         );
     }

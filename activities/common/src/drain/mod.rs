@@ -8,7 +8,9 @@ mod deletion;
 mod operators;
 mod predicted;
 
-pub use ahead::{CheckDrains, DrainsChecked, FindBlockedDrains, PoolPause, RolloutSize};
+pub use ahead::{
+    CheckDrains, DrainsChecked, FindBlockedDrains, PoolPause, RolloutSize, budget_key,
+};
 pub use blocked::{BlockedDrain, BlockedEvictions, blocked, explain_blocked_drain};
 pub use budgets::{Allowance, BudgetIndex, full_name};
 pub use capacity::{ClusterCapacity, SchedulingFailure};

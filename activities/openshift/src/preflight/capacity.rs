@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use windlass_cluster::views::{MachineConfigPool, View as _};
-use windlass_common::check::FindingKey;
+use windlass_common::check::{BlockingFinding, FindingKey};
 use windlass_common::drain::{BlockCause, Blocker, BudgetIndex, SchedulingFailure};
 
 use super::{CheckFindings, CheckOutcome, Facts, Preflight, named};
@@ -107,15 +107,17 @@ pub(super) fn evictable(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut by_cause: BTreeMap<(bool, BlockCause), Vec<(String, Blocker)>> = BTreeMap::new();
     for drain in Deletions::new(facts, plan).predict() {
         for blocker in drain.blockers {
-            let pod = format!("{}/{} on {}", blocker.namespace, blocker.pod, drain.node);
             by_cause
                 .entry((blocker.for_ever, blocker.cause))
                 .or_default()
-                .push((pod, blocker));
+                .push((drain.node.to_string(), blocker));
         }
     }
     for ((for_ever, cause), blockers) in by_cause {
-        let (pods, blockers): (Vec<_>, Vec<_>) = blockers.into_iter().unzip();
+        let pods: Vec<String> = blockers
+            .iter()
+            .map(|(node, it)| format!("{}/{} on {node}", it.namespace, it.pod))
+            .collect();
         let line = format!("{}: {cause}", named(&pods));
         match cause {
             // Reported by the PDB and capacity checks.
@@ -129,7 +131,14 @@ pub(super) fn evictable(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             | BlockCause::Terminating
                 if for_ever =>
             {
-                found.block_on(blockers.iter().map(|it| eviction_key(it, facts)), line);
+                let each = blockers.into_iter().zip(pods).map(|((node, it), pod)| {
+                    let text = format!("{pod}: {cause}");
+                    BlockingFinding {
+                        nodes: Some(BTreeSet::from([node])),
+                        ..BlockingFinding::new(eviction_key(&it, facts), text)
+                    }
+                });
+                found.block_on_each(each, line);
             }
             BlockCause::BudgetWithoutPlace
             | BlockCause::VirtualMachine

@@ -82,9 +82,11 @@ impl CheckFamily {
     }
 
     fn check(&self, id: &str, verdict: CheckVerdict, line: &str) -> Check {
-        Check {
-            id: id.to_owned(),
-            ..self.row.line(verdict, line.to_owned())
+        let mut check = self.row.line(verdict, line.to_owned());
+        id.clone_into(&mut check.id);
+        for finding in &mut check.blocks_on {
+            id.clone_into(&mut finding.key.check);
         }
+        check
     }
 }

@@ -40,6 +40,10 @@ impl Preflight {
 
     /// The findings of one check, for the run's first step. Workers that are `down` count as accepted.
     pub(super) fn health(&self, facts: &Facts, check: &str, down: &[&str]) -> Vec<HealthFinding> {
+        // A recheck judges health for each of its steps.
+        if facts.is_recheck {
+            return Vec::new();
+        }
         let next = if !self.has_hop(facts) {
             NextStep::Other
         } else if self.leaves_minor(facts) {

@@ -21,6 +21,7 @@ mod report;
 mod row;
 mod services;
 pub mod shared;
+mod steps;
 mod systems;
 pub mod table;
 mod tenants;
@@ -39,7 +40,7 @@ pub use pools::shows_pause;
 pub use rbac::RunActivities;
 use report::CheckOutcome;
 pub use report::{CheckFindings, PreflightReport};
-pub use row::{CheckRow, CheckScope};
+pub use row::{CheckRow, CheckScope, Repetition};
 pub use table::CHECKS;
 pub use windlass_common::check::{AcceptedCheck, Check, CheckVerdict};
 pub use windlass_common::findings::PlanFindings;
@@ -62,11 +63,18 @@ use deletions::Deletions;
 
 /// Runs every check and predicts every drain.
 pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
+    let rest = steps::without_hop(facts, plan);
     // Inside a hosted cluster, the other checks would blame the pools that it never has.
     let checks = CHECKS
         .iter()
         .filter(|row| row.id == "platform" || !facts.is_hosted())
-        .filter_map(|row| row.run(facts, plan))
+        .filter_map(|row| {
+            let mut check = row.run(facts, plan)?;
+            if let Some(rest) = &rest {
+                rest.narrow(row, &mut check);
+            }
+            Some(check)
+        })
         .map(|check| with_acceptance(check, &plan.accepted_checks));
     PreflightReport {
         checks: checks.collect(),
@@ -106,18 +114,32 @@ impl Preflight {
         cx: ActivityContext<Cluster>,
         activities: Arc<RunActivities>,
     ) -> Result<PreflightReport, ActivityError> {
+        let mut facts = self.read(&cx, &activities, false).await?;
+        self.resize_pools(&mut facts);
+        Ok(judge(&facts, &self.rest_of(&facts)))
+    }
+
+    /// Reads what its checks need, or only what those need that are repeated.
+    pub async fn read(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        activities: &RunActivities,
+        is_recheck: bool,
+    ) -> Result<Facts, ActivityError> {
         let mut required = activities.permissions(&self.activities);
         if let Some(deletion) = &self.delete_blocking_pods {
             required.extend(PodDeletion::permissions(&deletion.namespaces));
         }
-        let mut facts = Box::pin(Facts::read(&cx, &self, required)).await?;
+        Box::pin(Facts::read(cx, self, required, is_recheck)).await
+    }
+
+    fn resize_pools(&self, facts: &mut Facts) {
         for pool in &mut facts.pools {
             let name = windlass_cluster::PoolName::new(windlass_cluster::views::View::name(pool));
             if let Some(value) = self.max_unavailable.get(&name) {
                 pool.spec.max_unavailable = Some(crate::max_unavailable::as_written(value));
             }
         }
-        Ok(judge(&facts, &self.rest_of(&facts)))
     }
 
     /// The minor releases on the path.

@@ -2,9 +2,10 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, SigningRequest, View};
-use windlass_common::condition::Round;
+use windlass_common::check::FindingKey;
 use windlass_common::condition::health::Bearing;
 use windlass_common::condition::recorded::SubjectKind;
+use windlass_common::condition::{Round, is_scaled_down};
 use windlass_common::release::Minor;
 use windlass_common::text::plural::count;
 
@@ -25,11 +26,25 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             are_all_healthy = false;
         }
         found.warn(pressure);
-        found.block(torn(node, facts));
+        // An open run's health knows how long a node may take to come or go.
+        if facts.is_recheck && (node.is_joining() || is_scaled_down(node)) {
+            continue;
+        }
+        if let Some(line) = torn(node, facts) {
+            found.block_on([key(node, "several-pools")], line);
+            found.only_on([node.name()]);
+        }
         // Windows nodes are updated separately.
         if !node.is_windows() {
-            found.block(outdated(node, plan));
-            found.block(never_chosen(node, facts));
+            if let Some(line) = outdated(node, plan) {
+                found.block_on([key(node, "old-kubelet")], line);
+            }
+            if let Some(line) = never_chosen(node, facts) {
+                found.block_on([key(node, "never-chosen")], line);
+                if facts.pools.iter().any(|pool| pool.selects(node)) {
+                    found.only_on([node.name()]);
+                }
+            }
             unmanaged(node, plan, &mut found);
         }
     }
@@ -46,6 +61,10 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         "bring these nodes back first (`oc describe node`)"
     };
     found.conclude(remedy)
+}
+
+fn key(node: &Node, symptom: &str) -> FindingKey {
+    FindingKey::new("nodes", SubjectKind::Node.named(node.name()), symptom)
 }
 
 /// Returns whether there are any.

@@ -6,6 +6,7 @@ use windlass_cluster::views::{Conditions as _, HistoryState, Node, Status, View 
 use windlass_common::check::FindingKey;
 use windlass_common::condition::health::echoes_operators;
 use windlass_common::condition::operator_troubles;
+use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::release::Minor;
 
 use super::{CheckFindings, CheckOutcome, Facts, Preflight};
@@ -89,12 +90,10 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         Some(head) if head.state == HistoryState::Completed => {
             found.fine.push(format!("{} is installed", head.version));
         }
-        Some(head) if version.status.history.len() > 1 => found
-            .blocking
-            .push(format!("the update to {} is not finished", head.version)),
-        Some(_) | None => found
-            .blocking
-            .push("the installation is not finished".to_owned()),
+        Some(head) if version.status.history.len() > 1 => {
+            found.block([format!("the update to {} is not finished", head.version)]);
+        }
+        Some(_) | None => found.block(["the installation is not finished".to_owned()]),
     }
     for kind in ["Progressing", "Failing", "Invalid"] {
         let Some(condition) = version.holds(kind) else {
@@ -184,7 +183,10 @@ pub(super) fn operators(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         {
             found.warn(troubles);
         } else {
-            found.block(troubles);
+            let object = SubjectKind::Operator.named(operator.name());
+            for line in troubles {
+                found.block_on([FindingKey::new("operators", &object, "unhealthy")], line);
+            }
         }
     }
     found.fine.push(format!(

@@ -49,7 +49,10 @@ pub fn shows_pause(evidence: &str, pool: &PoolName) -> bool {
 pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     if !facts.pools.iter().any(|pool| pool.name() == "master") {
-        found.blocking.push("there is no pool master".to_owned());
+        found.block(["there is no pool master".to_owned()]);
+    }
+    if facts.is_recheck {
+        return paused_control_plane(found, facts);
     }
     for name in plan.max_unavailable.keys() {
         let named = facts.pools.iter().find(|pool| pool.name() == name.as_str());
@@ -99,9 +102,9 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             found.block_on([key("paused")], line);
         }
         if !pool.is_observed() {
-            found.blocking.push(format!(
+            found.block([format!(
                 "pool {name}: the machine-config operator has not processed its last change yet"
-            ));
+            )]);
         }
         if let Some(degraded) = finding("degraded") {
             found.add_health(degraded.clone());
@@ -140,9 +143,9 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     found.warn(left_policy(&facts.pools).map(|policy| {
         format!("the pools are marked for admission policy {policy} of another run")
     }));
-    let advice = if found.blocking.is_empty() && has_other_warnings {
+    let advice = if !found.blocks() && has_other_warnings {
         STAYS
-    } else if found.blocking.is_empty() {
+    } else if !found.blocks() {
         "if that run has ended, an update takes the policy over, and deletes it at its end"
     } else if plan.rolls_changes {
         "let updating pools finish, and repair degraded ones as docs/update/node-config.md says"
@@ -151,6 +154,20 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
          then asks before unpausing it"
     };
     found.conclude(advice)
+}
+
+/// All that is left for an open run. Its health covers pools that roll, and a pool's gate asks
+/// about a pause that is not the run's own.
+fn paused_control_plane(mut found: CheckFindings, facts: &Facts) -> CheckOutcome {
+    for pool in &facts.pools {
+        if pool.spec.paused && pool.is_required_for_upgrade() {
+            let object = SubjectKind::Pool.named(pool.name());
+            let line = format!("{object} is paused: the control plane's update would never finish");
+            found.hold_on(FindingKey::new("pools", object, "paused"), line);
+            found.only_on(facts.members(pool).into_iter().map(View::name));
+        }
+    }
+    found.conclude("find out why, then unpause it")
 }
 
 /// Whether a pool awaits the second half of an update, so unpausing now would cost an extra reboot.

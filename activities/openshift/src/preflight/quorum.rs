@@ -160,7 +160,10 @@ pub(super) fn storage(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     );
     found.warn(migrated_volumes(facts, plan));
     found.unread("storage clusters", &facts.storage);
-    found.unread("volumes", &facts.volumes);
+    // Volumes only warn, and must not keep a run waiting for a Ceph that has recovered.
+    if !facts.is_recheck {
+        found.unread("volumes", &facts.volumes);
+    }
     if found.fine.is_empty() {
         found.fine("no Ceph cluster and no local volume; other storage is not checked");
     }
@@ -242,6 +245,7 @@ pub(super) fn alerts(facts: &Facts, _: &Preflight) -> CheckOutcome {
             evidence: own.evidence.clone(),
             remedy: own.remedy.clone(),
             blocks_on: own.blocks_on.clone(),
+            is_unread: false,
         },
         Some(_) | None => probed,
     }

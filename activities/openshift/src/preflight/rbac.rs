@@ -94,7 +94,7 @@ pub struct RunActivities {
 
 impl RunActivities {
     /// The permissions that the login must have. Optional reads and Secrets never block a run.
-    pub(super) fn permissions(&self, named: &[String]) -> BTreeSet<Permission> {
+    pub fn permissions(&self, named: &[String]) -> BTreeSet<Permission> {
         let is_named = |card: &&Card| named.iter().any(|name| name == card.name());
         let cards: Vec<&Card> = if named.is_empty() {
             self.required.iter().collect()

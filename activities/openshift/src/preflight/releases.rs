@@ -287,6 +287,7 @@ pub(super) fn images(facts: &Facts, _: &Preflight) -> CheckOutcome {
             let object = format!("node {}", node.name());
             let line = format!("{object} has disk pressure: {}", pressure.explanation());
             found.block_on([FindingKey::new("images", object, "disk-pressure")], line);
+            found.only_on([node.name()]);
         }
         let disk = node
             .status

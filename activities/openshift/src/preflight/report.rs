@@ -1,6 +1,7 @@
 //! The report of a preflight, and how findings become a verdict.
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::Pod;
 use windlass_common::check::{AcceptedFindings, BlockingFinding, Check, CheckVerdict, FindingKey};
 use windlass_common::drain::PredictedDrain;
 use windlass_engine::ActivityError;
@@ -67,11 +68,14 @@ pub struct CheckOutcome {
     pub evidence: Vec<String>,
     pub remedy: Option<String>,
     pub blocks_on: Vec<BlockingFinding>,
+    /// Whether a read has failed, whatever the verdict.
+    pub is_unread: bool,
 }
 
 impl CheckOutcome {
     /// A check with unreadable inputs does not pass.
     pub(super) fn mark_unread(&mut self, why: &str) {
+        self.is_unread = true;
         if self.verdict == CheckVerdict::Pass {
             self.verdict = CheckVerdict::NotChecked;
             self.evidence.clear();
@@ -90,7 +94,10 @@ const GRANT: &str = "if a permission is missing, ask an administrator to run the
 /// A check's findings, before the verdict.
 #[derive(Clone, Default)]
 pub struct CheckFindings {
-    pub(super) blocking: Vec<String>,
+    blocking: Vec<String>,
+    /// Those of them that have no key.
+    plain: Vec<String>,
+    is_unread: bool,
     blocks_on: Vec<BlockingFinding>,
     pub(super) worrying: Vec<String>,
     pub(super) unchecked: Vec<String>,
@@ -104,23 +111,49 @@ const SHOWN: usize = 12;
 
 impl CheckFindings {
     pub fn block(&mut self, found: impl IntoIterator<Item = String>) {
-        self.blocking.extend(found);
+        for line in found {
+            self.plain.push(line.clone());
+            self.blocking.push(line);
+        }
     }
 
     /// Blocks on findings that a run can tell from later ones. They share one line.
     pub fn block_on(&mut self, keys: impl IntoIterator<Item = FindingKey>, line: String) {
-        let finding = |key| BlockingFinding {
-            key,
-            is_firm: false,
-        };
-        self.blocks_on.extend(keys.into_iter().map(finding));
+        for key in keys {
+            self.blocks_on.push(BlockingFinding::new(key, line.clone()));
+        }
+        self.blocking.push(line);
+    }
+
+    /// The same for findings that have their own texts too.
+    pub(super) fn block_on_each(
+        &mut self,
+        findings: impl Iterator<Item = BlockingFinding>,
+        line: String,
+    ) {
+        self.blocks_on.extend(findings);
         self.blocking.push(line);
     }
 
     /// Blocks on a finding that would hold the run, and so can't be accepted.
     pub fn hold_on(&mut self, key: FindingKey, line: String) {
-        self.blocks_on.push(BlockingFinding { key, is_firm: true });
+        self.blocks_on.push(BlockingFinding {
+            is_firm: true,
+            ..BlockingFinding::new(key, line.clone())
+        });
         self.blocking.push(line);
+    }
+
+    /// The last finding stops only a step that drains one of these nodes.
+    pub(super) fn only_on<'a>(&mut self, nodes: impl IntoIterator<Item = &'a str>) {
+        if let Some(last) = self.blocks_on.last_mut() {
+            last.nodes = Some(nodes.into_iter().map(str::to_owned).collect());
+        }
+    }
+
+    /// The same for the nodes of these pods.
+    pub(super) fn only_under(&mut self, pods: &[&Pod]) {
+        self.only_on(pods.iter().filter_map(|pod| pod.spec.node_name.as_deref()));
     }
 
     pub fn blocks(&self) -> bool {
@@ -133,6 +166,7 @@ impl CheckFindings {
 
     /// Records a failed read and its reason.
     pub fn unread<T>(&mut self, what: &str, read: &OptionalRead<T>) {
+        self.is_unread |= read.unreadable().is_some();
         self.unchecked
             .extend(read.unreadable().map(|why| format!("{what} {why}")));
     }
@@ -150,7 +184,11 @@ impl CheckFindings {
 
     /// The most severe findings decide the verdict. Passing evidence is shown only if there are no
     /// others.
-    pub fn conclude(self, remedy: &str) -> CheckOutcome {
+    pub fn conclude(mut self, remedy: &str) -> CheckOutcome {
+        if !self.plain.is_empty() {
+            self.blocks_on
+                .push(plain_finding(shortened(self.plain).join("; ")));
+        }
         let verdict = match (
             self.blocking.is_empty(),
             self.worrying.is_empty(),
@@ -179,8 +217,14 @@ impl CheckFindings {
             evidence,
             remedy,
             blocks_on: self.blocks_on,
+            is_unread: self.is_unread,
         }
     }
+}
+
+/// The check's row adds its id to the key.
+pub(super) fn plain_finding(text: String) -> BlockingFinding {
+    BlockingFinding::new(FindingKey::plain(""), text)
 }
 
 fn shortened(mut found: Vec<String>) -> Vec<String> {

@@ -5,7 +5,7 @@ use windlass_common::check::{Check, CheckVerdict};
 
 use super::facts::{Fact, Facts};
 use super::input::Preflight;
-use super::report::{CheckFindings, CheckOutcome};
+use super::report::{CheckFindings, CheckOutcome, plain_finding};
 
 /// All that is known of a check without running it.
 #[derive(Clone, Copy)]
@@ -17,6 +17,7 @@ pub struct CheckRow {
     title: &'static str,
     pub(super) firmness: Firmness,
     pub scope: CheckScope,
+    pub repetition: Repetition,
     /// If a dump lacks one of these, the check's findings mean nothing.
     pub needs: &'static [Fact],
     /// Without one of these, its findings count, but it can't pass.
@@ -35,6 +36,16 @@ pub(super) enum Firmness {
     Acceptable,
     /// It can't be accepted, for this reason.
     Firm(&'static str),
+}
+
+/// When an open run asks a blocking check again. Each exception has its reason.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Repetition {
+    Always,
+    BeforeHops(&'static str),
+    /// Never by day.
+    ByOwnStep(&'static str),
+    Never(&'static str),
 }
 
 /// The runs that call a check's function. The updates of a cluster call all of them.
@@ -60,6 +71,7 @@ impl CheckRow {
             title,
             firmness: Firmness::Acceptable,
             scope: CheckScope::Own,
+            repetition: Repetition::Always,
             needs: &[],
             reads: &[],
             function: None,
@@ -92,6 +104,21 @@ impl CheckRow {
             firmness: Firmness::OnlyWarns,
             ..self
         }
+    }
+
+    #[must_use]
+    pub const fn repeated(self, repetition: Repetition) -> Self {
+        Self { repetition, ..self }
+    }
+
+    /// Whether a recheck asks it for a hop, or for another step.
+    pub(super) fn is_rechecked(&self, is_hop: bool) -> bool {
+        self.firmness != Firmness::OnlyWarns
+            && match self.repetition {
+                Repetition::Always => true,
+                Repetition::BeforeHops(_) => is_hop,
+                Repetition::ByOwnStep(_) | Repetition::Never(_) => false,
+            }
     }
 
     pub(super) const fn calls(self, function: CheckFn) -> Self {
@@ -141,6 +168,10 @@ impl CheckRow {
 
     /// Calls the check's function, if it has one and applies.
     pub(super) fn run(&self, facts: &Facts, plan: &Preflight) -> Option<Check> {
+        Some(self.with_outcome(self.outcome(facts, plan)?))
+    }
+
+    pub(super) fn outcome(&self, facts: &Facts, plan: &Preflight) -> Option<CheckOutcome> {
         let function = self.function?;
         if !(self.applies)(facts, plan) {
             return None;
@@ -153,7 +184,7 @@ impl CheckRow {
         if let Some((_, why)) = unread {
             outcome.mark_unread(why);
         }
-        Some(self.with_outcome(outcome))
+        Some(outcome)
     }
 
     /// The most severe findings decide the verdict.
@@ -163,20 +194,27 @@ impl CheckRow {
 
     /// A single finding, whose text includes the remedy.
     pub fn line(&self, verdict: CheckVerdict, text: String) -> Check {
+        let finding = (verdict == CheckVerdict::Block).then(|| plain_finding(text.clone()));
         self.with_outcome(CheckOutcome {
             verdict,
             evidence: vec![text],
             remedy: None,
-            blocks_on: Vec::new(),
+            blocks_on: finding.into_iter().collect(),
+            is_unread: false,
         })
     }
 
-    pub(super) fn with_outcome(&self, outcome: CheckOutcome) -> Check {
+    pub(super) fn with_outcome(&self, mut outcome: CheckOutcome) -> Check {
         debug_assert!(
             outcome.verdict != CheckVerdict::Block || self.firmness != Firmness::OnlyWarns,
             "the check {} blocks, but its row says that it only warns",
             self.id
         );
+        for finding in &mut outcome.blocks_on {
+            if finding.key.check.is_empty() {
+                self.id.clone_into(&mut finding.key.check);
+            }
+        }
         Check {
             number: self.number.to_owned(),
             id: self.id.to_owned(),

@@ -1,15 +1,17 @@
 //! Runs checks of the updates for other workflows that meet the same hazards.
 
 use windlass_cluster::Cluster;
-use windlass_cluster::views::{Condition, EtcdOperator, Node};
+use windlass_cluster::views::{Condition, EtcdOperator, Node, View};
 use windlass_common::rbac::{OPERATOR_GROUP, Permission, on, within};
 use windlass_common::release::Minor;
 use windlass_engine::{ActivityContext, ActivityError};
 
+use super::steps::{StepScope, recheck_rows};
 use super::{
     Check, CheckRow, CheckScope, CheckVerdict, Facts, OptionalRead, Preflight, quorum, table,
     webhooks,
 };
+use crate::recheck::RecheckFindings;
 
 /// The checks that [`before_reboots`] runs.
 pub const BEFORE_REBOOTS: &[CheckScope] = &[CheckScope::Drains, CheckScope::Reboots];
@@ -23,6 +25,13 @@ fn run_checks<'a>(
     facts: &Facts,
     hops: &[Minor],
 ) -> Vec<Check> {
+    let plan = plan_through(facts, hops);
+    rows.into_iter()
+        .filter_map(|row| row.run(facts, &plan))
+        .collect()
+}
+
+fn plan_through(facts: &Facts, hops: &[Minor]) -> Preflight {
     let here = facts.minor().unwrap_or(Minor::new(4, 0));
     let mut plan = Preflight::new(hops.last().copied().unwrap_or(here), 0);
     plan.hops = if hops.is_empty() {
@@ -30,9 +39,7 @@ fn run_checks<'a>(
     } else {
         hops.to_vec()
     };
-    rows.into_iter()
-        .filter_map(|row| row.run(facts, &plan))
-        .collect()
+    plan
 }
 
 /// For a run that has every node drained and rebooted. Nothing blocks one that `is_repair`.
@@ -40,7 +47,7 @@ pub async fn before_reboots(
     cx: &ActivityContext<Cluster>,
     is_repair: bool,
 ) -> Result<Vec<Check>, ActivityError> {
-    let facts = Box::pin(Facts::read_for_reboots(cx)).await?;
+    let facts = Box::pin(Facts::read_for_reboots(cx, false)).await?;
     let mut checks = run_checks(table::of_scopes(BEFORE_REBOOTS), &facts, &[]);
     if is_repair {
         for check in &mut checks {
@@ -48,6 +55,31 @@ pub async fn before_reboots(
         }
     }
     Ok(checks)
+}
+
+/// The same in an open run, for a step that `drains` all nodes or none.
+pub async fn recheck_reboots(
+    cx: &ActivityContext<Cluster>,
+    step: &str,
+    drains: bool,
+) -> Result<RecheckFindings, ActivityError> {
+    let facts = Box::pin(Facts::read_for_reboots(cx, true)).await?;
+    let nodes = facts.nodes.iter().filter(|_| drains);
+    let step = StepScope {
+        name: step,
+        is_hop: false,
+        drained: nodes.map(View::name).collect(),
+    };
+    let mut found = RecheckFindings::default();
+    let rows = table::of_scopes(BEFORE_REBOOTS);
+    recheck_rows(
+        &mut found,
+        rows,
+        &facts,
+        &plan_through(&facts, &[]),
+        &[step],
+    );
+    Ok(found)
 }
 
 pub const READ_ETCD: [Permission; 2] = [

@@ -7,6 +7,7 @@ pub mod options;
 
 use super::facts::Fact;
 use super::row::CheckScope::{self, Drains, Reboots, Releases};
+use super::row::Repetition::{BeforeHops, ByOwnStep, Never};
 use super::row::{CheckRow, Firmness};
 use super::{
     capacity, nodes, others, platform, pools, quorum, releases, services, systems, tenants, time,
@@ -14,11 +15,15 @@ use super::{
 };
 use windlass_common::check::{LOCK, RECENT_UPDATE};
 
+const OF_RELEASES: &str = "it concerns a new release";
+const ASKS_MIRROR: &str = "that asks the registry";
+
 /// In the order of the numbers. The rows that other modules name follow below.
 #[rustfmt::skip]
 pub const CHECKS: &[CheckRow] = &[
     CheckRow::new("P01", "platform", "this update supports this cluster")
         .calls(platform::platform)
+        .repeated(Never("a run does not change it"))
         .reads(&[Fact::Platform, Fact::Network])
         .firm("the update can't work on this cluster"),
     ACCESS,
@@ -32,6 +37,7 @@ pub const CHECKS: &[CheckRow] = &[
         .also_before(Reboots),
     CheckRow::new("P05", "upgradeable", "the cluster accepts its next release")
         .calls(upgradeable::upgradeable)
+        .repeated(BeforeHops(OF_RELEASES))
         .only_for_releases()
         .reads(&[Fact::Operators, Fact::Pools]),
     CheckRow::new("P06", "pools", "machine config pools are rolled out and not paused")
@@ -80,6 +86,7 @@ pub const CHECKS: &[CheckRow] = &[
         .only_warns(),
     CheckRow::new("P13", "certificates", "certificates stay valid while pools are paused")
         .calls(pools::certificates)
+        .repeated(Never("it would count the whole pause anew"))
         .reads(&[Fact::Signers]),
     CheckRow::new("P14", "removed-apis", "no API in use is removed by the update")
         .calls(workloads::removed_apis)
@@ -110,18 +117,23 @@ pub const CHECKS: &[CheckRow] = &[
     RELEASE_SIGNATURE,
     CheckRow::new("P21", "path", "there is an update path to the target")
         .calls(releases::path)
+        .repeated(Never("`risks` finds a withdrawn release"))
         .only_for_releases()
         .needs(&[Fact::OfferedUpdates]),
     CheckRow::new("P22", "risks", "the cluster reports no risk on the path")
         .calls(releases::risks)
-        .only_for_releases()
+        .repeated(BeforeHops(OF_RELEASES))
+        // It would pass a withdrawn release, so an open update judges its hop's offer itself.
+        .only_if(|facts, plan| !plan.rolls_changes && !facts.is_recheck)
         .needs(&[Fact::OfferedUpdates])
         .firm("risks are accepted by name, with --accept-risk"),
     CheckRow::new("P23", "leftovers", "nothing is left over from earlier maintenance")
         .calls(others::leftovers)
+        .repeated(BeforeHops(OF_RELEASES))
         .reads(&[Fact::Nodes, Fact::Pools]),
     CheckRow::new("P24", "os-images", "the nodes get the system of the new release")
         .calls(systems::os_images)
+        .repeated(BeforeHops(OF_RELEASES))
         .only_for_releases()
         .reads(&[Fact::Pools, Fact::OwnImages]),
     CheckRow::new("P25", "out-of-band", "a node that does not come back can be reached out of band")
@@ -137,10 +149,12 @@ pub const CHECKS: &[CheckRow] = &[
         .only_warns(),
     CheckRow::new("P27", LOCK, "no other runner is changing this cluster")
         .calls(others::lock)
+        .repeated(Never("the runner holds the lease"))
         .needs(&[Fact::Lock])
         .firm("two runs would change the cluster at the same time"),
     CheckRow::new("P28", "window", "each step fits a maintenance window")
         .calls(time::window)
+        .repeated(Never("each step waits for a window that fits"))
         .reads(&[Fact::Options]),
     RECONCILERS,
     STORAGE,
@@ -156,6 +170,7 @@ pub const CHECKS: &[CheckRow] = &[
         .only_warns(),
     CheckRow::new("P34", "enforce-pause", "the pause of the pools can be enforced")
         .calls(pools::enforce_pause)
+        .repeated(Never("a cluster keeps that feature"))
         .only_if(|_, plan| plan.enforce_pause)
         .reads(&[Fact::Policies])
         .firm("the run could not create its admission policy"),
@@ -194,12 +209,14 @@ pub const INSTALLED_OPERATORS: CheckRow = CheckRow::new(
     "installed operators are compatible with each release",
 )
 .calls(releases::installed_operators)
+.repeated(BeforeHops(OF_RELEASES))
 .only_for_releases()
 .reads(&[Fact::Installed])
 .also_before(Releases);
 
 pub const ALERTS: CheckRow = CheckRow::new("P19", "alerts", "no critical alert is firing")
     .calls(quorum::alerts)
+    .repeated(ByOwnStep("alerts come and go"))
     .needs(&[Fact::Alerts]);
 
 /// The activity `find-mirrored` makes it.
@@ -208,6 +225,7 @@ pub const MIRROR: CheckRow = CheckRow::new(
     "mirror",
     "the mirror has every image of the releases",
 )
+.repeated(ByOwnStep(ASKS_MIRROR))
 .needs(&[Fact::Mirror]);
 
 /// The activity `find-mirrored` makes it.
@@ -216,6 +234,7 @@ pub const RELEASE_SIGNATURE: CheckRow = CheckRow::new(
     "release-signature",
     "the cluster can verify the releases",
 )
+.repeated(ByOwnStep(ASKS_MIRROR))
 .needs(&[Fact::Signatures]);
 
 /// The plan of every workflow makes it, from its own writes.

@@ -36,16 +36,24 @@ pub(super) fn hosted_clusters(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         let members = etcd_pods(hosted, &facts.pods);
         let mut update = updating(hosted, facts.now);
         let stalled = update.take_if(|(_, age)| *age >= LONGEST_UPDATE);
-        for (symptom, what) in [
-            ("single-replica", single_replica(hosted, facts)),
-            ("etcd-short", etcd_shortage(hosted, &facts.pods)),
-            ("on-one-node", shared_node(&members)),
-            ("updating", update.map(|(what, _)| what)),
+        let namespace = name.control_plane_namespace();
+        let pods = facts.pods.iter();
+        let pods: Vec<&Pod> = pods
+            .filter(|pod| pod.namespace_name() == namespace)
+            .collect();
+        for (symptom, what, placed) in [
+            ("single-replica", single_replica(hosted, facts), Some(&pods)),
+            ("etcd-short", etcd_shortage(hosted, &facts.pods), None),
+            ("on-one-node", shared_node(&members), Some(&members)),
+            ("updating", update.map(|(what, _)| what), None),
         ] {
             if let Some(what) = what {
                 let key =
                     FindingKey::new("hosted-clusters", format!("hosted cluster {name}"), symptom);
                 found.block_on([key], of_it(what));
+                if let Some(pods) = placed {
+                    found.only_under(pods);
+                }
             }
         }
         found.warn(stalled.map(|(what, _)| of_it(what)));

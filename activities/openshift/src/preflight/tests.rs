@@ -11,6 +11,7 @@ mod catalogue;
 mod catalogue_rest;
 mod objections;
 mod reading;
+mod steps;
 mod systems;
 mod tenants;
 mod unusual;

@@ -5,7 +5,7 @@ use windlass_cluster::views::{ClusterOperator, Condition, Conditions as _, Statu
 use windlass_common::check::FindingKey;
 use windlass_common::condition::recorded::SubjectKind;
 
-use super::{CheckFindings, CheckOutcome, Facts, Preflight};
+use super::{CheckFindings, CheckOutcome, Fact, Facts, Preflight};
 use crate::admin_ack::open_gates;
 use crate::credentials::annotation::OPERATOR as CREDENTIALS;
 
@@ -88,7 +88,8 @@ impl CheckFindings {
         let missing = open_gates(&facts.version, &facts.gates, &facts.acks)
             .missing
             .len();
-        let explained = !asked.is_empty() || !refusing.is_empty() || missing > 0;
+        let may_be_missing = facts.is_recheck && facts.unread.contains_key(&Fact::Acknowledgements);
+        let explained = may_be_missing || !asked.is_empty() || !refusing.is_empty() || missing > 0;
         for (_, key, text) in refusing {
             self.refuse_hop(facts, key, text);
         }

@@ -109,6 +109,9 @@ impl<'a> ClosedHook<'a> {
             };
             let object = format!("webhook {}", self.hook.name);
             found.block_on([FindingKey::new("webhooks", object, symptom)], line);
+            if !self.endpoints.is_empty() {
+                found.only_under(&self.endpoints);
+            }
         } else {
             found.warn([line]);
         }

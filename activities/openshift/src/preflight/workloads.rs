@@ -1,10 +1,10 @@
 //! Workload checks: PDBs that block drains, and removed APIs.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use windlass_cluster::views::View as _;
+use windlass_cluster::views::{Pod, View as _};
 use windlass_common::check::FindingKey;
-use windlass_common::drain::{Allowance, BudgetIndex, full_name};
+use windlass_common::drain::{Allowance, BudgetIndex, budget_key, full_name};
 use windlass_common::release::Minor;
 use windlass_common::text::plural::count;
 
@@ -72,31 +72,41 @@ impl CheckFindings {
             let line = format!("PDB {name} {line}{}", advice.unwrap_or_default());
             let mut held = budgets.under(budget).collect::<Vec<_>>();
             held.retain(|pod| pod.must_be_evicted() && !pod.skips_budgets());
-            let key = FindingKey::new("budgets", format!("PDB {name}"), "no-eviction");
+            let key = budget_key(&[name]);
             if allowance == Allowance::NotNow {
                 self.warn([line]);
             } else if budgets.holds_none(budget) {
                 self.warn([format!("{line}; its pods can go only until they are ready")]);
             } else if let Some(refusal) = held.iter().find_map(|pod| deletions.refusal(pod)) {
                 self.block_on([key], format!("{line}; {refusal}"));
+                held.retain(|pod| !deletions.covers(&full_name(*pod)));
+                self.only_under(&held);
             } else if held.iter().any(|pod| deletions.covers(&full_name(*pod))) {
                 self.warn([format!("{line}; the run deletes its pods")]);
             } else {
                 self.block_on([key], line);
+                self.only_under(&held);
             }
         }
         let evicted = facts.pods.iter().filter(|pod| pod.must_be_evicted());
-        let names: BTreeSet<String> = evicted
-            .filter(|pod| !deletions.covers(&full_name(*pod)))
-            .filter_map(|pod| budgets.hold(pod))
-            .filter(|hold| hold.allowance == Allowance::Several)
-            .map(|hold| hold.names().join(" and "))
-            .collect();
-        for names in names {
-            let key = FindingKey::new("budgets", format!("PDBs {names}"), "overlap");
-            let line =
-                format!("PDBs {names} cover the same pods, which therefore can't be evicted");
+        let mut overlaps: BTreeMap<FindingKey, Vec<&Pod>> = BTreeMap::new();
+        for pod in evicted.filter(|pod| !deletions.covers(&full_name(*pod))) {
+            if let Some(hold) = budgets.hold(pod)
+                && hold.allowance == Allowance::Several
+            {
+                overlaps
+                    .entry(budget_key(&hold.names()))
+                    .or_default()
+                    .push(pod);
+            }
+        }
+        for (key, pods) in overlaps {
+            let line = format!(
+                "{} cover the same pods, which therefore can't be evicted",
+                key.object
+            );
             self.block_on([key], line);
+            self.only_under(&pods);
         }
         self.fine(format!(
             "{}, none blocks a drain",

@@ -55,7 +55,7 @@ impl ClusterActivity for CheckRisks {
 }
 
 impl CheckRisks {
-    fn judge(&self, version: &ClusterVersion) -> Result<RisksChecked, ActivityError> {
+    pub(crate) fn judge(&self, version: &ClusterVersion) -> Result<RisksChecked, ActivityError> {
         let title = self.release.title();
         let seen = |evidence: String| {
             Ok(RisksChecked {

@@ -257,16 +257,21 @@ async fn neither_the_fleet_nor_resume_yes_answers_a_gate_that_has_news() {
         sleep(20 * MINUTE).await;
         let late_budget = json!({"kind": "drain-blocked", "node": "worker/0", "minutes": 9000});
         clusters.sims[0].disturb(serde_json::from_value(late_budget).unwrap());
-        finish(worker).await;
-        let waiting = [format!("waiting approval at gate {gate}")];
-        assert_eq!(clusters.rows(fleet), waiting);
+        // A worker stays beside this gate, since the PDB may be mended.
+        let assert_asks = async |worker: ActiveWorker| {
+            sleep(10 * HOUR).await;
+            worker.handle().stop();
+            finish(worker).await;
+            let state = clusters.state(child(fleet, 0));
+            assert_eq!(state.open_gates().collect::<Vec<_>>(), ["despite-1"]);
+        };
+        assert_asks(worker).await;
 
         let yes = ResumeOptions {
             approve_all: true,
             ..ResumeOptions::default()
         };
-        finish(clusters.resume_with(&yes).await).await;
-        assert_eq!(clusters.rows(fleet), waiting);
+        assert_asks(clusters.resume_with(&yes).await).await;
     }
 }
 

@@ -80,10 +80,9 @@ fn an_approval_in_advance_does_not_cover_a_drain_that_hangs_since() {
     on_paused_time(async {
         let cluster = update(Scenario::default());
         cluster.sim.disturb(late_budget(5));
-        drive(&cluster, json!({}), &GATES, async {}).await;
-        cluster.assert_at_gate("release-pool-worker");
-        let text = cluster.gate_text("release-pool-worker");
-        assert!(text.contains("These drains hang") && text.contains("in advance"));
+        let work = Box::pin(drive(&cluster, json!({}), &GATES, async {}));
+        let text = first_despite(&cluster, work).await;
+        assert!(text.contains("PDB legacy/till") && text.contains("in advance"));
         assert!(!rebooted_workers(&cluster.sim).join(" ").contains("worker"));
     });
 }
@@ -97,9 +96,12 @@ fn a_drain_that_starts_to_hang_between_approval_and_window_asks_again() {
         until(sim, || sim.clock().now().hour() == 11).await;
         assert!(!cluster.gate_text("release-pool-worker").contains("hang"));
         sim.disturb(late_budget(0));
-        cluster.approve("release-pool-worker").await.unwrap();
-        cluster.assert_at_gate("release-pool-worker");
-        assert!(cluster.gate_text("release-pool-worker").contains("hang"));
+        let work = Box::pin(cluster.approve("release-pool-worker"));
+        assert!(
+            first_despite(&cluster, work)
+                .await
+                .contains("PDB legacy/till")
+        );
     });
 }
 

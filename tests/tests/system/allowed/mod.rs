@@ -85,6 +85,30 @@ fn is_open(cluster: &TestCluster, wanted: &str) -> bool {
     )
 }
 
+fn is_asking(cluster: &TestCluster, gate: &str) -> bool {
+    let state = cluster.state();
+    state.is_some_and(|state| state.open_gates().any(|it| it == gate))
+}
+
+/// The text of the first question about a late finding. The worker would stay beside that gate.
+async fn first_despite<T>(cluster: &TestCluster, work: impl Future<Output = T>) -> String {
+    tokio::select! {
+        _ = work => {}
+        () = until_asking(cluster, "despite-1", true) => {}
+    }
+    cluster.gate_text("despite-1")
+}
+
+/// Waits for three days at most. Reading the state takes too long for [`until`].
+async fn until_asking(cluster: &TestCluster, gate: &str, is_open: bool) {
+    let clock = cluster.sim.clock();
+    let limit = clock.now() + DAY * 3;
+    while is_asking(cluster, gate) != is_open {
+        assert!(clock.now() < limit, "{gate}: {}", cluster.last_failure());
+        clock.sleep(5 * MINUTE).await;
+    }
+}
+
 fn version(sim: &Sim) -> Value {
     let version = sim.store().get(&CLUSTERVERSIONS, None, "version");
     (*version.expect("every cluster has one")).clone()

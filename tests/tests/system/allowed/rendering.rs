@@ -88,14 +88,13 @@ fn settings_that_fail_in_the_first_hop_hold_the_second_until_they_are_corrected(
         drive(&cluster, json!({}), &GATES, async {
             until(sim, || is_updating(sim)).await;
             break_settings(sim).await;
+            until_asking(&cluster, "despite-1", true).await;
+            assert!(cluster.gate_text("despite-1").contains(CAUSE));
+            assert!(!is_updating(sim));
+            correct_settings(sim).await;
+            assert_eq!(rebooted_workers(sim), [""; 0]);
         })
         .await;
-        let gate = "retry-configs-before-hop-2";
-        cluster.assert_at_gate(gate);
-        assert!(cluster.gate_text(gate).contains(CAUSE));
-        correct_settings(sim).await;
-        assert_eq!(rebooted_workers(sim), [""; 0]);
-        cluster.approve(gate).await.unwrap();
         cluster.assert_completed();
         assert_eq!(rebooted_workers(sim).len(), 2);
     });

@@ -602,12 +602,51 @@ fn a_budget_that_arrives_after_the_first_round_asks_before_the_next() {
         let cluster = cluster();
         let sim = &cluster.sim;
         let input = input(12);
-        tokio::join!(start(&cluster, &input), async {
+        let work = Box::pin(start(&cluster, &input));
+        let (text, ()) = tokio::join!(first_despite(&cluster, work), async {
             until(sim, || !begun(sim).is_empty()).await;
             disturb(sim, json!({"kind": "drain-blocked", "node": "worker/7"}));
         });
-        assert!(cluster.gate_text(GATE).contains("These drains hang"));
+        assert!(text.contains("PDB legacy/till"), "{text}");
         assert_eq!(begun(sim).len(), 1);
+    });
+}
+
+#[test]
+fn a_finding_by_day_is_accepted_or_heals_before_the_night() {
+    let degraded = |operator: &str, minutes: Option<u32>| {
+        json!({"kind": "operator-degraded", "operator": operator, "minutes": minutes,
+            "reason": "NoUpload", "message": "no upload"})
+    };
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(12);
+        tokio::join!(start(&cluster, &input), async {
+            until(sim, || !begun(sim).is_empty()).await;
+            until(sim, || sim.clock().now().hour() == 8).await;
+            let first_night = begun(sim).len();
+            disturb(sim, degraded("insights", None));
+            until_asking(&cluster, "despite-1", true).await;
+            assert!(cluster.gate_text("despite-1").contains("insights"));
+            let yes = Action::Approve {
+                gate: "despite-1".to_owned(),
+                in_advance: false,
+                seen: None,
+                plan: None,
+            };
+            send(&cluster, yes).await;
+
+            sim.clock().sleep(30 * MINUTE).await;
+            disturb(sim, degraded("dns", Some(120)));
+            until_asking(&cluster, "despite-2", true).await;
+            assert!(!cluster.gate_text("despite-2").contains("insights"));
+            until_asking(&cluster, "despite-2", false).await;
+            assert!((8..16).contains(&sim.clock().now().hour()));
+            assert_eq!(begun(sim).len(), first_night);
+        });
+        assert_each_once_in_a_window(&cluster).await;
+        assert_eq!(cluster.gate_text("despite-3"), "");
     });
 }
 

@@ -18,11 +18,17 @@ impl Facts {
         cx: &ActivityContext<Cluster>,
         cluster: &Cluster,
     ) -> Result<(), ActivityError> {
-        self.webhooks = OptionalRead::of(webhooks(cx, cluster).await)?;
+        self.webhooks = self.optional(webhooks(cx, cluster).await)?;
         let mut hooks = self.webhooks.all().iter();
         if hooks.any(|(_, hook)| hook.fails_closed() && !hook.namespace_selector.is_empty()) {
             let all = Query::default();
-            self.namespaces = OptionalRead::of(patiently!(cx, cluster.list_metadata(&all)))?;
+            match OptionalRead::of(patiently!(cx, cluster.list_metadata(&all))) {
+                // Without them, each webhook would seem to reach every pod.
+                Err(error) if self.is_recheck => {
+                    self.webhooks = OptionalRead::Unreadable(error.message);
+                }
+                read => self.namespaces = read?,
+            }
         }
         Ok(())
     }

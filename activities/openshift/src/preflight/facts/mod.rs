@@ -32,6 +32,8 @@ use retry::patiently;
 /// A point-in-time view of a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
+    /// Whether an open run reads them. It leaves out what no repeated check blocks on.
+    pub is_recheck: bool,
     /// The cluster's time.
     pub now: Timestamp,
     /// The difference between the cluster's clock and ours.
@@ -201,20 +203,29 @@ impl Facts {
         cx: &ActivityContext<Cluster>,
         plan: &Preflight,
         required: BTreeSet<Permission>,
+        is_recheck: bool,
     ) -> Result<Self, ActivityError> {
         let cluster = cx.world();
-        let report_progress = |what: &str| cx.progress(format!("reading {what}"));
+        let report_progress = |what: &str| {
+            // A recheck's progress says what it waits for.
+            if !is_recheck {
+                cx.progress(format!("reading {what}"));
+            }
+        };
         let all = Query::default();
         report_progress("the version and the operators");
         let mut facts = Self {
             version: patiently!(cx, cluster.must_get(None, "version"))?,
             operators: patiently!(cx, cluster.list(&all))?,
+            is_recheck,
             ..Self::default()
         };
         report_progress("pools and nodes");
         facts.pools = patiently!(cx, cluster.list_if_served(&all))?;
         facts.nodes = patiently!(cx, cluster.list(&all))?;
-        facts.observe_surroundings(cx, report_progress).await?;
+        facts
+            .observe_surroundings(cx, plan, report_progress)
+            .await?;
         facts
             .read_details(cx, plan, required, report_progress)
             .await?;
@@ -225,6 +236,7 @@ impl Facts {
     /// Reads what matters to any run that has the nodes drained and rebooted.
     pub(super) async fn read_for_reboots(
         cx: &ActivityContext<Cluster>,
+        is_recheck: bool,
     ) -> Result<Self, ActivityError> {
         let cluster = cx.world();
         let all = Query::default();
@@ -232,10 +244,11 @@ impl Facts {
             version: patiently!(cx, cluster.must_get(None, "version"))?,
             pools: patiently!(cx, cluster.list(&all))?,
             nodes: patiently!(cx, cluster.list(&all))?,
-            hosted: optional::listed(cx, cluster).await?,
+            is_recheck,
             ..Self::default()
         };
         facts.read_workloads(cx, cluster).await?;
+        facts.read_tenants(cx).await?;
         facts.read_machines(cx).await?;
         (facts.now, facts.clock_skew) = (cluster.time(), cluster.clock_skew());
         Ok(facts)
@@ -262,6 +275,7 @@ impl Facts {
     async fn observe_surroundings(
         &mut self,
         cx: &ActivityContext<Cluster>,
+        plan: &Preflight,
         report_progress: impl Fn(&str),
     ) -> Result<(), ActivityError> {
         let cluster = cx.world();
@@ -270,15 +284,40 @@ impl Facts {
         report_progress("the platform, etcd and rendered configurations");
         self.read_machines(cx).await?;
         report_progress("certificates, API use and acknowledgements");
-        for (namespace, name) in SIGNERS {
-            let signer = patiently!(cx, cluster.get_metadata::<TlsSecret>(Some(namespace), name));
-            let signer = self.record_read(Fact::Signers, signer)?;
-            self.signers.extend(signer);
+        if !self.is_recheck {
+            for (namespace, name) in SIGNERS {
+                let signer =
+                    patiently!(cx, cluster.get_metadata::<TlsSecret>(Some(namespace), name));
+                let signer = self.record_read(Fact::Signers, signer)?;
+                self.signers.extend(signer);
+            }
+        } else if self.minor() == Some(plan.target) {
+            // The rest blocks only a new minor release.
+            return Ok(());
         }
         self.read_usage(cx, cluster).await?;
         let gates = patiently!(cx, crate::admin_ack::read(cluster));
         (self.gates, self.acks) = self.record_read(Fact::Acknowledgements, gates)?;
         Ok(())
+    }
+
+    /// A recheck also goes on without a read that has used up its retries.
+    fn optional<T>(&self, outcome: Result<T, CallError>) -> Result<OptionalRead<T>, ActivityError> {
+        match OptionalRead::of(outcome) {
+            Err(error) if self.is_recheck => Ok(OptionalRead::Unreadable(error.message)),
+            read => read,
+        }
+    }
+
+    /// For Ceph and etcd, where a recheck takes no failure of the server for an answer.
+    fn vital<T>(&self, outcome: Result<T, CallError>) -> Result<OptionalRead<T>, ActivityError> {
+        match outcome {
+            Err(error) if self.is_recheck && error.is_outage() => {
+                let error = ActivityError::from(error);
+                Err(ActivityError::transient(&error.code, error.message))
+            }
+            outcome => OptionalRead::of(outcome),
+        }
     }
 
     /// The value read, or the default. A denial is recorded in `unread`.
@@ -287,7 +326,7 @@ impl Facts {
         fact: Fact,
         outcome: Result<T, CallError>,
     ) -> Result<T, ActivityError> {
-        Ok(match OptionalRead::of(outcome)? {
+        Ok(match self.optional(outcome)? {
             OptionalRead::Seen(seen) => seen,
             OptionalRead::Absent => T::default(),
             OptionalRead::Unreadable(why) => {

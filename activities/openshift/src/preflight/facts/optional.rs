@@ -8,6 +8,7 @@ use windlass_cluster::views::{
 };
 use windlass_cluster::{CallError, Cluster, Query, lease};
 use windlass_common::card::ClusterActivity as _;
+use windlass_common::drain::budgets::is_of_machine;
 use windlass_common::rbac::{self, Permission};
 use windlass_engine::{ActivityContext, ActivityError, FailureKind};
 
@@ -17,6 +18,7 @@ use crate::health::{HealthProbes, ProbeHealth, PrometheusProbe};
 use crate::machine_health::health_checks;
 use crate::node_health::PauseNodeHealthCheck;
 use crate::preflight::input::Preflight;
+use crate::preflight::tenants::is_management_cluster;
 use crate::registry::{MirrorRules, RegistrySettings};
 use crate::rendering::{FailedSettings, outdated_target};
 
@@ -47,18 +49,35 @@ impl Facts {
         cluster: &Cluster,
     ) -> Result<(), ActivityError> {
         let all = Query::default();
-        let requests = patiently!(cx, cluster.list(&all));
-        self.signing_requests = self.record_read(Fact::SigningRequests, requests)?;
         let budgets = patiently!(cx, cluster.list(&all));
         self.budgets = self.record_read(Fact::Budgets, budgets)?;
         let pods = patiently!(cx, cluster.list_pods_for_drains());
         self.pods = self.record_read(Fact::Pods, pods)?;
-        self.volumes = listed(cx, cluster).await?;
-        self.virtual_machines = listed(cx, cluster).await?;
-        self.storage = listed(cx, cluster).await?;
+        self.volumes = self.optional(listed(cx, cluster).await)?;
+        if !self.is_recheck || self.pods.iter().any(is_of_machine) {
+            self.virtual_machines = self.optional(listed(cx, cluster).await)?;
+        }
+        self.storage = self.vital(listed(cx, cluster).await)?;
         self.read_webhooks(cx, cluster).await?;
-        self.services = listed(cx, cluster).await?;
-        self.replicas = OptionalRead::of(replicas(cx, cluster).await)?;
+        if !self.is_recheck || !self.webhooks.all().is_empty() {
+            self.services = self.optional(listed(cx, cluster).await)?;
+        }
+        if !self.is_recheck {
+            let requests = patiently!(cx, cluster.list(&all));
+            self.signing_requests = self.record_read(Fact::SigningRequests, requests)?;
+            self.replicas = self.optional(replicas(cx, cluster).await)?;
+        }
+        Ok(())
+    }
+
+    /// Adds the hosted clusters, after the pods.
+    pub(super) async fn read_tenants(
+        &mut self,
+        cx: &ActivityContext<Cluster>,
+    ) -> Result<(), ActivityError> {
+        if !self.is_recheck || is_management_cluster(self) {
+            self.hosted = self.optional(listed(cx, cx.world()).await)?;
+        }
         Ok(())
     }
 
@@ -68,16 +87,18 @@ impl Facts {
         cx: &ActivityContext<Cluster>,
     ) -> Result<(), ActivityError> {
         let cluster = cx.world();
-        let checks = patiently!(cx, health_checks(cluster));
-        self.health_checks = self.record_read(Fact::HealthChecks, checks)?;
-        self.platform = one(cx, None, "cluster").await?;
-        self.etcd = one(cx, None, "cluster").await?;
-        self.etcd_endpoints =
-            one::<ConfigMap>(cx, Some("openshift-etcd"), "etcd-endpoints").await?;
-        self.hosts = listed(cx, cluster).await?;
-        self.node_health_checks = listed(cx, cluster).await?;
-        self.unrendered = OptionalRead::of(unrendered(cx, &named_configs(self)).await)?;
-        self.failed_settings = OptionalRead::of(patiently!(cx, FailedSettings::list(cluster)))?;
+        if !self.is_recheck {
+            let checks = patiently!(cx, health_checks(cluster));
+            self.health_checks = self.record_read(Fact::HealthChecks, checks)?;
+            self.hosts = self.optional(listed(cx, cluster).await)?;
+        }
+        self.platform = self.optional(one(cx, None, "cluster").await)?.flatten();
+        self.etcd = self.vital(one(cx, None, "cluster").await)?.flatten();
+        let endpoints = one::<ConfigMap>(cx, Some("openshift-etcd"), "etcd-endpoints").await;
+        self.etcd_endpoints = self.vital(endpoints)?.flatten();
+        self.node_health_checks = self.optional(listed(cx, cluster).await)?;
+        self.unrendered = self.optional(unrendered(cx, &named_configs(self)).await)?;
+        self.failed_settings = self.optional(patiently!(cx, FailedSettings::list(cluster)))?;
         for pool in self.pools.clone() {
             let outdated = patiently!(cx, outdated_target(cluster, &self.version, &pool));
             let outdated = self.record_read(Fact::RenderedConfigs, outdated)?;
@@ -92,15 +113,17 @@ impl Facts {
         cx: &ActivityContext<Cluster>,
         cluster: &Cluster,
     ) -> Result<(), ActivityError> {
-        let all = Query::default();
-        let counts = patiently!(cx, cluster.list(&all));
-        if counts.as_ref().is_err_and(CallError::is_not_found) {
-            let why = "the cluster does not serve APIRequestCounts".to_owned();
-            self.unread.insert(Fact::RequestCounts, why);
+        if !self.is_recheck {
+            let all = Query::default();
+            let counts = patiently!(cx, cluster.list(&all));
+            if counts.as_ref().is_err_and(CallError::is_not_found) {
+                let why = "the cluster does not serve APIRequestCounts".to_owned();
+                self.unread.insert(Fact::RequestCounts, why);
+            }
+            self.request_counts = self.record_read(Fact::RequestCounts, counts)?;
         }
-        self.request_counts = self.record_read(Fact::RequestCounts, counts)?;
         let originals = Query::original_csvs();
-        self.installed = OptionalRead::of(patiently!(
+        self.installed = self.optional(patiently!(
             cx,
             cluster.list_metadata::<InstalledOperator>(&originals)
         ))?;
@@ -116,23 +139,29 @@ impl Facts {
         report_progress: impl Fn(&str),
     ) -> Result<(), ActivityError> {
         let cluster = cx.world();
-        self.hosted = listed(cx, cluster).await?;
-        self.network = one(cx, None, "cluster").await?;
-        self.lock = one(cx, Some(lease::NAMESPACE), lease::NAME).await?;
-        self.us = cluster.us().cloned();
-        self.own_images = OptionalRead::of(own_images(cx, self).await)?;
-        self.registries =
-            OptionalRead::of(patiently!(cx, Box::pin(RegistrySettings::read(cluster))))?;
-        let copied = copied_configs(cx, self).await;
-        self.copied_configs = self.record_read(Fact::RenderedConfigs, copied)?;
-        if plan.enforce_pause {
-            self.policies = listed(cx, cluster).await?;
+        self.read_tenants(cx).await?;
+        if !self.is_recheck || self.minor() != Some(plan.target) {
+            self.own_images = self.optional(own_images(cx, self).await)?;
         }
+        self.registries =
+            self.optional(patiently!(cx, Box::pin(RegistrySettings::read(cluster))))?;
         report_progress("the permissions of this login");
         if !self.node_health_checks.all().is_empty() {
             required.extend(PauseNodeHealthCheck::permissions());
         }
-        self.denied = OptionalRead::of(patiently!(cx, rbac::lacking(cluster, &required)))?;
+        self.denied = self.optional(patiently!(cx, rbac::lacking(cluster, &required)))?;
+        if self.is_recheck {
+            return Ok(());
+        }
+        self.network = self.optional(one(cx, None, "cluster").await)?.flatten();
+        let lock = one(cx, Some(lease::NAMESPACE), lease::NAME).await;
+        self.lock = self.optional(lock)?.flatten();
+        self.us = cluster.us().cloned();
+        let copied = copied_configs(cx, self).await;
+        self.copied_configs = self.record_read(Fact::RenderedConfigs, copied)?;
+        if plan.enforce_pause {
+            self.policies = self.optional(listed(cx, cluster).await)?;
+        }
         let rules = patiently!(cx, MirrorRules::read(cluster));
         self.has_mirror_rules = OptionalRead::of(rules.map(|it| it.all().next().is_some()))?;
         self.credentials = credentials(cx).await?;
@@ -144,26 +173,20 @@ impl Facts {
     }
 }
 
-pub(super) async fn listed<K: View>(
+async fn listed<K: View>(
     cx: &ActivityContext<Cluster>,
     cluster: &Cluster,
-) -> Result<OptionalRead<Vec<K>>, ActivityError> {
+) -> Result<Vec<K>, CallError> {
     let all = Query::default();
-    OptionalRead::of(patiently!(cx, cluster.list(&all)))
+    patiently!(cx, cluster.list(&all))
 }
 
 async fn one<K: View>(
     cx: &ActivityContext<Cluster>,
     namespace: Option<&str>,
     name: &str,
-) -> Result<OptionalRead<K>, ActivityError> {
-    Ok(
-        match OptionalRead::of(patiently!(cx, cx.world().get(namespace, name)))? {
-            OptionalRead::Seen(found) => found.map_or(OptionalRead::Absent, OptionalRead::Seen),
-            OptionalRead::Absent => OptionalRead::Absent,
-            OptionalRead::Unreadable(why) => OptionalRead::Unreadable(why),
-        },
-    )
+) -> Result<Option<K>, CallError> {
+    patiently!(cx, cx.world().get(namespace, name))
 }
 
 /// Every rendered config that a node or pool references.

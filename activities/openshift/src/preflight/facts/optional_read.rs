@@ -61,6 +61,16 @@ impl<T> OptionalRead<T> {
     }
 }
 
+impl<T> OptionalRead<Option<T>> {
+    pub(super) fn flatten(self) -> OptionalRead<T> {
+        match self {
+            Self::Seen(Some(seen)) => OptionalRead::Seen(seen),
+            Self::Seen(None) | Self::Absent => OptionalRead::Absent,
+            Self::Unreadable(why) => OptionalRead::Unreadable(why),
+        }
+    }
+}
+
 impl<T> OptionalRead<Vec<T>> {
     /// The items read; empty if unavailable.
     pub fn all(&self) -> &[T] {

@@ -4,7 +4,7 @@ use windlass_cluster::views::{Pod, View as _};
 
 use super::*;
 
-fn member(number: usize, node: &str) -> Pod {
+pub(super) fn member(number: usize, node: &str) -> Pod {
     serde_json::from_value(json!({
         "metadata": {
             "name": format!("etcd-{number}"),

@@ -8,7 +8,7 @@ use super::*;
 const HOME: &str = "openshift-operators";
 
 /// A pod of `shop`, and a webhook over all pods, with a pod on each of `nodes`.
-fn cluster(patch: &Value, nodes: &[&str]) -> Facts {
+pub(super) fn cluster(patch: &Value, nodes: &[&str]) -> Facts {
     let mut hook = json!({
         "name": "pods.example.com",
         "clientConfig": {"service": {"namespace": HOME, "name": "agent"}},

@@ -1,6 +1,7 @@
 //! Repeats the checks of a run's start: before each disruption, by day, and until a finding heals.
 //! A [`RecheckSubject`] says what is checked, and [`RecheckTiming`] when.
 
+mod access;
 mod end;
 mod report;
 mod timing;

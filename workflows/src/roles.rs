@@ -275,3 +275,44 @@ async fn lacking_on(
     let peer = Box::pin(cluster.peer(context, None)).await?;
     Ok(lacking(&peer, needed).await?)
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+    use windlass_activities::network::recheck::MigrationChecks;
+    use windlass_activities::ovn_central::recheck::CentralChecks;
+
+    use super::*;
+
+    #[test]
+    fn a_recheck_asks_for_the_writes_of_its_roles_and_no_others() {
+        // The runner holds the lease, and only some clusters have the others.
+        let left_out = [
+            "leases",
+            "machinehealthchecks",
+            "nodehealthchecks",
+            "nodenetworkconfigurationpolicies",
+        ];
+        let namespace = OvnNamespace::default();
+        let check = json!({"from": "OpenShiftSDN", "to": "OVNKubernetes"});
+        let migration: MigrationChecks =
+            from_value(json!({"next": "switch", "check": check})).unwrap();
+        let central = CentralChecks {
+            change: from_value(json!({})).unwrap(),
+            namespace: namespace.clone(),
+            voters: Vec::new(),
+            labels_nodes: true,
+            creates_pods: true,
+        };
+        for (workflow, mut asked) in [
+            (SDN_TO_OVN, migration.needed_permissions()),
+            ("ovn-central-replace", central.needed_permissions()),
+        ] {
+            let roles = of(workflow, &namespace, None).unwrap();
+            let mut granted = &roles[&Purpose::Always] | &roles[&Purpose::Hosts];
+            granted.retain(|one| !one.is_read() && !left_out.contains(&one.resource));
+            asked.retain(|one| !one.is_read());
+            assert_eq!(asked, granted, "{workflow}");
+        }
+    }
+}

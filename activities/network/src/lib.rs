@@ -20,6 +20,7 @@ pub mod policies;
 pub mod prepared;
 mod rbac;
 pub mod reboot;
+pub mod recheck;
 pub mod remove;
 mod requested;
 pub mod settings;

@@ -11,9 +11,11 @@ use windlass_cluster::views::{
     HostInterface, NodeNetworkPolicy, NodeNetworkState, RawNodeNetworkPolicy, View as _,
 };
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::check::FindingKey;
 use windlass_common::rbac::{Permission, on};
 use windlass_common::text::requests::ASSUMED;
 use windlass_engine::{ActivityContext, ActivityError};
+use windlass_openshift::recheck::Obstacle;
 
 use crate::rbac::HOST_POLICIES;
 
@@ -25,6 +27,41 @@ pub struct HostPolicy {
     pub uid: String,
     /// The conflicting configuration.
     pub why: String,
+}
+
+/// The ID under which a recheck reports a policy.
+const POLICY_CHECK: &str = "host-policies";
+
+impl HostPolicy {
+    /// With its UID, so that a policy which is applied again is news.
+    pub fn key(&self) -> FindingKey {
+        FindingKey::new(POLICY_CHECK, format!("policy {}", self.name), &self.uid)
+    }
+
+    /// Enough of it to save and delete it. `None` for the key of another check.
+    pub fn of_key(key: &FindingKey) -> Option<Self> {
+        let name = key.object.strip_prefix("policy ")?;
+        (key.check == POLICY_CHECK).then(|| Self {
+            name: name.to_owned(),
+            uid: key.symptom.clone(),
+            why: String::new(),
+        })
+    }
+
+    /// No run goes on beside it: one that accepts it deletes it.
+    pub(crate) fn obstacle(&self, step: &str) -> Obstacle {
+        let Self { name, why, .. } = self;
+        Obstacle {
+            step: step.to_owned(),
+            key: self.key(),
+            text: format!(
+                "host network policy {name} is in the way of br-ex: {why}; if you approve, the run \
+                 saves and deletes it"
+            ),
+            remedy: None,
+            is_firm: false,
+        }
+    }
 }
 
 /// The policies that conflict with the bridge, by name.

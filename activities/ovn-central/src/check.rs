@@ -87,7 +87,7 @@ impl CentralReport {
     }
 
     /// Whether a blocker can't be accepted.
-    fn is_firmly_blocked(&self) -> bool {
+    pub fn is_firmly_blocked(&self) -> bool {
         let is_firm = |line: &String| !self.check_ids.contains_key(line);
         self.blockers.iter().any(is_firm)
     }

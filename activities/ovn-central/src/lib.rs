@@ -23,6 +23,7 @@ mod observe;
 mod placement;
 mod raft;
 mod rbac;
+pub mod recheck;
 mod rollout;
 pub mod status;
 mod template;

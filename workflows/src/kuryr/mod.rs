@@ -40,12 +40,12 @@ pub async fn kuryr_to_ovn(run: Run, input: KuryrMigration) -> WorkflowResult<Kur
         let found = migration.preflight().await?;
         let before = take_inventory(&run, cloud, "before").await?;
         migration.take_or_confirm_etcd_backup().await?;
-        let copy = migration.back_up_network(Some(&found)).await?;
+        migration.back_up_network(Some(&found)).await?;
         migration.end_earlier_migration(&found).await?;
         migration.delete_host_policies(&found).await?;
         migration.prepare_switch_and_reboot(&found).await?;
         resume_health_checks(&run).await?;
-        migration.compare_egress(&found, &copy).await?;
+        migration.compare_egress().await?;
         (before, found.old_namespace)
     };
     record_unfinished(&run, cloud, &before)?;

@@ -34,7 +34,7 @@ pub(crate) async fn catch_up(migration: &Migration<'_>) -> WorkflowResult<Option
         before_switch = Some(migration.refuse_blockers().await?);
         migration.take_or_confirm_etcd_backup().await?;
     }
-    let copy = migration.back_up_network(before_switch.as_ref()).await?;
+    migration.back_up_network(before_switch.as_ref()).await?;
     if let Some(report) = &before_switch {
         migration.delete_host_policies(report).await?;
     }
@@ -53,10 +53,10 @@ pub(crate) async fn catch_up(migration: &Migration<'_>) -> WorkflowResult<Option
     }
 
     resume_health_checks(migration.run).await?;
-    if let Some(report) = &before_switch {
-        migration.compare_egress(report, &copy).await?;
+    if before_switch.is_some() {
+        migration.compare_egress().await?;
     } else if step <= MigrationStep::Rebooted {
-        migration.compare_old_egress(&copy).await?;
+        migration.compare_old_egress().await?;
     }
     Ok(Some(found))
 }

@@ -17,7 +17,7 @@ use crate::activities::{Activities, cards};
 use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
 
 pub(super) async fn migrate(migration: &Migration<'_>) -> WorkflowResult<NetworkMigrated> {
-    let (found, copy) = if migration.input.adopt {
+    let found = if migration.input.adopt {
         adopt(migration).await?
     } else {
         let found = migration.preflight().await?;
@@ -33,7 +33,7 @@ pub(super) async fn migrate(migration: &Migration<'_>) -> WorkflowResult<Network
     migration.verify_nodes_migrated().await?;
 
     resume_health_checks(migration.run).await?;
-    migration.compare_egress(&found, &copy).await?;
+    migration.compare_egress().await?;
     end_migration(migration).await?;
     migration.delete_old_namespace(found.old_namespace).await?;
     migration.verify().await
@@ -44,13 +44,10 @@ pub(super) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards! {
     network::operator::{ConfigurePlugin},
 })];
 
-/// The cluster before the migration, and where its backup is.
-type Before = (MigrationReport, String);
-
-async fn check_and_back_up(migration: &Migration<'_>) -> WorkflowResult<Before> {
-    let found = migration.refuse_blockers().await?;
-    let copy = migration.back_up_network(Some(&found)).await?;
-    Ok((found, copy))
+async fn check_and_back_up(migration: &Migration<'_>) -> WorkflowResult<MigrationReport> {
+    let found = migration.outwait_blockers().await?;
+    migration.back_up_network(Some(&found)).await?;
+    Ok(found)
 }
 
 async fn approve(migration: &Migration<'_>, found: &MigrationReport) -> WorkflowResult<Approval> {
@@ -77,13 +74,13 @@ async fn approve(migration: &Migration<'_>, found: &MigrationReport) -> Workflow
 async fn back_up_and_start(
     migration: &Migration<'_>,
     approval: &Approval,
-) -> WorkflowResult<Before> {
+) -> WorkflowResult<MigrationReport> {
     let Migration { run, from, to, .. } = *migration;
     let rollouts = migration.await_time_for_rollouts().await?;
     let before = Mutex::new(check_and_back_up(migration).await?);
     let latest = || before.lock().unwrap_or_else(PoisonError::into_inner);
     let rollouts = rollouts.checking(|_| async {
-        migration.await_health("in-first-window").await?;
+        migration.recheck_and_back_up("in-first-window").await?;
         let now = check_and_back_up(migration).await?;
         *latest() = now;
         Ok(())
@@ -115,9 +112,10 @@ async fn back_up_and_start(
     started.map(|_| latest().clone())
 }
 
-async fn adopt(migration: &Migration<'_>) -> WorkflowResult<Before> {
+async fn adopt(migration: &Migration<'_>) -> WorkflowResult<MigrationReport> {
     let Migration { run, from, to, .. } = *migration;
-    let before = check_and_back_up(migration).await?;
+    let before = migration.refuse_blockers().await?;
+    migration.back_up_network(Some(&before)).await?;
     let question = format!(
         "Follow the live migration to {to} from here?\nThe network operator continues either way. \
          The run pauses the health checks until it has finished, then removes the settings of \

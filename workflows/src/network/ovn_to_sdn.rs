@@ -23,7 +23,7 @@ pub async fn ovn_to_sdn(run: Run, input: NetworkMigration) -> WorkflowResult<Net
     }
     let found = migration.preflight().await?;
     migration.take_or_confirm_etcd_backup().await?;
-    let copy = migration.back_up_network(Some(&found)).await?;
+    migration.back_up_network(Some(&found)).await?;
     migration.end_earlier_migration(&found).await?;
     migration.delete_host_policies(&found).await?;
 
@@ -45,7 +45,7 @@ pub async fn ovn_to_sdn(run: Run, input: NetworkMigration) -> WorkflowResult<Net
     }
 
     resume_health_checks(&run).await?;
-    migration.compare_egress(&found, &copy).await?;
+    migration.compare_egress().await?;
     migration.end_migration().await?;
     migration.delete_old_namespace(found.old_namespace).await?;
     migration.verify().await

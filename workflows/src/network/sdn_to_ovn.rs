@@ -22,7 +22,7 @@ pub async fn sdn_to_ovn(run: Run, input: NetworkMigration) -> WorkflowResult<Net
     }
     let found = migration.preflight().await?;
     migration.take_or_confirm_etcd_backup().await?;
-    let copy = migration.back_up_network(Some(&found)).await?;
+    migration.back_up_network(Some(&found)).await?;
     // Each of these two asks first, if there is anything to do.
     migration.end_earlier_migration(&found).await?;
     migration.delete_host_policies(&found).await?;
@@ -40,7 +40,7 @@ pub async fn sdn_to_ovn(run: Run, input: NetworkMigration) -> WorkflowResult<Net
     migration.await_health_after_outage().await?;
 
     resume_health_checks(&run).await?;
-    migration.compare_egress(&found, &copy).await?;
+    migration.compare_egress().await?;
     migration.end_migration().await?;
     migration.delete_old_namespace(found.old_namespace).await?;
     migration.verify().await

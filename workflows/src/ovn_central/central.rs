@@ -10,15 +10,16 @@ use windlass_activities::ovn_central::check::{CentralReport, CheckCentral, Leavi
 use windlass_activities::ovn_central::clients::OvnClient;
 use windlass_activities::ovn_central::interference::FindCentralInterference;
 use windlass_activities::ovn_central::members::AwaitMembers;
+use windlass_activities::ovn_central::recheck::CentralChecks;
 use windlass_activities::ovn_central::{Database, MemberPlacement, Raft, RaftMember};
-use windlass_activities::preflight::AcceptChecks as _;
+use windlass_activities::preflight::{AcceptChecks as _, PlanFindings};
 use windlass_cluster::shell::quote;
-use windlass_engine::{WorkflowError, WorkflowResult};
+use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 
 use super::clients::{list_clients, update_client};
 use super::{CentralChanged, CentralSettings, Pins, UNFINISHED_KEY};
 use crate::patch::Patch;
-use crate::run::{Basis, Checked, Clearance, Disruption, Opening, Run, Step};
+use crate::run::{Basis, Checked, Clearance, Disruption, LONG_WAIT, Opening, Rechecked, Run, Step};
 
 /// P90 for a member to leave or join.
 const CHANGE_P90: Duration = Duration::from_secs(45 * 60);
@@ -41,6 +42,9 @@ pub(super) struct Central<'a> {
     pub(super) changes_made: u32,
     /// The change that was checked.
     pub(super) wanted: CheckCentral,
+    subject: CentralChecks,
+    /// When the preflight was last known to hold.
+    preflight_at: Timestamp,
     /// The last checks: the preflight, the backups, or the waits that end a member's joining.
     pub(super) checked: Checked,
     /// The latest start of the whole change in its window.
@@ -54,7 +58,12 @@ impl<'a> Central<'a> {
         settings: &'a CentralSettings,
         wanted: CheckCentral,
     ) -> WorkflowResult<Self> {
-        let (found, checked) = run.checks(refuse_blockers(run, settings, &wanted)).await?;
+        let ((found, findings), checked) = run.checks(run_checks(run, &wanted)).await?;
+        refuse_blockers(settings, &findings)?;
+        refuse_unplanned(settings, &found)?;
+        run.accept_checks(&settings.accepted_checks, &findings.checks);
+        let subject = CentralChecks::new(wanted.clone(), &found, settings.access.is_none());
+        run.recheck_by_day(&subject);
         if is_half_changed(&found) {
             run.finish_earlier_work();
         }
@@ -63,6 +72,8 @@ impl<'a> Central<'a> {
         Ok(Self {
             run,
             settings,
+            subject,
+            preflight_at: run.now(),
             checked,
             clients: list_clients(run, &found).await?,
             placement: installation
@@ -92,6 +103,7 @@ impl<'a> Central<'a> {
         let opening = change.opening();
         drop(change);
         self.opening = opening;
+        self.preflight_at = self.run.now();
         Ok(())
     }
 
@@ -113,7 +125,30 @@ impl<'a> Central<'a> {
         let checked = Basis::Checks(self.opening.later_by(spent), checked);
         let change = change.ready(checked).await?;
         change.confirm().await?;
+        if self.changes_made == 0 {
+            Box::pin(self.recheck_after_delay(&change)).await?;
+        }
+        if !is_untouched {
+            // The checks would object to the labels that come next.
+            self.run.end_rechecks();
+        }
         Ok(change)
+    }
+
+    /// The decision for the first change may rest on fresh backups alone.
+    async fn recheck_after_delay(&self, change: &Clearance<'_>) -> WorkflowResult<()> {
+        let run = self.run;
+        let mut last = self.preflight_at;
+        while run.now().since(last) > LONG_WAIT && run.patched_onward(Patch::NetworksRecheck) {
+            if run.recheck(&self.subject).await? == Rechecked::Skipped {
+                break;
+            }
+            // Only these steps end a run whose members have changed. A plan does not get here.
+            self.check_again().await?;
+            last = run.now();
+            change.confirm().await?;
+        }
+        Ok(())
     }
 
     fn in_window(&self) -> Disruption<'_> {
@@ -145,8 +180,31 @@ impl<'a> Central<'a> {
         CHANGE_P90 + OVS_POD_P90 * self.found.nodes * u32::from(restarts_pods)
     }
 
+    /// Repeats the steps of the preflight, which plans list. The recheck judges their blockers.
+    async fn outwait_blockers(&self) -> WorkflowResult<CentralReport> {
+        let run = self.run;
+        loop {
+            let rechecked = if run.patched_onward(Patch::NetworksRecheck) {
+                Some(run.recheck(&self.subject).await?)
+            } else {
+                None
+            };
+            let (now, findings) = run_checks(run, &self.wanted).await?;
+            if rechecked.is_some() && !now.is_firmly_blocked() {
+                return Ok(now);
+            }
+            // No skip passes what guards the quorum.
+            if matches!(rechecked, None | Some(Rechecked::Skipped))
+                || self.subject.is_overtaken(&now)
+            {
+                return refuse_blockers(self.settings, &findings).map(|()| now);
+            }
+        }
+    }
+
     async fn check_again(&self) -> WorkflowResult<()> {
-        let now = refuse_blockers(self.run, self.settings, &self.wanted).await?;
+        let now = Box::pin(self.outwait_blockers()).await?;
+        refuse_unplanned(self.settings, &now)?;
         let leaving = |report: &CentralReport| {
             let each: Vec<String> = report.all_leaving().map(Leaving::describe).collect();
             each.join(", ")
@@ -311,33 +369,41 @@ fn is_half_way(listings: Option<usize>, members: usize) -> bool {
     listings.map_or(members == 2, |listings| listings < Database::BOTH.len())
 }
 
-/// Also stops at any difference from the plan.
-async fn refuse_blockers(
+/// Returns the report, and all findings with those of interference.
+async fn run_checks(
     run: &Run,
-    settings: &CentralSettings,
     wanted: &CheckCentral,
-) -> WorkflowResult<CentralReport> {
+) -> WorkflowResult<(CentralReport, PlanFindings)> {
     run.status("checking ovn-central before anything is changed");
     let report = run.step(wanted.clone()).await?;
-    let mut blockers = report.findings().blockers(&settings.accepted_checks);
+    let mut findings = report.findings();
     if run.patched(Patch::Interference) {
         let namespace = report.namespace();
         let found = run.step(FindCentralInterference { namespace }).await?;
-        blockers.extend(found.blockers(&settings.accepted_checks));
+        findings.checks.extend(found.checks);
     }
-    if !blockers.is_empty() {
-        return Err(WorkflowError::Failed(format!(
-            "ovn-central can't be changed now:\n{}",
-            blockers.join("\n")
-        )));
+    Ok((report, findings))
+}
+
+fn refuse_blockers(settings: &CentralSettings, findings: &PlanFindings) -> WorkflowResult<()> {
+    let blockers = findings.blockers(&settings.accepted_checks);
+    if blockers.is_empty() {
+        return Ok(());
     }
+    Err(WorkflowError::Failed(format!(
+        "ovn-central can't be changed now:\n{}",
+        blockers.join("\n")
+    )))
+}
+
+fn refuse_unplanned(settings: &CentralSettings, report: &CentralReport) -> WorkflowResult<()> {
     let moved = settings
         .planned
         .as_ref()
-        .map(|planned| planned.moved(&Pins::of(&report)))
+        .map(|planned| planned.moved(&Pins::of(report)))
         .unwrap_or_default();
     if moved.is_empty() {
-        return Ok(report);
+        return Ok(());
     }
     Err(WorkflowError::Failed(format!(
         "ovn-central has changed since the plan: {}; plan again",

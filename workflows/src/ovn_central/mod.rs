@@ -40,6 +40,7 @@ const ACTIVITIES: &[Activities] = &[Activities::Always(cards! {
     ovn_central::label::{LabelNode},
     ovn_central::members::{AwaitMembers},
     ovn_central::monitor::{MoveMonitor},
+    ovn_central::recheck::{FindCentralObstacles},
     windows::{FindWindow, MissedWindow},
 })];
 

@@ -1,5 +1,7 @@
 //! Everything that the checks read from the cluster.
 
+use std::collections::BTreeSet;
+
 use semver::Version;
 use serde_json::Value;
 use windlass_cluster::views::{
@@ -9,6 +11,7 @@ use windlass_cluster::views::{
 };
 use windlass_cluster::{CallError, Cluster, Query};
 
+use super::{CheckMigration, DAEMON_SETS, MTU, PROXY_CHECK};
 use crate::egress::{EgressObjects, Unconvertible, egress_routers};
 use crate::machines::INSTALL_CONFIG;
 use crate::rbac::{ONLY_ON_OVN, OVN};
@@ -56,7 +59,7 @@ pub(super) struct NetworkFacts {
 }
 
 impl NetworkFacts {
-    pub(super) async fn read(
+    pub(super) async fn read_required(
         cluster: &Cluster,
         from: NetworkPlugin,
     ) -> Result<Self, windlass_engine::ActivityError> {
@@ -65,7 +68,7 @@ impl NetworkFacts {
         let version: ClusterVersion = cluster.must_get(None, "version").await?;
         let (egress, moved_egress) =
             EgressObjects::read_both(cluster, from, &operator.spec.migration.network_type).await?;
-        let mut facts = Self {
+        Ok(Self {
             network: cluster.must_get(None, CLUSTER).await?,
             operator,
             release: version.status.desired.version.parse().ok(),
@@ -84,9 +87,38 @@ impl NetworkFacts {
             moved_egress,
             egress_routers: egress_routers(cluster, from).await?,
             ..Self::default()
-        };
-        facts.read_optional(cluster, from).await?;
-        Ok(facts)
+        })
+    }
+
+    /// Of the optional reads, those that can block this method. Returns the checks that lack one.
+    pub(super) async fn read_what_blocks(
+        &mut self,
+        cluster: &Cluster,
+        asked: &CheckMigration,
+    ) -> BTreeSet<String> {
+        let mut unread = Vec::new();
+        if asked.live {
+            match probed_mtu(cluster).await {
+                Ok(mtu) => self.probed_mtu = mtu,
+                // What the hosts report comes first.
+                Err(_) => unread.extend(self.states.is_empty().then_some(MTU)),
+            }
+            match daemons_of(cluster, asked.from).await {
+                Ok(daemons) => self.old_daemons = daemons,
+                Err(_) => unread.push(DAEMON_SETS),
+            }
+            // As `network`, it would keep that check's other findings from healing.
+            match list_objects(cluster, "config.openshift.io/v1", "featuregates").await {
+                Ok(gates) => self.feature_gates = gates,
+                Err(_) => unread.push("feature-gates"),
+            }
+        } else {
+            match has_proxy(cluster).await {
+                Ok(has_proxy) => self.has_proxy = has_proxy,
+                Err(_) => unread.push(PROXY_CHECK),
+            }
+        }
+        unread.into_iter().map(str::to_owned).collect()
     }
 
     /// Reads resources that the roles of earlier versions do not cover.
@@ -98,14 +130,8 @@ impl NetworkFacts {
         let all = Query::default();
         let unchecked = &mut self.unchecked;
         let objects = |api_version, plural| list_objects(cluster, api_version, plural);
-        let probed: Option<ConfigMap> = unchecked.note(
-            "the hosts' MTU",
-            cluster.get(Some(PROBED_MTU.0), PROBED_MTU.1).await,
-        )?;
-        self.probed_mtu = probed.and_then(|map| map.data.get("mtu")?.parse().ok());
-        let proxy: Option<Proxy> =
-            unchecked.note("the cluster's proxy", cluster.get(None, CLUSTER).await)?;
-        self.has_proxy = proxy.is_some_and(|it| !it.status.no_proxy.is_empty());
+        self.probed_mtu = unchecked.note("the hosts' MTU", probed_mtu(cluster).await)?;
+        self.has_proxy = unchecked.note("the cluster's proxy", has_proxy(cluster).await)?;
         let validating: Vec<ValidatingWebhooks> =
             unchecked.note("validating webhooks", cluster.list_if_served(&all).await)?;
         let mutating: Vec<MutatingWebhooks> =
@@ -149,12 +175,8 @@ impl NetworkFacts {
         let unchecked = &mut self.unchecked;
         let objects = |api_version, plural| list_objects(cluster, api_version, plural);
         if from != NetworkPlugin::Kuryr && self.namespace.is_some() {
-            let within = Query {
-                namespace: Some(from.namespace().to_owned()),
-                ..Query::default()
-            };
             self.old_daemons =
-                unchecked.note("your own DaemonSets", cluster.list_if_served(&within).await)?;
+                unchecked.note("your own DaemonSets", daemons_of(cluster, from).await)?;
         }
         if from == NetworkPlugin::OvnKubernetes {
             self.ovn_only_kinds = unchecked.note(
@@ -255,6 +277,24 @@ pub(super) fn items(list: &Value) -> &[Value] {
 /// A JSON string that may be absent.
 pub(super) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
+}
+
+async fn probed_mtu(cluster: &Cluster) -> Result<Option<u32>, CallError> {
+    let probed: Option<ConfigMap> = cluster.get(Some(PROBED_MTU.0), PROBED_MTU.1).await?;
+    Ok(probed.and_then(|map| map.data.get("mtu")?.parse().ok()))
+}
+
+async fn has_proxy(cluster: &Cluster) -> Result<bool, CallError> {
+    let proxy: Option<Proxy> = cluster.get(None, CLUSTER).await?;
+    Ok(proxy.is_some_and(|it| !it.status.no_proxy.is_empty()))
+}
+
+async fn daemons_of(cluster: &Cluster, plugin: NetworkPlugin) -> Result<Vec<DaemonSet>, CallError> {
+    let within = Query {
+        namespace: Some(plugin.namespace().to_owned()),
+        ..Query::default()
+    };
+    cluster.list_if_served(&within).await
 }
 
 async fn ovn_only_kinds(cluster: &Cluster) -> Result<Vec<&'static str>, CallError> {

@@ -7,6 +7,7 @@ mod facts;
 mod hosts;
 mod live;
 mod packets;
+mod repeat;
 mod state;
 mod subnets;
 mod workloads;
@@ -115,6 +116,9 @@ pub struct MigrationReport {
     /// builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ways: Option<ModeBlockers>,
+    /// Whether `spec.networkType` names the new plugin already.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_switched: bool,
 }
 
 impl MigrationReport {
@@ -173,7 +177,8 @@ impl ClusterActivity for CheckMigration {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationReport, ActivityError> {
-        let facts = Box::pin(NetworkFacts::read(cx.world(), self.from)).await?;
+        let mut facts = Box::pin(NetworkFacts::read_required(cx.world(), self.from)).await?;
+        Box::pin(facts.read_optional(cx.world(), self.from)).await?;
         // A rollback, or the rest of a migration, may be what brings the cluster back.
         let is_repair = self.adopt || self.to == NetworkPlugin::OpenShiftSdn;
         Ok(MigrationReport {
@@ -289,6 +294,7 @@ impl CheckMigration {
             },
             egress: self.carried(facts),
             ways: (self.from != NetworkPlugin::Kuryr).then_some(ways),
+            is_switched: facts.network.spec.network_type == self.to.name(),
         }
     }
 

@@ -37,18 +37,22 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
         .both
         .blockers
         .extend(with_nodes(facts).filter_map(|pool| pool_trouble(asked, pool)));
-    if !asked.adopt {
-        found
-            .both
-            .blockers
-            .extend(facts.nodes.iter().filter_map(node_trouble));
-    }
+    nodes(asked, facts, found);
     if facts.nodes.len() > MANY_NODES {
         found.both.warnings.push(format!(
             "{} nodes: the vendor asks to be contacted before a cluster of more than {MANY_NODES} \
              is migrated",
             facts.nodes.len()
         ));
+    }
+}
+
+pub(super) fn nodes(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
+    if !asked.adopt {
+        found
+            .both
+            .blockers
+            .extend(facts.nodes.iter().filter_map(node_trouble));
     }
 }
 
@@ -69,7 +73,7 @@ fn lost_on_sdn(facts: &NetworkFacts, found: &mut ByMode) {
 }
 
 /// Settings that change the machine configuration once more after the switch.
-fn further_rollouts(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
+pub(super) fn further_rollouts(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
     if asked.adopt {
         return;
     }

@@ -1,3 +1,5 @@
+mod repeated;
+
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use windlass_cluster::testing::{FakeApiServer, Fault};

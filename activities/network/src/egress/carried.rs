@@ -110,3 +110,40 @@ impl ClusterActivity for FindOldEgress {
         Ok(egress.carried(Features::requested(&operator)))
     }
 }
+
+/// The same before the switch. A plan can't know it, and gets `None`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FindCurrentEgress {
+    pub plugin: NetworkPlugin,
+    /// Those that the run requests.
+    #[serde(default, skip_serializing_if = "Features::is_default")]
+    pub features: Features,
+}
+
+impl ClusterActivity for FindCurrentEgress {
+    card!("find-current-egress", Observe);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = Option<Egress>;
+
+    fn summary(&self) -> String {
+        "check whether the backups are up to date".to_owned()
+    }
+
+    fn assumed(&self) -> Option<Self::Output> {
+        Some(None)
+    }
+
+    fn permissions() -> Vec<Permission> {
+        FindOldEgress::permissions()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::ZERO
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
+        let Self { plugin, features } = self;
+        let egress = FindOldEgress { plugin }.run(cx).await?;
+        Ok(Some(egress.carried(features)))
+    }
+}

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-pub use carried::{AwaitEgress, EgressObservation, FindOldEgress};
+pub use carried::{AwaitEgress, EgressObservation, FindCurrentEgress, FindOldEgress};
 pub use unconvertible::UNCONVERTIBLE;
 
 use windlass_cluster::text::hex;
@@ -218,6 +218,14 @@ impl Egress {
         moved
     }
 
+    /// Adds what the operator may have taken off the old plugin's objects since the request. That is
+    /// known from `before`, since the new plugin's objects would hide a loss.
+    #[must_use]
+    pub fn after_request(self, mut before: Self) -> Self {
+        before.firewalls.clear();
+        self.with_moved(before)
+    }
+
     /// The part to be migrated.
     #[must_use]
     pub(crate) fn carried(mut self, features: Features) -> Self {
@@ -406,4 +414,4 @@ pub(crate) fn named<T: std::fmt::Display>(names: &[T]) -> String {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

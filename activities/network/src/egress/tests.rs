@@ -6,7 +6,7 @@ fn egress(value: Value) -> Egress {
     serde_json::from_value(value).unwrap()
 }
 
-fn sdn(namespaces: Value, hosts: Value, policies: Value) -> EgressObjects {
+pub(crate) fn sdn(namespaces: Value, hosts: Value, policies: Value) -> EgressObjects {
     EgressObjects::Sdn(SdnEgress {
         namespaces: serde_json::from_value(namespaces).unwrap(),
         hosts: serde_json::from_value(hosts).unwrap(),
@@ -14,7 +14,7 @@ fn sdn(namespaces: Value, hosts: Value, policies: Value) -> EgressObjects {
     })
 }
 
-fn ovn(namespaces: Value, ips: Value, firewalls: Value) -> EgressObjects {
+pub(crate) fn ovn(namespaces: Value, ips: Value, firewalls: Value) -> EgressObjects {
     EgressObjects::Ovn(OvnEgress {
         namespaces: serde_json::from_value(namespaces).unwrap(),
         ips: serde_json::from_value(ips).unwrap(),
@@ -22,7 +22,7 @@ fn ovn(namespaces: Value, ips: Value, firewalls: Value) -> EgressObjects {
     })
 }
 
-fn policy(namespace: &str, name: &str, rules: &Value) -> Value {
+pub(crate) fn policy(namespace: &str, name: &str, rules: &Value) -> Value {
     json!({"metadata": {"namespace": namespace, "name": name}, "spec": {"egress": rules}})
 }
 
@@ -316,4 +316,13 @@ fn egress_ips_are_lost_exactly_where_only_the_new_plugin_has_them() {
         None
     );
     assert_eq!(moved.egress_ips_lost(&old(&has, &has)), None);
+}
+
+#[test]
+fn after_the_request_firewalls_are_current_and_moved_ips_are_still_expected() {
+    let ips = json!({"mail": ["10.0.0.7"]});
+    let before = egress(json!({"ips": ips, "firewalls": {"old": [[]]}}));
+    let now = egress(json!({"firewalls": {"new": [[]]}}));
+    let expected = egress(json!({"ips": ips, "firewalls": {"new": [[]]}}));
+    assert_eq!(now.after_request(before), expected);
 }

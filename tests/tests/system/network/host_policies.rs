@@ -1,6 +1,8 @@
 //! Node network policies on the default route are backed up, then deleted by uid after a gate.
 //! Others are left alone.
 
+use std::time::Duration;
+
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
@@ -167,6 +169,34 @@ fn recreated_policy_is_left_alone_and_reported() {
             result.contains("policy bond0-static was replaced in the meantime and left alone"),
             "{result}"
         );
+    });
+}
+
+#[test]
+fn a_policy_that_returns_is_asked_about_and_the_switch_gets_fresh_backups() {
+    on_paused_time(async {
+        let cluster = TestCluster::new("sdn-to-ovn", shape(), Scenario::default());
+        let backups = tempfile::tempdir().unwrap();
+        let settings = json!({"dir": backups.path(), "access": {"ssh": {"user": "core"}}});
+        let approvals = [GATES[0], GATES[2]].map(str::to_owned);
+        cluster
+            .run(&json!({"etcd_backup": settings}), &approvals)
+            .await;
+        let again = policy("bond0-static", "bond0", "bond");
+        cluster.sim.store().create(&POLICIES, again).unwrap();
+        let hours = Duration::from_secs(3 * 3600);
+        cluster.sim.clock().sleep(hours).await;
+        let waits = tokio::time::timeout(hours, cluster.approve("switch-network"));
+        assert!(waits.await.is_err(), "{:?}", cluster.ending());
+        assert!(cluster.gate_text("despite-1").contains("bond0-static"));
+        assert_eq!(names(&cluster).len(), 2);
+
+        cluster.approve("despite-1").await.unwrap();
+        cluster.assert_completed();
+        assert_migrated(&cluster);
+        assert_eq!(std::fs::read_dir(backups.path()).unwrap().count(), 2);
+        let result = format!("{:?}", cluster.state().unwrap().ended);
+        assert_eq!(result.matches("copy of the network's").count(), 2);
     });
 }
 

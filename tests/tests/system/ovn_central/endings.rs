@@ -280,9 +280,14 @@ fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
                 ..Scenario::default()
             },
         );
-        start(&cluster).await;
-        let text = cluster.assert_failed();
+        tokio::select! {
+            () = start(&cluster) => panic!("it did not wait: {:?}", cluster.ending()),
+            () = advance_minutes(&cluster, 17 * 60) => {}
+        }
+        let text = cluster.progress_log().join("\n");
         assert!(text.contains("not safe to remove 172.18.0.5"), "{text}");
+        cluster.send(Action::Cancel).unwrap().unwrap();
+        cluster.resume(None).await.unwrap();
         assert_eq!(
             (cluster.changes(), held(&cluster)),
             (Vec::new(), Vec::new())

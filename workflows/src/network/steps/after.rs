@@ -1,7 +1,6 @@
 //! After either method: checks the result, then removes what is left of the old plugin.
 
 use windlass_activities::network::NetworkPlugin;
-use windlass_activities::network::check::MigrationReport;
 use windlass_activities::network::egress::{AwaitEgress, Egress, FindOldEgress};
 use windlass_activities::network::operator::EndMigration;
 use windlass_activities::network::prepared::CheckPrepared;
@@ -28,30 +27,23 @@ impl Migration<'_> {
 
     /// Opens a gate if anything was not migrated: ending the migration makes the operator delete
     /// the old plugin's objects.
-    pub(crate) async fn compare_egress(
-        &self,
-        found: &MigrationReport,
-        copy: &str,
-    ) -> WorkflowResult<()> {
-        match &found.egress {
-            Some(expected) => self.expect_egress(expected, copy).await,
-            // Reports of older builds do not have it.
-            None => Ok(()),
-        }
+    pub(crate) async fn compare_egress(&self) -> WorkflowResult<()> {
+        let expected = self.seen().egress.clone().unwrap_or_default();
+        self.expect_egress(&expected).await
     }
 
     /// The same for a run that began after the switch.
-    pub(crate) async fn compare_old_egress(&self, copy: &str) -> WorkflowResult<()> {
+    pub(crate) async fn compare_old_egress(&self) -> WorkflowResult<()> {
         if self.from == NetworkPlugin::Kuryr || !self.run.patched(Patch::EgressComparedAfterSwitch)
         {
             return Ok(());
         }
         let find = self.run.step(FindOldEgress { plugin: self.from });
         let expected = find.or_ask("old-egress").await?;
-        self.expect_egress(&expected, copy).await
+        self.expect_egress(&expected).await
     }
 
-    async fn expect_egress(&self, expected: &Egress, copy: &str) -> WorkflowResult<()> {
+    async fn expect_egress(&self, expected: &Egress) -> WorkflowResult<()> {
         let Self { run, from, to, .. } = *self;
         if expected.is_empty() {
             return Ok(());
@@ -67,6 +59,7 @@ impl Migration<'_> {
         };
         let mut astray = compare(EGRESS_MINUTES).await?.astray;
         if !astray.is_empty() {
+            let copy = self.seen().copy.clone();
             let deletes = if self.input.live {
                 "has deleted"
             } else {

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use windlass_activities::condition::health::NextStep;
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::backup::BackUpNetwork;
 use windlass_activities::network::check::{CheckMigration, MigrationReport};
 use windlass_activities::network::operator::EndMigration;
 use windlass_activities::network::policies::{
-    BackUpHostPolicies, DeleteHostPolicy, HostPolicyDeleted,
+    BackUpHostPolicies, DeleteHostPolicy, HostPolicy, HostPolicyDeleted, PoliciesCopy,
 };
 use windlass_activities::network::reboot::{CheckLogins, CheckServers, RebootMethod};
+use windlass_activities::network::recheck::MigrationStage;
 use windlass_activities::network::tunnels::CheckTunnels;
 use windlass_activities::preflight::AcceptChecks as _;
 use windlass_engine::{RetryPolicy, WorkflowError, WorkflowResult};
@@ -30,17 +30,33 @@ impl Migration<'_> {
     pub(crate) async fn preflight(&self) -> WorkflowResult<MigrationReport> {
         let found = self.refuse_blockers().await?;
         let limit = Duration::from_secs(self.input.health_seconds.unwrap_or(HEALTH_SECONDS));
-        let health = self.run.step(self.run.health_before(NextStep::AllNodes));
+        let health = self.run.step(self.health());
         let health = health.timeout(limit).retry(RetryPolicy::default());
         let (_, healthy) = self.run.checks(health.into_future()).await?;
         self.seen().healthy = healthy;
+        self.approach(match found.leftover {
+            Some(_) => MigrationStage::TakeBack,
+            None => MigrationStage::Rollouts,
+        });
         Ok(found)
     }
 
     pub(crate) async fn refuse_blockers(&self) -> WorkflowResult<MigrationReport> {
-        let Self { run, input, .. } = *self;
-        run.status("checking the cluster before anything is changed");
-        let check = CheckMigration {
+        let (found, blockers) = self.find_blockers().await?;
+        refuse(&blockers)?;
+        self.run
+            .accept_checks(&self.input.accepted_checks, &found.checks);
+        // These have a gate of their own.
+        for policy in &found.host_policies {
+            self.run.accept_findings([policy.key()].into());
+            self.seen().policy_uids.insert(policy.uid.clone());
+        }
+        Ok(found)
+    }
+
+    pub(super) fn check(&self) -> CheckMigration {
+        let input = self.input;
+        CheckMigration {
             from: self.from,
             to: self.to,
             features: input.features,
@@ -48,8 +64,13 @@ impl Migration<'_> {
             cluster_network: input.cluster_network.clone(),
             adopt: input.adopt,
             live: input.live,
-        };
-        let found = run.step(check).await?;
+        }
+    }
+
+    pub(super) async fn find_blockers(&self) -> WorkflowResult<(MigrationReport, Vec<String>)> {
+        let Self { run, input, .. } = *self;
+        run.status("checking the cluster before anything is changed");
+        let found = run.step(self.check()).await?;
         self.seen().nodes = count_nodes(&found.pools);
         let mut blockers = found.findings().blockers(&input.accepted_checks);
         blockers.extend(self.login_blockers().await?);
@@ -61,7 +82,7 @@ impl Migration<'_> {
             let tunnels = run.step(CheckTunnels { cloud, port }).await?;
             blockers.extend(tunnels.findings().blockers(&input.accepted_checks));
         }
-        refuse(&blockers).map(|()| found)
+        Ok((found, blockers))
     }
 
     /// The hosts that could not be sent a reboot request. After the switch it is too late to grant
@@ -79,7 +100,9 @@ impl Migration<'_> {
     pub(crate) async fn take_or_confirm_etcd_backup(&self) -> WorkflowResult<()> {
         if let Some(settings) = &self.input.etcd_backup {
             check_backup(self.run, Some(settings)).await?;
-            return back_up_etcd(self.run, settings, "before the migration").await;
+            back_up_etcd(self.run, settings, "before the migration").await?;
+            self.seen().etcd_backup = Some((self.run.now(), 0));
+            return Ok(());
         }
         if !self.run.patched(Patch::EtcdBackupGate) {
             return Ok(());
@@ -92,11 +115,11 @@ impl Migration<'_> {
         self.run.ask("etcd-backup", question).await.map(drop)
     }
 
-    /// Returns where the backup is.
+    /// The egress settings that were `found` are expected after the migration.
     pub(crate) async fn back_up_network(
         &self,
         found: Option<&MigrationReport>,
-    ) -> WorkflowResult<String> {
+    ) -> WorkflowResult<()> {
         let Self { run, from, .. } = *self;
         let has_egress = match found {
             Some(found) => found.egress.is_some(),
@@ -104,6 +127,12 @@ impl Migration<'_> {
             // ended.
             None => from != NetworkPlugin::Kuryr && run.patched(Patch::EgressCopiedAfterSwitch),
         };
+        self.seen().egress = found.and_then(|found| found.egress.clone());
+        self.copy_network(has_egress).await
+    }
+
+    pub(super) async fn copy_network(&self, has_egress: bool) -> WorkflowResult<()> {
+        let Self { run, from, .. } = *self;
         let back_up = BackUpNetwork {
             folder: run.run_id().to_string(),
             egress_of: has_egress.then_some(from),
@@ -113,7 +142,9 @@ impl Migration<'_> {
             "copy of the network's configuration: {} (sha256 {})",
             copy.path, copy.sha256
         ));
-        Ok(copy.path)
+        let mut seen = self.seen();
+        (seen.copy, seen.copied_at) = (copy.path, run.now());
+        Ok(())
     }
 
     /// After approval, removes a migration that was requested before this run.
@@ -121,10 +152,15 @@ impl Migration<'_> {
         &self,
         found: &MigrationReport,
     ) -> WorkflowResult<()> {
+        if let Some(leftover) = &found.leftover {
+            self.end_leftover(leftover).await?;
+            self.approach(MigrationStage::Rollouts);
+        }
+        Ok(())
+    }
+
+    async fn end_leftover(&self, leftover: &str) -> WorkflowResult<()> {
         let Self { run, from, to, .. } = *self;
-        let Some(leftover) = &found.leftover else {
-            return Ok(());
-        };
         let end = EndMigration { applied: from };
         // Common before a rollback.
         if leftover == from.name() && run.patched(Patch::FinishedLeftover) {
@@ -170,11 +206,7 @@ impl Migration<'_> {
         if policies.is_empty() {
             return Ok(());
         }
-        let back_up = BackUpHostPolicies {
-            folder: run.run_id().to_string(),
-            policies: policies.clone(),
-        };
-        let copy = run.step(back_up).or_ask("policies-backup").await?;
+        let copy = self.back_up_policies(policies).await?;
         let each = policies.iter().map(|it| format!("{}: {}", it.name, it.why));
         let question = format!(
             "Delete these host network policies?\n- {}\nThey manage the default route, and \
@@ -186,6 +218,27 @@ impl Migration<'_> {
         );
         run.ask("delete-host-policies", question).await?;
         self.await_first_window().await?;
+        self.seen().is_rechecked = false;
+        self.delete_policies(policies, copy).await
+    }
+
+    pub(super) async fn back_up_policies(
+        &self,
+        policies: &[HostPolicy],
+    ) -> WorkflowResult<PoliciesCopy> {
+        let back_up = BackUpHostPolicies {
+            folder: self.run.run_id().to_string(),
+            policies: policies.to_vec(),
+        };
+        self.run.step(back_up).or_ask("policies-backup").await
+    }
+
+    pub(super) async fn delete_policies(
+        &self,
+        policies: &[HostPolicy],
+        copy: PoliciesCopy,
+    ) -> WorkflowResult<()> {
+        let run = self.run;
         for policy in policies.iter().cloned() {
             let name = policy.name.clone();
             let delete = run.step(DeleteHostPolicy { policy });

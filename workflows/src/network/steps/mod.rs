@@ -5,6 +5,7 @@ mod before;
 mod early_end;
 mod prepare;
 mod reboot;
+mod recheck;
 mod request;
 mod rollback;
 mod switch;
@@ -15,9 +16,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::check::MigrationReport;
+use windlass_activities::network::egress::Egress;
 use windlass_activities::network::reboot::RebootMethod;
+use windlass_activities::network::recheck::MigrationStage;
 use windlass_activities::openshift::pool::PoolState;
-use windlass_engine::WorkflowResult;
+use windlass_engine::{Timestamp, WorkflowResult};
 
 pub(super) use early_end::Unfinished;
 
@@ -42,6 +45,18 @@ pub(crate) struct Migration<'a> {
 struct Seen {
     nodes: u32,
     healthy: Checked,
+    /// Whether a recheck has passed with that.
+    is_rechecked: bool,
+    next: MigrationStage,
+    /// The host policies whose deletion is taken care of.
+    policy_uids: BTreeSet<String>,
+    /// What the new plugin must end up with. Kuryr has none, nor have the reports of older builds.
+    egress: Option<Egress>,
+    /// Where the last backup of the network is.
+    copy: String,
+    copied_at: Timestamp,
+    /// When the last one ended, and how many came before it; `None` if it needs no renewal.
+    etcd_backup: Option<(Timestamp, u32)>,
     /// Whether the migration is on record as unfinished.
     is_recorded: bool,
     has_first_window: bool,

@@ -7,6 +7,7 @@ use windlass_activities::network::check::MigrationReport;
 use windlass_activities::network::infer::{InferStep, Inferred};
 use windlass_activities::network::operator::PrepareMigration;
 use windlass_activities::network::prepared::CheckPrepared;
+use windlass_activities::network::recheck::MigrationStage;
 use windlass_engine::WorkflowResult;
 
 use super::{Migration, Unfinished, count_nodes};
@@ -70,8 +71,9 @@ impl Migration<'_> {
         let Self { run, from, to, .. } = *self;
         let check = |asked| async move {
             if asked > 0 {
+                self.approach(MigrationStage::Rollouts);
                 let rollouts = self.rollouts_in_window();
-                let rollouts = rollouts.checking(|_| self.await_health("in-first-window"));
+                let rollouts = rollouts.checking(|_| self.recheck_and_back_up("in-first-window"));
                 let expired = Basis::Checks(Opening::default(), Checked::default());
                 let rollouts = rollouts.ready(expired).await?;
                 rollouts.confirm().await?;
@@ -112,7 +114,7 @@ impl Migration<'_> {
         let is_due = self.input.windows.is_some() && !self.seen().has_first_window;
         if is_due && !self.input.adopt && self.run.patched(Patch::WindowBeforeFirstChange) {
             let rollouts = self.rollouts_in_window().ready(Basis::Nothing).await?;
-            self.await_health("in-first-window").await?;
+            Box::pin(self.await_health_and_recheck("in-first-window")).await?;
             let mut seen = self.seen();
             (seen.has_first_window, seen.opening) = (true, rollouts.opening());
         }
@@ -123,11 +125,11 @@ impl Migration<'_> {
     pub(crate) async fn await_time_for_rollouts(&self) -> WorkflowResult<Clearance<'_>> {
         self.await_first_window().await?;
         let rollouts = self.rollouts_in_window();
-        let rollouts = rollouts.checking(|_| self.await_health("in-first-window"));
+        let rollouts = rollouts.checking(|_| self.recheck_and_back_up("in-first-window"));
         let opening = self.seen().opening;
         let healthy = self.seen().healthy;
         let rollouts = rollouts.ready(Basis::Checks(opening, healthy)).await?;
-        rollouts.confirm().await?;
+        Box::pin(self.confirm_rechecked(&rollouts)).await?;
         Ok(rollouts)
     }
 

@@ -36,7 +36,9 @@ impl Migration<'_> {
         approval: &Approval,
     ) -> WorkflowResult<Vec<PoolState>> {
         let run = self.run;
-        let outage = self.outage().checking(|_| self.await_health("in-window"));
+        let outage = self
+            .outage()
+            .checking(|_| self.recheck_and_back_up("in-window"));
         let outage = self.await_time_for(outage).await?;
         let pools = self.pause_health_checks_and_list_pools(&outage).await?;
         keep_paused(run, &pools).await?;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use windlass_activities::network::check::PROXY_CHECK;
 use windlass_activities::network::egress::UNCONVERTIBLE;
+use windlass_activities::network::recheck::MigrationStage;
 use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
 use windlass_activities::openshift::accounts::Opened;
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
@@ -22,6 +23,7 @@ const OUTAGE_P90: Duration = Duration::from_secs(90 * 60);
 
 impl Migration<'_> {
     pub(crate) async fn approve_switch(&self, if_rejected: &str) -> WorkflowResult<Approval> {
+        self.approach(MigrationStage::Switch);
         let when = match &self.input.windows {
             Some(_) => {
                 "Approve to switch in the open or next maintenance window that is long enough."
@@ -38,11 +40,12 @@ impl Migration<'_> {
         self.run.ask("switch-network", question).await
     }
 
-    /// Switches if the nodes are still prepared and the cluster is still healthy.
+    /// Switches if the nodes are still prepared and the checks of the start still pass.
     pub(crate) async fn switch_plugin_in_window(&self, approval: &Approval) -> WorkflowResult<()> {
         let outage = self.outage().checking(|_| async {
             self.check_nodes_or_prepare_again("still-prepared").await?;
-            self.await_health("in-window").await
+            self.approach(MigrationStage::Switch);
+            self.recheck_and_back_up("in-window").await
         });
         let outage = self.await_time_for(outage).await?;
         let mut accepted = self.input.accepted_checks.iter();
@@ -70,7 +73,7 @@ impl Migration<'_> {
         }
         let checked = Basis::Checks(Opening::default(), self.seen().healthy);
         let outage = outage.ready(checked).await?;
-        outage.confirm().await?;
+        Box::pin(self.confirm_rechecked(&outage)).await?;
         Ok(outage)
     }
 

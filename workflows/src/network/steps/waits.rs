@@ -8,10 +8,11 @@ use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::infer::Inferred;
 use windlass_activities::network::operator::AwaitNetworkOperator;
 use windlass_activities::openshift::pool::{ListPools, PoolState};
+use windlass_activities::openshift::verify::CheckHealth;
 use windlass_engine::{Either, WorkflowResult};
 
 use super::Migration;
-use crate::run::LONG_WAIT;
+use crate::run::{Checked, LONG_WAIT};
 use crate::steps::pools::await_pool;
 
 /// While the new plugin settles, a node that is back may be unready once more.
@@ -50,7 +51,7 @@ impl Migration<'_> {
     ) -> WorkflowResult<()> {
         let ((), healthy) = self.run.checks(self.await_pools(pools, true, name)).await?;
         self.nodes_are_back();
-        self.seen().healthy = healthy;
+        self.note_health(healthy);
         Ok(())
     }
 
@@ -81,21 +82,30 @@ impl Migration<'_> {
         self.run.despite_pause(self.run.side_by_side(waits)).await
     }
 
+    /// No acceptance passes it, and the steps that earlier releases have recorded name none.
+    pub(super) fn health(&self) -> CheckHealth {
+        let mut health = self.run.health_before(NextStep::AllNodes);
+        health.accepted.clear();
+        health
+    }
+
+    fn note_health(&self, healthy: Checked) {
+        let mut seen = self.seen();
+        (seen.healthy, seen.is_rechecked) = (healthy, false);
+    }
+
     pub(crate) async fn await_health(&self, name: &str) -> WorkflowResult<()> {
-        let wait = self.run.step(self.run.health_before(NextStep::AllNodes));
+        let wait = self.run.step(self.health());
         let wait = wait.or_ask(format!("health-{name}")).into_future();
         let wait = self.run.resting_after(LONG_WAIT, wait);
         let (_, healthy) = self.run.checks(wait).await?;
-        self.seen().healthy = healthy;
+        self.note_health(healthy);
         Ok(())
     }
 
     /// The API may go down again while operators and API servers settle.
     pub(crate) async fn await_health_after_outage(&self) -> WorkflowResult<()> {
-        let wait = self
-            .run
-            .step(self.run.health_before(NextStep::AllNodes))
-            .retry(THROUGH_OUTAGE);
+        let wait = self.run.step(self.health()).retry(THROUGH_OUTAGE);
         let wait = Box::pin(async { wait.or_ask("health-after-reboots").await });
         let wait = self.run.resting_after(SETTLING, wait);
         let Either::First(waited) = self.run.race(wait, self.accounts.follow()).await;

@@ -1,9 +1,13 @@
 use serde_json::json;
+use windlass_openshift::preflight::CheckFindings;
+use windlass_openshift::preflight::table::{RECONCILERS, WEBHOOKS};
+use windlass_openshift::recheck::RecheckFindings;
 
 use super::*;
 use crate::check::made::{self, ChangeMade};
 use crate::fixtures::{MemberFixture, address, answers, pod};
 use crate::observe::version_of;
+use crate::recheck::CentralChecks;
 use crate::{CentralNode, CentralPod, OvnNamespace};
 
 const HEALTHY: [MemberFixture; 3] = [
@@ -581,5 +585,82 @@ fn a_change_that_was_made_already_is_recognized_only_with_healthy_members() {
         assert_eq!(made::find(&check, &look), expected, "{check:?}");
         look.central.node_ips.remove(0);
         assert_eq!(made::find(&check, &look), None, "{check:?}");
+    }
+}
+
+/// The obstacles of a run that has started with healthy members.
+fn rechecked(change: &CheckCentral, now: &CentralObservation) -> RecheckFindings {
+    let start = judge(change, &observation(&HEALTHY));
+    let mut found = RecheckFindings::default();
+    CentralChecks::new(change.clone(), &start, true).add_report(&mut found, &judge(change, now));
+    found
+}
+
+fn with_full_disk(index: usize) -> CentralObservation {
+    let mut now = observation(&HEALTHY);
+    let full = serde_json::from_value(json!({"type": "DiskPressure", "status": "True"}));
+    now.nodes[index].status.conditions.push(full.unwrap());
+    now
+}
+
+#[test]
+fn each_blocking_check_stops_the_first_change() {
+    use MemberFixture::{Following, Leading, Silent};
+    let change = replace("node-3", "node-4");
+    let add_first = CheckCentral {
+        add_first: true,
+        ..change.clone()
+    };
+    let dead = observation(&[Leading, Silent, Following]);
+    let mut untagged = observation(&HEALTHY);
+    untagged.central.version = None;
+    let denied = RecheckFindings::of_lacking("s", Some(&[crate::rbac::DELETE_POD]));
+    let mut rows = vec![
+        ("ovn-central", true, rechecked(&change, &dead)),
+        (
+            "disk-pressure",
+            false,
+            rechecked(&change, &with_full_disk(3)),
+        ),
+        ("unknown-version", false, rechecked(&add_first, &untagged)),
+        ("access", true, denied),
+    ];
+    for row in [RECONCILERS, WEBHOOKS] {
+        let mut blocked = CheckFindings::default();
+        blocked.block(["it interferes".to_owned()]);
+        let mut found = RecheckFindings::default();
+        found.add_checks("s", &[row.judge(blocked, "stop it")]);
+        rows.push((row.id, false, found));
+    }
+    for (id, is_firm, found) in &rows {
+        let stops: Vec<_> = (found.obstacles.iter())
+            .map(|it| (it.key.clone(), it.is_firm))
+            .collect();
+        assert!(
+            matches!(&stops[..], [(key, firm)] if key.check == *id && firm == is_firm),
+            "{found:?}"
+        );
+        // `--accept-check` accepts this key.
+        assert!(*is_firm || stops[0].0.object.is_empty(), "{id}");
+    }
+    let family = crate::check::CENTRAL_CHECKS;
+    assert!(family.shares.is_empty());
+    for id in family.others {
+        assert!(rows.iter().any(|row| row.0 == *id), "no row raises {id}");
+    }
+}
+
+#[test]
+fn no_run_waits_for_a_new_leader_the_leaving_member_or_changed_members() {
+    use MemberFixture::{Following, Leading, Silent};
+    for now in [
+        observation(&HEALTHY),
+        observation(&[Following, Leading, Following]),
+        observation(&[Leading, Following, Silent]),
+        with_full_disk(2),
+        observation(&[Leading, Following]),
+    ] {
+        let found = rechecked(&replace("node-3", "node-4"), &now);
+        assert_eq!(found, RecheckFindings::default());
     }
 }

@@ -1,0 +1,208 @@
+//! The checks of a migration's start, repeated before it prepares the nodes or switches the network.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_common::card::ClusterActivity as _;
+use windlass_common::check::AcceptedFindings;
+use windlass_common::condition::Verdict;
+use windlass_common::condition::health::{NextStep, findings};
+use windlass_common::lasting::LastingWrite;
+use windlass_common::rbac::{Permission, WAIT};
+use windlass_common::wait::{WaitOptions, wait_for};
+use windlass_engine::{ActivityContext, ActivityError};
+use windlass_openshift::machine_health::{ListHealthChecks, PauseHealthCheck, is_ours};
+use windlass_openshift::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck};
+use windlass_openshift::preflight::{RunActivities, reconcilers, shared};
+use windlass_openshift::recheck::{Obstacle, Recheck, RecheckFindings, RecheckSubject};
+
+use crate::check::{CheckMigration, TUNNELS};
+use crate::live::StartLiveMigration;
+use crate::narrowed;
+use crate::operator::PrepareMigration;
+use crate::reboot::{ArmReboot, CheckLogins, CheckServers, RebootMethod};
+use crate::remove::{ClearPluginSettings, DeleteNamespace};
+use crate::switch::SwitchPlugin;
+use crate::tunnels::CheckTunnels;
+
+pub type FindMigrationObstacles = Recheck<MigrationChecks>;
+
+/// The disruption that a migration has ahead.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MigrationStage {
+    /// The end of a migration that was requested before the run.
+    TakeBack,
+    /// The preparation of the nodes, or the start of a live migration.
+    #[default]
+    Rollouts,
+    /// It drains no node.
+    Switch,
+}
+
+impl MigrationStage {
+    /// As hooks name it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::TakeBack | Self::Rollouts => "prepare",
+            Self::Switch => "network-migration",
+        }
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct MigrationChecks {
+    pub next: MigrationStage,
+    /// As at the start.
+    pub check: CheckMigration,
+    #[serde(default, skip_serializing_if = "RebootMethod::is_daemon")]
+    pub reboot_by: RebootMethod,
+    /// The cloud whose security groups the tunnels cross.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cloud: Option<String>,
+}
+
+impl RecheckSubject for MigrationChecks {
+    const ACTIVITY: &'static str = "find-migration-obstacles";
+
+    fn steps(&self) -> Vec<String> {
+        vec![self.next.name().to_owned()]
+    }
+
+    fn watched_step(&self) -> Option<NextStep> {
+        Some(NextStep::AllNodes)
+    }
+
+    fn permissions() -> Vec<Permission> {
+        [
+            WAIT.to_vec(),
+            CheckMigration::permissions(),
+            ListHealthChecks::permissions(),
+            ListNodeHealthChecks::permissions(),
+        ]
+        .concat()
+    }
+
+    async fn find(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        accepted: &AcceptedFindings,
+        _: &RunActivities,
+    ) -> Result<RecheckFindings, ActivityError> {
+        let step = self.next.name();
+        let mut found = RecheckFindings::default();
+        if let Some(network) = Box::pin(self.check.repeat(cx.world(), self.next)).await? {
+            let drains = self.next != MigrationStage::Switch;
+            let parts = [
+                Box::pin(self.check_access(cx)).await?,
+                network,
+                Box::pin(shared::recheck_reboots(cx, step, drains)).await?,
+                Box::pin(self.check_hosts(cx)).await?,
+            ];
+            for part in parts {
+                found.obstacles.extend(part.obstacles);
+                found.unread.extend(part.unread);
+            }
+            let owners = reconcilers::check(cx.world(), &self.writes_ahead()).await?;
+            found.add_checks(step, owners.as_slice());
+        }
+        let seen = wait_for(cx, WaitOptions::default(), |_| Verdict::Met {
+            evidence: String::new(),
+        });
+        let health = findings(&seen.await?.snapshot, &[], &NextStep::AllNodes, accepted);
+        // They come first, since of two obstacles with one key the firm one must stay.
+        let health = health
+            .into_iter()
+            .filter_map(|it| Obstacle::of_health(step, it));
+        found.obstacles = health.chain(found.obstacles).collect();
+        Ok(found)
+    }
+}
+
+impl MigrationChecks {
+    /// What its steps need on any cluster. The plan has demanded the writes among them.
+    pub fn needed_permissions(&self) -> BTreeSet<Permission> {
+        let CheckMigration { from, to, live, .. } = self.check;
+        let mut needed = [
+            SwitchPlugin::permissions(),
+            ClearPluginSettings::permissions(),
+            DeleteNamespace::permissions(),
+        ]
+        .concat();
+        if !live && self.reboot_by.is_daemon() {
+            needed.extend(ArmReboot::permissions());
+        }
+        let needed = needed.into_iter();
+        needed.flat_map(|one| narrowed(one, from, to)).collect()
+    }
+
+    async fn check_access(
+        &self,
+        cx: &ActivityContext<Cluster>,
+    ) -> Result<RecheckFindings, ActivityError> {
+        let mut needed = self.needed_permissions();
+        let of_machines = ListHealthChecks {}.run(cx.clone()).await?;
+        if (of_machines.iter()).any(|it| it.paused.as_deref().is_none_or(is_ours)) {
+            needed.extend(PauseHealthCheck::permissions());
+        }
+        let of_nodes = ListNodeHealthChecks {}.run(cx.clone()).await?;
+        if !of_nodes.is_empty() {
+            needed.extend(PauseNodeHealthCheck::permissions());
+        }
+        Ok(RecheckFindings::of_access(cx.world(), self.next.name(), needed).await)
+    }
+
+    /// The logins for the reboots, and the tunnels.
+    async fn check_hosts(
+        &self,
+        cx: &ActivityContext<Cluster>,
+    ) -> Result<RecheckFindings, ActivityError> {
+        let step = self.next.name();
+        let mut found = RecheckFindings::default();
+        let logins = match self.reboot_by.clone() {
+            RebootMethod::Daemon => None,
+            RebootMethod::Ssh { user } => Some(CheckLogins { user }.run(cx.clone()).await?),
+            RebootMethod::OpenStack { cloud } => {
+                Some(CheckServers { cloud }.run(cx.clone()).await?)
+            }
+        };
+        if let Some(logins) = logins {
+            found.add_checks(step, &logins.findings().checks);
+        }
+        if let Some(cloud) = self.cloud.clone() {
+            let port = self.check.settings.geneve_port;
+            let tunnels = CheckTunnels { cloud, port }.run(cx.clone()).await;
+            if let Ok(tunnels) = tunnels {
+                found.add_checks(step, &tunnels.findings().checks);
+            } else {
+                found.unread.insert(TUNNELS.to_owned());
+            }
+        }
+        Ok(found)
+    }
+
+    /// Up to the point of no return.
+    fn writes_ahead(&self) -> Vec<LastingWrite> {
+        let CheckMigration { from, to, live, .. } = self.check;
+        if live {
+            return StartLiveMigration { from, to }.lasting_writes();
+        }
+        let mut writes = Vec::new();
+        if self.next != MigrationStage::Switch {
+            let request = PrepareMigration {
+                to,
+                features: self.check.features,
+                settings: self.check.settings.clone(),
+            };
+            writes.extend(request.lasting_writes());
+        }
+        let switch = SwitchPlugin {
+            from,
+            to,
+            cluster_network: self.check.cluster_network.clone(),
+        };
+        writes.extend(switch.lasting_writes());
+        writes
+    }
+}

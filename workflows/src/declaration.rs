@@ -69,6 +69,7 @@ impl Declaration {
                     ..
                 } = options.unwrap_or_default();
                 let run = Run::new(ctx, extras, windows);
+                run.show_to_next_recheck();
                 let procedure = Box::pin(function(run.clone().into(), input));
                 async move { run.conduct(self.name, hosted, procedure).await }
             },

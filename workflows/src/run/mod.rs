@@ -49,6 +49,7 @@ pub(crate) use disruption::{Disruption, ROUND_CHECKS};
 pub use extras::Extras;
 pub(crate) use long_wait::LONG_WAIT;
 pub(crate) use recheck::Rechecked;
+pub use recheck::next_recheck;
 pub(crate) use rest::Hindrance;
 pub(crate) use revert::{Change, Rank, Reverted};
 pub(crate) use stage::WHOLE_RUN;

@@ -1,6 +1,7 @@
 //! Repeats the checks of the start before a disruption, and beside the long waits for it. A finding
 //! never ends or parks the run. It waits until that heals, or until a person accepts it.
 
+use std::cell::RefCell;
 use std::future::pending;
 use std::sync::Arc;
 
@@ -9,7 +10,9 @@ use windlass_activities::openshift::recheck::{
     DayTiming, Obstacle, RECHECK_SIGNAL, Recheck, RecheckReport, RecheckSubject, RecheckTiming,
 };
 use windlass_activities::openshift::verify::CheckHealth;
-use windlass_engine::{Either, Timestamp, WorkflowError, WorkflowResult};
+use windlass_engine::{
+    Either, Json, Mismatch, Record, Registry, Timestamp, WorkflowError, WorkflowResult, replay,
+};
 
 use super::{Boxed, Run};
 
@@ -25,11 +28,33 @@ pub(super) struct RecheckState {
     is_watching: bool,
 }
 
+thread_local! {
+    /// Set during [`next_recheck`]. A subject is in no history, and a replay returns only commands.
+    static REPLAYED: RefCell<Option<Vec<Run>>> = const { RefCell::new(None) };
+}
+
+/// The activity and the input that check the steps ahead of this history at once. `None` while a
+/// disruption is under way, and for a workflow without rechecks.
+pub fn next_recheck(
+    history: Vec<Record>,
+    registry: &Registry,
+) -> Result<Option<(&'static str, Json)>, Mismatch> {
+    REPLAYED.set(Some(Vec::new()));
+    let outcome = replay(history, registry);
+    let runs = REPLAYED.take().unwrap_or_default();
+    outcome?;
+    Ok(runs.first().and_then(|run| {
+        let subject = run.state().rechecks.subject.clone()?;
+        Some(subject.call(run))
+    }))
+}
+
 /// A [`RecheckSubject`] without its type.
 trait Rechecker: Send + Sync {
     fn step_names(&self) -> Vec<String>;
     fn read<'a>(&self, run: &'a Run, timing: RecheckTiming) -> Boxed<'a, Option<RecheckReport>>;
     fn watch(&self, run: &Run, timing: DayTiming);
+    fn call(&self, run: &Run) -> (&'static str, Json);
 }
 
 impl<S: RecheckSubject> Rechecker for S {
@@ -43,6 +68,11 @@ impl<S: RecheckSubject> Rechecker for S {
         let limits = recheck.limits();
         let call = run.run(OnCluster(recheck));
         Box::pin(call.timeout(limits.timeout).retry(limits.retry))
+    }
+
+    fn call(&self, run: &Run) -> (&'static str, Json) {
+        let input = Json::of(&run.recheck_of(self, RecheckTiming::Now));
+        (S::ACTIVITY, input.expect("it is the input of a step"))
     }
 
     fn watch(&self, run: &Run, timing: DayTiming) {
@@ -64,6 +94,14 @@ impl Drop for DayWatch<'_> {
 }
 
 impl Run {
+    pub(crate) fn show_to_next_recheck(&self) {
+        REPLAYED.with_borrow_mut(|replayed| {
+            if let Some(runs) = replayed {
+                runs.push(self.clone());
+            }
+        });
+    }
+
     /// Has these checks repeated while the run waits at a gate or for a window. It records nothing,
     /// and so needs no patch.
     pub(crate) fn recheck_by_day(&self, subject: &impl RecheckSubject) {

@@ -5,6 +5,7 @@ mod access;
 mod end;
 mod report;
 mod timing;
+mod turns;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,6 +31,8 @@ use crate::preflight::RunActivities;
 pub use end::{EndChecks, FindEndObstacles};
 pub use report::{Obstacle, RecheckFindings, RecheckReport, questions};
 pub use timing::{DayTiming, RecheckTiming};
+pub use turns::RecheckTurns;
+use turns::{LONGEST_TURN, RestingCluster};
 
 /// The signal with the [`RecheckReport`] of a recheck by day.
 pub const RECHECK_SIGNAL: &str = "recheck";
@@ -128,25 +131,37 @@ impl<S: RecheckSubject> Recheck<S> {
         registry: Registry,
         cluster: &Arc<Cluster>,
         activities: Arc<RunActivities>,
+        turns: RecheckTurns,
     ) -> Registry {
         let step = StepDef::new(S::ACTIVITY, Self::EFFECT);
         registry.step(&step, cluster, move |cx, recheck: Self| {
-            recheck.run_for(cx, activities.clone())
+            recheck.run_in_turns(cx, activities.clone(), turns.clone())
         })
     }
 
     pub async fn run_for(
+        self,
+        cx: ActivityContext<Cluster>,
+        activities: Arc<RunActivities>,
+    ) -> Result<Option<RecheckReport>, ActivityError> {
+        self.run_in_turns(cx, activities, RecheckTurns::default())
+            .await
+    }
+
+    /// One that a step waits for needs no turn.
+    async fn run_in_turns(
         mut self,
         cx: ActivityContext<Cluster>,
         activities: Arc<RunActivities>,
+        turns: RecheckTurns,
     ) -> Result<Option<RecheckReport>, ActivityError> {
         let found = match std::mem::take(&mut self.timing) {
             RecheckTiming::Now => self.read(&cx, &activities).await?,
             RecheckTiming::UntilChanged { since, windows } => {
                 let due = |now| timing::next_poll(since, windows.as_ref(), now);
-                self.until_changed(&cx, &activities, due).await?
+                self.until_changed(&cx, &activities, &turns, due).await?
             }
-            RecheckTiming::ByDay(timing) => self.by_day(&cx, &activities, timing).await?,
+            RecheckTiming::ByDay(timing) => self.by_day(&cx, &activities, &turns, timing).await?,
         };
         self.known.clear();
         Ok(Some(RecheckReport {
@@ -172,6 +187,7 @@ impl<S: RecheckSubject> Recheck<S> {
         &self,
         cx: &ActivityContext<Cluster>,
         activities: &RunActivities,
+        turns: &RecheckTurns,
         due: impl Fn(Timestamp) -> Timestamp,
     ) -> Result<RecheckFindings, ActivityError> {
         let began = cx.now();
@@ -181,7 +197,8 @@ impl<S: RecheckSubject> Recheck<S> {
         loop {
             Reporter::new(cx).give(&reasons);
             self.await_due(cx, next, minutes(1)).await;
-            let found = self.read(cx, activities).await?;
+            let read = self.read(cx, activities);
+            let found = turns.take(read, cx.sleep(LONGEST_TURN)).await?;
             let has_changed = keys(&found.obstacles) != keys(&self.known);
             if has_changed || cx.now().since(began) >= timing::INTERVAL {
                 return Ok(found);
@@ -195,13 +212,22 @@ impl<S: RecheckSubject> Recheck<S> {
         &self,
         cx: &ActivityContext<Cluster>,
         activities: &RunActivities,
+        turns: &RecheckTurns,
         timing: DayTiming,
     ) -> Result<RecheckFindings, ActivityError> {
-        let changed = self.await_due(cx, timing.next_due(cx.now()), PASSING).await;
+        let due = timing.next_due(cx.now());
+        let changed = if self.subject.watched_step().is_none() {
+            let _resting = RestingCluster::of(cx.world());
+            cx.sleep(due.since(cx.now())).await;
+            BTreeSet::new()
+        } else {
+            self.await_due(cx, due, PASSING).await
+        };
         let mut lasting = keys(&self.known);
         lasting.extend(changed);
         let read = || async {
-            let found = self.read(cx, activities).await;
+            let read = self.read(cx, activities);
+            let found = turns.take(read, cx.sleep(LONGEST_TURN)).await;
             if found.is_err() {
                 // The engine would repeat a failed watch within seconds.
                 cx.sleep(PASSING).await;

@@ -8,6 +8,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, Once};
 use std::time::Instant;
 
+use windlass_activities::openshift::recheck::RecheckTurns;
 use windlass_cluster::lease::HeldLeases;
 use windlass_engine::journal::{FileSystem, JournalError, JournalReader, Media, private};
 use windlass_engine::{Clock, RunId, SystemClock, Timestamp};
@@ -53,6 +54,7 @@ pub struct Runner {
     /// By cluster id, with the time of the lookup.
     pub(crate) cluster_options: Arc<Mutex<BTreeMap<String, (Instant, ClusterOptions)>>>,
     pub(crate) leases: HeldLeases,
+    pub(crate) recheck_turns: RecheckTurns,
     pub(crate) planned_replica: Option<ReplicaOptions>,
     pub(crate) token: Option<Arc<PresentedToken>>,
     /// By cluster id.
@@ -94,6 +96,7 @@ impl Runner {
             journal_options: Arc::default(),
             cluster_options: Arc::default(),
             leases: HeldLeases::default(),
+            recheck_turns: RecheckTurns::default(),
             planned_replica: None,
             token: None,
             clocks: Arc::default(),

@@ -7,7 +7,11 @@ use std::sync::{Arc, LazyLock};
 use windlass_activities::card::Card;
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::fleet::NoFleet;
+use windlass_activities::network::recheck::FindMigrationObstacles;
+use windlass_activities::openshift::recheck::{RecheckTurns, is_recheck};
+use windlass_activities::ovn_central::recheck::FindCentralObstacles;
 use windlass_activities::preflight::{Preflight, RunActivities};
+use windlass_activities::update::recheck::FindUpdateObstacles;
 use windlass_activities::windows::ClocksAgree;
 use windlass_cluster::Cluster;
 use windlass_engine::{Json, Registry};
@@ -58,6 +62,11 @@ pub fn has_goal(workflow: &str) -> bool {
     declaration_of(workflow).is_some_and(|known| known.goal.is_some())
 }
 
+/// Whether the workflow repeats its preflight.
+pub fn has_rechecks(workflow: &str) -> bool {
+    declaration_of(workflow).is_some_and(|known| known.cards().any(|card| is_recheck(card.name())))
+}
+
 /// The options in a run's input; `None` if this build does not know the workflow, or can't read it.
 pub fn options_of(workflow: &str, input: &Json) -> Option<Options> {
     let declaration = declarations().find(|known| known.name == workflow)?;
@@ -89,10 +98,27 @@ const WRITES_AT_ONCE: NonZeroU16 = NonZeroU16::new(20).expect("it is not zero");
 
 /// Registers every workflow and the activities they use, which work on `cluster`. A fleet only
 /// replays in this registry; see [`fleet::register`].
-pub fn register(mut registry: Registry, cluster: &Arc<Cluster>) -> Registry {
+pub fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
+    register_with_turns(registry, cluster, &RecheckTurns::default())
+}
+
+/// The same for one of several clusters, whose rechecks take turns.
+pub fn register_with_turns(
+    mut registry: Registry,
+    cluster: &Arc<Cluster>,
+    turns: &RecheckTurns,
+) -> Registry {
     for card in cards().values() {
+        let name = card.name();
+        let activities = || CHECKED_ACTIVITIES[name].clone();
         registry = if is_preflight(card) {
-            Preflight::register(registry, cluster, PREFLIGHT_ACTIVITIES.clone())
+            Preflight::register(registry, cluster, activities())
+        } else if name == FindUpdateObstacles::NAME.as_str() {
+            FindUpdateObstacles::register(registry, cluster, activities(), turns.clone())
+        } else if name == FindMigrationObstacles::NAME.as_str() {
+            FindMigrationObstacles::register(registry, cluster, activities(), turns.clone())
+        } else if name == FindCentralObstacles::NAME.as_str() {
+            FindCentralObstacles::register(registry, cluster, activities(), turns.clone())
         } else {
             card.register(registry, cluster)
         };
@@ -117,8 +143,15 @@ static CARDS: LazyLock<BTreeMap<&'static str, Card>> = LazyLock::new(|| {
         .collect()
 });
 
-static PREFLIGHT_ACTIVITIES: LazyLock<Arc<RunActivities>> =
-    LazyLock::new(|| Arc::new(preflight_activities()));
+/// By the name of the activity that checks their permissions.
+static CHECKED_ACTIVITIES: LazyLock<BTreeMap<&'static str, Arc<RunActivities>>> =
+    LazyLock::new(|| {
+        cards()
+            .values()
+            .filter(|card| is_preflight(card) || is_recheck(card.name()))
+            .map(|card| (card.name(), Arc::new(activities_checked_by(card.name()))))
+            .collect()
+    });
 
 pub(crate) fn declarations() -> impl Iterator<Item = &'static Declaration> {
     CATALOGUE.iter().chain(UNLISTED).copied()
@@ -128,10 +161,10 @@ fn is_preflight(card: &Card) -> bool {
     card.name() == Preflight::NAME.as_str()
 }
 
-/// The preflight's input does not name its workflow, so it checks for all workflows that run it.
-fn preflight_activities() -> RunActivities {
+/// A check's input does not name its workflow, so it checks for all workflows that run it.
+fn activities_checked_by(check: &str) -> RunActivities {
     let workflows =
-        declarations().filter(|workflow| workflow.cards().any(|card| is_preflight(&card)));
+        declarations().filter(|workflow| workflow.cards().any(|card| card.name() == check));
     let required = workflows
         .flat_map(Declaration::groups)
         .filter(|group| matches!(group, Activities::Always(_)));
@@ -148,7 +181,7 @@ mod tests {
     /// Catches: the preflight blocks a login for lacking a permission that its run may never use.
     #[test]
     fn the_preflight_requires_only_what_every_update_needs() {
-        let permissions: Vec<_> = preflight_activities()
+        let permissions: Vec<_> = activities_checked_by(Preflight::NAME.as_str())
             .required
             .iter()
             .flat_map(Card::permissions)

@@ -37,7 +37,8 @@ pub mod vsphere;
 pub mod watch;
 
 pub use catalogue::{
-    CATALOGUE, cards, declaration_of, has_goal, local_use_of, options_of, register,
+    CATALOGUE, cards, declaration_of, has_goal, has_rechecks, local_use_of, options_of, register,
+    register_with_turns,
 };
 pub use declaration::{Declaration, DrivenField, InputForm};
 pub use fleet::FLEET;
@@ -45,10 +46,10 @@ pub use goal::Goal;
 pub use inheritance::{HostedRollout, InheritsFrom, RolloutTarget};
 pub use options::Options;
 pub use plan::{PlacedStep, Plan, PlannedStep};
-pub use run::DESPITE_GATE;
 pub use run::hooks::{HOOK_SIGNAL, hook_and_stage, hook_of_run};
 pub use run::requests::{UNFINISHED, is_request};
 pub use run::window::{Override, WINDOW_SIGNAL};
+pub use run::{DESPITE_GATE, next_recheck};
 pub use run::{Extras, NEWS, Run, WINDOW_CLOSE};
 pub use steps::accounts::news_in;
 pub use steps::health_checks::is_health_check_pause;

@@ -94,7 +94,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     (
         "preflight",
         "windlass preflight eus-update --to 4.18\nwindlass preflight eus-update --to 4.18 --from \
-         must-gather.tar.gz",
+         must-gather.tar.gz\nwindlass preflight",
     ),
     (
         "plan",

@@ -1,20 +1,23 @@
 //! `windlass preflight`
 
 use windlass_activities::preflight::{Check, PreflightReport, why_firm};
-use windlass_runner::report::format;
-use windlass_runner::{Failure, FailureClass};
+use windlass_runner::report::wrap::wrap;
+use windlass_runner::report::{format, recheck};
+use windlass_runner::{Failure, FailureClass, JournalView};
+use windlass_workflows::local_use_of;
 
 use crate::app::App;
 use crate::args::dump::DumpArgs;
 use crate::args::inherit::InheritArgs;
 use crate::exit::{Exit, Outcome};
+use crate::located::{Located, Purpose};
 use crate::output::progress::ReadProgress;
 use crate::output::ui::Format;
 use crate::procedure::Procedure;
 use crate::render;
 
 /// Check whether a workflow can start on this cluster, and predict how each node drains. Changes
-/// nothing; exits with code 1 if a check fails.
+/// nothing; exits with code 1 if a check fails. Without a workflow, it checks the open run's next steps.
 #[derive(clap::Args)]
 #[command(
     subcommand_value_name = "WORKFLOW",
@@ -23,7 +26,7 @@ use crate::render;
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
-    workflow: Procedure,
+    workflow: Option<Procedure>,
     #[command(flatten)]
     dump: DumpArgs,
     #[command(flatten)]
@@ -31,8 +34,11 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let (planner, open) = args.dump.planner(app, &args.workflow).await?;
-    let (input, inherited) = args.inherit.input(app, &planner, &args.workflow).await?;
+    let Some(workflow) = &args.workflow else {
+        return Box::pin(check_open_run(app, args)).await;
+    };
+    let (planner, open) = args.dump.planner(app, workflow).await?;
+    let (input, inherited) = args.inherit.input(app, &planner, workflow).await?;
     if let Some(inherited) = inherited {
         app.ui.info(&format!("inherits the {inherited}"));
     }
@@ -53,6 +59,60 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         Format::Json | Format::Yaml => app.ui.value(&report)?,
     }
     blocked(&report).map_or(Ok(Exit::Done), Err)
+}
+
+async fn check_open_run(app: &App, args: &Args) -> Outcome {
+    let name_one = "name a workflow; `windlass preflight --help` lists them";
+    if args.dump.path(None).is_some() {
+        return Err(Failure::usage("a dump has no open run", name_one));
+    }
+    let located = match Located::find(app, Purpose::View, None, JournalView::only_open).await {
+        Err(failure) if failure.kind == FailureClass::NotFound => {
+            return Err(Failure::usage("there is no open run to check", name_one));
+        }
+        Err(failure) if failure.kind == FailureClass::Usage => {
+            return Err(Failure::usage(
+                failure.message,
+                "choose a cluster with --context",
+            ));
+        }
+        found => found?,
+    };
+    located.refuse_ended()?;
+    let run = located.run;
+    if let Some(other) = located.elsewhere() {
+        // Its checks may use the hosts or the cloud that a stranger has named.
+        let uses = local_use_of(&other.state.workflow, &other.state.input);
+        let source = format!("Run {run:#}, of which this repeats only the checks,");
+        args.inherit
+            .local
+            .require(&app.ui, &source, &uses.lines())
+            .await?;
+    }
+    let report = located.app().runner.recheck(run).await?;
+    let verdict = format!("the preflight of run {run:#} {}", recheck::verdict(&report));
+    let blockers = &report.found.obstacles;
+    match app.ui.format {
+        Format::Table => {
+            let hints = located.app().hints(run);
+            let width = app.ui.out_width().unwrap_or(usize::MAX);
+            let remedies = recheck::remedies(blockers)
+                .into_iter()
+                .map(|it| format!("advice: {it}"));
+            let mut lines = wrap(&verdict, width, 2);
+            for line in recheck::findings(&report).into_iter().chain(remedies) {
+                lines.extend(wrap(&format!("  {}", hints.complete(&line)), width, 2));
+            }
+            app.ui.data(&(lines.join("\n") + "\n"))?;
+        }
+        Format::Json | Format::Yaml => app.ui.value(&recheck::object(&report))?,
+    }
+    located.print_origin();
+    if blockers.is_empty() {
+        return Ok(Exit::Done);
+    }
+    let next = "mend it, then run preflight again; a runner asks about what can be accepted";
+    Err(Failure::new(FailureClass::Failed, verdict, next))
 }
 
 /// The failed checks, by the names that `--accept-check` takes.

@@ -5,6 +5,7 @@ use windlass_engine::control::Action;
 use windlass_runner::JournalView;
 use windlass_runner::approval::refuse_rejection_ahead;
 use windlass_runner::report::aftermath::Stop;
+use windlass_runner::run::recorded::rejection_ends_run;
 
 use crate::app::App;
 use crate::args::target::RequestTarget;
@@ -37,10 +38,12 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         let hints = &model.hints;
         let gate = only_gate(run, model.view.open_gates(), "reject")?;
         print_gate(app, &model, gate);
-        let question = format!(
-            "Reject gate {}? This ends run {run:#} permanently. [y/N]",
-            gate.name
-        );
+        let effect = if rejection_ends_run(&gate.name) {
+            format!("This ends run {run:#} permanently.")
+        } else {
+            format!("Run {run:#} stays open.")
+        };
+        let question = format!("Reject gate {}? {effect} [y/N]", gate.name);
         if !confirms(
             app,
             &question,
@@ -52,7 +55,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         }
         gate.name.clone()
     };
-    if !steer::agrees_to(app, &[run], None, Stop::End).await? {
+    if rejection_ends_run(&gate) && !steer::agrees_to(app, &[run], None, Stop::End).await? {
         return Ok(Exit::NeedsPerson);
     }
     let done = format!("gate {gate} rejected");

@@ -520,6 +520,14 @@ fn awaiting_approval(run: &OpenRun) -> (String, Vec<String>, Exit) {
         let line = format!("run {id:#} is waiting for the runs of its clusters");
         return (line, next.into(), Exit::NeedsPerson);
     }
+    if gates.is_empty() {
+        let line = format!("run {id:#} stopped while it waited");
+        return (
+            line,
+            vec![adviser.next(Suggestion::Explain)],
+            Exit::NeedsPerson,
+        );
+    }
     let approvals = run
         .open_gates()
         .map(|gate| Suggestion::Approve { gate, digest: None });

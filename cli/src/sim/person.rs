@@ -8,6 +8,7 @@ use windlass_engine::control::{Action, Request, text_digest};
 use windlass_engine::{ActivityError, Event, Record, Update, WorkerHandle};
 use windlass_judge::{Ledger, Moment, Start, Verdict, Word};
 use windlass_runner::PreparedRun;
+use windlass_runner::run::recheck::blocked_for;
 use windlass_sim::Sim;
 use windlass_workflows::Plan;
 
@@ -22,6 +23,8 @@ const APPROVAL_DELAY: Duration = Duration::from_secs(15 * 60);
 /// A wait for health never parks its run. Each attempt takes an hour, so this is three days.
 const MOST_TIMEOUTS: u32 = 72;
 
+const LONGEST_BLOCK: Duration = Duration::from_secs(3 * 24 * 3600);
+
 pub(super) struct Person<'a> {
     sim: &'a Sim,
     ledger: Ledger,
@@ -31,6 +34,10 @@ pub(super) struct Person<'a> {
     answered: Vec<String>,
     /// The part of the calendar that the judge can't read.
     unread: Option<String>,
+    /// False if the user answers the gates.
+    pub(super) answers_gates: bool,
+    /// What the run was waiting for when the person stopped it.
+    pub(super) given_up_on: Option<String>,
 }
 
 impl<'a> Person<'a> {
@@ -57,6 +64,8 @@ impl<'a> Person<'a> {
             approved: approvals.to_vec(),
             answered: Vec::new(),
             unread,
+            answers_gates: true,
+            given_up_on: None,
         }
     }
 
@@ -82,8 +91,12 @@ impl<'a> Person<'a> {
                 Ok(_) | Err(RecvError::Lagged(_)) => continue,
                 Err(RecvError::Closed) => return,
             };
-            if waits_in_vain(&record.event) {
+            if let Some(cause) = waits_in_vain(&record) {
+                self.given_up_on = Some(cause);
                 worker.stop();
+            }
+            if !self.answers_gates {
+                continue;
             }
             let Event::GateOpened { gate, text, .. } = &record.event else {
                 continue;
@@ -138,9 +151,14 @@ impl<'a> Person<'a> {
 }
 
 /// No one repairs a simulated cluster, so a rehearsal must give up.
-fn waits_in_vain(event: &Event) -> bool {
-    matches!(event, Event::ActivityRetryScheduled { attempt, error, .. }
-        if error.code == ActivityError::TIMED_OUT && *attempt >= MOST_TIMEOUTS)
+fn waits_in_vain(record: &Record) -> Option<String> {
+    if let Event::ActivityRetryScheduled { attempt, error, .. } = &record.event
+        && error.code == ActivityError::TIMED_OUT
+        && *attempt >= MOST_TIMEOUTS
+    {
+        return Some(error.message.clone());
+    }
+    blocked_for(record, LONGEST_BLOCK)
 }
 
 /// The versions that the plan's steps name.

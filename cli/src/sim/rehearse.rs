@@ -181,11 +181,13 @@ async fn rehearse(
     let worker = session.drive(gates)?;
     let handle = worker.handle().clone();
     let shown = Box::pin(show(live, worker));
-    let outcome = if args.ask {
-        shown.await?
-    } else {
-        person.approve_during(handle, shown).await?
-    };
+    person.answers_gates = !args.ask;
+    let outcome = person.approve_during(handle, shown).await?;
+    if let Some(cause) = &person.given_up_on {
+        app.ui.notice(&format!(
+            "the rehearsal gives up after three days of waiting: {cause}"
+        ));
+    }
     Ok((outcome, notifications.try_iter().collect()))
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use windlass_activities::openshift::recheck::RecheckTurns;
 use windlass_cluster::Cluster;
 use windlass_engine::control::Request;
 use windlass_engine::journal::{JournalId, LockOwner};
@@ -237,10 +238,11 @@ impl Claimant<'_> {
 }
 
 impl ClusterClaim {
-    pub(crate) fn steps(&self, fleets: &OpenFleets) -> ClusterSteps {
+    pub(crate) fn steps(&self, fleets: &OpenFleets, turns: RecheckTurns) -> ClusterSteps {
         let positions = self.ownership.as_ref().map(Ownership::positions);
         ClusterSteps {
             cluster: self.cluster.clone(),
+            turns,
             permit: StopPermit {
                 fleets: fleets.clone(),
                 cluster: self.cluster.id().to_string(),
@@ -290,13 +292,14 @@ impl ClusterClaim {
 /// What a cluster's worker runs its steps with. The connection rests when the worker does.
 pub(crate) struct ClusterSteps {
     cluster: Arc<Cluster>,
+    turns: RecheckTurns,
     permit: StopPermit,
 }
 
 impl ClusterSteps {
     pub(crate) fn registry(&self) -> Registry {
         let stops = Registry::new().permit(self.permit.clone());
-        windlass_workflows::register(stops, &self.cluster)
+        windlass_workflows::register_with_turns(stops, &self.cluster, &self.turns)
     }
 }
 

@@ -10,6 +10,7 @@ pub(crate) mod models;
 pub(crate) mod overtaken;
 mod premises;
 mod reachable;
+mod recheck;
 pub(crate) mod rest;
 pub(crate) mod select;
 pub(crate) mod unfinished;

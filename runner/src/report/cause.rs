@@ -21,6 +21,7 @@ use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WINDOW_SIGNAL};
 use crate::report::format;
 use crate::report::wrap::two_lines;
 use crate::run::kind::RunKind;
+use crate::run::recheck::{asks_despite, is_poll};
 use crate::run::recorded::{is_about_whole_hop, is_renewed};
 
 /// A run's state at one moment.
@@ -70,11 +71,15 @@ const QUIET: Duration = Duration::from_secs(5 * 60);
 impl<'a> Situation<'a> {
     /// The open steps worth showing; omits the background deadline watch.
     pub fn steps(&self) -> Vec<&'a StepView> {
-        let (watches, steps): (Vec<_>, Vec<_>) = self
+        let (watches, mut steps): (Vec<_>, Vec<_>) = self
             .view
             .current()
             .filter(|step| is_shown(step))
             .partition(|step| is_watch(step));
+        // Beside a gate or a window's timer, the run waits for that.
+        if steps.len() > 1 {
+            steps.retain(|step| !is_poll(step));
+        }
         if steps.is_empty() { watches } else { steps }
     }
 
@@ -299,6 +304,10 @@ impl<'a> Situation<'a> {
 
     /// The stuck step, and why.
     pub fn trouble(&self) -> Option<(&'a StepView, StepTrouble)> {
+        // That gate has called a person, and names the cause.
+        if asks_despite(self.view) {
+            return None;
+        }
         let stuck = |step: &'a StepView| {
             let reported = self.progress_of(step)?.at;
             // What is older than the step may be just what the step before it has dealt with.

@@ -19,10 +19,10 @@ use crate::report::status::decided;
 use crate::report::suggestion::Suggestion;
 use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
-use crate::report::{change, gate_facts, options, overtaken, parked};
+use crate::report::{change, gate_facts, options, overtaken, parked, recheck};
 use crate::run::frozen::frozen_until;
 use crate::run::recorded::{
-    ObstacleKind, PauseCause, is_plain_cancel, split_advice, split_next_command,
+    ObstacleKind, PauseCause, is_plain_cancel, rejection_ends_run, split_advice, split_next_command,
 };
 use crate::run::state::RunState;
 use crate::run::unfinished::Unfinished;
@@ -88,6 +88,7 @@ struct Reasons {
 /// Explains a run. Order: waiting for a user, for a worker, then for time to pass.
 pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
     let mut explanation = explain_run(details, width);
+    add_recheck(details, &mut explanation);
     let state = &details.run.view.state;
     let guard = state
         .held
@@ -120,6 +121,28 @@ pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
         option.add_hints(&details.run.hints);
     }
     lead_with_alarms(details, explanation)
+}
+
+fn add_recheck(details: &RunDetails<'_>, reasons: &mut Reasons) {
+    let run = details.run;
+    let mut lines = recheck::lines(run, details.now);
+    if let Some(verdict) = lines.first_mut() {
+        verdict.insert_str(0, "the preflight ");
+    }
+    reasons
+        .evidence
+        .extend(lines.iter().map(|it| run.hints.complete(it)));
+    for remedy in recheck::remedies(run.blockers()) {
+        if !reasons.options.iter().any(|it| it.text.contains(remedy)) {
+            reasons
+                .options
+                .insert(0, RunOption::plain(format!("fix the cause: {remedy}")));
+        }
+    }
+    if recheck::is_left_to_person(run) {
+        let effect = "checks the run's next steps now; changes nothing";
+        reasons.options.push(option("windlass preflight", effect));
+    }
 }
 
 fn lead_with_alarms(details: &RunDetails<'_>, reasons: Reasons) -> Explanation {
@@ -297,6 +320,13 @@ fn headline(details: &RunDetails<'_>, width: Option<usize>) -> String {
         let until = frozen_until(freeze);
         return format!("{until}: {} (by {})", freeze.reason, freeze.by);
     }
+    if matches!(
+        details.state(),
+        RunState::Waiting | RunState::WaitingForWindow
+    ) && let Some(blocked) = recheck::headline(details.run)
+    {
+        return format!("Waiting, and {blocked}");
+    }
     if let Some(awaited) = RunSchedule::of(view).awaited(details.now) {
         return format!("Waiting for a maintenance window {awaited}.");
     }
@@ -412,7 +442,12 @@ fn at_gates(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
         ));
         evidence.push(format!("digest of that text: {}", gate.digest()));
         options.extend(options::approval(details, gate));
-        options.extend(adviser.option(Suggestion::Reject(&gate.name), "ends the run"));
+        let effect = if rejection_ends_run(&gate.name) {
+            "ends the run"
+        } else {
+            "says no; the run stays open"
+        };
+        options.extend(adviser.option(Suggestion::Reject(&gate.name), effect));
     }
     evidence.extend(details.approval_lines());
     evidence.extend(decisions(details));

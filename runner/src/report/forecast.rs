@@ -18,6 +18,7 @@ use crate::local_time;
 use crate::report::cause::{Situation, is_watch, matches_planned, released_summary};
 use crate::report::schedule::RunSchedule;
 use crate::run::calendar::changed_calendar;
+use crate::run::recheck::is_poll;
 use crate::run::recorded::is_renewed;
 use rolling::RollingPool;
 
@@ -59,6 +60,7 @@ impl Situation<'_> {
         if self
             .cause()
             .is_some_and(|cause| cause.severity == Severity::Problem)
+            || self.view.current().any(is_poll)
         {
             return TimeRemaining::Unknown;
         }

@@ -3,6 +3,7 @@
 mod filter;
 mod fleet;
 mod plan;
+mod recheck;
 mod signal;
 mod suspension;
 
@@ -20,6 +21,7 @@ use windlass_activities::condition::recorded::delays_in;
 use windlass_activities::gone::GoneNode;
 use windlass_activities::hooks::{HookOutput, is_hook_activity};
 use windlass_activities::openshift::deadline::ReadDeadlines;
+use windlass_activities::openshift::recheck::{RECHECK_SIGNAL, is_recheck};
 use windlass_activities::overtaken::wrote_nothing;
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::watch::Warning;
@@ -34,6 +36,7 @@ use windlass_workflows::{HOOK_SIGNAL, Override, WINDOW_SIGNAL, is_request};
 use crate::local_time;
 use crate::report::backups::BackupKind;
 use crate::report::change;
+use crate::run::recheck::RecheckLog;
 use crate::run::recorded::is_plain_cancel;
 
 use crate::report::cause::was_not_started;
@@ -68,6 +71,7 @@ pub struct Logbook {
     consent: PlanConsent,
     /// Those of a watch that are in force.
     warnings: Vec<Warning>,
+    rechecks: RecheckLog,
 }
 
 struct Styles {
@@ -151,6 +155,7 @@ impl Logbook {
             cluster_name: None,
             consent: PlanConsent::default(),
             warnings: Vec::new(),
+            rechecks: RecheckLog::default(),
         }
     }
 
@@ -244,6 +249,9 @@ impl Logbook {
         }
         if record.event.is_observation() {
             return self.observed(&Observation::of(&record.event)?);
+        }
+        if self.rechecks.apply(record) {
+            return self.recheck_line(record);
         }
         let about_plan = self.about_plan(record);
         if about_plan.is_some() && !matches!(record.event, Event::RunStarted { .. }) {
@@ -341,7 +349,7 @@ impl Logbook {
                 let open = self.open.get_mut(&command.0)?;
                 open.activity.clone_from(activity);
                 open.backup = BackupKind::of(activity).map(|kind| (kind, input.clone()));
-                if activity == ReadDeadlines::NAME.as_str() {
+                if activity == ReadDeadlines::NAME.as_str() || is_recheck(activity) {
                     self.suppress(*command)?;
                 }
                 let effect = effect_label(*class, approval.as_deref());
@@ -607,6 +615,10 @@ impl Logbook {
                         because(reason.as_ref())
                     ),
                 )
+            }
+            Event::SignalReceived { signal, .. } if signal == RECHECK_SIGNAL => {
+                let (_, line) = self.recheck_line(record).filter(|_| self.detailed)?;
+                (Tone::Dim, line)
             }
             Event::SignalReceived {
                 signal,

@@ -31,6 +31,7 @@ pub mod person;
 pub mod plan;
 pub mod printable;
 pub mod progress;
+pub mod recheck;
 pub mod redact;
 mod repeat;
 pub mod replica;

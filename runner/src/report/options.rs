@@ -14,6 +14,7 @@ use crate::report::run_option::{RunOption, option};
 use crate::report::schedule::RunSchedule;
 use crate::report::suggestion::Suggestion;
 use crate::report::watch::WatchStatus;
+use crate::run::recheck::is_poll;
 use crate::run::recorded::PauseCause;
 
 /// Ways to inspect and fix the cause.
@@ -63,7 +64,9 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
         let stop = Suggestion::SetTimeout(hook.command, "1s");
         options.extend(adviser.option(stop, "stops the hook now, if it hangs"));
     }
-    if RunSchedule::of(&details.run.view).awaited_step().is_some() {
+    if RunSchedule::of(&details.run.view).awaited_step().is_some()
+        && details.run.next_blocker().is_none()
+    {
         let effect = "starts now, outside of the window";
         options.extend(adviser.option(Suggestion::ResumeNow, effect));
     }
@@ -80,7 +83,7 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
                 .situation()
                 .steps()
                 .into_iter()
-                .filter(|step| !goes_well(details, step))
+                .filter(|step| !goes_well(details, step) && !is_poll(step))
                 .flat_map(|step| of_step(details, step)),
         );
     }

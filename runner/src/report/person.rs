@@ -7,6 +7,8 @@ use crate::report::forecast::Forecast;
 use crate::report::logbook::park_reason;
 use crate::report::login;
 use crate::report::parked;
+use crate::report::recheck;
+use crate::report::schedule::RunSchedule;
 use crate::report::suggestion::Suggestion;
 use crate::report::unfinished::Alarm;
 use crate::run::model::RunModel;
@@ -57,6 +59,14 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
     if let Some(need) = need {
         return Some(match (need, then) {
             (Need::Runner, Some(then)) => format!("now, to resume it; then {then}"),
+            (Need::Blocked, _) if run.obstacle.is_none() && !run.blockers().is_empty() => {
+                let before = RunSchedule::of(&run.view).needed_before(now);
+                let when = before.as_deref().filter(|_| run.awaits_window());
+                format!(
+                    "{}, to mend what the preflight has found",
+                    when.unwrap_or("now")
+                )
+            }
             (_, _) => format!("now, to {}", need.task()),
         });
     }
@@ -119,7 +129,11 @@ fn reason(run: &RunModel, now: Timestamp) -> Option<String> {
             "waiting for approval at gate {}",
             state.open_gates().next()?
         ),
-        Need::Damage | Need::Blocked => run.obstacle().map(str::to_owned).or_else(trouble)?,
+        Need::Damage | Need::Blocked => run
+            .obstacle()
+            .map(str::to_owned)
+            .or_else(trouble)
+            .or_else(|| recheck::headline(run))?,
         Need::Runner => "no runner drives it".to_owned(),
         Need::Stuck | Need::Overdue => trouble()?,
         Need::ClusterFailed => format!("{} has failed", run.failed_clusters().next()?.0.name),

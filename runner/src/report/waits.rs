@@ -9,6 +9,7 @@ use windlass_engine::{CommandId, Event, Record, Timestamp};
 use crate::report::cause::{is_shown, is_watch};
 use crate::report::key_steps::LONG;
 use crate::report::logbook::author;
+use crate::run::recheck::is_poll;
 
 /// The long waits of a history.
 #[derive(Default)]
@@ -59,7 +60,10 @@ impl Waits {
 
 /// What holds the run up, unless it is at work. Timers also run beside a gate, or an inner wait.
 fn awaited(view: &RunView) -> Option<&StepView> {
-    let open = || view.current().filter(|it| is_shown(it) && !is_watch(it));
+    let open = || {
+        view.current()
+            .filter(|it| is_shown(it) && !is_watch(it) && !is_poll(it))
+    };
     if open().any(|step| matches!(step.kind, StepKind::Activity { .. })) {
         return None;
     }

@@ -9,6 +9,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::{CommandId, Effect, Event, OpenRun, Pause, Record, Timestamp};
+use windlass_workflows::DESPITE_GATE;
 
 use crate::run::recorded::{
     Decision, DecisionKind, EndCause, is_repair, is_restore_check, replica_in,
@@ -320,7 +321,9 @@ impl RunCourse {
             Event::RunStarted { workflow, .. } => {
                 self.is_fleet = RunKind::of_workflow(workflow) == RunKind::Fleet;
             }
-            Event::GateRejected { .. } => self.was_rejected = true,
+            Event::GateRejected { gate, .. } if !gate.starts_with(DESPITE_GATE) => {
+                self.was_rejected = true;
+            }
             // A copy from another journal has lost nothing.
             Event::RunAdopted { from, .. } if replica_in(from).is_some() => self.position.era += 1,
             Event::RunPaused { by, .. } if is_restore_check(by) => self.hold = Some(mark),

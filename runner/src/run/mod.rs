@@ -8,6 +8,7 @@ pub mod model;
 pub mod nodes;
 pub mod note;
 pub mod overtaken;
+pub mod recheck;
 pub mod recorded;
 pub mod state;
 mod summary;

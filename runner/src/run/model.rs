@@ -32,6 +32,7 @@ use crate::report::watch::WatchStatus;
 use crate::run::nodes::RecordedNodes;
 use crate::run::note::Note;
 use crate::run::overtaken::Rest;
+use crate::run::recheck::RecheckLog;
 use crate::run::recorded::{ObstacleKind, Overtaking, over_clause};
 use crate::stops::Told;
 
@@ -58,6 +59,7 @@ pub struct RunModel {
     /// The latest first.
     pub interference: Vec<Interference>,
     pub alerts: Vec<AlertNote>,
+    pub rechecks: RecheckLog,
     /// The cluster's stops that bear on it, beyond its own pause or cancel.
     pub stops: Vec<Stop>,
     /// It finishes half-done work, so no freeze bears on it.
@@ -142,6 +144,7 @@ impl RunModel {
             note: None,
             interference: Vec::new(),
             alerts: Vec::new(),
+            rechecks: RecheckLog::default(),
             stops: Vec::new(),
             passes_freezes: false,
             login_end: None,
@@ -226,6 +229,7 @@ impl RunModel {
         self.follow_login(record);
         self.consent.apply(record);
         self.watch.apply(record);
+        self.rechecks.apply(record);
         Interference::collect(&mut self.interference, record);
         AlertNote::collect(&mut self.alerts, &record.event);
         FirstApproval::collect(&mut self.first_approvals, &record.event, &self.view.state);
@@ -264,7 +268,7 @@ impl RunModel {
         }
     }
 
-    fn awaits_window(&self) -> bool {
+    pub(crate) fn awaits_window(&self) -> bool {
         let mut open = self.view.state.open.values();
         open.any(|it| matches!(it, OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL))
     }

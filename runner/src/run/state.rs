@@ -4,6 +4,7 @@ use windlass_engine::view::{RunStatus, StepState};
 use windlass_engine::{OpenRun, Timestamp};
 
 use super::model::RunModel;
+use super::recheck::is_poll;
 use super::recorded::{EndCause, ObstacleKind, PauseCause};
 use super::unfinished::Unfinished;
 use crate::owner::RunStanding;
@@ -229,7 +230,8 @@ impl RunModel {
             Some(cause) => return RunState::Paused(cause),
             None => {}
         }
-        let is_working = self.view.status() == RunStatus::Running;
+        let is_working =
+            self.view.status() == RunStatus::Running && !self.view.current().any(is_poll);
         if self.view.open_gates().next().is_some() {
             return RunState::AtGate { is_working };
         }
@@ -273,7 +275,11 @@ impl RunModel {
             return Some(Need::Overtaken);
         }
         let forgotten = || ForgottenFreeze::of(self, now).map(|_| Need::Freeze);
-        state.need().or_else(forgotten)
+        let is_blocked = !self.view.state.is_suspended() && !self.blockers().is_empty();
+        state
+            .need()
+            .or(is_blocked.then_some(Need::Blocked))
+            .or_else(forgotten)
     }
 }
 

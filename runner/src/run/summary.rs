@@ -1,5 +1,6 @@
 //! The model of a run whose summary is enough for a list.
 
+use windlass_activities::openshift::recheck::RECHECK_SIGNAL;
 use windlass_engine::OpenRun;
 use windlass_engine::view::{RunStatus, RunView};
 use windlass_workflows::stops::STOPS_SIGNAL;
@@ -10,11 +11,12 @@ use super::unfinished::Unfinished;
 
 impl RunModel {
     /// A model without steps, which has the run's state and need, but does not say what it waits for.
-    /// `None` if those depend on the history: a step may be stuck or overdue, a freeze may hold the
-    /// run, its cluster may be harmed, or it is a fleet or a watch.
+    /// `None` if those depend on the history: a step may be stuck or overdue, a freeze or a recheck may
+    /// hold the run, its cluster may be harmed, or it is a fleet or a watch.
     pub(crate) fn of_summary(run: &OpenRun) -> Option<Self> {
-        let only_waits =
-            RunStatus::of(run) == RunStatus::Waiting && !run.has_unread_signal(STOPS_SIGNAL);
+        let only_waits = RunStatus::of(run) == RunStatus::Waiting
+            && !run.has_unread_signal(STOPS_SIGNAL)
+            && !run.has_unread_signal(RECHECK_SIGNAL);
         let is_enough = run.ended.is_none()
             && (run.is_suspended() || only_waits)
             && RunKind::of(run) == RunKind::Cluster

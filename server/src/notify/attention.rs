@@ -10,8 +10,9 @@ use windlass_runner::local_time;
 use windlass_runner::report::adviser::Adviser;
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::suggestion::Suggestion;
-use windlass_runner::report::{format, login};
+use windlass_runner::report::{format, login, recheck};
 use windlass_runner::run::model::RunModel;
+use windlass_runner::run::recorded::rejection_ends_run;
 use windlass_runner::stops::ForgottenFreeze;
 
 use super::notice::{Need, Notice, NotifyEvent, explain_command, is_of_open_step, needs};
@@ -52,6 +53,7 @@ impl<'a> Attention<'a> {
         };
         if watched.view.state.ended.is_none() {
             attention.add_obstacle();
+            attention.add_blockers();
             attention.add_missed_window();
             attention.add_window_end();
             attention.add_warnings();
@@ -103,15 +105,7 @@ impl<'a> Attention<'a> {
         let run = view.state.run;
         // A watch gets no further after an outage, but records a gap.
         let reached = view.steps.len() + self.watched.watch.gaps.len();
-        let mut key = format!("{run}/blocked/{}/{reached}", view.resumes.len());
-        let next = self.schedule.next_placement(self.now);
-        let left = next.map(|next| next.begin_at.since(self.now));
-        if let Some(due) = REMINDERS
-            .iter()
-            .rfind(|it| left.is_some_and(|left| left <= **it))
-        {
-            key = format!("{key}/{}", due.as_secs());
-        }
+        let key = self.with_reminder(format!("{run}/blocked/{}/{reached}", view.resumes.len()));
         // After an outage, steps follow each other before its end is known.
         let moved_at = view.steps.last().map(|step| step.started_at);
         let moved_at = moved_at.max(self.watched.watch.gaps.last().map(|gap| gap.to));
@@ -132,6 +126,42 @@ impl<'a> Attention<'a> {
             }
             Some(_) | None => self.lasting.push(key),
         }
+    }
+
+    /// Another key each time that a reminder is due.
+    fn with_reminder(&self, key: String) -> String {
+        let next = self.schedule.next_placement(self.now);
+        let left = next.map(|next| next.begin_at.since(self.now));
+        match REMINDERS
+            .iter()
+            .rfind(|it| left.is_some_and(|left| left <= **it))
+        {
+            Some(due) => format!("{key}/{}", due.as_secs()),
+            None => key,
+        }
+    }
+
+    /// What a person can accept has a gate and its message, unless the run is at another gate.
+    fn add_blockers(&mut self) {
+        let watched = self.watched;
+        let (Some(report), Some(headline)) = (watched.last_recheck(), recheck::headline(watched))
+        else {
+            return;
+        };
+        let state = &watched.view.state;
+        let first = format!("{}/recheck/{}", state.run, watched.rechecks.news_seq);
+        let key = self.with_reminder(first.clone());
+        self.lasting.extend([first, key.clone()]);
+        let is_firm = watched.blockers().iter().any(|it| it.is_firm);
+        if state.is_suspended() || !(is_firm || state.open_gates().any(rejection_ends_run)) {
+            return;
+        }
+        let mut parts = vec![headline];
+        let before = self.schedule.needed_before(self.now);
+        parts.extend(before.map(|before| format!("mend it {before}")));
+        parts.push(format!("rechecked at {}", local_time::moment(report.at)));
+        parts.extend(recheck::not_checked(report));
+        self.add(key, NotifyEvent::Blocked, &parts.join("; "));
     }
 
     fn add_warnings(&mut self) {

@@ -26,7 +26,7 @@ pub enum NotifyEvent {
     Gate,
     Parked,
     Stuck,
-    /// The worker can't drive the run: its cluster is unreachable, or taken.
+    /// The run's cluster is unreachable or taken, or a recheck blocks a step.
     Blocked,
     /// etcd does not answer, or is full.
     JournalAway,

@@ -48,6 +48,7 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Markup {
             } @else if let Some(obstacle) = run.obstacle() {
                 p.obstacle { (text::line(obstacle, EVIDENCE_WIDTH)) }
             }
+            (widgets::last_recheck(run, EVIDENCE_LINES))
             @for gate in view.open_gates().filter(|_| !is_held) {
                 @if gate.text.len() <= LONGEST_GATE_TEXT {
                     (forms.gate(gate))

@@ -12,7 +12,7 @@ use windlass_runner::report::aftermath::Stop;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::run_option::{OptionPurpose, RunOption};
 use windlass_runner::report::suggestion::Suggestion;
-use windlass_runner::run::recorded::PauseCause;
+use windlass_runner::run::recorded::{PauseCause, rejection_ends_run};
 use windlass_runner::{Failure, is_watch, local_time};
 use windlass_workflows::fleet::ClusterAction;
 
@@ -180,7 +180,7 @@ impl RunForms<'_> {
                 (self.tally(subject.as_ref()))
                 (denial(&approval))
                 @if self.rights.require(Role::Approver).is_ok() {
-                    (answer(self, typed, approval.is_ok()))
+                    (answer(self, &gate.name, typed, approval.is_ok()))
                 }
                 @if !self.rights.rule.applies() {
                     code.command { (text::verbatim(&hints.complete(&command))) }
@@ -422,7 +422,7 @@ fn operator_denial(allowed: &Result<(), Failure>) -> Markup {
     }
 }
 
-fn answer(forms: &RunForms<'_>, typed: Option<&str>, may_approve: bool) -> Markup {
+fn answer(forms: &RunForms<'_>, gate: &str, typed: Option<&str>, may_approve: bool) -> Markup {
     let run = forms.id();
     html! {
         div.answer {
@@ -431,11 +431,15 @@ fn answer(forms: &RunForms<'_>, typed: Option<&str>, may_approve: bool) -> Marku
             details.control.danger {
                 summary { "Reject" }
                 div.panel {
-                    p {
-                        "At most gates, rejecting ends the run. "
-                        "For “not tonight”, leave the gate open."
+                    @if rejection_ends_run(gate) {
+                        p {
+                            "At most gates, rejecting ends the run. "
+                            "For “not tonight”, leave the gate open."
+                        }
+                        (changes::aftermath(forms.rights.tracker, forms.run, Stop::End))
+                    } @else {
+                        p { "Rejecting this gate does not end the run." }
                     }
-                    (changes::aftermath(forms.rights.tracker, forms.run, Stop::End))
                     button.danger formaction={ "/runs/" (run) "/reject" } { "Confirm rejection" }
                 }
             }

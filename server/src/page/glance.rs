@@ -23,11 +23,17 @@ impl StateLabel {
 
     pub(super) fn of_model(run: &RunModel, now: Timestamp) -> Self {
         let state = run.state_at(now);
-        let is_unfinished = run.need_at(now) == Some(Need::Unfinished);
+        let need = run.need_at(now);
+        let is_unfinished = need == Some(Need::Unfinished);
+        let is_blocked = need == Some(Need::Blocked) && !run.blockers().is_empty();
         Self {
             state,
             is_unfinished,
-            colour: if is_unfinished { "red" } else { colour(state) },
+            colour: if is_unfinished || is_blocked {
+                "red"
+            } else {
+                colour(state)
+            },
         }
     }
 

@@ -63,7 +63,9 @@ pub(super) fn section(run: &TrackedRun, progress: &ClusterProgress) -> Markup {
                 }
                 @if let Some(ends) = forecast.ends().filter(|_| has_times) {
                     p.more {
-                        @if situation.trouble().is_some() {
+                        @if !run.watched.blockers().is_empty() {
+                            "These times hold only if the preflight passes by then. "
+                        } @else if situation.trouble().is_some() {
                             "These times hold only if the run gets going now. "
                         } @else {
                             "If it goes on as planned from now, the run ends at " (moment(ends)) ". "

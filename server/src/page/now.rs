@@ -87,7 +87,10 @@ fn situation(
     let state = details.state();
     let window = Forecast::of(details.situation()).window();
     // The countdowns have the rest.
-    let headline = if state == RunState::WaitingForWindow && window.is_some() {
+    let headline = if state == RunState::WaitingForWindow
+        && window.is_some()
+        && run.watched.blockers().is_empty()
+    {
         "Waiting for a maintenance window."
     } else {
         &explanation.why
@@ -107,6 +110,7 @@ fn situation(
         }
         @if run.state().ended.is_none() {
             (evidence(run, details, explanation, cluster))
+            (widgets::last_recheck(run, LISTED))
             @if !run.state().is_overtaken() {
                 @for gate in details.run.view.open_gates() { (forms.gate(gate)) }
             }

@@ -13,7 +13,7 @@ use windlass_runner::report::list::subject;
 use windlass_runner::report::person;
 use windlass_runner::report::progress::{self, ClusterProgress};
 use windlass_runner::report::run_option::RunOption;
-use windlass_runner::report::{format, rollout};
+use windlass_runner::report::{format, recheck, rollout};
 use windlass_runner::run::frozen::frozen_until;
 use windlass_runner::run::state::RunState;
 use windlass_runner::{Failure, labels};
@@ -118,6 +118,23 @@ pub(super) fn next_needed(run: &TrackedRun) -> Markup {
     }
 }
 
+/// The last recheck, with at most `limit` of its findings.
+pub(super) fn last_recheck(run: &TrackedRun, limit: usize) -> Markup {
+    let lines = recheck::lines(&run.watched, run.now());
+    let is_calm = run.watched.blockers().is_empty();
+    html! {
+        @if let Some((verdict, findings)) = lines.split_first() {
+            p.muted[is_calm].obstacle[!is_calm] { "The preflight " (text::shown(verdict)) "." }
+            @if !findings.is_empty() {
+                ul.evidence {
+                    @for line in findings.iter().take(limit) { li { (text::line(line, 2 * LINE_WIDTH)) } }
+                    @if findings.len() > limit { li { "and " (findings.len() - limit) " more" } }
+                }
+            }
+        }
+    }
+}
+
 /// Progress against the plan, and the window; nothing for a run with neither.
 pub(super) fn outlook(run: &TrackedRun, time: &ClusterTime) -> Markup {
     let forecast = Forecast::of(run.watched.at(time.now));
@@ -133,6 +150,9 @@ fn work_left(run: &TrackedRun, forecast: &Forecast<'_>) -> Markup {
     let (done, all) = forecast.work();
     let mut facts = Vec::from_iter(ClusterProgress::of(&run.watched, run.now()).brief());
     match run.watched.at(run.now()).time_remaining() {
+        TimeRemaining::Ends(_) if !run.watched.blockers().is_empty() => {
+            facts.push("blocked by the preflight".to_owned());
+        }
         TimeRemaining::Ends(at) => {
             let left = rough(Duration::from_secs(all - done));
             facts.extend([format!("about {left} of work left"), ends_about(at)]);

@@ -29,9 +29,9 @@ struct InAdvance<'a> {
     at: DateTime<Utc>,
 }
 
-/// Either answer to these gates lets the run go on.
+/// Either answer to these gates lets the run go on, and they can close without one.
 pub(crate) fn only_informs(gate: &str) -> bool {
-    gate.starts_with("deadline-") || gate.starts_with("overrun-")
+    gate.starts_with("deadline-") || gate.starts_with("despite-") || gate.starts_with("overrun-")
 }
 
 impl<'a> Gates<'a> {

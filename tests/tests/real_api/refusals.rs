@@ -1,13 +1,20 @@
 //! What the real server refuses, and how windlass reports it.
 
 use anyhow::{Context as _, Result};
+use chrono::TimeDelta;
 use http::Method;
 use serde_json::{Value, json};
+use windlass_activities::openshift::recheck::RECHECK_SIGNAL;
+use windlass_activities::ovn_central::OvnNamespace;
+use windlass_engine::{Event, OpenRun};
 use windlass_sim::ClusterShape;
+use windlass_workflows::{WINDOW_SIGNAL, roles};
 
 use crate::audit::AuditEvent;
 use crate::fixture::{RealCluster, small_cluster};
 use crate::olm;
+
+const BUDGET: &str = "/apis/policy/v1/namespaces/shop-0/poddisruptionbudgets/never";
 
 #[tokio::test]
 async fn a_budget_that_holds_an_eviction_is_named() -> Result<()> {
@@ -18,26 +25,22 @@ async fn a_budget_that_holds_an_eviction_is_named() -> Result<()> {
     };
     // The role alone deletes nothing.
     let rbac = "cluster-update --delete-blocking-pods shop-0";
-    let Some(cluster) = RealCluster::start(shape, rbac).await? else {
+    let Some(mut cluster) = RealCluster::start(shape, rbac).await? else {
         return Ok(());
     };
-    let budget = json!({
-        "apiVersion": "policy/v1",
-        "kind": "PodDisruptionBudget",
-        "metadata": {"namespace": "shop-0", "name": "never"},
-        "spec": {"maxUnavailable": 0, "selector": {"matchLabels": {"app": "cart"}}},
-    });
-    cluster.admin.create(&budget).await?;
-    let path = "/apis/policy/v1/namespaces/shop-0/poddisruptionbudgets/never";
-    let is_counted = async || Ok(cluster.admin.get(path).await?["status"]["expectedPods"] == 4);
-    cluster.until("the PDB's status", is_counted).await?;
+    assert_main_role_is_that_of_0_5()?;
+    cluster.date_answers_in_simulated_time().await?;
+    a_new_budget_is_asked_about_until_it_is_mended(&cluster).await?;
+
+    create_budget(&cluster).await?;
     let checked = cluster
-        .windlass("preflight cluster-update --to 4.16.25")
+        .windlass("preflight cluster-update --to 4.16.25 --no-inherit")
         .await?;
     let is_blocked = checked.code == Some(1) && checked.stdout.contains("shop-0/never");
     assert!(is_blocked, "{checked:?}");
 
-    let start = "start cluster-update --to 4.16.25 --yes --accept-check budgets --reason test";
+    let start = "start cluster-update --to 4.16.25 --no-inherit --yes --accept-check budgets \
+                 --reason test";
     let worker = cluster.worker(start);
     let evictions = |code| {
         cluster.audited(|event| {
@@ -58,12 +61,95 @@ async fn a_budget_that_holds_an_eviction_is_named() -> Result<()> {
 
     cluster
         .admin
-        .send(Method::DELETE, path, &Value::Null)
+        .send(Method::DELETE, BUDGET, &Value::Null)
         .await?;
     let is_granted = async || Ok(!evictions(201).is_empty());
     cluster.until("an eviction", is_granted).await?;
     drop(worker);
     cluster.finish().await
+}
+
+async fn create_budget(cluster: &RealCluster) -> Result<()> {
+    let budget = json!({
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": {"namespace": "shop-0", "name": "never"},
+        "spec": {"maxUnavailable": 0, "selector": {"matchLabels": {"app": "cart"}}},
+    });
+    cluster.admin.create(&budget).await?;
+    let is_counted = async || Ok(cluster.admin.get(BUDGET).await?["status"]["expectedPods"] == 4);
+    cluster.until("the PDB's status", is_counted).await
+}
+
+/// The line is from that release's snapshot of the roles. No update of snapshots changes it here.
+fn assert_main_role_is_that_of_0_5() -> Result<()> {
+    let roles = roles::of("cluster-update", &OvnNamespace::default(), None).expect("it has roles");
+    let (_, main) = roles.into_iter().next().context("the main one is first")?;
+    let hash = blake3::hash(format!("{main:?}").as_bytes()).to_string();
+    assert_eq!(
+        format!("{} permissions, {hash:.16}", main.len()),
+        "74 permissions, 87f857646134b604"
+    );
+    Ok(())
+}
+
+async fn a_new_budget_is_asked_about_until_it_is_mended(cluster: &RealCluster) -> Result<()> {
+    let now = || cluster.sim.clock().now();
+    let day = |days| (now() + TimeDelta::days(days)).format("%F %R").to_string();
+    let calendar = json!({"zone": "UTC", "once": [{"from": day(2), "until": day(3)}]});
+    let file = cluster.path("calendar.yaml");
+    std::fs::write(&file, calendar.to_string())?;
+    let worker = cluster.worker(&format!(
+        "start cluster-update --to 4.16.25 --yes --windows {}",
+        file.display()
+    ));
+    let waits = async || {
+        Ok(cluster.records()?.iter().any(|it| {
+            matches!(&it.event, Event::SignalAwaited { signal, .. } if signal == WINDOW_SIGNAL)
+        }))
+    };
+    cluster.as_soon_as("the wait for the window", waits).await?;
+    drop(worker);
+
+    create_budget(cluster).await?;
+    let history = cluster.records()?;
+    let checked = cluster.windlass("preflight").await?;
+    let is_blocked = checked.code == Some(1) && checked.stdout.contains("shop-0/never");
+    assert!(is_blocked, "{checked:?}");
+    assert_eq!(cluster.records()?.len(), history.len());
+
+    // A new runner rechecks at once, unless the first one has just done so.
+    let last = history.iter().rfind(
+        |it| matches!(&it.event, Event::SignalReceived { signal, .. } if signal == RECHECK_SIGNAL),
+    );
+    let due = last.map(|it| it.at.to_datetime() + TimeDelta::minutes(10));
+    cluster
+        .until("the recheck to age", async || Ok(due < Some(now())))
+        .await?;
+    let mut worker = cluster.worker("resume --yes");
+    let asks = || -> Result<bool> {
+        let run = OpenRun::fold(&cluster.records()?).context("there is a run")?;
+        Ok(run.open_gates().any(|gate| gate == "despite-1"))
+    };
+    cluster.until("the question", async || asks()).await?;
+    let status = cluster.stdout_of("status").await?;
+    assert!(
+        status.contains("shop-0/never") && status.contains("rechecked"),
+        "{status}"
+    );
+
+    cluster
+        .admin
+        .send(Method::DELETE, BUDGET, &Value::Null)
+        .await?;
+    cluster
+        .until("the question to close", async || Ok(!asks()?))
+        .await?;
+    assert!(!worker.has_ended(), "{}", worker.log());
+    cluster.stdout_of("cancel --reason enough").await?;
+    cluster
+        .until("the cancel", async || Ok(worker.has_ended()))
+        .await
 }
 
 fn deletions(cluster: &RealCluster) -> Vec<AuditEvent> {

@@ -118,7 +118,10 @@ fn start_waiting(served: &Served, cluster: usize) -> RunId {
         &["cluster-update", "--to=latest", "--yes", &window],
     );
     served.await_history("the wait for the window", run, |records| {
-        matches!(records.last()?.event, Event::SignalAwaited { .. }).then_some(())
+        let mut events = records.iter().map(|record| &record.event);
+        events
+            .any(|it| matches!(it, Event::SignalAwaited { .. }))
+            .then_some(())
     });
     run
 }

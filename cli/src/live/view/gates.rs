@@ -6,6 +6,7 @@ use windlass_runner::report::gate_facts;
 use windlass_runner::report::printable::quoted;
 use windlass_runner::report::wrap::wrap;
 use windlass_runner::run::model::RunModel;
+use windlass_runner::run::recorded::rejection_ends_run;
 use windlass_runner::{Failure, local_time, user_request};
 
 use super::{LiveView, Rejection};
@@ -14,9 +15,6 @@ use crate::live::prompt::GateReply;
 
 /// Maximum width of permanent output.
 const WIDEST: usize = 100;
-
-const QUESTION: &str = "Approve? [y]es, [n]o (ends the run), [l]ater (exit; resume asks again). \
-     Add a reason if you like: \"y graphs look fine\"";
 
 /// Shown after an invalid answer.
 const UNCLEAR: &str = "please answer y, n or l";
@@ -30,8 +28,17 @@ impl LiveView<'_> {
             if self.boards.get(run).is_some_and(is_open) {
                 return;
             }
+            let is_answered = self.boards.get(run).is_none_or(|board| {
+                let mut gates = board.view.gates.iter();
+                gates.any(|it| it.name == shown.name && it.decision.is_some())
+            });
+            let has_closed = !is_answered && !rejection_ends_run(&shown.name);
             self.withdraw();
-            self.ui.page("\nanswered elsewhere");
+            self.ui.page(if has_closed {
+                "\nthe question has closed by itself"
+            } else {
+                "\nanswered elsewhere"
+            });
         }
         if !self.ui.asks {
             return;
@@ -75,11 +82,19 @@ impl LiveView<'_> {
     }
 
     fn prompt(&mut self) {
-        let Some((run, _)) = self.prompt.question() else {
+        let Some((run, gate)) = self.prompt.question() else {
             return;
         };
         if self.rejecting.is_none() {
-            self.info_wrapped(QUESTION);
+            let effect = if rejection_ends_run(&gate.name) {
+                "ends the run"
+            } else {
+                "the run stays open"
+            };
+            self.info_wrapped(&format!(
+                "Approve? [y]es, [n]o ({effect}), [l]ater (exit; resume asks again). Add a reason \
+                 if you like: \"y graphs look fine\""
+            ));
         } else {
             let hints = self.boards.get(run).map(|board| board.hints.clone());
             self.info_wrapped(&hints.unwrap_or_default().complete(&format!(
@@ -143,6 +158,9 @@ impl LiveView<'_> {
             (GateReply::Later, _) => {
                 self.withdraw();
                 return Ok(true);
+            }
+            (GateReply::Reject(reason), None) if !rejection_ends_run(&gate) => {
+                (Action::Reject { gate }, reason)
             }
             (GateReply::Reject(reason), None) => {
                 self.rejecting = Some(Rejection(reason));

@@ -21,7 +21,13 @@ use super::story::Verb;
 const WHY: [&str; 2] = ["--reason", "CHG-2"];
 
 /// A rejection of these gates ends nothing.
-const NOTICES: [&str; 4] = ["overrun-", "deadline-", "reboot-again", "unpause-"];
+const NOTICES: [&str; 5] = [
+    "overrun-",
+    "deadline-",
+    "despite-",
+    "reboot-again",
+    "unpause-",
+];
 
 pub(super) fn is_notice(gate: &str) -> bool {
     NOTICES.iter().any(|it| gate.starts_with(it))

@@ -68,7 +68,7 @@ impl Supervisor {
         options.barrier.clone_from(&claim.replication.barrier);
         // A worker with a single cluster has little to save, and a rehearsal would lose time.
         let hibernates = claim.ownership.is_some() && (self.is_server() || self.drives_fleet());
-        let steps = claim.steps(&self.fleets);
+        let steps = claim.steps(&self.fleets, runner.recheck_turns.clone());
         let runtime = self.setup.clusters.clone();
         let worker = self.spawn_worker(unit, |mut journal| {
             if claim.ownership.is_some() {

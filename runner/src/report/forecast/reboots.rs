@@ -128,6 +128,11 @@ impl Forecast<'_> {
         if self.ends().is_some_and(|end| end <= window.ends) {
             work.push("and the run ends".to_owned());
         }
+        if run.next_blocker().is_some() {
+            work = vec!["blocked".to_owned()];
+        } else if !run.blockers().is_empty() {
+            work.push("as far as the preflight allows".to_owned());
+        }
         let now = self.run.now;
         let ends = when(window.ends, now);
         let span = if window.begins > now {

@@ -1,5 +1,6 @@
 //! Chooses the lines of a logbook: those of one kind, or of one step.
 
+use windlass_activities::openshift::recheck::RECHECK_SIGNAL;
 use windlass_engine::{CommandId, Event};
 
 use super::Tone;
@@ -32,7 +33,11 @@ impl LogFilter {
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others have no author")]
 pub fn author(event: &Event) -> Option<&str> {
     match event {
-        Event::SignalReceived { .. } if event.is_observation() => None,
+        Event::SignalReceived { signal, .. }
+            if event.is_observation() || signal == RECHECK_SIGNAL =>
+        {
+            None
+        }
         Event::RunStarted { by, .. }
         | Event::RunAdopted { by, .. }
         | Event::SignalReceived { by, .. }

@@ -1,11 +1,12 @@
 //! What `status` begins with: how far the cluster is, what comes next, and who is needed.
 
 use super::aligned;
-use crate::report::cause::rough;
+use crate::report::cause::{abridged, rough};
 use crate::report::forecast::{Forecast, TimeRemaining, ends_about};
 use crate::report::format::PushLine as _;
 use crate::report::person;
 use crate::report::progress::{self, ClusterProgress};
+use crate::report::recheck;
 use crate::report::run_details::RunDetails;
 use crate::report::wrap::wrap;
 use crate::{labels, local_time};
@@ -47,6 +48,11 @@ impl RunDetails<'_> {
             rows.extend(self.next_window(progress));
             rows.extend(self.end().map(|end| ("forecast", end)));
         }
+        let mut rechecked = abridged(recheck::lines(self.run, self.now));
+        if recheck::is_left_to_person(self.run) {
+            rechecked.push("no runner repeats it; `windlass preflight` does".to_owned());
+        }
+        rows.push(("preflight", self.run.hints.complete(&rechecked.join("\n"))));
         if let Some(when) = person::next_needed(self.run, self.now) {
             rows.push(("needs you", self.run.hints.complete(&when)));
         }
@@ -60,7 +66,7 @@ impl RunDetails<'_> {
             return None;
         }
         let (window, mut text) = Forecast::of(self.situation()).next_window(self.run, progress)?;
-        if self.state().stands_still() {
+        if self.state().stands_still() && self.run.blockers().is_empty() {
             text.push_str(", if it goes on in time");
         }
         let is_open = window.begins <= self.now;
@@ -75,6 +81,9 @@ impl RunDetails<'_> {
     }
 
     fn end(&self) -> Option<String> {
+        if !self.run.blockers().is_empty() {
+            return None;
+        }
         Some(match self.situation().time_remaining() {
             // Time without a worker does not count as delay.
             TimeRemaining::Overdue(_) if !self.run.is_driven => return None,

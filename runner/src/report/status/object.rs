@@ -16,7 +16,7 @@ use crate::report::person::gates_to_come;
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
 use crate::report::watch::WatchStatus;
-use crate::report::{format, logbook, overtaken, repeat, replica};
+use crate::report::{format, logbook, overtaken, recheck, repeat, replica};
 use crate::run::recorded::fleet_of;
 use crate::stops;
 
@@ -44,6 +44,8 @@ pub struct Object {
     stops: Vec<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     overtaken: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    recheck: Option<Value>,
     waiting_on: Vec<Value>,
     gates: Vec<Value>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -132,6 +134,7 @@ impl RunDetails<'_> {
             elsewhere: (self.elsewhere).map(|it| json!({"host": it.host, "driver": it.driver})),
             stops: self.run.stops_at(self.now).map(stops::object).collect(),
             overtaken: overtaken::object(self.run),
+            recheck: self.run.last_recheck().map(recheck::object),
             waiting_on: view.current().map(|step| self.wait_object(step)).collect(),
             gates: view
                 .gates

@@ -5,6 +5,7 @@
 
 use windlass_engine::control::{WITHDRAWAL_SIGNAL, WithdrawnApproval};
 use windlass_engine::{Event, Json};
+use windlass_workflows::DESPITE_GATE;
 use windlass_workflows::calendar::{CALENDAR_SIGNAL, CalendarChange};
 use windlass_workflows::fleet::{
     CALENDARS_SIGNAL, CLUSTER_SIGNAL, ClusterAction, ClusterOverride, FleetCalendars,
@@ -25,7 +26,17 @@ const PASSED_ON: [&str; 3] = [
 ];
 
 /// How the gates begin after which a cluster's run goes on, whatever the answer.
-const OPTIONAL_GATES: [&str; 4] = ["deadline-", "overrun-", "reboot-again", "unpause-"];
+const OPTIONAL_GATES: [&str; 5] = [
+    "deadline-",
+    DESPITE_GATE,
+    "overrun-",
+    "reboot-again",
+    "unpause-",
+];
+
+pub fn rejection_ends_run(gate: &str) -> bool {
+    !OPTIONAL_GATES.iter().any(|start| gate.starts_with(start)) && !is_change_gate(gate)
+}
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Decision {
@@ -81,10 +92,9 @@ impl Decision {
                 cancel
             }
             Event::GateRejected { gate, by, reason } => {
-                let is_optional = OPTIONAL_GATES.iter().any(|start| gate.starts_with(start));
                 let kind = DecisionKind::Reject {
                     gate: gate.clone(),
-                    ends_run: !is_optional && !is_change_gate(gate),
+                    ends_run: rejection_ends_run(gate),
                 };
                 Self::new(kind, by, reason.clone())
             }
@@ -262,6 +272,7 @@ mod tests {
             ("release-pool-worker", true),
             ("wave-2", true),
             ("deadline-1", false),
+            ("despite-1", false),
             ("changed-east-1a2b3c4d", false),
         ] {
             let event = json!({"GateRejected": {"gate": gate, "by": "a", "reason": FILE_CHANGED}});

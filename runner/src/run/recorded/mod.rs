@@ -19,6 +19,7 @@ pub use author::fleet_of;
 pub(crate) use author::{
     is_same_person, is_unverified, is_windlass, requester, starter_name, unverified,
 };
+pub use decision::rejection_ends_run;
 pub(crate) use decision::{Decision, DecisionKind, Origin, obeying, persons_reason};
 pub use end::{EndCause, is_imposed_end};
 pub(crate) use end::{

@@ -53,6 +53,7 @@ impl HostPolicy {
         let Self { name, why, .. } = self;
         Obstacle {
             step: step.to_owned(),
+            is_of_partial_read: false,
             key: self.key(),
             text: format!(
                 "host network policy {name} is in the way of br-ex: {why}; if you approve, the run \

@@ -99,6 +99,7 @@ impl UpdateChecks {
         if error.kind == FailureKind::Permanent {
             found.obstacles.push(Obstacle {
                 step: hop.name.clone(),
+                is_of_partial_read: false,
                 key: FindingKey::new(
                     "risks",
                     format!("release {}", hop.release.title()),
@@ -144,7 +145,11 @@ impl RecheckSubject for UpdateChecks {
 
     fn watched_step(&self) -> Option<NextStep> {
         let (_, next) = self.named_steps().into_iter().next()?;
-        self.has_paused_pools.then_some(next)
+        Some(next)
+    }
+
+    fn watches_by_day(&self) -> bool {
+        self.has_paused_pools
     }
 
     fn permissions() -> Vec<Permission> {

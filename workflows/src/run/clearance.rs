@@ -296,7 +296,10 @@ impl<'a> Clearance<'a> {
         let mut was_slow = false;
         loop {
             let began = run.now();
+            let waits = run.state().rechecks.waits;
             self.check(again).await?;
+            // Checks that have waited for a finding don't always take this long.
+            was_slow &= run.state().rechecks.waits == waits;
             if self.disruption.needs_window && opening.is_rescheduled(run) {
                 opening = self.await_window().await?;
             } else if let Some(latest) = opening.latest_start()

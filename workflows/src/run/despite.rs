@@ -4,22 +4,26 @@
 use std::collections::BTreeMap;
 use std::future::{pending, poll_fn};
 use std::task::Poll;
+use std::time::Duration;
 
-use windlass_activities::check::AcceptedFindings;
+use windlass_activities::check::{AcceptedFindings, FindingKey};
 use windlass_activities::openshift::recheck::{Obstacle, questions};
-use windlass_engine::{Approval, Gate, WorkflowError, WorkflowResult};
+use windlass_engine::{Approval, Gate, Timestamp, WorkflowError, WorkflowResult};
 
 use super::{Boxed, NEWS, Run};
 
 /// How the gate's name begins. Each question has a number of its own.
 pub const DESPITE_GATE: &str = "despite-";
 
+/// A person who has rejected a finding gets another chance to accept it.
+const ASKS_AGAIN_AFTER: Duration = Duration::from_secs(24 * 3600);
+
 #[derive(Default)]
 pub(super) struct DespiteState {
     number: u32,
     open: Option<OpenQuestion>,
-    /// What a person would rather wait for.
-    rejected: AcceptedFindings,
+    /// What a person would rather wait for, and when they said so.
+    rejected: BTreeMap<FindingKey, Timestamp>,
     /// By gate.
     approved: BTreeMap<String, AcceptedFindings>,
 }
@@ -36,10 +40,13 @@ impl Run {
     }
 
     fn open_questions(&self) -> Vec<Obstacle> {
+        let now = self.now();
         let state = self.state();
         let mut open = questions(&state.rechecks.obstacles);
         open.retain(|it| {
-            !state.accepted.contains(&it.key) && !state.despite.rejected.contains(&it.key)
+            let rejected = state.despite.rejected.get(&it.key);
+            !state.accepted.contains(&it.key)
+                && rejected.is_none_or(|at| now.since(*at) >= ASKS_AGAIN_AFTER)
         });
         open.into_iter().cloned().collect()
     }
@@ -55,7 +62,7 @@ impl Run {
         let before = before.filter(|open| asked.iter().all(|it| open.shown.contains(&it.key)));
         let question = before.unwrap_or_else(|| self.new_question(&asked));
         self.state().despite.open = Some(question);
-        let (OpenQuestion { name, shown, .. }, answer) = poll_fn(|cx| {
+        let (OpenQuestion { name, .. }, answer) = poll_fn(|cx| {
             let Some(mut question) = self.state().despite.open.take() else {
                 return Poll::Pending;
             };
@@ -66,12 +73,18 @@ impl Run {
             Poll::Pending
         })
         .await;
+        // What was shown and has healed since is not answered.
+        let answered: AcceptedFindings = asked.into_iter().map(|it| it.key).collect();
+        let now = self.now();
         match answer {
             Ok(_) => {
-                self.accept_findings(shown.clone());
-                self.state().despite.approved.insert(name, shown);
+                self.accept_findings(answered.clone());
+                self.state().despite.approved.insert(name, answered);
             }
-            Err(WorkflowError::Rejected { .. }) => self.state().despite.rejected.extend(shown),
+            Err(WorkflowError::Rejected { .. }) => {
+                let rejected = answered.into_iter().map(|key| (key, now));
+                self.state().despite.rejected.extend(rejected);
+            }
             Err(ending) => return Err(ending),
         }
         Ok(())
@@ -88,8 +101,8 @@ impl Run {
         let lines: String = asked.iter().flat_map(|it| ["\n- ", &it.text]).collect();
         let text = format!(
             "Go on despite these findings of the preflight?{lines}\nApproving accepts them for the \
-             rest of this run. Rejecting keeps the run waiting until they are mended. The question \
-             then closes by itself.\n{NEWS}"
+             rest of this run. Rejecting keeps the run waiting, and it asks again in a day. The \
+             question closes by itself once they are mended.\n{NEWS}"
         );
         OpenQuestion {
             gate: Box::pin(self.gate(Gate::new(&name, text))),

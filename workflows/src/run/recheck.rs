@@ -24,6 +24,8 @@ pub(super) struct RecheckState {
     pub(super) obstacles: Vec<Obstacle>,
     /// When that was, if it was for the same steps.
     checked_at: Option<Timestamp>,
+    /// How often a finding has held up a step.
+    pub(super) waits: u32,
     /// Whether a wait has the watch. A gate can open inside another wait.
     is_watching: bool,
 }
@@ -149,7 +151,7 @@ impl Run {
         self.recheck_by_day(subject);
         let step = subject.steps().into_iter().next().unwrap_or_default();
         let read = self.step(self.recheck_of(subject, RecheckTiming::Now));
-        let report = read.or_ask(format!("preflight-before-{step}")).await?;
+        let report = read.or_ask(retry_gate(&step)).await?;
         let outcome = if !self.note_report(report) {
             Ok(Rechecked::Skipped)
         } else if self.has_obstacle(&step) {
@@ -170,9 +172,16 @@ impl Run {
         step: &str,
     ) -> WorkflowResult<Rechecked> {
         let since = self.now();
+        let mut asked = 0;
+        self.state().rechecks.waits += 1;
         while self.has_obstacle(step) {
-            if !self.await_change(subject, since).await? {
-                return Ok(Rechecked::Skipped);
+            match self.await_change(subject, since).await {
+                Ok(true) => {}
+                Ok(false) => return Ok(Rechecked::Skipped),
+                Err(failure) => {
+                    self.ask_to_retry(&retry_gate(step), &mut asked, failure)
+                        .await?
+                }
             }
         }
         Ok(Rechecked::AfterWaiting)
@@ -196,11 +205,7 @@ impl Run {
             }
             Either::Second(report) => report,
         };
-        match report {
-            // What was known stays, and the history has the failure.
-            Err(WorkflowError::Activity { .. }) => Ok(true),
-            report => Ok(self.note_report(report?)),
-        }
+        Ok(self.note_report(report?))
     }
 
     /// Repeats the checks beside a long wait. It asks about findings only in the wait for a window,
@@ -238,8 +243,11 @@ impl Run {
             let asked_at = self.now();
             while window_opens.is_some() && self.has_questions() {
                 self.stop_keeping(RECHECK_SIGNAL);
-                if let Err(ending) = self.await_change(subject, asked_at).await {
-                    return ending;
+                match self.await_change(subject, asked_at).await {
+                    Ok(_) => {}
+                    // The history has the failure, and the recheck in the window will ask about it.
+                    Err(WorkflowError::Activity { .. }) => self.state().rechecks.obstacles.clear(),
+                    Err(ending) => return ending,
                 }
             }
             if !self.has_questions() {
@@ -294,6 +302,10 @@ impl Run {
             .iter()
             .any(|it| it.step == step)
     }
+}
+
+fn retry_gate(step: &str) -> String {
+    format!("preflight-before-{step}")
 }
 
 /// How a recheck has passed.

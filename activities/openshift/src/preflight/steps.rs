@@ -210,6 +210,7 @@ impl RecheckFindings {
 fn obstacle(step: &str, check: &Check, finding: &BlockingFinding) -> Obstacle {
     Obstacle {
         step: step.to_owned(),
+        is_of_partial_read: false,
         key: finding.key.clone(),
         text: finding.text.clone(),
         remedy: check.remedy.clone(),

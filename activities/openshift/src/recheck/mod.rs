@@ -15,8 +15,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::{ApiState, Cluster, Snapshot};
 use windlass_common::card::{
-    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, lists_all_pods, minutes,
-    waits_for_healing,
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes,
+    requests_per_node, waits_for_healing,
 };
 use windlass_common::check::{AcceptedFindings, FindingKey};
 use windlass_common::condition::health::{Bearing, NextStep, findings};
@@ -53,9 +53,13 @@ pub trait RecheckSubject: Serialize + DeserializeOwned + Clone + Send + Sync + '
     /// The steps that it judges, the next one first.
     fn steps(&self) -> Vec<String>;
 
-    /// If set, a change of the cluster's health for this step is a reason to read early. That takes
-    /// the watches, so it is for runs that have them anyway.
+    /// If set, a change of the cluster's health for this step is a reason to read early.
     fn watched_step(&self) -> Option<NextStep>;
+
+    /// Whether that also holds by day. It takes the watches, so it is for runs that have them anyway.
+    fn watches_by_day(&self) -> bool {
+        false
+    }
 
     fn permissions() -> Vec<Permission>;
 
@@ -70,6 +74,7 @@ pub trait RecheckSubject: Serialize + DeserializeOwned + Clone + Send + Sync + '
 
 /// Its output is `None` only in a plan, and if a person has skipped it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[expect(clippy::unsafe_derive_deserialize, reason = "only inside `select!`")]
 pub struct Recheck<S> {
     pub subject: S,
     pub timing: RecheckTiming,
@@ -106,14 +111,12 @@ impl<S: RecheckSubject> ClusterActivity for Recheck<S> {
     }
 
     fn limits(&self) -> ActivityOptions {
-        match self.timing {
-            RecheckTiming::UntilChanged { .. } => {
-                let mut limits = waits_for_healing(2 * timing::INTERVAL);
-                limits.retry.longest = minutes(5);
-                limits
-            }
-            RecheckTiming::Now | RecheckTiming::ByDay(_) => lists_all_pods(),
-        }
+        let mut limits = waits_for_healing(match self.timing {
+            RecheckTiming::UntilChanged { .. } => 2 * timing::INTERVAL,
+            RecheckTiming::Now | RecheckTiming::ByDay(_) => requests_per_node().timeout,
+        });
+        limits.retry.longest = minutes(5);
+        limits
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
@@ -199,7 +202,7 @@ impl<S: RecheckSubject> Recheck<S> {
             self.await_due(cx, next, minutes(1)).await;
             let read = self.read(cx, activities);
             let found = turns.take(read, cx.sleep(LONGEST_TURN)).await?;
-            let has_changed = keys(&found.obstacles) != keys(&self.known);
+            let has_changed = effects(&found.obstacles) != effects(&self.known);
             if has_changed || cx.now().since(began) >= timing::INTERVAL {
                 return Ok(found);
             }
@@ -215,13 +218,17 @@ impl<S: RecheckSubject> Recheck<S> {
         turns: &RecheckTurns,
         timing: DayTiming,
     ) -> Result<RecheckFindings, ActivityError> {
-        let due = timing.next_due(cx.now());
-        let changed = if self.subject.watched_step().is_none() {
+        let mut due = timing.next_due(cx.now());
+        if !self.known.is_empty() {
+            // A person who has mended the cause wants to see that it has worked.
+            due = due.min(cx.now().plus(minutes(60)));
+        }
+        let changed = if self.subject.watches_by_day() {
+            self.await_due(cx, due, PASSING).await
+        } else {
             let _resting = RestingCluster::of(cx.world());
             cx.sleep(due.since(cx.now())).await;
             BTreeSet::new()
-        } else {
-            self.await_due(cx, due, PASSING).await
         };
         let mut lasting = keys(&self.known);
         lasting.extend(changed);
@@ -296,6 +303,13 @@ async fn await_other_health(
             return Some(&seen & &still);
         }
     }
+}
+
+fn effects(obstacles: &[Obstacle]) -> BTreeSet<(&str, &FindingKey, bool)> {
+    obstacles
+        .iter()
+        .map(|it| (it.step.as_str(), &it.key, it.is_firm))
+        .collect()
 }
 
 fn keys(obstacles: &[Obstacle]) -> BTreeSet<FindingKey> {

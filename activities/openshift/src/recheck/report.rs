@@ -21,6 +21,9 @@ pub struct Obstacle {
     /// Whether it must heal. Otherwise a person may accept it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_firm: bool,
+    /// Its check found it without reading all that it needs, and so can see it heal like that too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_partial_read: bool,
 }
 
 impl Obstacle {
@@ -38,6 +41,7 @@ impl Obstacle {
             text: format!("{} {}", reason.subject, reason.what),
             remedy: reason.remedy,
             is_firm: bearing != Bearing::Asks,
+            is_of_partial_read: false,
         })
     }
 }
@@ -55,10 +59,14 @@ pub struct RecheckFindings {
 impl RecheckFindings {
     /// Keeps what was `known` of an unread check, and drops what is accepted.
     pub(super) fn settle(&mut self, known: &[Obstacle], accepted: &AcceptedFindings) {
-        let unseen = known
-            .iter()
-            .filter(|it| self.unread.contains(&it.key.check));
-        self.obstacles.extend(unseen.cloned());
+        for obstacle in &mut self.obstacles {
+            obstacle.is_of_partial_read = self.unread.contains(&obstacle.key.check);
+        }
+        let is_unseen =
+            |it: &&Obstacle| !it.is_of_partial_read && self.unread.contains(&it.key.check);
+        self.obstacles
+            .extend(known.iter().filter(is_unseen).cloned());
+        self.obstacles.sort_by_key(|it| !it.is_firm);
         let mut listed = BTreeSet::new();
         self.obstacles.retain(|it| {
             (it.is_firm || !accepted.contains(&it.key))
@@ -97,6 +105,7 @@ mod tests {
     fn obstacle(step: &str, check: &str, is_firm: bool) -> Obstacle {
         Obstacle {
             step: step.to_owned(),
+            is_of_partial_read: false,
             key: FindingKey::new(check, "thing", "broken"),
             text: String::new(),
             remedy: None,
@@ -117,6 +126,18 @@ mod tests {
             &[operators.key.clone()].into(),
         );
         assert_eq!(found.obstacles, [operators, storage]);
+    }
+
+    #[test]
+    fn a_check_whose_read_is_always_denied_still_sees_its_finding_heal() {
+        let [mut first, mut second] =
+            [vec![obstacle("hop-1", "etcd", true)], Vec::new()].map(|obstacles| {
+                let unread = ["etcd".to_owned()].into();
+                RecheckFindings { obstacles, unread }
+            });
+        first.settle(&[], &AcceptedFindings::new());
+        second.settle(&first.obstacles, &AcceptedFindings::new());
+        assert_eq!(second.obstacles, []);
     }
 
     #[test]

@@ -140,6 +140,7 @@ fn neither_the_wait_nor_the_verification_believes_a_skipped_pool() {
 
         let release = present(&serde_json::from_value(version(&cluster.sim)).unwrap()).unwrap();
         let verify = FinalVerification {
+            ends_when_held: false,
             accepted: std::collections::BTreeSet::new(),
             release,
             allows_paused: false,

@@ -64,7 +64,7 @@ fn each_blocking_check_stops_the_next_step() {
         ("network", offline(), pause_pool),
         ("network", live(), pause_pool),
         ("network", offline(), |it| {
-            it.nodes[0].status.node_info.boot_id.clear()
+            it.nodes[0].status.node_info.boot_id.clear();
         }),
         (TOKEN, offline(), |it| it.login_needs_pods = true),
         (PROXY_CHECK, forward(ranges), |it| it.has_proxy = true),
@@ -72,7 +72,7 @@ fn each_blocking_check_stops_the_next_step() {
         (NODE_IP, live(), add_host),
         (EGRESS, offline(), add_two_firewalls),
         (DAEMON_SETS, live(), |it| {
-            it.old_daemons = of(json!([{"metadata": {"name": "mine"}}]))
+            it.old_daemons = of(json!([{"metadata": {"name": "mine"}}]));
         }),
         ("host-policies", offline(), add_host_policy),
         ("host-policies", live(), add_host_policy),

@@ -288,7 +288,9 @@ mod tests {
                     node.status.conditions[0].status = Status::False;
                 });
             },
-            "node master-1 is not ready: kubelet is posting ready status (since 2026-03-01 \
+            "slow: node master-1 has Ready=False (kubelet is posting ready status): pool master \
+             can't go on (since 2026-03-01 10:00:00Z); \
+             node master-1 is not ready: kubelet is posting ready status (since 2026-03-01 \
              10:00:00Z)",
         );
         check(

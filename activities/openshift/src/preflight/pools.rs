@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use windlass_cluster::PoolName;
-use windlass_cluster::views::{MachineConfigPool, Node, View};
+use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View};
 use windlass_common::check::FindingKey;
 use windlass_common::condition::health::Bearing;
 use windlass_common::condition::recorded::SubjectKind;
@@ -112,7 +112,8 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         let target = &pool.spec.configuration.name;
         let rolled_out = rolled_out_config(pool);
         let rolling = finding("rolling");
-        if !pool.spec.paused && (target != rolled_out || rolling.is_some()) {
+        let is_unsettled = rolling.is_some() && pool.says("Updated") != Status::True;
+        if !pool.spec.paused && (target != rolled_out || is_unsettled) {
             let updated = pool.status.updated_machine_count;
             let all = pool.status.machine_count;
             let moving =

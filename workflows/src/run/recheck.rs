@@ -180,7 +180,7 @@ impl Run {
                 Ok(false) => return Ok(Rechecked::Skipped),
                 Err(failure) => {
                     self.ask_to_retry(&retry_gate(step), &mut asked, failure)
-                        .await?
+                        .await?;
                 }
             }
         }

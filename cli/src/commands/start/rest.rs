@@ -49,12 +49,12 @@ pub(super) async fn run(app: &App, args: &Args, run: &str) -> Outcome {
     let source = format!("The options of run {run:#}");
     let local = &args.consent.inherit.local;
     local.require(&app.ui, &source, &new_local_use).await?;
-    start(
+    Box::pin(start(
         app,
         &ended,
         WorkflowInput::read(input.0, &input.1)?,
         &args.consent,
-    )
+    ))
     .await
 }
 
@@ -69,7 +69,7 @@ pub(in crate::commands) async fn ask_and_start(
         replica: replica.clone(),
         ..Consent::default()
     };
-    start(app, ended, input, &consent).await
+    Box::pin(start(app, ended, input, &consent)).await
 }
 
 /// Fails unless the rest of a run that is still open has a plan without blockers. Changes nothing.

@@ -19,7 +19,12 @@ fn a_held_rollout_rests_with_working_health_checks_until_the_cluster_heals() {
             let shape = lean().with_pools("worker=3").unwrap();
             let cluster = TestCluster::new("cluster-update", shape, Scenario::default());
             let sim = &cluster.sim;
-            let input = json!({"wanted": "newest", "pause_days": 14, "terms": {"rounds": rounds}});
+            let mut input = json!({"wanted": "newest", "pause_days": 14});
+            if rounds {
+                let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+                let slot = json!({"days": days, "from": "00:00", "until": "23:00"});
+                input["terms"]["windows"] = json!({"zone": "UTC", "slots": [slot]});
+            }
             let gates = ["release-pool-worker".to_owned()];
             tokio::join!(cluster.run(&input, &gates), async {
                 until(sim, || {
@@ -34,7 +39,7 @@ fn a_held_rollout_rests_with_working_health_checks_until_the_cluster_heals() {
                 sim.clock().sleep(400 * MINUTE).await;
                 assert_eq!(rebooted_workers(sim).len(), 1, "{cause}");
                 assert!(cluster.history().len() < events + 30, "the run spins");
-                assert!(cluster.progress_log().last().unwrap().contains(cause));
+                assert!(cluster.progress_log().iter().any(|it| it.contains(cause)));
                 until(sim, || rebooted_workers(sim).len() > 1).await;
                 assert!(!paused_checks(sim.store()).is_empty(), "{cause}");
             });

@@ -31,14 +31,13 @@ const TABLE: [(&str, &[&str], &[&str]); 14] = [
     (
         "degraded-pool",
         &["eus-update", "--to", "4.20"],
-        &["operators", "version", "upgradeable", "pools", "nodes"],
+        &["operators", "upgradeable", "pools", "nodes"],
     ),
     (
         "held-drain",
         &["cluster-update", "--to", "4.22.11"],
         &[
             "operators",
-            "version",
             "upgradeable",
             "pools",
             "nodes",

@@ -25,7 +25,7 @@ pub(crate) struct Channels {
 
 #[derive(serde::Serialize)]
 pub(crate) struct Notification {
-    at: Timestamp,
+    at: chrono::DateTime<chrono::Utc>,
     event: NotifyEvent,
     text: String,
 }
@@ -76,7 +76,7 @@ impl Notifier {
         if let Some(recorder) = &self.recorder {
             let sent = new.into_iter().map(|(event, text)| {
                 recorder.send(Notification {
-                    at: now,
+                    at: now.to_datetime(),
                     event,
                     text,
                 })

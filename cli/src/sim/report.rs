@@ -145,7 +145,7 @@ struct RehearsedStep {
 /// A fault of the cluster that began before the run ended.
 #[derive(Serialize)]
 struct PlayedFault {
-    at: Timestamp,
+    at: chrono::DateTime<chrono::Utc>,
     #[serde(flatten)]
     fault: WorldFault,
 }
@@ -153,10 +153,7 @@ struct PlayedFault {
 fn played_faults(sim: &Sim) -> Vec<PlayedFault> {
     let faults = sim.ledger().faults.into_iter();
     faults
-        .map(|(at, fault)| PlayedFault {
-            at: at.into(),
-            fault,
-        })
+        .map(|(at, fault)| PlayedFault { at, fault })
         .collect()
 }
 

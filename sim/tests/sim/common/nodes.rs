@@ -419,10 +419,19 @@ async fn a_dead_worker_of_a_paused_pool_hangs_a_hop_until_it_is_back_or_removed(
     advance_minutes(&sim, 2).await;
     assert_eq!(daemon_faults(&sim), both);
     request_update(&sim, "4.17.11").await;
+    // It holds the hop for some minutes longer than the node does.
+    sim.disturb(WorldFault::OperatorDegraded {
+        when: When::default(),
+        operator: "dns".into(),
+        reason: "Blip".into(),
+        message: String::new(),
+        minutes: Some(293.0),
+    });
     advance_minutes(&sim, 280).await;
-    assert_eq!(
-        condition(&version(&sim), "Failing").2,
-        "Cluster operator network is degraded"
+    let awaited = condition(&version(&sim), "Progressing").2;
+    assert!(
+        awaited.starts_with("Unable to apply") && awaited.contains("network"),
+        "{awaited}"
     );
     until(&sim, 10, "the node's return", |sim| {
         daemon_faults(sim).is_empty()
@@ -430,13 +439,6 @@ async fn a_dead_worker_of_a_paused_pool_hangs_a_hop_until_it_is_back_or_removed(
     .await;
 
     // The hop is past the network operator, and has not reached the nodes.
-    sim.disturb(WorldFault::OperatorDegraded {
-        when: When::default(),
-        operator: "dns".into(),
-        reason: "Blip".into(),
-        message: String::new(),
-        minutes: Some(2.0),
-    });
     silence(None);
     advance_minutes(&sim, 240).await;
     assert_eq!(

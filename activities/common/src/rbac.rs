@@ -108,6 +108,7 @@ pub const MACHINE: &str = "machine.openshift.io";
 pub const MACHINES: &str = "openshift-machine-api";
 pub const READ_VERSION: Permission = on("get", CONFIG, "clusterversions").named("version");
 pub const PATCH_VERSION: Permission = on("patch", CONFIG, "clusterversions").named("version");
+pub const LIST_MACHINES: Permission = within(MACHINES, "list", MACHINE, "machines");
 pub const LIST_POOLS: Permission = on("list", MACHINE_CONFIG, "machineconfigpools");
 pub const READ_POOL: Permission = on("get", MACHINE_CONFIG, "machineconfigpools");
 pub const PATCH_POOL: Permission = on("patch", MACHINE_CONFIG, "machineconfigpools");
@@ -138,7 +139,7 @@ pub const WAIT: &[Permission] = &[
     on("watch", "", "nodes"),
     on("list", "", "pods"),
     on("list", "policy", "poddisruptionbudgets"),
-    within(MACHINES, "list", MACHINE, "machines"),
+    LIST_MACHINES,
     LIST_SIGNING_REQUESTS,
 ];
 

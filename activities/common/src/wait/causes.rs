@@ -7,13 +7,16 @@ use windlass_cluster::views::{Condition, Conditions as _, Node, View as _};
 use windlass_engine::Timestamp;
 
 use crate::condition::recorded::{SubjectKind, Symptom, UPDATE};
-use crate::condition::{Concern, Reason, Severity, moves, pool_troubles};
+use crate::condition::{Concern, Reason, Severity, moves, not_ready, pool_troubles};
 
 /// In a hop, pools are degraded for some seconds after their controller has restarted.
 const CONTROLLER_RESTART: Duration = Duration::from_secs(60);
 
 /// After a master's return, the next one starts, or both operators have noticed the end.
 const AFTER_A_MASTER: Duration = Duration::from_secs(10 * 60);
+
+/// How long the machine-config operator waits for a node's daemon.
+const DAEMON_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// The ClusterVersion's message, if no other operator fails.
 const ECHO: &str = "Cluster operator machine-config is degraded";
@@ -53,7 +56,19 @@ fn is_timeout_of_masters(reason: &Reason, snapshot: &Snapshot) -> bool {
     let degraded = operator.and_then(|it| it.holds("Degraded"));
     // The echo outlasts its cause.
     (is_its_own || reason.what.ends_with(ECHO))
-        && degraded.is_none_or(|it| it.reason == "RequiredPoolsFailed")
+        && degraded.is_none_or(|it| match it.reason.as_str() {
+            "RequiredPoolsFailed" => true,
+            // Its next try waits for the daemon of the master that is booting.
+            "MachineConfigDaemonFailed" => !has_dead_worker(snapshot),
+            _ => false,
+        })
+}
+
+fn has_dead_worker(snapshot: &Snapshot) -> bool {
+    let workers = snapshot.nodes.values().filter(|it| !it.is_control_plane());
+    workers
+        .filter_map(|node| not_ready(node)?.since)
+        .any(|since| snapshot.now.since(since) >= DAEMON_TIMEOUT)
 }
 
 /// Whether a master is under way, or has just come back. One that hangs has its own alarm.
@@ -182,7 +197,9 @@ mod tests {
             (TIMEOUT, "Done", -9, false, Slow),
             (TIMEOUT, "Done", -10, false, Broken),
             (TIMEOUT, "Working", -120, true, Broken),
-            ("MachineConfigDaemonFailed", "Working", -120, false, Broken),
+            ("MachineConfigDaemonFailed", "Working", -120, false, Slow),
+            ("MachineConfigDaemonFailed", "Done", -10, false, Broken),
+            ("RenderConfigFailed", "Working", -120, false, Broken),
         ] {
             let mut snapshot = healthy();
             operator(&mut snapshot, "machine-config", |it| {

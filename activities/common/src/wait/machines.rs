@@ -105,6 +105,27 @@ fn machine_of(node: &Node) -> Option<&str> {
         .strip_prefix('/')
 }
 
+/// Those of these nodes whose machines are being deleted; none if machines can't be seen.
+pub async fn being_deleted<'a>(
+    cluster: &Cluster,
+    nodes: &[&'a Node],
+) -> Result<Vec<&'a Node>, CallError> {
+    let names: BTreeSet<&str> = nodes.iter().copied().filter_map(machine_of).collect();
+    let mut machines = match read(cluster, &names).await {
+        Ok(machines) => machines,
+        Err(error) if error.is_not_found() || error.is_forbidden() => return Ok(Vec::new()),
+        Err(error) => return Err(error),
+    };
+    machines.retain(|machine| deleted_at(machine).is_some());
+    let mut found = nodes.to_vec();
+    found.retain(|node| {
+        machines
+            .iter()
+            .any(|it| machine_of(node) == Some(it.name()))
+    });
+    Ok(found)
+}
+
 /// Fetches the named machines, or lists all if there are many.
 async fn read(cluster: &Cluster, names: &BTreeSet<&str>) -> Result<Vec<Machine>, CallError> {
     let query = |fields| Query {

@@ -21,6 +21,7 @@ use crate::condition::recorded::{API_SERVER, LOGIN, Symptom};
 use crate::condition::{Concern, READING, Reason, Verdict};
 use crate::recorder::record_changes;
 pub use drains::blocked_now;
+pub use machines::being_deleted;
 pub use motion::{drain_moves, inspect_drain};
 use reporter::Reporter;
 pub use unblocking::{PodFate, announce_fate};

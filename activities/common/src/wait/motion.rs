@@ -44,6 +44,8 @@ struct DrainMotion {
     left: usize,
     /// Those of them that a PDB has held at some time.
     held: BTreeSet<String>,
+    /// The pods that a PDB has held and let go. Each counts once, since a PDB may flap.
+    released: BTreeSet<String>,
     moved_at: Option<Timestamp>,
     moves_until: Option<Timestamp>,
 }
@@ -66,7 +68,14 @@ impl DrainMotion {
         let left = pods.iter().filter(|pod| pod.must_be_evicted());
         let left: BTreeSet<String> = left.map(full_name).collect();
         let holds = blocked(node, pods, budgets).held;
-        self.held.extend(holds.into_iter().flat_map(|it| it.pods));
+        let held: BTreeSet<String> = holds.into_iter().flat_map(|it| it.pods).collect();
+        // A VM whose turn has come stays until it has migrated.
+        for pod in self.held.difference(&held) {
+            if self.released.insert(pod.clone()) {
+                self.moved_at = Some(now);
+            }
+        }
+        self.held.extend(held);
         // Free pods also leave a drain that is blocked.
         if !self.held.is_subset(&left) || self.held.is_empty() && left.len() < self.left {
             self.moved_at = Some(now);
@@ -111,6 +120,25 @@ mod tests {
             "spec": {"minAvailable": 3, "selector": {"matchLabels": {"app": app}}},
             "status": {"currentHealthy": 3, "desiredHealthy": 3, "expectedPods": expected},
         }))
+    }
+
+    #[test]
+    fn a_pod_that_its_budget_lets_go_moves_the_drain_once() {
+        let budgets = ["v", "w"].map(|app| budget(app, "kubevirt.io/v1", 3));
+        let pods = ["v1", "w1"].map(pod);
+        let mut motion = DrainMotion::default();
+        for (minute, holding, is_blocked) in
+            [(1, 2, false), (6, 1, false), (10, 2, false), (16, 1, true)]
+        {
+            let found = motion.inspect(
+                &"worker-0".into(),
+                at(0),
+                &pods,
+                &budgets[..holding],
+                at(minute),
+            );
+            assert_eq!(!found.blockers.is_empty(), is_blocked, "{minute}");
+        }
     }
 
     /// `v` is a VM, `r` waits for a replica, `s` has a strict PDB, and `f` has none.

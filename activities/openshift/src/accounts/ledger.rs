@@ -278,7 +278,7 @@ impl NodeLedger {
             return None;
         }
         let is_reboot_planned = self.opened == Opened::Reboots;
-        // The drain of a node that is down interrupts nothing.
+        // The drain of a node that is down or being removed is routine.
         let cordoned =
             (now.is_cordoned && !before.is_cordoned && !now.is_down).then_some(Deed::Cordoned);
         if now.config == before.config {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub use survey::NodeSurvey;
 use windlass_cluster::{Cluster, Snapshot};
 use windlass_common::card::{ClusterActivity, PlanState, Planning, Spread, card, minutes};
-use windlass_common::rbac::{LIST_POOLS, Permission, WAIT, on};
+use windlass_common::rbac::{LIST_MACHINES, LIST_POOLS, Permission, WAIT, on};
 use windlass_engine::{ActivityContext, ActivityError, Upkeep};
 
 /// The nodes of one pass of the controller are reported together.
@@ -36,7 +36,7 @@ impl ClusterActivity for ReadNodes {
     }
 
     fn permissions() -> Vec<Permission> {
-        vec![LIST_POOLS, on("list", "", "nodes")]
+        vec![LIST_POOLS, on("list", "", "nodes"), LIST_MACHINES]
     }
 
     fn duration(&self, _: &PlanState) -> Spread {

@@ -8,6 +8,7 @@ use windlass_cluster::views::{MachineConfigPool, Node, View as _};
 use windlass_cluster::{Cluster, FIELD_MANAGER, NodeName, PoolName, Query, Snapshot, membership};
 use windlass_common::condition::{is_scaled_down, moves, not_ready};
 use windlass_common::undone;
+use windlass_common::wait::being_deleted;
 use windlass_engine::ActivityError;
 
 use crate::cordon::is_cordoned_by_us;
@@ -44,7 +45,7 @@ pub(super) struct NodeMark {
     /// By another actor than its update, a run or an autoscaler.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) is_cordoned: bool,
-    /// Cordoned and not ready, as when a health check replaces it.
+    /// Cordoned, and not ready or losing its machine, as when a health check replaces it.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) is_down: bool,
     /// The marks of release 0.3 lack this, and the fields below.
@@ -105,7 +106,21 @@ impl NodeSurvey {
             let nodes = members.get(pool.name())?;
             Some((PoolName::new(pool.name()), PoolSurvey::of(pool, nodes)))
         };
-        Ok(Self(pools.iter().filter_map(of_pool).collect()))
+        let mut survey = Self(pools.iter().filter_map(of_pool).collect());
+        let cordoned: Vec<&Node> = nodes
+            .iter()
+            .filter(|it| it.spec.unschedulable && !it.is_control_plane())
+            .filter(|it| NodeMark::of(it).is_cordoned)
+            .collect();
+        for node in being_deleted(cluster, &cordoned).await? {
+            let name = NodeName::new(node.name());
+            for pool in survey.0.values_mut() {
+                if let Some(mark) = pool.nodes.get_mut(&name) {
+                    mark.is_down = true;
+                }
+            }
+        }
+        Ok(survey)
     }
 
     /// `None` until the watches have listed.

@@ -36,13 +36,7 @@ const TABLE: [(&str, &[&str], &[&str]); 14] = [
     (
         "held-drain",
         &["cluster-update", "--to", "4.22.11"],
-        &[
-            "operators",
-            "upgradeable",
-            "pools",
-            "nodes",
-            "budgets",
-        ],
+        &["operators", "upgradeable", "pools", "nodes", "budgets"],
     ),
 ];
 

@@ -278,9 +278,10 @@ impl NodeLedger {
             return None;
         }
         let is_reboot_planned = self.opened == Opened::Reboots;
-        // The drain of a node that is down or being removed is routine.
+        // The drain of a node that is down, being removed or finished is routine.
+        let is_routine = now.is_down || pool.has_update && now.config == pool.target;
         let cordoned =
-            (now.is_cordoned && !before.is_cordoned && !now.is_down).then_some(Deed::Cordoned);
+            (now.is_cordoned && !before.is_cordoned && !is_routine).then_some(Deed::Cordoned);
         if now.config == before.config {
             let has_booted = before.boot.is_some() && now.boot.is_some() && now.boot != before.boot;
             return if has_booted && !is_reboot_planned {
@@ -356,6 +357,7 @@ mod tests {
             slots: 1,
             target: "new".to_owned(),
             is_required: false,
+            has_update: false,
             unpaused_by: None,
             by_hand: None,
             nodes: names.into_iter().zip(nodes.map(mark)).collect(),
@@ -384,6 +386,23 @@ mod tests {
     }
 
     /// Catches: the short check of a snapshot hides something that a survey would report.
+    #[test]
+    fn a_cordon_is_news_only_on_a_node_that_is_not_finished() {
+        for (config, has_update, is_news) in [
+            ("old", true, true),
+            ("new", false, true),
+            ("new", true, false),
+        ] {
+            let mut now = survey([(config, "1"); 3]);
+            let mut ledger = NodeLedger::default();
+            ledger.start_from(now.clone());
+            let pool = now.0.values_mut().next().unwrap();
+            pool.has_update = has_update;
+            pool.nodes.values_mut().next().unwrap().is_cordoned = true;
+            assert_eq!(ledger.unasked(&now).is_some(), is_news, "{config}");
+        }
+    }
+
     #[test]
     fn only_marked_and_sent_nodes_are_as_expected() {
         fn send(node: &mut Node) {

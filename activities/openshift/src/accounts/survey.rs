@@ -26,6 +26,10 @@ pub(super) struct PoolSurvey {
     pub(super) target: String,
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) is_required: bool,
+    /// Whether its nodes that have the target are finished. They are not while it is paused for a
+    /// hop that has yet to render one.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(super) has_update: bool,
     /// `None` if it is paused, or is one that no run pauses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) unpaused_by: Option<String>,
@@ -150,6 +154,9 @@ impl PoolSurvey {
             slots: pool.at_once(nodes.len()),
             target: content_of(pool.spec.configuration.name.as_str()).to_owned(),
             is_required,
+            has_update: !is_required
+                && (!pool.spec.paused
+                    || pool.spec.configuration.name != pool.status.configuration.name),
             unpaused_by,
             by_hand: pool
                 .annotation(ROLL_NOW)

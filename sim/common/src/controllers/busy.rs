@@ -99,12 +99,16 @@ impl Controller for Busy {
             Some(at) if at <= cx.now => self.next_event(cx).unwrap_or_default(),
             Some(_) => vec![],
         };
-        if self.next_at.is_none_or(|at| at <= cx.now) {
+        let is_due = self.next_at.is_none_or(|at| at <= cx.now);
+        if is_due {
             self.next_at = Some(cx.now + minutes(self.between(GAP)));
         }
         faults.extend(self.slow_masters(cx));
         for pool in worker_pools(cx) {
-            faults.extend(self.on_finished_node(cx, &pool.name));
+            // The PDB comes at once, and the cordon with a later event.
+            if is_due || !self.guarded.contains(&pool.name) {
+                faults.extend(self.on_finished_node(cx, &pool.name));
+            }
         }
         for fault in faults {
             cx.shared.faults.add(fault);

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::sync::Notify;
@@ -105,7 +106,9 @@ fn check(what: &str, lossy: bool, damage: impl FnOnce(&Path)) -> Vec<RecoveryNot
         damage(dir.path());
         let journal = open(&cluster, dir.path()).unwrap();
         let output = journal.recovery().to_vec();
-        cluster.drive(Box::new(journal), None, None).await.unwrap();
+        let drive = cluster.drive(Box::new(journal), None, None);
+        let driven = tokio::time::timeout(Duration::from_secs(12 * 3600), drive).await;
+        let is_waiting = driven.map(Result::unwrap).is_err();
         let effects = cluster.effects();
         let last = records(&cluster, dir.path()).pop().unwrap();
         match last.event {
@@ -118,6 +121,14 @@ fn check(what: &str, lossy: bool, damage: impl FnOnce(&Path)) -> Vec<RecoveryNot
                 baseline.starts_with(&effects),
                 "{what}: the cluster saw {effects:?}"
             ),
+            // Or it waits in the checks of a hop that is over, with the health check resumed.
+            _ if lossy && is_waiting => {
+                let (resume, earlier) = effects.split_last().unwrap();
+                assert!(
+                    resume.contains("/machinehealthchecks/") && baseline.starts_with(earlier),
+                    "{what}: the cluster saw {effects:?}"
+                );
+            }
             other => panic!("{what}: the run ended with {other:?}"),
         }
         assert!(verify(dir.path()).unwrap().damage.is_none(), "{what}");

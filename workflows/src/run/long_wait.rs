@@ -25,18 +25,12 @@ impl Run {
         Ok(())
     }
 
-    /// The gate opens first, so that a cluster that is out of reach does not hold up its question.
-    pub(super) fn resting_at_gate<'a, T: Send + 'a>(
-        &'a self,
-        mut gate: impl Future<Output = WorkflowResult<T>> + Send + Unpin + 'a,
-    ) -> Boxed<'a, T> {
-        Box::pin(async move {
-            if let Either::First(answer) = self.race(&mut gate, ready(())).await {
-                return answer;
-            }
-            self.rest_for_long_wait().await?;
-            gate.await
-        })
+    /// This comes before the gate opens, since a person may stop the runner as soon as it asks.
+    pub(super) async fn rest_before_gate(&self, is_answered: bool) -> WorkflowResult<()> {
+        if is_answered {
+            return Ok(());
+        }
+        Box::pin(self.rest_for_long_wait()).await
     }
 
     /// Awaits a step that only reads. After the `limit`, the run waits for it as it does at a gate.

@@ -256,7 +256,13 @@ impl Run {
         name: impl Into<String>,
         question: impl Into<String>,
     ) -> Boxed<'_, Approval> {
-        Box::pin(self.wait_at_rest(self.open_gate(name.into(), question.into(), true)))
+        let name: String = name.into();
+        let gate = self.open_gate(name.clone(), question.into(), true);
+        Box::pin(async move {
+            self.rest_before_gate(self.is_approved_in_advance(&name))
+                .await?;
+            self.wait_at_rest(gate).await
+        })
     }
 
     /// For a gate that holds up nothing. It is for the work beside it to come to rest.
@@ -273,8 +279,7 @@ impl Run {
             .insert(name.clone(), question.clone());
         let mut gate: Boxed<'_, Approval> = Box::pin(self.ctx.gate(Gate::new(&name, question)));
         if rests {
-            let resting = self.resting_at_gate(gate);
-            gate = Box::pin(async { self.rechecking_beside(None, resting).await? });
+            gate = Box::pin(async { self.rechecking_beside(None, gate).await? });
         }
         Box::pin(async move {
             self.take_cancel()?;
@@ -293,6 +298,8 @@ impl Run {
         if news.is_empty() {
             return self.ask(name, question).await;
         }
+        // First, or an approval that arrives in that time would pass the gate.
+        self.rest_before_gate(false).await?;
         if self.is_approved_in_advance(name) && self.patched_onward(Patch::NewsAsksAnyway) {
             // This uses the approval up.
             self.ask(name, question.as_str()).await?;
@@ -300,7 +307,8 @@ impl Run {
         let unsaid = news.iter().filter(|line| !question.contains(*line));
         let unsaid: String = unsaid.flat_map(|line| ["\n- ", line]).collect();
         let question = format!("{question}\n{NEWS}{unsaid}");
-        self.ask(name, question).await
+        let gate = self.open_gate(name.to_owned(), question, true);
+        Box::pin(self.wait_at_rest(gate)).await
     }
 
     /// Runs several steps, passing the number of earlier tries. If one fails permanently, opens the

@@ -134,8 +134,8 @@ impl Run {
                 Either::Second(()) => Ok(false),
             }
         });
-        self.wait_at(self.resting_at_gate(answer), is_answered)
-            .await
+        self.rest_before_gate(is_answered).await?;
+        self.wait_at(answer, is_answered).await
     }
 }
 

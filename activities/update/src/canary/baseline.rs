@@ -38,6 +38,9 @@ pub struct NodeBaseline {
     ready_since: Option<Timestamp>,
     /// The DaemonSets with a ready pod, as `NAMESPACE/NAME`, and the restarts of each container.
     ready: BTreeMap<String, Vec<u32>>,
+    /// By the node's clock, so they can't be compared with `at`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pods_ready_since: BTreeMap<String, Timestamp>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     unready: BTreeSet<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -125,10 +128,12 @@ impl NodeSample {
     pub(super) fn baseline(&self, earlier: Option<&NodeBaseline>) -> NodeBaseline {
         let mut ready = earlier.map(|it| it.ready.clone()).unwrap_or_default();
         let mut unready = BTreeSet::new();
+        let mut pods_ready_since = BTreeMap::new();
         for (set, pod) in &self.pods {
             if pod.is_ready() {
                 let restarts = pod.status.containers.iter().map(|it| it.restart_count);
                 ready.insert(set.clone(), restarts.collect());
+                pods_ready_since.extend(pod_ready_since(pod).map(|since| (set.clone(), since)));
             } else {
                 unready.insert(set.clone());
             }
@@ -139,6 +144,7 @@ impl NodeSample {
             rendered: self.node.current_config().to_owned(),
             ready_since: self.ready_since(),
             ready,
+            pods_ready_since,
             unready,
             devices: self.devices(),
         }
@@ -186,6 +192,16 @@ impl NodeSample {
             };
             let created = pod.metadata.creation_timestamp.as_ref().map(timestamp);
             let is_same_pod = created.is_none_or(|created| created <= start.at);
+            // A restart moves that time too, and has a limit of its own.
+            let restarts = pod.status.containers.iter().map(|it| &it.restart_count);
+            if is_same_pod
+                && changed.is_none()
+                && restarts.eq(counts)
+                && let Some(before) = start.pods_ready_since.get(set)
+                && let Some(since) = pod_ready_since(pod).filter(|it| it != before)
+            {
+                incidents.push(self.of_pod(pod, "has not stayed ready").since(Some(since)));
+            }
             for (index, container) in pod.status.containers.iter().enumerate() {
                 let known = counts.get(index).copied().filter(|_| is_same_pod);
                 let restarts = container.restart_count.saturating_sub(known.unwrap_or(0));
@@ -234,6 +250,12 @@ impl NodeSample {
         Reason::waiting(format!("pod {namespace}/{name}"), what)
             .look(format!("oc describe pod -n {namespace} {name}"))
     }
+}
+
+/// `None` unless it is ready.
+fn pod_ready_since(pod: &Pod) -> Option<Timestamp> {
+    let ready = pod.status.conditions.iter().find(|it| it.kind == "Ready");
+    ready.filter(|_| pod.is_ready()).and_then(Condition::since)
 }
 
 fn set_of(pod: &Pod) -> Option<String> {

@@ -51,6 +51,10 @@ fn time(minute: i64) -> Value {
     at(minute).to_string().into()
 }
 
+fn set_ready_since(pod: &mut Value, minute: i64) {
+    pod["status"]["conditions"][0]["lastTransitionTime"] = time(minute);
+}
+
 fn said(reasons: &[Reason]) -> String {
     let lines: Vec<String> = reasons.iter().map(ToString::to_string).collect();
     lines.join("; ")
@@ -162,6 +166,32 @@ fn trouble_in_the_soak_counts_though_it_is_over() {
             "node w has not stayed ready (since 2026-03-01 12:09:00Z)",
         ),
         (
+            "a pod stays ready",
+            |_, pods| set_ready_since(&mut pods[0], -2),
+            "",
+        ),
+        (
+            "a pod flaps",
+            |_, pods| set_ready_since(&mut pods[0], 9),
+            "pod gpu/driver on node w has not stayed ready (since 2026-03-01 12:09:00Z)",
+        ),
+        (
+            "ready again after one restart",
+            |_, pods| {
+                pods[0] = pod("driver", "True", [10, 1]);
+                set_ready_since(&mut pods[0], 9);
+            },
+            "",
+        ),
+        (
+            "a new pod",
+            |_, pods| {
+                pods[0]["metadata"]["creationTimestamp"] = time(8);
+                set_ready_since(&mut pods[0], 9);
+            },
+            "",
+        ),
+        (
             "crashes",
             |_, pods| pods[0] = pod("driver", "True", [9, 4]),
             "pod gpu/driver on node w has restarted container b 3 times",
@@ -175,7 +205,7 @@ fn trouble_in_the_soak_counts_though_it_is_over() {
             "pod gpu/driver on node w has restarted container a 3 times",
         ),
     ];
-    let start = sample(|_, _| {}).baseline(None);
+    let start = sample(|_, pods| set_ready_since(&mut pods[0], -2)).baseline(None);
     for (case, edit, expected) in table {
         assert_eq!(said(&sample(*edit).incidents(&start)), *expected, "{case}");
     }

@@ -13,7 +13,7 @@ use windlass_activities::update::canary::{
     AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered,
     CanarySpec, ChooseWaves, CordonNode, CreateWavePool, DeleteWavePool, DrainNode, EndedSoak,
     FindWaveBaseline, LabelWave, NodeUncordoned, OnFailure, ReadWave, UncordonNode, UnlabelWave,
-    Wave, WaveBaseline, WaveHealthy, WaveState,
+    Wave, WaveBaseline, WaveHealthy, WaveState, operator_faults_in,
 };
 use windlass_activities::windows::Calendar;
 use windlass_cluster::{NodeName, PoolName};
@@ -138,8 +138,10 @@ pub(crate) async fn verify(
     baseline: WaveBaseline,
 ) -> WorkflowResult<()> {
     let soaked = Box::pin(soak(run, wave, spec, baseline));
-    let why = match run.work_at_rest(soaked).await {
-        Err(WorkflowError::Activity { summary, error }) => format!("{summary}: {error}"),
+    let (why, shown) = match run.work_at_rest(soaked).await {
+        Err(WorkflowError::Activity { summary, error }) => {
+            (format!("{summary}: {error}"), operator_faults_in(&error))
+        }
         outcome => return outcome,
     };
     run.status(format!("canary wave {} failed: {why}", wave.name));
@@ -153,7 +155,13 @@ pub(crate) async fn verify(
         wave.name
     );
     let error = match run.ask(canary_gate(&wave.name), question).await {
-        Ok(_) => return uncordon(run, cordoned).await,
+        Ok(_) => {
+            // Otherwise the next recheck would ask about them again.
+            if !shown.is_empty() && run.patched_onward(Patch::UpdatesRecheck) {
+                run.accept_findings(shown);
+            }
+            return uncordon(run, cordoned).await;
+        }
         Err(WorkflowError::Rejected { by, reason, .. }) => {
             let reason = reason
                 .map(|reason| format!(" ({reason})"))

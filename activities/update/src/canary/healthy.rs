@@ -5,8 +5,9 @@ use windlass_cluster::{Cluster, NodeName, Snapshot};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits_for_healing,
 };
-use windlass_common::check::AcceptedFindings;
+use windlass_common::check::{AcceptedFindings, FindingKey};
 use windlass_common::condition::health::{NextStep, dead_node_key};
+use windlass_common::condition::recorded::{SubjectKind, Symptom};
 use windlass_common::condition::{Concern, Reason, Verdict};
 use windlass_common::gone::GoneNode;
 use windlass_common::poll;
@@ -223,6 +224,34 @@ fn judge(
     }
 }
 
+/// The faults of operators that a failure of [`AwaitWaveHealthy`] shows. A history has only its text.
+pub fn operator_faults_in(error: &ActivityError) -> AcceptedFindings {
+    if error.code != "not-healthy" {
+        return AcceptedFindings::new();
+    }
+    error
+        .message
+        .split("; ")
+        .filter_map(operator_fault)
+        .collect()
+}
+
+fn operator_fault(entry: &str) -> Option<FindingKey> {
+    let entry = entry.trim_start_matches("!! ").trim_start_matches("slow: ");
+    let (name, what) = SubjectKind::Operator.name_in(entry)?.split_once(' ')?;
+    let symptom = if Symptom::Degraded.is_in(what) {
+        "degraded"
+    } else {
+        what.starts_with("is not available")
+            .then_some("unavailable")?
+    };
+    Some(FindingKey::new(
+        "operators",
+        SubjectKind::Operator.named(name),
+        symptom,
+    ))
+}
+
 /// A wave that has lost all its nodes proves nothing.
 fn gone(snapshot: &Snapshot, wave: &Wave) -> Option<Verdict> {
     let mut nodes = wave.nodes.iter();
@@ -284,6 +313,25 @@ mod tests {
             &|snapshot| drop(std::sync::Arc::make_mut(&mut snapshot.nodes).remove("worker-0")),
             "failed: node worker-0 of wave canary no longer exists; end this run and start another",
         );
+    }
+
+    #[test]
+    fn the_operators_that_a_failed_wave_shows_can_be_accepted() {
+        for (kind, status) in [("Degraded", Status::True), ("Available", Status::False)] {
+            let mut snapshot = healthy_cluster();
+            operator(&mut snapshot, "dns", |operator| {
+                let mut conditions = operator.status.conditions.iter_mut();
+                conditions.find(|it| it.kind == kind).unwrap().status = status;
+            });
+            let mut health = CheckHealth {
+                next: Some(NextStep::Other),
+                ..CheckHealth::default()
+            };
+            let shown = judge(&snapshot, &health, &wave(), at(20), at(20)).to_string();
+            health.accepted = operator_faults_in(&ActivityError::permanent("not-healthy", shown));
+            assert_eq!(health.accepted.len(), 1, "{kind}");
+            assert!(health.judge(&snapshot).is_met(), "{kind}");
+        }
     }
 
     #[test]

@@ -26,7 +26,7 @@ pub use dissolve::{
 pub use form::{
     AwaitWaveFormed, AwaitWaveRendered, LabelWave, WaveFormed, WaveLabelled, WaveRendered,
 };
-pub use healthy::{AwaitWaveHealthy, EndedSoak, WaveHealthy};
+pub use healthy::{AwaitWaveHealthy, EndedSoak, WaveHealthy, operator_faults_in};
 pub use left::{AdoptWave, FindLeftWaves, WaveAdopted};
 pub use select::Waves;
 pub use spec::{CanarySpec, OnFailure, SpecError, WaveSelect, WaveSpec};

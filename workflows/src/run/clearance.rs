@@ -457,6 +457,11 @@ impl Clears for Clearance<'_> {
                 let is_void = self.state().decision.is_some_and(|it| it.is_void);
                 let has_restored = Box::pin(run.restore_before(&self.disruption.stage)).await?;
                 if run.now() == before && !is_void && !has_restored && !self.is_rescheduled() {
+                    run.take_cancel_of_despite_gate()?;
+                    if self.disruption.is_own_stage {
+                        // It would swallow a cancel that arrives during the step.
+                        run.close_despite_gate();
+                    }
                     return Ok(decision);
                 }
             }

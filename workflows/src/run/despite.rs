@@ -2,8 +2,8 @@
 //! day into the night, so the run keeps it, and not the wait that has opened it.
 
 use std::collections::BTreeMap;
-use std::future::{pending, poll_fn};
-use std::task::Poll;
+use std::future::{pending, poll_fn, ready};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use windlass_activities::check::{AcceptedFindings, FindingKey};
@@ -53,6 +53,7 @@ impl Run {
 
     /// Returns after either answer, and never if there is nothing to ask.
     pub(super) async fn ask_despite(&self) -> WorkflowResult<()> {
+        self.take_cancel_of_despite_gate()?;
         let asked = self.open_questions();
         if asked.is_empty() {
             self.close_despite_gate();
@@ -109,6 +110,22 @@ impl Run {
             name,
             shown: asked.iter().map(|it| it.key.clone()).collect(),
         }
+    }
+
+    /// Between two waits nothing awaits the gate, and during a write it alone hears of a cancel.
+    pub(super) fn take_cancel_of_despite_gate(&self) -> WorkflowResult<()> {
+        let Some(mut question) = self.state().despite.open.take() else {
+            return Ok(());
+        };
+        let mut cx = Context::from_waker(Waker::noop());
+        let polled = question.gate.as_mut().poll(&mut cx);
+        match polled {
+            Poll::Ready(Err(WorkflowError::Cancelled)) => return Err(WorkflowError::Cancelled),
+            Poll::Ready(answer) => question.gate = Box::pin(ready(answer)),
+            Poll::Pending => {}
+        }
+        self.state().despite.open = Some(question);
+        Ok(())
     }
 
     pub(super) fn close_despite_gate(&self) {

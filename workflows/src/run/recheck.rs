@@ -131,6 +131,7 @@ impl Run {
         subject: &impl RecheckSubject,
     ) -> WorkflowResult<()> {
         loop {
+            self.take_cancel_of_despite_gate()?;
             // Health comes first, so that the run's own writes settle.
             let wait = self.step(CheckHealth {
                 ends_when_held: true,
@@ -162,6 +163,7 @@ impl Run {
         } else {
             Ok(Rechecked::AtOnce)
         };
+        self.take_cancel_of_despite_gate()?;
         self.close_despite_gate();
         outcome
     }
@@ -215,6 +217,7 @@ impl Run {
         window_opens: Option<Timestamp>,
         wait: impl Future<Output = T>,
     ) -> WorkflowResult<T> {
+        self.take_cancel_of_despite_gate()?;
         let subject = {
             let mut state = self.state();
             let is_free = !state.stages.is_disturbing && !state.rechecks.is_watching;
@@ -240,6 +243,9 @@ impl Run {
     ) -> WorkflowError {
         let since = self.now();
         loop {
+            if let Err(cancelled) = self.take_cancel_of_despite_gate() {
+                return cancelled;
+            }
             let asked_at = self.now();
             while window_opens.is_some() && self.has_questions() {
                 self.stop_keeping(RECHECK_SIGNAL);

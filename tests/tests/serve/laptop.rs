@@ -456,7 +456,8 @@ fn without_a_replica_a_new_run_takes_over_what_the_lost_one_marked() {
             .filter(|mark| mark.to_string().contains("windlass"))
             .count()
     };
-    assert_eq!(marks(), 6, "a health check, three pools and two policies");
+    // The health checks work while the run waits at a gate.
+    assert_eq!(marks(), 5, "three pools and two policies");
 
     let other = site.other_machine();
     let advice = "repeat its `windlass start`";

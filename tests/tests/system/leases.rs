@@ -584,20 +584,22 @@ async fn drive(test_cluster: &TestCluster, laptop: &Laptop, held: &LeaseGuard, b
         options,
     );
     let handle = worker.handle();
+    // A worker without a run ends at once, so the request must be ready.
+    let mut first = None;
+    if begins {
+        let approvals = [
+            "ack-hop-1",
+            "ack-hop-2",
+            "release-pool-worker",
+            "release-pool-infra",
+        ]
+        .map(str::to_owned);
+        let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60});
+        let creation = test_cluster.creation(&input, &approvals).await;
+        first = Some(creation.expect("an input"));
+    }
     let requests = async {
-        if begins {
-            let approvals = [
-                "ack-hop-1",
-                "ack-hop-2",
-                "release-pool-worker",
-                "release-pool-infra",
-            ]
-            .map(str::to_owned);
-            let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60});
-            let creation = test_cluster
-                .creation(&input, &approvals)
-                .await
-                .expect("an input");
+        if let Some(creation) = first {
             handle
                 .send(creation)
                 .await

@@ -9,7 +9,9 @@ const GATE: &str = "release-pool-worker";
 
 fn cluster() -> TestCluster {
     let shape = ClusterShape::default().with_pools("worker=3");
-    let shape = shape.expect("such a pool can be").with_version("4.18.4");
+    let mut shape = shape.expect("such a pool can be").with_version("4.18.4");
+    // The health check works at a gate, and would replace a node that reboots slowly.
+    shape.timing.reboot_minutes = 1.0;
     TestCluster::new("cluster-update", shape, Scenario::calm())
 }
 

@@ -57,7 +57,8 @@ fn a_day_between_windows_takes_few_requests_and_an_unpause_is_still_undone_in_a_
             let before = requests();
             sim.clock().sleep(DAY).await;
             let count = requests() - before;
-            assert!(count < 350, "{count} requests: {:?}", audit.reads());
+            // 288 of them look for the admission policy and its binding, every ten minutes.
+            assert!(count < 550, "{count} requests: {:?}", audit.reads());
             unpause_workers(sim).await;
             sim.clock().sleep(Duration::from_secs(1)).await;
             assert!(paused_pools(sim.store())["worker"]);

@@ -420,14 +420,16 @@ fn a_plan_counts_the_nodes_of_each_night_and_its_digest_does_not_depend_on_them(
         assert_eq!(plan.blockers, [""; 0]);
         let steps = plan.placements.iter().map(|it| it.step.as_str());
         let steps: Vec<&str> = steps.filter(|it| it.contains("nodes")).collect();
-        assert_eq!(steps, ["update 6 of the 12 nodes of pool worker"; 2]);
+        // The hop has the first half of the first night.
+        let night = |nodes: u32| format!("update {nodes} of the 12 nodes of pool worker");
+        assert_eq!(steps, [3, 6, 3].map(night));
         until(&cluster.sim, || cluster.sim.clock().now().hour() == 0).await;
         assert_eq!(cluster.plan(&input(12)).await.unwrap().digest, plan.digest);
-        // Now the pool fits the hop's window, and an hour later it does not.
+        // Now the pool fits the hop's window, and two hours later it does not.
         let mut short = input(6);
         short["terms"]["windows"]["slots"][0]["until"] = json!("03:00");
         let whole = cluster.plan(&short).await.unwrap();
-        cluster.sim.clock().sleep(MINUTE * 70).await;
+        cluster.sim.clock().sleep(MINUTE * 120).await;
         let split = cluster.plan(&short).await.unwrap();
         assert_eq!((whole.placements.len(), split.placements.len()), (2, 3));
         assert_eq!(whole.digest, split.digest);

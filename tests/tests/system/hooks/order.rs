@@ -407,7 +407,7 @@ async fn a_plan_has_the_same_digest_however_it_falls_into_windows() {
         let cluster = TestCluster::new("cluster-update", small_cluster(2), Scenario::default());
         let mut input = nightly(&rehearsed(&FILE.replace("expect: 2m", expect)));
         input["terms"]["windows"]["slots"][0]["until"] = json!("08:00");
-        input["terms"]["estimates"]["node"] = json!({"p50_seconds": 600, "p90_seconds": 1500});
+        input["terms"]["estimates"]["node"] = json!({"p50_seconds": 600, "p90_seconds": 6000});
         // At 06:00 only the hop fits this window. After it, the next one has room for all.
         let early = cluster.plan(&input).await.unwrap();
         let later = Duration::from_secs(3 * 3600);

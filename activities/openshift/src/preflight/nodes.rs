@@ -20,6 +20,8 @@ const ONLY_COREOS: Minor = Minor::new(4, 19);
 pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let mut are_all_healthy = !add_unhealthy(&mut found, facts, plan);
+    // After a hop, a pool waits for each of its nodes, and the end for each kubelet.
+    let starts_hop = !facts.is_recheck && plan.has_hop(facts);
     for node in &facts.nodes {
         let pressure = pressure(node);
         if pressure.is_some() || node.holds("NetworkUnavailable").is_some() {
@@ -31,7 +33,12 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             continue;
         }
         if let Some(line) = torn(node, facts) {
-            found.block_on([key(node, "several-pools")], line);
+            add_skipped(
+                &mut found,
+                key(node, "several-pools"),
+                line,
+                starts_hop && !node.is_windows(),
+            );
             found.only_on([node.name()]);
         }
         // Windows nodes are updated separately.
@@ -40,8 +47,10 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
                 found.block_on([key(node, "old-kubelet")], line);
             }
             if let Some(line) = never_chosen(node, facts) {
-                found.block_on([key(node, "never-chosen")], line);
-                if facts.pools.iter().any(|pool| pool.selects(node)) {
+                let has_pool = facts.pools.iter().any(|pool| pool.selects(node));
+                let is_awaited = starts_hop && (has_pool || plan.leaves_minor(facts));
+                add_skipped(&mut found, key(node, "never-chosen"), line, is_awaited);
+                if has_pool {
                     found.only_on([node.name()]);
                 }
             }
@@ -65,6 +74,15 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
 
 fn key(node: &Node, symptom: &str) -> FindingKey {
     FindingKey::new("nodes", SubjectKind::Node.named(node.name()), symptom)
+}
+
+/// Blocks on a node that no pool would update. No one can accept that if the run would wait for it.
+fn add_skipped(found: &mut CheckFindings, key: FindingKey, line: String, is_awaited: bool) {
+    if is_awaited {
+        found.hold_on(key, line);
+    } else {
+        found.block_on([key], line);
+    }
 }
 
 /// Returns whether there are any.

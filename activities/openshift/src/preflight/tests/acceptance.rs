@@ -98,3 +98,36 @@ fn no_acceptance_passes_a_plan_that_the_run_refuses() {
         assert_eq!(passes(*edit), *expect, "{name}");
     }
 }
+
+#[test]
+fn a_node_that_no_pool_updates_is_acceptable_only_if_no_step_waits_for_it() {
+    type Row = (&'static str, [bool; 3], fn(&mut Facts));
+    // Whether it is firm for a minor update, a patch update and a run without a hop.
+    let rows: &[Row] = &[
+        ("two pools", [true, true, false], |it| {
+            for name in ["gpu", "infra"] {
+                let mut pool = it.pools[1].clone();
+                pool.metadata.name = Some(name.to_owned());
+                it.pools.push(pool);
+            }
+        }),
+        ("no network", [true, true, false], |it| {
+            let down = condition("NetworkUnavailable", Status::True, "no route");
+            it.nodes[3].status.conditions.push(down);
+        }),
+        ("no pool", [true, false, false], |it| it.pools.truncate(1)),
+    ];
+    for (name, expect, edit) in rows {
+        let mut facts = facts();
+        edit(&mut facts);
+        let are_firm = ["4.17.9", "4.16.23", "4.16.20"].map(|to| {
+            let release = release(to);
+            let mut plan = Preflight::new(Minor::of(&release.version), 14);
+            plan.hops = vec![plan.target];
+            plan.releases = vec![release];
+            let found = crate::preflight::nodes::nodes(&facts, &plan);
+            found.blocks_on[0].is_firm
+        });
+        assert_eq!(are_firm, *expect, "{name}");
+    }
+}

@@ -11,7 +11,7 @@ use windlass_activities::update::path::ResolvePath;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{
-    ActivityError, Event, Record, Registry, RunId, Until, Update, Worker, WorkerHandle,
+    ActivityError, Event, Json, Record, Registry, RunId, Until, Update, Worker, WorkerHandle,
     WorkerOptions,
 };
 use windlass_sim::hazards::{self, Hazard};
@@ -288,11 +288,19 @@ async fn look<A: ClusterActivity>(
     connected.run(activity).await
 }
 
-async fn start_update(connected: &ConnectedCluster, handle: &WorkerHandle, revision: u32) {
+async fn update_input(connected: &ConnectedCluster) -> Json {
     let given = json!({ "channel": "eus-4.18", "target": "4.18", "pause_days": 14 });
     let cluster = connected.cluster.clone();
     let resolved = ResolvedInput::of_update(cluster, connected.clock.clone(), "eus-update", &given);
-    let input = resolved.await.expect("an input").json;
+    resolved.await.expect("an input").json
+}
+
+async fn start_update(
+    connected: &ConnectedCluster,
+    handle: &WorkerHandle,
+    revision: u32,
+    input: Json,
+) {
     let approvals = [
         "ack-hop-1",
         "ack-hop-2",
@@ -345,8 +353,9 @@ async fn time_to_report(
     );
     let handle = worker.handle();
     let mut updates = handle.watch();
+    let input = update_input(connected).await;
     let working = tokio::spawn(worker.run());
-    start_update(connected, &handle, revision).await;
+    start_update(connected, &handle, revision, input).await;
     let glances = async {
         while !visible(&connected.sim) {
             connected

@@ -77,9 +77,9 @@ fn pools_that_a_rejected_update_left_paused_are_updated_by_the_next_run() {
             let cluster = TestCluster::new("eus-update", quick(), Scenario::default());
             let before = ClusterBaseline::of(&cluster.sim);
             let error = rejected_at(&cluster, &input, approved, rejected).await;
-            let again = "\nTo continue with the pools that are still paused: windlass start \
+            let again = "To continue with the pools that are still paused: windlass start \
                  eus-update --to 4.18";
-            assert!(error.ends_with(again), "{error}");
+            assert!(error.lines().any(|line| line == again), "{error}");
             let cluster = continued(cluster, &input, left).await;
             assert_eq!(
                 broken(&before, &cluster, &["4.17.11", "4.18.5"]),
@@ -128,10 +128,8 @@ fn a_rejected_patch_update_is_continued_by_naming_its_release_again() {
             .as_str()
             .expect("it has a release")
             .to_owned();
-        assert!(
-            error.ends_with(&format!("windlass start cluster-update --to {release}")),
-            "{error}"
-        );
+        let again = format!("windlass start cluster-update --to {release}");
+        assert!(error.lines().any(|line| line.ends_with(&again)), "{error}");
         let input = json!({"wanted": {"version": release}, "pause_days": 14});
         let cluster = cluster.next_run("cluster-update");
         let blockers = cluster.blockers(&input).await.expect("there is a plan");

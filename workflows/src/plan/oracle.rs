@@ -14,6 +14,7 @@ use windlass_activities::network::infer::{InferStep, Inferred};
 use windlass_activities::openshift::estimate::{Estimates, at_once};
 use windlass_activities::openshift::machine_health::{HealthCheck, ListHealthChecks};
 use windlass_activities::openshift::pool::{ListPools, PoolState};
+use windlass_activities::openshift::recheck::is_recheck;
 use windlass_activities::openshift::round::{AwaitRound, PoolProgress, RoundGoal};
 use windlass_activities::ovn_central::check::{CentralReport, CheckCentral};
 use windlass_activities::preflight::AcceptChecks as _;
@@ -309,6 +310,8 @@ impl Oracle for PlanOracle<'_> {
             return Ok(rounds);
         }
         let result = match planned {
+            // The registry assumes nothing for it, so that a plain `skip` passes no finding.
+            PlannedResult::Assume if is_recheck(&asked.activity) => to_json(&()),
             PlannedResult::Assume => self
                 .registry
                 .assumed_result(&asked.activity, &asked.input)

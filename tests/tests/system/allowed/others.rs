@@ -58,7 +58,8 @@ fn a_day_between_windows_takes_few_requests_and_an_unpause_is_still_undone_in_a_
             sim.clock().sleep(DAY).await;
             let count = requests() - before;
             // 288 of them look for the admission policy and its binding, every ten minutes.
-            assert!(count < 550, "{count} requests: {:?}", audit.reads());
+            // About 40 are the day's one recheck.
+            assert!(count < 600, "{count} requests: {:?}", audit.reads());
             unpause_workers(sim).await;
             sim.clock().sleep(Duration::from_secs(1)).await;
             assert!(paused_pools(sim.store())["worker"]);

@@ -610,6 +610,10 @@ fn a_budget_that_arrives_after_the_first_round_asks_before_the_next() {
             disturb(sim, json!({"kind": "drain-blocked", "node": "worker/7"}));
         });
         assert!(text.contains("PDB legacy/till"), "{text}");
+        send(&cluster, Action::Cancel).await;
+        cluster.resume(None).await.unwrap();
+        let ending = format!("{:?}", cluster.ending());
+        assert!(ending.starts_with("Cancelled"), "{ending}");
         assert_eq!(begun(sim).len(), 1);
     });
 }

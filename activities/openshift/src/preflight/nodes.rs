@@ -77,7 +77,12 @@ fn key(node: &Node, symptom: &str) -> FindingKey {
 }
 
 /// Blocks on a node that no pool would update. No one can accept that if the run would wait for it.
-fn add_skipped(found: &mut CheckFindings, key: FindingKey, line: String, is_awaited: bool) {
+pub(super) fn add_skipped(
+    found: &mut CheckFindings,
+    key: FindingKey,
+    line: String,
+    is_awaited: bool,
+) {
     if is_awaited {
         found.hold_on(key, line);
     } else {

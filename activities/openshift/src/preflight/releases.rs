@@ -280,13 +280,15 @@ impl CheckFindings {
 const DISK_GIBIBYTES: i128 = 20;
 
 /// Nodes have room for the new images (F8).
-pub(super) fn images(facts: &Facts, _: &Preflight) -> CheckOutcome {
+pub(super) fn images(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     for node in &facts.nodes {
         if let Some(pressure) = node.holds("DiskPressure") {
             let object = format!("node {}", node.name());
             let line = format!("{object} has disk pressure: {}", pressure.explanation());
-            found.block_on([FindingKey::new("images", object, "disk-pressure")], line);
+            let key = FindingKey::new("images", object, "disk-pressure");
+            let is_awaited = !facts.is_recheck && plan.has_hop(facts) && !node.is_windows();
+            super::nodes::add_skipped(&mut found, key, line, is_awaited);
             found.only_on([node.name()]);
         }
         let disk = node

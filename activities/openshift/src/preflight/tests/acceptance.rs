@@ -115,6 +115,10 @@ fn a_node_that_no_pool_updates_is_acceptable_only_if_no_step_waits_for_it() {
             let down = condition("NetworkUnavailable", Status::True, "no route");
             it.nodes[3].status.conditions.push(down);
         }),
+        ("full disk", [true, true, false], |it| {
+            let full = condition("DiskPressure", Status::True, "no space");
+            it.nodes[3].status.conditions.push(full);
+        }),
         ("no pool", [true, false, false], |it| it.pools.truncate(1)),
     ];
     for (name, expect, edit) in rows {
@@ -125,8 +129,9 @@ fn a_node_that_no_pool_updates_is_acceptable_only_if_no_step_waits_for_it() {
             let mut plan = Preflight::new(Minor::of(&release.version), 14);
             plan.hops = vec![plan.target];
             plan.releases = vec![release];
-            let found = crate::preflight::nodes::nodes(&facts, &plan);
-            found.blocks_on[0].is_firm
+            let mut found = crate::preflight::nodes::nodes(&facts, &plan).blocks_on;
+            found.extend(crate::preflight::releases::images(&facts, &plan).blocks_on);
+            found[0].is_firm
         });
         assert_eq!(are_firm, *expect, "{name}");
     }

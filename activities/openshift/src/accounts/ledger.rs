@@ -385,7 +385,6 @@ mod tests {
         ledger.note_reported(unasked);
     }
 
-    /// Catches: the short check of a snapshot hides something that a survey would report.
     #[test]
     fn a_cordon_is_news_only_on_a_node_that_is_not_finished() {
         for (config, has_update, is_news) in [
@@ -403,6 +402,7 @@ mod tests {
         }
     }
 
+    /// Catches: the short check of a snapshot hides something that a survey would report.
     #[test]
     fn only_marked_and_sent_nodes_are_as_expected() {
         fn send(node: &mut Node) {
@@ -617,9 +617,13 @@ mod tests {
     #[test]
     fn the_cordon_of_a_node_that_is_scaled_down_or_dead_is_not_news() {
         let mut ledger = NodeLedger::default();
-        ledger.start_from(NodeSurvey::of(&healthy()).unwrap());
+        let mut before = healthy();
+        windlass_cluster::testing::fixtures::pool(&mut before, "worker", |it| {
+            it.spec.paused = true
+        });
+        ledger.start_from(NodeSurvey::of(&before).unwrap());
         let is_news = |change: fn(&mut Node)| {
-            let mut now = healthy();
+            let mut now = before.clone();
             node(&mut now, "worker-0", |it| it.spec.unschedulable = true);
             node(&mut now, "worker-0", change);
             ledger.unasked(&NodeSurvey::of(&now).unwrap()).is_some()

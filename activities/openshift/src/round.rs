@@ -29,7 +29,7 @@ use crate::image_mode::{ImageMode, await_image};
 use crate::max_unavailable::{is_above, refuse_above};
 use crate::pause::{pause_again, paused_line};
 use crate::pool::{RENDER_LIMIT, rollout_limit};
-use crate::rhel::nodes::{RhelNode, stalled};
+use crate::rhel::nodes::{RhelNode, awaits_repair, stalled};
 use crate::storage::{LIST_STORAGE, judge_storage};
 
 /// How far a pool's rollout is.
@@ -644,7 +644,12 @@ impl AwaitRound {
                 troubles.is_empty() && !old.any(stands_still)
             }
             RoundGoal::Room => false,
-            RoundGoal::Rest => round.is_done() || round.under_way.is_empty() && round.waiting > 0,
+            RoundGoal::Rest if round.waiting == 0 => round.is_done(),
+            // The wait after the close repairs such a node. No later round would get past it.
+            RoundGoal::Rest if self.until.is_some() && awaits_repair(snapshot, &self.seen.pool) => {
+                false
+            }
+            RoundGoal::Rest => round.under_way.is_empty(),
         };
         if !is_met {
             troubles.extend(round.progress());

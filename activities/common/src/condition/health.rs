@@ -78,6 +78,14 @@ impl HealthFinding {
         }
     }
 
+    /// Whether a node that is down is enough to explain it.
+    pub fn may_echo_dead_node(&self) -> bool {
+        let operator = SubjectKind::Operator.name_in(&self.key.object);
+        self.bearing == Bearing::Asks
+            && self.key.symptom == "degraded"
+            && operator.is_some_and(|name| DEGRADED_BY_DEAD_NODES.contains(&name))
+    }
+
     /// Its reason, unless it passes.
     pub fn objection(self) -> Option<Reason> {
         (self.bearing != Bearing::Passes).then_some(self.reason)
@@ -122,7 +130,7 @@ pub fn findings(
 
     let mut found = missing(snapshot);
     for operator in snapshot.release_operators() {
-        found.extend(of_operator(operator, snapshot.now, next, has_accepted_node));
+        found.extend(of_operator(operator, snapshot.now, next));
     }
     found.extend(nodes);
     for pool in snapshot.pools.values() {
@@ -133,8 +141,10 @@ pub fn findings(
     found.extend(without_slot(snapshot, next));
     found.extend(of_version(snapshot, next));
     found.extend(storage_findings(storage, next));
-    for finding in found.iter_mut().filter(|it| is_accepted(it)) {
-        finding.bearing = Bearing::Passes;
+    for finding in &mut found {
+        if is_accepted(finding) || has_accepted_node && finding.may_echo_dead_node() {
+            finding.bearing = Bearing::Passes;
+        }
     }
     found
 }
@@ -163,19 +173,11 @@ fn missing(snapshot: &Snapshot) -> Vec<HealthFinding> {
         .collect()
 }
 
-fn of_operator(
-    operator: &ClusterOperator,
-    now: Timestamp,
-    next: &NextStep,
-    has_accepted_node: bool,
-) -> Vec<HealthFinding> {
-    let echoes_node = has_accepted_node && DEGRADED_BY_DEAD_NODES.contains(&operator.name());
+fn of_operator(operator: &ClusterOperator, now: Timestamp, next: &NextStep) -> Vec<HealthFinding> {
     let mut found = Vec::new();
     for (symptom, reason) in operator_faults(operator, now) {
         let bearing = if is_core(operator) || matches!(next, NextStep::Hop | NextStep::AllNodes) {
             Bearing::Holds
-        } else if echoes_node && symptom == "degraded" {
-            Bearing::Passes
         } else {
             Bearing::Asks
         };

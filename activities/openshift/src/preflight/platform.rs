@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use windlass_cluster::views::{Conditions as _, HistoryState, Node, Status, View as _};
 use windlass_common::check::FindingKey;
+use windlass_common::condition::health::Bearing;
 use windlass_common::condition::health::echoes_operators;
 use windlass_common::condition::operator_troubles;
 use windlass_common::condition::recorded::SubjectKind;
@@ -159,12 +160,16 @@ pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> CheckOutcome 
 pub(super) fn operators(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     // A node that is down degrades some operators, and one acceptance covers both.
-    let rhel_nodes = super::nodes::left_rhel_nodes(facts, plan);
-    let mut down: Vec<&str> = rhel_nodes.iter().map(|node| node.name.as_str()).collect();
+    let mut down = Vec::new();
     if plan.accepted_checks.iter().any(|it| it.check == "nodes") {
         down.extend(facts.nodes.iter().map(Node::name));
     }
-    for finding in plan.health(facts, "operators", &down) {
+    let rhel_nodes = super::nodes::left_rhel_nodes(facts, plan);
+    let repairs_node = rhel_nodes.iter().any(|node| node.is_down);
+    for mut finding in plan.health(facts, "operators", &down) {
+        if repairs_node && finding.may_echo_dead_node() {
+            finding.bearing = Bearing::Passes;
+        }
         found.add_health(finding);
     }
     // No step waits for the operators of other products.

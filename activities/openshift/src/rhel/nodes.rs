@@ -135,6 +135,11 @@ pub fn stalled(
     })
 }
 
+/// Whether a node of the pool is out of service until the playbook has run.
+pub fn awaits_repair(snapshot: &Snapshot, pool: &PoolName) -> bool {
+    stalled(snapshot, pool, Some(0)).is_some()
+}
+
 /// A node on which a playbook was started, and which does not show its success.
 pub fn with_unfinished_playbook(nodes: &[Node]) -> Option<&Node> {
     let wanted = wanted_kubelet(nodes);

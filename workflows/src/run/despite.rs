@@ -1,7 +1,7 @@
 //! The gate `despite-N`, at which a person accepts what a recheck has found. It stays open from the
 //! day into the night, so the run keeps it, and not the wait that has opened it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::{pending, poll_fn, ready};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -100,10 +100,15 @@ impl Run {
             }
         };
         let lines: String = asked.iter().flat_map(|it| ["\n- ", &it.text]).collect();
+        let mut blocking = self.state().rechecks.obstacles.clone();
+        blocking.retain(|it| asked.iter().any(|one| one.key == it.key));
+        let steps: BTreeSet<&str> = blocking.iter().map(|it| it.step.as_str()).collect();
         let text = format!(
-            "Go on despite these findings of the preflight?{lines}\nApproving accepts them for the \
-             rest of this run. Rejecting keeps the run waiting, and it asks again in a day. The \
-             question closes by itself once they are mended.\n{NEWS}"
+            "Go on despite these findings of the preflight?{lines}\nThey block only {}. Approving \
+             accepts them for the rest of this run, and cures nothing. Rejecting keeps the run \
+             waiting there, and it asks again in a day. The question closes by itself once they \
+             are mended.\n{NEWS}",
+            Vec::from_iter(steps).join(", ")
         );
         OpenQuestion {
             gate: Box::pin(self.gate(Gate::new(&name, text))),

@@ -243,9 +243,25 @@ impl<'a> PoolGate<'a> {
         {
             size.waiting = size.waiting.saturating_sub(spared);
         }
-        news.extend(drains.news(&run.accepted_findings(), self.workers.shown));
-        news.extend(self.new_pause(&drains));
+        let hangs = drains.news(&run.accepted_findings(), self.workers.shown);
+        let pause = self.new_pause(&drains);
+        if !hangs.is_empty() && news.is_empty() && pause.is_none() && self.leaves_hangs_to_recheck()
+        {
+            drains.blocked.clear();
+            drains.keys.clear();
+        } else {
+            news.extend(hangs);
+            news.extend(pause);
+        }
         self.ask_about(&drains, &news).await
+    }
+
+    /// An approval in advance stands if a recheck follows, whose question closes once a PDB is mended.
+    fn leaves_hangs_to_recheck(&self) -> bool {
+        let WorkerPools { run, settings, .. } = *self.workers;
+        settings.windows.is_some()
+            && run.is_approved_in_advance(&format!("{POOL_GATE}{}", self.pool.name))
+            && run.patched_onward(Patch::UpdatesRecheck)
     }
 
     /// A pause that someone else has made is their no, and the rollout would lift it.

@@ -612,8 +612,7 @@ fn a_budget_that_arrives_after_the_first_round_asks_before_the_next() {
         assert!(text.contains("PDB legacy/till"), "{text}");
         send(&cluster, Action::Cancel).await;
         cluster.resume(None).await.unwrap();
-        let ending = format!("{:?}", cluster.ending());
-        assert!(ending.starts_with("Cancelled"), "{ending}");
+        assert!(cluster.assert_failed().contains("still paused"));
         assert_eq!(begun(sim).len(), 1);
     });
 }
@@ -629,14 +628,26 @@ fn a_finding_by_day_is_accepted_or_heals_before_the_night() {
         let sim = &cluster.sim;
         let input = input(12);
         tokio::join!(start(&cluster, &input), async {
+            // This PDB comes before the pool's gate, and must not undo its approval in advance.
+            until(sim, || is_updating(sim)).await;
+            disturb(
+                sim,
+                json!({"kind": "drain-blocked", "node": "worker/7", "minutes": 600}),
+            );
+            until_asking(&cluster, "despite-1", true).await;
+            assert!(
+                cluster
+                    .gate_text("despite-1")
+                    .contains("They block only pool-worker.")
+            );
             until(sim, || !begun(sim).is_empty()).await;
             until(sim, || sim.clock().now().hour() == 8).await;
             let first_night = begun(sim).len();
             disturb(sim, degraded("insights", None));
-            until_asking(&cluster, "despite-1", true).await;
-            assert!(cluster.gate_text("despite-1").contains("insights"));
+            until_asking(&cluster, "despite-2", true).await;
+            assert!(cluster.gate_text("despite-2").contains("insights"));
             let yes = Action::Approve {
-                gate: "despite-1".to_owned(),
+                gate: "despite-2".to_owned(),
                 in_advance: false,
                 seen: None,
                 plan: None,
@@ -645,14 +656,14 @@ fn a_finding_by_day_is_accepted_or_heals_before_the_night() {
 
             sim.clock().sleep(30 * MINUTE).await;
             disturb(sim, degraded("dns", Some(120)));
-            until_asking(&cluster, "despite-2", true).await;
-            assert!(!cluster.gate_text("despite-2").contains("insights"));
-            until_asking(&cluster, "despite-2", false).await;
+            until_asking(&cluster, "despite-3", true).await;
+            assert!(!cluster.gate_text("despite-3").contains("insights"));
+            until_asking(&cluster, "despite-3", false).await;
             assert!((8..16).contains(&sim.clock().now().hour()));
             assert_eq!(begun(sim).len(), first_night);
         });
         assert_each_once_in_a_window(&cluster).await;
-        assert_eq!(cluster.gate_text("despite-3"), "");
+        assert_eq!(cluster.gate_text("despite-4"), "");
     });
 }
 

@@ -89,7 +89,7 @@ pub(crate) enum CliCommand {
     Leftovers(leftovers::Args),
     /// Approve an open gate
     Approve(approve::Args),
-    /// Reject an open gate, which ends the run
+    /// Reject an open gate, which usually ends the run
     Reject(reject::Args),
     /// Pause a run: running steps finish, no new ones start
     Pause(pause::Args),

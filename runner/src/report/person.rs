@@ -12,6 +12,7 @@ use crate::report::schedule::RunSchedule;
 use crate::report::suggestion::Suggestion;
 use crate::report::unfinished::Alarm;
 use crate::run::model::RunModel;
+use crate::run::recheck::asks_despite;
 use crate::run::state::{Need, RunState};
 use crate::stops::ForgottenFreeze;
 use crate::{labels, local_time};
@@ -57,14 +58,21 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
         return Some(format!("now, {LOG_IN}"));
     }
     if let Some(need) = need {
+        let before_window = || {
+            let before = RunSchedule::of(&run.view).needed_before(now);
+            before
+                .filter(|_| run.awaits_window())
+                .unwrap_or_else(|| "now".to_owned())
+        };
         return Some(match (need, then) {
             (Need::Runner, Some(then)) => format!("now, to resume it; then {then}"),
             (Need::Blocked, _) if run.obstacle.is_none() && !run.blockers().is_empty() => {
-                let before = RunSchedule::of(&run.view).needed_before(now);
-                let when = before.as_deref().filter(|_| run.awaits_window());
+                format!("{}, to mend what the preflight has found", before_window())
+            }
+            (Need::Gate, _) if asks_despite(&run.view) && run.view.open_gates().count() == 1 => {
                 format!(
-                    "{}, to mend what the preflight has found",
-                    when.unwrap_or("now")
+                    "{}, to mend or accept what the preflight has found",
+                    before_window()
                 )
             }
             (_, _) => format!("now, to {}", need.task()),

@@ -194,6 +194,16 @@ mod tests {
     }
 
     #[test]
+    fn the_gate_for_a_finding_is_not_the_only_way_on() {
+        let events = [by_day(&["hop-1"]), poll(), gate(1, "despite-1")];
+        let run = model("eus-update", &json!({}), &events);
+        assert_eq!(
+            crate::report::person::next_needed(&run, minute(60)).unwrap(),
+            "now, to mend or accept what the preflight has found"
+        );
+    }
+
+    #[test]
     fn a_wait_that_has_lasted_names_its_cause() {
         let history = records("eus-update", &json!({}), &[poll()]);
         let causes = [600, 601].map(|limit| blocked_for(&history[1], Duration::from_secs(limit)));

@@ -15,6 +15,9 @@ impl Logbook {
         };
         let mut lines = vec![format!("the preflight {}", verdict(report))];
         lines.extend(findings(report));
+        if lines.len() > 1 {
+            lines[0].push(':');
+        }
         if let Event::ActivityCompleted { command, .. } = record.event
             && let Some((summary, took)) = self.close_succeeded(command.0, record.at)
         {

@@ -12,7 +12,7 @@ const READS: [&str; 3] = ["get", "list", "watch"];
 const TOKENS: &str = "serviceaccounts/token";
 
 /// These run commands in pods, which only read, or copy a backup out.
-const READ_IN_PODS: [&str; 12] = [
+const READ_IN_PODS: [&str; 13] = [
     "await-etcd-backup",
     "await-hosted-etcd",
     "await-ovn-members",
@@ -24,6 +24,7 @@ const READ_IN_PODS: [&str; 12] = [
     "copy-etcd-backup",
     "find-backup-host",
     "find-backup-problems",
+    "find-central-obstacles",
     "infer-network-step",
 ];
 

@@ -14,7 +14,7 @@ use windlass_runner::report::format;
 use windlass_runner::report::hints::Hints;
 use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::report::watch::{WatchStatus, unseen};
-use windlass_runner::report::{logbook, rollout};
+use windlass_runner::report::{logbook, recheck, rollout};
 use windlass_runner::run::model::RunModel;
 use windlass_runner::run::state::RunState;
 
@@ -171,6 +171,10 @@ fn header(board: &RunModel, situation: &Situation<'_>, canvas: &Canvas) -> Vec<S
             &time_remaining,
             &canvas.dim,
         ));
+    }
+    if let Some(blocked) = recheck::headline(board) {
+        let blocked = format::one_line(&blocked, PROBLEM_LENGTH);
+        lines.extend(canvas.text(&format!(" ! {blocked}"), &canvas.bad));
     }
     for one in board.interference.iter().take(INTERFERENCE) {
         lines.extend(canvas.text(&format!(" ! {}", one.line(state)), &canvas.bad));

@@ -526,3 +526,22 @@ fn the_nodes_of_a_frame_have_their_releases() {
     let last: Vec<&str> = table[3].split_whitespace().collect();
     assert_eq!(last, ["worker-1", "waiting", "-", "4.17.11"]);
 }
+
+#[test]
+fn a_frame_names_what_a_recheck_has_found() {
+    let budget = serde_json::json!({"step": "pool-a", "check": "budgets", "object": "web",
+        "symptom": "full", "text": "PDB web is full"});
+    let report = serde_json::json!({"at": seconds(10), "steps": ["pool-a"], "input": {},
+        "activity": "find-update-obstacles", "found": {"obstacles": [budget]}});
+    let found = Event::SignalReceived {
+        signal: "recheck".to_owned(),
+        payload: Json::of(&report).unwrap(),
+        by: "windlass".to_owned(),
+    };
+    let board = board(vec![found, gate("despite-1")]);
+    let text = frame(&board, seconds(30), &plain(80, 24)).join("\n");
+    assert!(
+        text.contains("! the preflight blocks pool-a: PDB web is full"),
+        "{text}"
+    );
+}

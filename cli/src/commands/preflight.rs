@@ -111,7 +111,7 @@ async fn check_open_run(app: &App, args: &Args) -> Outcome {
     if blockers.is_empty() {
         return Ok(Exit::Done);
     }
-    let next = "mend it, then run preflight again; a runner asks about what can be accepted";
+    let next = "fix it, then run preflight again; a runner asks about what can be accepted";
     Err(Failure::new(FailureClass::Failed, verdict, next))
 }
 

@@ -67,11 +67,11 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
         return Some(match (need, then) {
             (Need::Runner, Some(then)) => format!("now, to resume it; then {then}"),
             (Need::Blocked, _) if run.obstacle.is_none() && !run.blockers().is_empty() => {
-                format!("{}, to mend what the preflight has found", before_window())
+                format!("{}, to fix what the preflight has found", before_window())
             }
             (Need::Gate, _) if asks_despite(&run.view) && run.view.open_gates().count() == 1 => {
                 format!(
-                    "{}, to mend or accept what the preflight has found",
+                    "{}, to fix or accept what the preflight has found",
                     before_window()
                 )
             }

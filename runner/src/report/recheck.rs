@@ -41,9 +41,9 @@ pub fn findings(report: &RecheckReport) -> Vec<String> {
     let mut lines = Vec::from_iter(not_checked(report));
     for obstacle in distinct(&report.found.obstacles) {
         let way = if obstacle.is_firm {
-            "must be mended"
+            "must be fixed"
         } else {
-            "mend or accept"
+            "fix or accept"
         };
         lines.push(format!("{way}: {}", obstacle.text));
     }
@@ -188,7 +188,7 @@ mod tests {
         let expected = [
             "blocks hop-1, pool-a (rechecked 30 min ago)",
             "not checked: storage",
-            "mend or accept: web",
+            "fix or accept: web",
         ];
         assert_eq!(lines(&run, minute(40)), expected);
     }
@@ -199,7 +199,7 @@ mod tests {
         let run = model("eus-update", &json!({}), &events);
         assert_eq!(
             crate::report::person::next_needed(&run, minute(60)).unwrap(),
-            "now, to mend or accept what the preflight has found"
+            "now, to fix or accept what the preflight has found"
         );
     }
 

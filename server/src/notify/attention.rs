@@ -158,7 +158,7 @@ impl<'a> Attention<'a> {
         }
         let mut parts = vec![headline];
         let before = self.schedule.needed_before(self.now);
-        parts.extend(before.map(|before| format!("mend it {before}")));
+        parts.extend(before.map(|before| format!("fix it {before}")));
         parts.push(format!("rechecked at {}", local_time::moment(report.at)));
         parts.extend(recheck::not_checked(report));
         self.add(key, NotifyEvent::Blocked, &parts.join("; "));

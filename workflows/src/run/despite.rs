@@ -107,7 +107,7 @@ impl Run {
             "Go on despite these findings of the preflight?{lines}\nThey block only {}. Approving \
              accepts them for the rest of this run, and cures nothing. Rejecting keeps the run \
              waiting there, and it asks again in a day. The question closes by itself once they \
-             are mended.\n{NEWS}",
+             are fixed.\n{NEWS}",
             Vec::from_iter(steps).join(", ")
         );
         OpenQuestion {

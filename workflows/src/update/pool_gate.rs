@@ -256,7 +256,7 @@ impl<'a> PoolGate<'a> {
         self.ask_about(&drains, &news).await
     }
 
-    /// An approval in advance stands if a recheck follows, whose question closes once a PDB is mended.
+    /// An approval in advance stands if a recheck follows, whose question closes once a PDB is fixed.
     fn leaves_hangs_to_recheck(&self) -> bool {
         let WorkerPools { run, settings, .. } = *self.workers;
         settings.windows.is_some()

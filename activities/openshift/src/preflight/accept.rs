@@ -103,7 +103,7 @@ fn refusal(check: &Check) -> String {
     let mut objects: Vec<&str> = firm.map(|finding| finding.key.object.as_str()).collect();
     objects.dedup();
     format!(
-        "--accept-check does not pass this, because the run could not get past {}; mend that first",
+        "--accept-check does not pass this, because the run could not get past {}; fix that first",
         super::named(&objects)
     )
 }

@@ -86,7 +86,7 @@ pub const CHECKS: &[CheckRow] = &[
         .only_warns(),
     CheckRow::new("P13", "certificates", "certificates stay valid while pools are paused")
         .calls(pools::certificates)
-        .repeated(Never("it would count the whole pause anew"))
+        .repeated(Never("it would count the whole pause again"))
         .reads(&[Fact::Signers]),
     CheckRow::new("P14", "removed-apis", "no API in use is removed by the update")
         .calls(workloads::removed_apis)

@@ -220,7 +220,7 @@ impl<S: RecheckSubject> Recheck<S> {
     ) -> Result<RecheckFindings, ActivityError> {
         let mut due = timing.next_due(cx.now());
         if !self.known.is_empty() {
-            // A person who has mended the cause wants to see that it has worked.
+            // A person who has fixed the cause wants to see that it has worked.
             due = due.min(cx.now().plus(minutes(60)));
         }
         let changed = if self.subject.watches_by_day() {

@@ -257,7 +257,7 @@ async fn neither_the_fleet_nor_resume_yes_answers_a_gate_that_has_news() {
         sleep(20 * MINUTE).await;
         let late_budget = json!({"kind": "drain-blocked", "node": "worker/0", "minutes": 9000});
         clusters.sims[0].disturb(serde_json::from_value(late_budget).unwrap());
-        // A worker stays beside this gate, since the PDB may be mended.
+        // A worker stays beside this gate, since the PDB may be fixed.
         let assert_asks = async |worker: ActiveWorker| {
             sleep(10 * HOUR).await;
             worker.handle().stop();

@@ -186,6 +186,7 @@ fn trouble_in_the_soak_counts_though_it_is_over() {
         (
             "a new pod",
             |_, pods| {
+                pods[0] = pod("driver", "True", [0, 0]);
                 pods[0]["metadata"]["creationTimestamp"] = time(8);
                 set_ready_since(&mut pods[0], 9);
             },

@@ -2,6 +2,7 @@
 
 mod filter;
 mod fleet;
+mod observed;
 mod plan;
 mod recheck;
 mod signal;
@@ -18,7 +19,6 @@ use serde::Deserialize;
 use windlass_activities::alerts::AlertNote;
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::condition::recorded::delays_in;
-use windlass_activities::gone::GoneNode;
 use windlass_activities::hooks::{HookOutput, is_hook_activity};
 use windlass_activities::openshift::deadline::ReadDeadlines;
 use windlass_activities::openshift::recheck::{RECHECK_SIGNAL, is_recheck};
@@ -44,7 +44,6 @@ use crate::report::cluster_history::finished_unseen;
 use crate::report::consent::PlanConsent;
 use crate::report::format;
 use crate::report::hints::Hints;
-use crate::report::observation;
 use crate::report::printable::{Printable, TextStyle};
 use crate::report::replica;
 use crate::report::result::result;
@@ -662,18 +661,6 @@ impl Logbook {
                 format!("{by} cancelled the run{}", because(reason.as_ref())),
             ),
         })
-    }
-
-    fn observed(&mut self, seen: &Observation) -> Option<(Tone, String)> {
-        if let Some(gone) = seen.read::<GoneNode>(GoneNode::KIND) {
-            return Some((Tone::Dim, gone.to_string()));
-        }
-        match observation::of_watch(seen, &mut self.warnings) {
-            Some(line) => Some((Tone::Bad, line)),
-            None => self
-                .detailed
-                .then(|| (Tone::Dim, observation::describe(seen))),
-        }
     }
 
     /// Tracks a started step, labelled from then on by number and summary.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use windlass_activities::alerts::AlertNote;
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::check::is_line_of;
+use windlass_activities::openshift::recheck::{self, RecheckReport};
 use windlass_activities::overtaken::OVERTAKEN;
 use windlass_activities::preflight::{Preflight, table};
 use windlass_activities::recorder::{ClusterChanges, Hold};
@@ -357,5 +358,28 @@ impl RunModel {
         let state = &self.view.state;
         let open = (self.fleet.iter()).filter(|_| state.ended.is_none() && !state.cancelling);
         open.flat_map(|fleet| fleet.progress.failures())
+    }
+
+    /// `None` once the run takes no further step.
+    pub fn last_recheck(&self) -> Option<&RecheckReport> {
+        let state = &self.view.state;
+        let goes_on = state.ended.is_none() && !state.cancelling && !self.is_old_copy();
+        self.rechecks
+            .report
+            .as_ref()
+            .filter(|_| goes_on && self.overtaking().is_none())
+    }
+
+    /// What stands against any step ahead.
+    pub fn blockers(&self) -> &[recheck::Obstacle] {
+        self.last_recheck()
+            .map(|it| it.found.obstacles.as_slice())
+            .unwrap_or_default()
+    }
+
+    /// The first finding against the very next step.
+    pub fn next_blocker(&self) -> Option<&recheck::Obstacle> {
+        let next = self.last_recheck()?.steps.first()?;
+        self.blockers().iter().find(|it| it.step == *next)
     }
 }

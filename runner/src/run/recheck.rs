@@ -11,8 +11,6 @@ use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_engine::{CommandId, Event, Json, Record, Timestamp};
 use windlass_workflows::DESPITE_GATE;
 
-use super::model::RunModel;
-
 /// The newest recheck of a history.
 #[derive(Clone, Default)]
 pub struct RecheckLog {
@@ -82,31 +80,6 @@ impl RecheckLog {
             self.news_seq = seq;
         }
         has_news || has_more(&before.obstacles, &found.obstacles)
-    }
-}
-
-impl RunModel {
-    /// `None` once the run takes no further step.
-    pub fn last_recheck(&self) -> Option<&RecheckReport> {
-        let state = &self.view.state;
-        let goes_on = state.ended.is_none() && !state.cancelling && !self.is_old_copy();
-        self.rechecks
-            .report
-            .as_ref()
-            .filter(|_| goes_on && self.overtaking().is_none())
-    }
-
-    /// What stands against any step ahead.
-    pub fn blockers(&self) -> &[Obstacle] {
-        self.last_recheck()
-            .map(|it| it.found.obstacles.as_slice())
-            .unwrap_or_default()
-    }
-
-    /// The first finding against the very next step.
-    pub fn next_blocker(&self) -> Option<&Obstacle> {
-        let next = self.last_recheck()?.steps.first()?;
-        self.blockers().iter().find(|it| it.step == *next)
     }
 }
 

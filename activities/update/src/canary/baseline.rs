@@ -245,7 +245,8 @@ impl NodeSample {
     }
 
     fn of_pod(&self, pod: &Pod, what: &str) -> Reason {
-        let (namespace, name) = (pod.namespace_name(), pod.name());
+        let namespace = pod.namespace_name();
+        let name = pod.name();
         let what = format!("on node {} {what}", self.node.name());
         Reason::waiting(format!("pod {namespace}/{name}"), what)
             .look(format!("oc describe pod -n {namespace} {name}"))

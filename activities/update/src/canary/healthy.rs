@@ -140,7 +140,8 @@ impl AwaitWaveHealthy {
     ) -> Result<WaveBaseline, ActivityError> {
         loop {
             let mut next = WaveBaseline::new();
-            let (mut incidents, mut losses) = (Vec::new(), Vec::new());
+            let mut incidents = Vec::new();
+            let mut losses = Vec::new();
             let mut lacking = None;
             for CanaryNode { name, .. } in &self.wave.nodes {
                 if self.accepted.contains(&dead_node_key(name.as_str())) {

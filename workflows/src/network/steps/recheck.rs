@@ -75,7 +75,8 @@ impl Migration<'_> {
             return self.await_health(name).await;
         }
         let run = self.run;
-        let (retry, subject) = (format!("health-{name}"), self.subject());
+        let retry = format!("health-{name}");
+        let subject = self.subject();
         let checks = run.await_health_and_recheck(self.health(), &retry, &subject);
         let ((), healthy) = run.checks(checks).await?;
         if self.delete_late_policies().await? {

@@ -170,10 +170,10 @@ impl Estate {
     fn cordon(&self, cluster: usize, is_cordoned: bool) {
         let store = self.sim(cluster).store();
         let nodes = store.list(&NODES);
-        let worker = nodes
+        let master = nodes
             .iter()
-            .rfind(|node| node["metadata"]["labels"]["node-role.kubernetes.io/master"].is_null());
-        let name = worker.unwrap()["metadata"]["name"].as_str().unwrap();
+            .rfind(|node| node["metadata"]["labels"]["node-role.kubernetes.io/master"].is_string());
+        let name = master.unwrap()["metadata"]["name"].as_str().unwrap();
         store
             .modify(&NODES, None, name, |node| {
                 node["spec"]["unschedulable"] = json!(is_cordoned);

@@ -24,7 +24,7 @@ fn an_eus_update_of_a_busy_cluster_needs_no_person() {
         .filter(|it| {
             matches!(
                 it["event"].as_str(),
-                Some("parked" | "stuck" | "interference")
+                Some("parked" | "stuck" | "interference" | "gate" | "blocked")
             )
         })
         .collect();

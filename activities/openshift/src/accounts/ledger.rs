@@ -619,7 +619,7 @@ mod tests {
         let mut ledger = NodeLedger::default();
         let mut before = healthy();
         windlass_cluster::testing::fixtures::pool(&mut before, "worker", |it| {
-            it.spec.paused = true
+            it.spec.paused = true;
         });
         ledger.start_from(NodeSurvey::of(&before).unwrap());
         let is_news = |change: fn(&mut Node)| {

@@ -352,7 +352,8 @@ impl RealCluster {
         for write in writes.iter().filter(|w| w.object_ref.subresource != "exec") {
             let earlier = by_object.entry(write.path()).or_default();
             let request = write.request();
-            let is_repeat = if has_started_over {
+            // Health checks work again in every long wait, and are then paused once more.
+            let is_repeat = if has_started_over || write.path().contains("healthchecks/") {
                 earlier.last() == Some(&request)
             } else {
                 earlier.contains(&request)

@@ -95,7 +95,8 @@ fn large_day(rechecks: usize, without_inputs: usize) -> Result<()> {
         &window,
     ];
     let runner = Daemon::spawn(served.command(&start), &served.path("start"));
-    let registry = offline_registry();
+    let runtime = tokio::runtime::Runtime::new()?;
+    let registry = runtime.block_on(async { offline_registry() });
     let (_, input) = try_seldom("a step to check", || {
         let run = served.runs().pop().ok_or_else(|| runner.log())?;
         let next = next_recheck(served.records(run), &registry).map_err(|it| it.to_string())?;

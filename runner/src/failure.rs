@@ -13,7 +13,7 @@ use windlass_etcd::{ErrorText, EtcdError};
 use windlass_input::InputError;
 
 use crate::local_time;
-use crate::run::recorded::{is_restore_check, split_advice};
+use crate::run::recorded::{RESTORED, is_restore_check, split_advice};
 
 /// Why a command failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -231,7 +231,7 @@ impl From<EtcdError> for Failure {
             EtcdError::NewerFormat { .. }
             | EtcdError::UnknownEvent { .. }
             | EtcdError::Damaged { .. } => FailureClass::Damaged,
-            EtcdError::Restored(sign) => return crate::restore::restored(sign),
+            EtcdError::Restored(sign) => return restored(sign),
             EtcdError::Unavailable(_)
             | EtcdError::Unsettled(_)
             | EtcdError::Compacted
@@ -393,6 +393,17 @@ impl From<RemoteError> for Failure {
         };
         Self::new(FailureClass::Busy, error.to_string(), next)
     }
+}
+
+pub(crate) const AFTER_RESTORE: &str =
+    "`windlass recover` shows what each open run has lost, and continues or ends it";
+
+/// The error that ends a worker which has learned of a restore.
+pub(crate) fn restored(sign: &str) -> Failure {
+    let message = format!("{RESTORED}: {sign}");
+    let sign = sign.to_owned();
+    Failure::new(FailureClass::NeedsPerson, message, AFTER_RESTORE)
+        .because(FailureCause::Restored { sign })
 }
 
 #[cfg(test)]

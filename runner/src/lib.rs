@@ -69,7 +69,6 @@ pub use begin::adopt::{AdoptOptions, Adopted, LocalUseApprover};
 pub use begin::applied::{FileRun, FileRuns, Objections};
 pub use begin::resume::{ResumeOptions, Resumed};
 pub use begin::start::{StartOptions, Started, Starter};
-pub use begin::watch::is_watch;
 pub use connect::access::{ClusterAccess, ClusterEndpoint};
 pub use connect::contexts::KnownContext;
 pub use drive::open_pool::open_pool_warning;
@@ -112,6 +111,7 @@ pub use replica::{
 };
 pub use restore::{LeaseStop, RunFate, RunReview, recovery_needed};
 pub use run::calendar::{calendar_in, calendar_of};
+pub use run::kind::is_watch;
 pub use run::recorded::{FILE_CHANGED, Overtaking, is_imposed_end};
 pub use runbook::Runbook;
 pub use runner::{Runner, RunnerFuture};

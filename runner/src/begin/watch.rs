@@ -24,13 +24,9 @@ use crate::journal::{StartLock, refuse_unfinished_import};
 use crate::labels::RunLabels;
 use crate::plan::Survey;
 use crate::replica::{ClusterReplication, ReplicaOptions};
-use crate::run::kind::RunKind;
+use crate::run::kind::is_watch;
 use crate::runner::{Runner, RunnerFuture};
 use crate::steer::request::user_request;
-
-pub fn is_watch(run: &OpenRun) -> bool {
-    RunKind::of(run) == RunKind::Watch
-}
 
 impl Runner {
     /// Continues the cluster's open watch, or begins one. If the journal has a runner, that gets it.

@@ -9,6 +9,7 @@ use crate::connect::access::ClusterAccess;
 use crate::connect::contexts::{KnownContext, context_of, watch_context};
 use crate::documents::Documents;
 use crate::failure::{Failure, FailureCause};
+use crate::fleet::fleet_input;
 use crate::labels;
 use crate::runner::{Runner, RunnerFuture};
 
@@ -26,6 +27,20 @@ impl Runner {
         };
         let known = self.known_context(cluster);
         known.map_or_else(|| cluster.to_owned(), |known| known.label())
+    }
+
+    /// A fleet runs on the clock of its first cluster.
+    pub fn clock_of_run(&self, run: &OpenRun) -> Arc<dyn Clock> {
+        let first = fleet_input(run).and_then(|input| Some(input.members().next()?.1.id.clone()));
+        self.clock_of(first.as_deref().or(run.cluster.as_deref()))
+    }
+
+    /// What a run works on, for people: its cluster, or the name of a fleet.
+    pub fn run_label(&self, run: &OpenRun) -> String {
+        match labels::name(run) {
+            Some(name) => name,
+            None => self.cluster_label(run.cluster.as_deref()),
+        }
     }
 
     /// A run as it started, with its cluster's name; `None` if that can't be read.

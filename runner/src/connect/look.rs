@@ -9,12 +9,17 @@ use std::time::Duration;
 use windlass_cluster::Cluster;
 
 use crate::connect::access::ClusterAccess;
+use crate::connect::in_turns::in_turns;
 use crate::connect::locate::no_context;
 use crate::event::RunnerEvent;
+use crate::failure::{Failure, FailureClass};
 use crate::runner::{Runner, RunnerFuture};
 
 /// A healthy server answers in milliseconds.
 const SILENCE_LIMIT: Duration = Duration::from_secs(3);
+
+/// How long each of several clusters gets to answer, while a command or a worker's exit waits.
+const WRITE_LIMIT: Duration = Duration::from_secs(3);
 
 impl Runner {
     /// The cluster with this id.
@@ -26,6 +31,27 @@ impl Runner {
             cluster.check_identity(id).map_err(|_| no_context(id))?;
             Ok(cluster)
         })
+    }
+
+    /// Calls all these clusters.
+    pub(crate) async fn on_each<
+        T: Send + 'static,
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    >(
+        &self,
+        clusters: Vec<String>,
+        call: impl FnOnce(Arc<Cluster>) -> F + Clone + Send + 'static,
+    ) -> Vec<Result<T, Failure>> {
+        let mut calls = Vec::new();
+        for id in clusters {
+            let runner = self.clone();
+            let call = call.clone();
+            calls.push(async move {
+                let cluster = runner.look_at(&id).await?;
+                within(WRITE_LIMIT, call(cluster)).await
+            });
+        }
+        in_turns(calls).await
     }
 
     /// The cluster that `access` leads to.
@@ -42,4 +68,16 @@ impl Runner {
             Ok(cluster)
         })
     }
+}
+
+pub(crate) async fn within<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let answer = tokio::time::timeout(limit, call).await;
+    answer.unwrap_or_else(|_| Err(unanswered(&"the cluster does not answer")))
+}
+
+pub(crate) fn unanswered(cause: &dyn std::fmt::Display) -> Failure {
+    Failure::new(FailureClass::Unavailable, cause.to_string(), "retry")
 }

@@ -29,13 +29,13 @@ use windlass_workflows::{paused_pool, stopped_vm};
 
 use self::unit::{HeldUnit, WorkUnit};
 use crate::approval::awaits_hold;
-use crate::begin::watch::is_watch;
 use crate::drive::claim::{ClusterClaim, ForeignRuns};
 use crate::failure::Failure;
 use crate::fleet::{OpenFleets, awaits_plan};
 use crate::owner::LongerHistory;
 use crate::replica::Replicas;
 use crate::report::parked::needs_rest;
+use crate::run::kind::is_watch;
 use crate::runner::Runner;
 use crate::shared::JournalMember;
 

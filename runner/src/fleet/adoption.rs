@@ -11,14 +11,13 @@ use windlass_workflows::plan::{Outline, digest_of_options};
 use windlass_workflows::update::EusUpdate;
 
 use super::input::fleet_input;
-use crate::begin::watch::is_watch;
 use crate::connect::access::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
 use crate::labels;
 use crate::plan::{BlockingRun, Planner, PreparedRun, WorkflowInput};
 use crate::report::fleet::FleetTable;
 use crate::rollout::WorkProfile;
-use crate::run::kind::RunKind;
+use crate::run::kind::{RunKind, is_watch};
 use crate::run::recorded::fleet_of;
 use crate::runner::{Runner, RunnerFuture};
 

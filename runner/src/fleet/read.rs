@@ -1,14 +1,11 @@
 //! Reading a fleet from the journal, also beside a worker.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use windlass_engine::{Clock, OpenRun, RunId};
+use windlass_engine::{OpenRun, RunId};
 use windlass_workflows::fleet::FleetHistory;
 
-use super::input::fleet_input;
 use crate::failure::Failure;
-use crate::labels;
 use crate::report::fleet::FleetTable;
 use crate::runner::Runner;
 
@@ -31,19 +28,5 @@ impl Runner {
         let child = |run| open.get(&run).cloned();
         let table = FleetTable::of(&state, &history, child, now);
         Ok(Some(table.completed(&self.hints(&state))))
-    }
-
-    /// A fleet runs on the clock of its first cluster.
-    pub fn clock_of_run(&self, run: &OpenRun) -> Arc<dyn Clock> {
-        let first = fleet_input(run).and_then(|input| Some(input.members().next()?.1.id.clone()));
-        self.clock_of(first.as_deref().or(run.cluster.as_deref()))
-    }
-
-    /// What a run works on, for people: its cluster, or the name of a fleet.
-    pub fn run_label(&self, run: &OpenRun) -> String {
-        match labels::name(run) {
-            Some(name) => name,
-            None => self.cluster_label(run.cluster.as_deref()),
-        }
     }
 }

@@ -7,9 +7,9 @@ use windlass_activities::release::Minor;
 use windlass_activities::update::target::Wanted;
 use windlass_workflows::update::{ClusterUpdate, EusUpdate};
 
+use crate::connect::look::within;
 use crate::failure::{Failure, FailureClass};
 use crate::plan::{Planner, Survey, WorkflowInput};
-use crate::restore::within;
 
 /// A view waits so long for the update service, which the limits of a look do not cover.
 const SERVICE_LIMIT: Duration = Duration::from_secs(5);

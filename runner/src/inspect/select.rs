@@ -6,11 +6,11 @@ use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunId};
 use windlass_workflows::hosted::hosted_cluster;
 
-use crate::begin::watch::is_watch;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::{LATEST, short_ids};
 use crate::labels;
 use crate::report::list::subject;
+use crate::run::kind::is_watch;
 
 /// No name is taken for a part of an id that is as long as those that we print.
 const SHORT_ID: usize = 8;

@@ -18,7 +18,7 @@ use windlass_engine::{Clock, Event, OpenRun, Record, RunId, SystemClock};
 use windlass_etcd::{EtcdError, EtcdRun, EtcdStore};
 use windlass_workflows::Plan;
 
-use super::damaged::damage_obstacles;
+use super::damaged::{damage_obstacles, is_of_one_run};
 use super::etcd_reader::{self, EtcdRecords};
 use super::open::open_for_writing;
 use super::plan_signal::plan_in;
@@ -26,13 +26,13 @@ use super::read_once::{JournalMemory, once};
 use super::records::JournalRecords;
 use super::scope::ContextScope;
 use super::workers::JournalWorkers;
-use crate::begin::watch::is_watch;
 use crate::documents::Documents;
 use crate::failure::{Failure, FailureClass};
 use crate::inspect::select::{is_named, or_by_name};
 use crate::labels;
 use crate::report::consent::PlanConsent;
 use crate::run::change::ChangeId;
+use crate::run::kind::is_watch;
 use crate::run::recorded::{is_fleet_child, moved_to};
 use crate::runner::Runner;
 use crate::shared::JournalBoard;
@@ -615,6 +615,24 @@ pub fn no_such_run(text: &str) -> Failure {
         format!("there is no run {text} in this journal"),
         "`windlass list` shows the runs",
     )
+}
+
+impl Runner {
+    /// Empty for a run that the journal does not have.
+    pub(crate) fn history(&self, run: RunId) -> Result<Vec<Record>, Failure> {
+        match self.followed_history(run) {
+            Some(history) => Ok(history),
+            None => Ok(self.view()?.records_of(run).collect::<Result<_, _>>()?),
+        }
+    }
+
+    /// `None` for a damaged run. No worker drives it, and it must hold up no other.
+    pub(crate) fn sound_history(&self, run: RunId) -> Result<Option<Vec<Record>>, Failure> {
+        match self.view()?.records_of(run).collect() {
+            Err(error) if is_of_one_run(&error) => Ok(None),
+            history => Ok(Some(history?)),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -18,9 +18,9 @@ use super::input::{WorkflowInput, refuse_bad_hooks, refuse_missing_programs};
 use super::left_blackouts::take_left_blackouts;
 use super::planner::Planner;
 use super::survey::Survey;
-use crate::begin::watch::is_watch;
 use crate::failure::Failure;
 use crate::journal::{JournalView, left_behind};
+use crate::run::kind::is_watch;
 use crate::runner::{Runner, RunnerFuture};
 use crate::steer::reschedule::calendar_standing;
 

@@ -14,7 +14,6 @@ use windlass_workflows::{
 };
 
 use super::input::WorkflowInput;
-use crate::begin::watch::is_watch;
 use crate::connect::access::ClusterAccess;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
@@ -23,6 +22,7 @@ use crate::local_time;
 use crate::report::adviser::Adviser;
 use crate::report::list::to_release;
 use crate::report::suggestion::Suggestion;
+use crate::run::kind::is_watch;
 use crate::runner::Runner;
 
 /// A run of this journal that is open on the cluster at hand.

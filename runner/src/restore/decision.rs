@@ -7,8 +7,9 @@ use windlass_cluster::{Cluster, lease};
 use windlass_engine::{OpenRun, RunId};
 
 use super::course::{RunCourse, RunPosition};
-use super::witness::{read_positions, unanswered, within, witnesses_of};
+use super::witness::{read_positions, witnesses_of};
 use crate::connect::in_turns::in_turns;
+use crate::connect::look::{unanswered, within};
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::owner::StopRoute;

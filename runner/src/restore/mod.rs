@@ -15,7 +15,7 @@ mod witness;
 
 use windlass_engine::OpenRun;
 
-use crate::failure::{Failure, FailureCause, FailureClass};
+use crate::failure::{Failure, FailureClass};
 use crate::run::recorded::RESTORED;
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::on_own_thread;
@@ -26,9 +26,7 @@ pub(crate) use course::{end_in, is_position, lacked_position, lacks_pause, posit
 pub use review::{RunFate, RunReview};
 pub use stops::LeaseStop;
 pub(crate) use stops::cancelled_on_lease;
-pub(crate) use witness::{WitnessedJournal, within};
-
-const NEXT: &str = "`windlass recover` shows what each open run has lost, and continues or ends it";
+pub(crate) use witness::WitnessedJournal;
 
 /// The error for a run that is held after a restore of its journal.
 pub fn recovery_needed(run: &OpenRun) -> Option<Failure> {
@@ -38,13 +36,6 @@ pub fn recovery_needed(run: &OpenRun) -> Option<Failure> {
         let next = format!("windlass recover {id:#}");
         Failure::new(FailureClass::NeedsPerson, message, next)
     })
-}
-
-/// The error that ends a worker which has learned of a restore.
-pub(crate) fn restored(sign: &str) -> Failure {
-    let message = format!("{RESTORED}: {sign}");
-    let sign = sign.to_owned();
-    Failure::new(FailureClass::NeedsPerson, message, NEXT).because(FailureCause::Restored { sign })
 }
 
 impl Runner {

@@ -7,11 +7,10 @@ use windlass_engine::journal::JournalId;
 use windlass_engine::{OpenRun, RunId, WorkerHandle};
 use windlass_etcd::{EtcdError, EtcdStore};
 
-use super::{NEXT, restored};
-use crate::begin::watch::is_watch;
 use crate::documents::Document;
 use crate::event::RunnerEvent;
-use crate::failure::{Failure, FailureCause, FailureClass};
+use crate::failure::{AFTER_RESTORE, Failure, FailureCause, FailureClass, restored};
+use crate::run::kind::is_watch;
 use crate::runner::{Runner, RunnerFuture};
 
 const NOTICE: Document<RestoreNotice> =
@@ -90,7 +89,8 @@ impl Runner {
         while let Some(sign) = store.recall(journal, dir)? {
             let outcome = notice_in_etcd(store, &sign, None);
             if outcome != Ok(false) {
-                let next = outcome.map_or_else(|failure| failure.message, |_| NEXT.to_owned());
+                let next =
+                    outcome.map_or_else(|failure| failure.message, |_| AFTER_RESTORE.to_owned());
                 let warning = format!("{}; {next}", restored(&sign));
                 self.report(RunnerEvent::JournalWarning(&warning));
                 break;

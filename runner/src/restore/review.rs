@@ -15,8 +15,9 @@ use windlass_workflows::fleet::{FleetHistory, MemberProgress, child_id};
 use windlass_workflows::paused_pool;
 
 use super::course::{LostEvents, RunCourse, RunPosition, last_event};
-use super::witness::{answered, read_positions, unanswered, witnesses_of};
+use super::witness::{answered, read_positions, witnesses_of};
 use crate::connect::in_turns::in_turns;
+use crate::connect::look::unanswered;
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::inspect::unrecorded::marked_changes;

@@ -16,17 +16,16 @@ use windlass_engine::{Clock as _, Event, NewEvent, OpenRun, Record, RunId, Syste
 use windlass_workflows::login::LoginEnd;
 
 use super::course::{RunCourse, RunPosition};
-use crate::begin::watch::is_watch;
-use crate::connect::in_turns::in_turns;
+use crate::connect::look::{unanswered, within};
 use crate::drive::claim::ClusterClaim;
 use crate::drive::login::LoginKeeper;
 use crate::drive::lookout::Lookout;
 use crate::drive::ownership::Ownership;
-use crate::failure::{Failure, FailureClass};
+use crate::failure::{Failure, FailureClass, restored};
 use crate::fleet::fleet_input;
 use crate::host::identity::hostname;
-use crate::journal::is_of_one_run;
 use crate::owner::HistoryKeeper;
+use crate::run::kind::is_watch;
 use crate::run::overtaken::Expectation;
 use crate::run::recorded::is_restore_check;
 use crate::runner::{Runner, RunnerFuture};
@@ -34,9 +33,6 @@ use crate::stops::{RunWord, StopKeeper};
 
 /// How long a cluster that is not being driven gets to answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
-
-/// The same for a position, while a command or a worker's exit waits.
-const WRITE_LIMIT: Duration = Duration::from_secs(3);
 
 /// How many of a fleet's clusters keep its position. Each claim of the fleet asks them all.
 const MOST_WITNESSES: usize = 16;
@@ -107,7 +103,7 @@ impl Journal for WitnessedJournal {
         for new in events {
             if matches!(&new.event, Event::RunPaused { by, .. } if is_restore_check(by)) {
                 // No worker may keep a held run. A directory's notice reaches it in no other way.
-                let failure = super::restored("another process has noticed it");
+                let failure = restored("another process has noticed it");
                 self.runner.restore.send_replace(Some(failure));
             }
             let Some(course) = self.runs.get_mut(&new.run) else {
@@ -297,46 +293,9 @@ impl Runner {
         })
     }
 
-    /// Calls all these clusters.
-    pub(crate) async fn on_each<
-        T: Send + 'static,
-        F: Future<Output = Result<T, Failure>> + Send + 'static,
-    >(
-        &self,
-        clusters: Vec<String>,
-        call: impl FnOnce(Arc<Cluster>) -> F + Clone + Send + 'static,
-    ) -> Vec<Result<T, Failure>> {
-        let mut calls = Vec::new();
-        for id in clusters {
-            let runner = self.clone();
-            let call = call.clone();
-            calls.push(async move {
-                let cluster = runner.look_at(&id).await?;
-                within(WRITE_LIMIT, call(cluster)).await
-            });
-        }
-        in_turns(calls).await
-    }
-
     /// Connects for reading to the cluster with this id, and to no other.
     pub async fn connect_to(&self, id: &str) -> Result<Arc<Cluster>, Failure> {
         Ok(self.reach_known(id).await?.0)
-    }
-
-    /// Empty for a run that the journal does not have.
-    pub(crate) fn history(&self, run: RunId) -> Result<Vec<Record>, Failure> {
-        match self.followed_history(run) {
-            Some(history) => Ok(history),
-            None => Ok(self.view()?.records_of(run).collect::<Result<_, _>>()?),
-        }
-    }
-
-    /// `None` for a damaged run. No worker drives it, and it must hold up no other.
-    pub(super) fn sound_history(&self, run: RunId) -> Result<Option<Vec<Record>>, Failure> {
-        match self.view()?.records_of(run).collect() {
-            Err(error) if is_of_one_run(&error) => Ok(None),
-            history => Ok(Some(history?)),
-        }
     }
 }
 
@@ -365,16 +324,4 @@ pub(super) async fn answered<T>(
     call: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
     within(ANSWER_LIMIT, call).await
-}
-
-pub(crate) async fn within<T>(
-    limit: Duration,
-    call: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
-    let answer = tokio::time::timeout(limit, call).await;
-    answer.unwrap_or_else(|_| Err(unanswered(&"the cluster does not answer")))
-}
-
-pub(super) fn unanswered(cause: &dyn std::fmt::Display) -> Failure {
-    Failure::new(FailureClass::Unavailable, cause.to_string(), "retry")
 }

@@ -27,6 +27,10 @@ impl RunKind {
     }
 }
 
+pub fn is_watch(run: &OpenRun) -> bool {
+    RunKind::of(run) == RunKind::Watch
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,8 +7,8 @@ use windlass_engine::RunId;
 
 use super::RunWord;
 use super::freeze::unreached;
-use crate::begin::watch::is_watch;
 use crate::failure::Failure;
+use crate::run::kind::is_watch;
 use crate::runner::Runner;
 
 impl Runner {

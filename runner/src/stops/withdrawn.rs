@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use windlass_engine::{Event, Record, RunEnd};
 
 use super::goal_of;
-use crate::begin::watch::is_watch;
 use crate::failure::Failure;
+use crate::run::kind::is_watch;
 use crate::run::recorded::{Decision, DecisionKind};
 use crate::runner::Runner;
 

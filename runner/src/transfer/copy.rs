@@ -13,14 +13,13 @@ use windlass_engine::journal::{Journal, JournalError, JournalId};
 use windlass_engine::{Clock, Event, NewEvent, OpenRun, Record, RunId};
 
 use super::target::CopyTarget;
-use crate::begin::watch::is_watch;
 use crate::failure::{Failure, FailureClass};
 use crate::host::identity::{current_user, hostname};
 use crate::journal::{
     JournalView, ReadRuns, no_such_run, open_for_writing, refuse_unfinished_import,
 };
 use crate::replica::has_replica;
-use crate::run::kind::RunKind;
+use crate::run::kind::{RunKind, is_watch};
 use crate::run::recorded::replica_in;
 use crate::run::recorded::{moved_event, moved_to};
 use crate::runner::Runner;

@@ -8,14 +8,13 @@ use windlass_engine::OpenRun;
 use windlass_engine::control::Request;
 
 use super::{Resumed, Resumption, paused};
-use crate::begin::watch::is_watch;
 use crate::connect::locate::{ReachedCluster, unlocated};
 use crate::connect::reconnect::Reconnect;
 use crate::drive::session::Session;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
 use crate::replica;
-use crate::run::kind::RunKind;
+use crate::run::kind::{RunKind, is_watch};
 use crate::steer::abandon::or_abandon;
 
 impl Resumption<'_> {

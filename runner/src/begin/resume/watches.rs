@@ -3,9 +3,9 @@
 use windlass_engine::OpenRun;
 
 use super::{Resumed, Resumption};
-use crate::begin::watch::is_watch;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
+use crate::run::kind::is_watch;
 
 impl Resumption<'_> {
     /// Beside other runs, a watch would keep the command from returning for weeks.

@@ -32,3 +32,14 @@ jobs:
           rustup default "$RUST_VERSION"
       - uses: Swatinem/rust-cache@v2
       - run: .ci/run
+
+  dependencies:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: .ci/dependencies advisories

@@ -90,7 +90,7 @@ pub(crate) struct UpdateSettingsArgs {
     pub(crate) operators: OperatorArgs,
     #[command(flatten)]
     pub(crate) backup: BackupArgs,
-    /// Pull the images of each release onto the nodes ahead of its window, where the cluster has
+    /// Pull each release's container images, but not its OS, ahead of its window, where the cluster has
     /// PinnedImageSets
     #[arg(long)]
     prepull: bool,

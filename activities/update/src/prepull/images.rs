@@ -21,7 +21,6 @@ use windlass_common::release::{Release, present};
 
 /// upstream: release-image-references
 const LIST: &str = "/release-manifests/image-references";
-const OPERATING_SYSTEM: &str = "rhel-coreos";
 /// The API's limit for one set.
 const MOST_IMAGES: usize = 500;
 
@@ -64,7 +63,10 @@ pub(super) async fn needed(
     Ok(choose(&current, &next, &in_use(cx.world()).await?))
 }
 
-/// Paused nodes run the DaemonSets of each hop, and boot only the last operating system.
+/// Paused nodes run the DaemonSets of each hop. The operating system is left out: once our sets
+/// are gone, the daemon downloads it whether or not the node has it.
+///
+/// upstream: pinned-system-image
 fn choose(current: &Components, next: &[(String, Components)], in_use: &InUse) -> [Vec<String>; 2] {
     let [mut control_plane, mut others] = [Vec::new(), Vec::new()];
     for (release, components) in next {
@@ -75,14 +77,9 @@ fn choose(current: &Components, next: &[(String, Components)], in_use: &InUse) -
                 .collect()
         };
         control_plane.push(release.clone());
-        control_plane.extend(components.get(OPERATING_SYSTEM).cloned());
         control_plane.extend(successors(&in_use[0]));
         others.extend(successors(&in_use[1]));
     }
-    others.extend(
-        next.last()
-            .and_then(|(_, last)| last.get(OPERATING_SYSTEM).cloned()),
-    );
     [control_plane, others].map(|mut images| {
         let mut seen = BTreeSet::new();
         images.retain(|image| image.contains("@sha256:") && seen.insert(image.clone()));
@@ -185,9 +182,10 @@ mod tests {
         )
     }
 
+    /// upstream: pinned-system-image
     #[test]
     fn nodes_get_the_successors_of_what_they_run() {
-        let names = ["etcd", "dns", "unused", OPERATING_SYSTEM];
+        let names = ["etcd", "dns", "unused", "rhel-coreos"];
         let in_use = [
             [image("etcd", 0), image("dns", 0)].into(),
             [image("dns", 0), "shop:latest".to_owned()].into(),
@@ -196,10 +194,7 @@ mod tests {
         let chosen = choose(&release(0, &names).1, &next, &in_use);
         assert_eq!(
             chosen.map(|images| images.join(" ").replace("r@sha256:", "")),
-            [
-                "release1 rhel-coreos1 dns1 etcd1 release2 rhel-coreos2 dns2",
-                "dns1 dns2 rhel-coreos2"
-            ]
+            ["release1 dns1 etcd1 release2 dns2", "dns1 dns2"]
         );
     }
 

@@ -13,7 +13,7 @@ use windlass_common::card::{
 use windlass_common::rbac::{LIST_POOLS, MACHINE_CONFIG, Permission, on};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
-use super::{LIST_SETS, has_our_set, is_ours};
+use super::{LIST_SETS, SETS, has_our_set, is_ours};
 
 /// A node tries again by itself, and a registry may be away for a moment.
 const FAILURE_PERSISTS: Duration = minutes(10);
@@ -80,7 +80,7 @@ impl ClusterActivity for AwaitImages {
                 return Ok(None);
             }
             let pools: Vec<MachineConfigPool> = cluster.list(&all).await?;
-            let pull = PullProgress::of(&pools, &cluster.list(&all).await?);
+            let pull = PullProgress::of(&sets, &pools, &cluster.list(&all).await?);
             let progress = format!("{} of {} nodes have the images", pull.done, pull.nodes);
             if pull.nodes > 0 && pull.done == pull.nodes {
                 return Ok(Some(pull.done));
@@ -138,13 +138,14 @@ impl PullProgress {
     /// A pool's own count includes nodes that have not heard of a set.
     ///
     /// upstream: pinned-images-progress
-    fn of(pools: &[MachineConfigPool], nodes: &[MachineConfigNode]) -> Self {
+    fn of(sets: &[&str], pools: &[MachineConfigPool], nodes: &[MachineConfigNode]) -> Self {
         let mut progress = Self::default();
         for node in nodes {
             let pool = pools.iter().find(|pool| pool.name() == node.spec.pool.name);
             // The controller may not have told all pools yet.
-            let is_default = ["master", "worker"].contains(&node.spec.pool.name.as_str());
-            if !is_default && !pool.is_some_and(has_our_set) {
+            let is_meant = (SETS.iter())
+                .any(|(set, role)| sets.contains(set) && *role == node.spec.pool.name.as_str());
+            if !is_meant && !pool.is_some_and(has_our_set) {
                 continue;
             }
             progress.nodes += 1;
@@ -222,9 +223,12 @@ mod tests {
             done: 1,
             failure: None,
         };
-        assert_eq!(PullProgress::of(&[], &nodes), slow);
+        let sets = SETS.map(|(name, _)| name);
+        assert_eq!(PullProgress::of(&sets, &[], &nodes), slow);
+        // Workers that need no image have no set to wait for.
+        assert_eq!(PullProgress::of(&sets[..1], &[], &nodes).nodes, 1);
         nodes.push(node("worker", failed("manifest unknown")));
-        let failure = PullProgress::of(&[], &nodes).failure;
+        let failure = PullProgress::of(&sets, &[], &nodes).failure;
         assert_eq!(failure.as_deref(), Some("node a: manifest unknown"));
     }
 }

@@ -95,26 +95,20 @@ fn nodes_pull_what_they_need_ahead_of_each_window() {
         cluster.run(&input, &gates()).await;
         assert_eq!(
             notices(&cluster, "--prepull"),
-            [1, 2].map(|hop| format!("--prepull before hop-{hop}: 5 of 5 nodes had the images"))
+            // After the first hop, no worker runs an image of the cluster's release.
+            ["hop-1: 5 of 5", "hop-2: 3 of 3"]
+                .map(|it| format!("--prepull before {it} nodes had the images"))
         );
         let [.., first, second] = &releases(&cluster)[..] else {
             panic!("two hops");
         };
-        let os = |release| image(release, "rhel-coreos");
         assert_eq!(
             pinned(&cluster, "windlass-master"),
-            [
-                vec![first.clone(), os(first), second.clone(), os(second)],
-                vec![second.clone(), os(second)]
-            ]
+            [vec![first.clone(), second.clone()], vec![second.clone()]]
         );
         assert_eq!(
             pinned(&cluster, "windlass-worker")[0],
-            [
-                image(first, "coredns"),
-                image(second, "coredns"),
-                os(second)
-            ]
+            [image(first, "coredns"), image(second, "coredns"),]
         );
         let [pins, unpins, hops] =
             ["pin-images", "unpin-images", "request-update"].map(|it| times_of(&cluster, it));
@@ -133,7 +127,7 @@ fn a_pull_that_fails_does_not_delay_the_hop() {
     for (after_minutes, degrades_pool, expected) in [
         (0, false, "failed, and the update went on without it: node "),
         (0, true, "failed, and the update went on without it: pool "),
-        (17 * 60, true, "5 of 5 nodes had the images"),
+        (17 * 60, true, "3 of 3 nodes had the images"),
     ] {
         on_paused_time(async {
             let when = json!({"after_minutes": after_minutes});

@@ -30,7 +30,7 @@ pub(crate) struct Args {
     run: String,
     /// The file to write [default: stdout]
     file: Option<PathBuf>,
-    /// Write the report, timeline and logbook to this file instead, as one page; not signed
+    /// Write the report, timeline and history to this file instead, as one page; not signed
     #[arg(long, value_name = "FILE", conflicts_with = "file")]
     html: Option<PathBuf>,
     /// Also redact this value everywhere; may be repeated

@@ -48,7 +48,7 @@ pub(crate) use words::typed;
 pub(crate) enum Procedure {
     /// Update from one EUS release to the next; each worker reboots once
     EusUpdate(EusUpdateArgs),
-    /// Update within the same minor release, or to the next one
+    /// Update to a patch or the next minor release, or roll MachineConfigs
     ClusterUpdate(ClusterUpdateArgs),
     /// Remove a node from Kube-OVN's ovn-central, in both databases
     OvnCentralRemove(CentralArgs),

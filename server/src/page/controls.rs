@@ -88,7 +88,7 @@ const RETRY: ControlSpec = ControlSpec {
 const NOTE: ControlSpec = ControlSpec {
     action: "note",
     label: "Note",
-    effect: "Adds a line to the logbook, and changes nothing else.",
+    effect: "Adds a line to the history, and changes nothing else.",
     submit: "Add note",
     needs_text: true,
 };

@@ -66,7 +66,7 @@ pub fn html_export(cluster: &str, records: &[Record]) -> Option<String> {
                 }
                 (report(cluster, &run.view, records, time.now))
                 section { h2 { "Timeline" } (timeline::whole(&time, &run, records)) }
-                section { h2 { "Logbook" } (logbook::whole(records)) }
+                section { h2 { "History" } (logbook::whole(records)) }
                 (requests(records))
                 p.more {
                     "Written by windlass " (env!("CARGO_PKG_VERSION")) ". This file is not signed; "

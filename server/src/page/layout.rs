@@ -166,7 +166,7 @@ pub(crate) fn login(problem: Option<&str>) -> HttpReply {
                         }
                         p.muted { "It is in the address that the server prints." }
                         label { "Name" input name="name" autocomplete="username"; }
-                        p.muted { "Optional. The logbook records it with your decisions." }
+                        p.muted { "Optional. The history records it with your decisions." }
                         button.primary { "Log in" }
                     }
                 }

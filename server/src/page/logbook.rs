@@ -1,4 +1,4 @@
-//! The tab "Logbook": a line for each event, newest first.
+//! The tab "History": a line for each event, newest first.
 
 use maud::{Markup, html};
 use windlass_engine::Effect::Observe;

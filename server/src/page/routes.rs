@@ -27,7 +27,7 @@ const CONFIRMATIONS: [(&str, &str); 9] = [
     ("retry", "The step is tried again."),
     ("skip", "The fleet leaves the cluster out."),
     ("cancel", "Your cancellation is recorded."),
-    ("note", "Your note is in the logbook."),
+    ("note", "Your note is in the history."),
 ];
 
 pub(crate) async fn respond(tracker: &Tracker, call: &HttpCall) -> HttpReply {

@@ -37,7 +37,7 @@ const TABS: [(RunTab, &str, &str); 6] = [
     (RunTab::Now, "", "Now"),
     (RunTab::Timeline, "/timeline", "Timeline"),
     (RunTab::Report, "/report", "Report"),
-    (RunTab::Logbook, "/logbook", "Logbook"),
+    (RunTab::Logbook, "/logbook", "History"),
     (RunTab::Plan, "/plan", "Plan"),
     (RunTab::Json, "/json", "JSON"),
 ];
@@ -135,7 +135,7 @@ fn heading(forms: &RunForms<'_>, options: &[RunOption], fleet: Option<&FleetTabl
                 }
                 (freezes::link(forms.rights.tracker, run))
                 a #export.button href={ "/runs/" (state.run) "/export" } download
-                    title="The report, timeline and logbook as one file" { "Export" }
+                    title="The report, timeline and history as one file" { "Export" }
             }
         }
     }

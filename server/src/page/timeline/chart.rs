@@ -227,7 +227,7 @@ impl TimelineChart<'_> {
                         p { (text::line(more, LABEL_WIDTH)) }
                     }
                     @if row.folded.len() > listed {
-                        p { "and " (row.folded.len() - listed) " more, listed in the logbook" }
+                        p { "and " (row.folded.len() - listed) " more, listed in the history" }
                     }
                 }
             } @else if let Some(step) = row.step.filter(|_| !self.is_export) {

@@ -99,7 +99,7 @@ fn assert_export_inert(browser: &Browser, served: &Served, run: RunId) {
     browser.open("about:blank");
     browser.requests();
     browser.open(&format!("file://{}", served.path("run.html").display()));
-    browser.await_text("Logbook");
+    browser.await_text("History");
     assert_inert(browser);
     assert_eq!(browser.requests(), [""; 0]);
     assert_eq!(browser.console_errors(), [""; 0]);

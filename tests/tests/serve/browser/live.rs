@@ -96,7 +96,7 @@ fn a_run_of_ten_thousand_events_can_be_read_and_searched() {
             browser.screenshot("long-timeline");
         }
     }
-    browser.find("link", "Logbook").click();
+    browser.find("link", "History").click();
     browser.await_text("the last event");
     note(&served, run, "one more event");
     browser.await_text("one more event");

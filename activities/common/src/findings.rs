@@ -28,6 +28,9 @@ pub struct PlanFindings {
     /// See `PreflightReport::at_once`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub at_once: BTreeMap<String, u32>,
+    /// See `PreflightReport::vital_pools`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub vital_pools: Vec<String>,
 }
 
 impl PlanFindings {
@@ -78,6 +81,7 @@ impl PlanFindings {
             self.drains = more.drains;
         }
         self.at_once.extend(more.at_once);
+        self.vital_pools.extend(more.vital_pools);
         self.nodes = self.nodes.max(more.nodes);
     }
 }

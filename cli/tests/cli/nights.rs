@@ -28,7 +28,7 @@ fn a_large_pool_is_spread_over_nights_and_the_plan_says_how_to_save_some() {
         " windows, ends about ",
         ", pools paused for ",
         "update 22 of the 57 nodes of pool worker",
-        "at a time; --max-unavailable worker=",
+        "  --max-unavailable worker=",
         "one in four took longer, and a hop can't be stopped",
     ] {
         expect(&slow, 0, text);

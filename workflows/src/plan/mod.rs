@@ -7,6 +7,7 @@ mod admission;
 mod changes;
 mod commitments;
 mod describe;
+mod faster;
 mod finishing;
 mod guard;
 mod hooks;

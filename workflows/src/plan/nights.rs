@@ -65,11 +65,13 @@ impl PoolRounds {
             ends: begins,
             refusal: None,
         };
+        let Some(calendar) = calendar else {
+            placed.ends = begins.plus(round * self.count);
+            return placed;
+        };
         let mut left = self.count;
         let mut from = begins;
-        while left > 0
-            && let Some(calendar) = calendar
-        {
+        while left > 0 {
             // The checks of the first window are over when the rollout begins.
             let (reserve, checks) = if placed.windows.is_empty() {
                 (Duration::ZERO, Duration::ZERO)
@@ -104,7 +106,7 @@ pub struct Nights {
     pub(super) begins: Timestamp,
     pub(super) ends: Timestamp,
     /// Whether each round leaves time for a playbook.
-    has_rhel: bool,
+    pub(super) has_rhel: bool,
     /// Each window, and how many nodes are updated in it.
     pub(super) windows: Vec<(Placement, u32)>,
     /// Why the calendar has no room for the rest.
@@ -150,37 +152,6 @@ impl Nights {
             placement: *placement,
         })
     }
-
-    /// For a pool that needs several windows: the lowest `maxUnavailable` that saves the most of
-    /// them, among those that are `allowed`.
-    pub(super) fn advice(&self, settings: &UpdateSettings, allowed: u32) -> Option<String> {
-        let PoolState { name, .. } = &self.pool;
-        let planned = Some(self.windows.len()).filter(|count| *count > 1)?;
-        let with = |value: u32| {
-            let pool = PoolState {
-                max_unavailable: value.to_string(),
-                ..self.pool.clone()
-            };
-            (
-                Self::of(settings, pool, self.begins, self.has_rhel)
-                    .windows
-                    .len(),
-                value,
-            )
-        };
-        let fewest = with(allowed).0;
-        let best = (1..=allowed).map(with).find(|(count, _)| *count <= fewest);
-        let saving = match best.filter(|(count, _)| *count < planned) {
-            Some((count, value)) => format!(
-                "--max-unavailable {name}={value} saves {} of its {planned} windows",
-                planned - count
-            ),
-            None => format!("that saves none of its {planned} windows"),
-        };
-        Some(format!(
-            "capacity and PDBs allow pool {name} {allowed} at a time; {saving}"
-        ))
-    }
 }
 
 #[cfg(test)]
@@ -188,6 +159,21 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn rounds_take_their_time_without_windows_too() {
+        let node = Duration::from_secs(300);
+        let rounds = PoolRounds {
+            count: 30,
+            node,
+            needs: node,
+        };
+        let begins = Timestamp::from_micros(0);
+        assert_eq!(
+            rounds.place(None, begins).ends.since(begins),
+            (node + CHOICE) * 30
+        );
+    }
 
     /// Catches: the plan shows a window as empty, and the run reboots nodes in it.
     #[test]

@@ -322,17 +322,11 @@ fn facts(
     );
     facts.extend(super::rhel::fact(sources));
     facts.extend(deletions(sources).into_iter().map(|it| ("deletes", it)));
-    facts.extend(sources.draft.nights.iter().filter_map(|nights| {
-        let allowed = sources
-            .draft
-            .findings
-            .at_once
-            .get(nights.pool.name.as_str())?;
-        Some((
-            "faster",
-            nights.advice(&sources.draft.options.settings, *allowed)?,
-        ))
-    }));
+    facts.extend(
+        super::faster::advice(sources.draft)
+            .into_iter()
+            .map(|it| ("faster", it)),
+    );
     facts.extend(
         methods::reboots_per_node(sources).map(|times| ("reboots", format!("{times} per node"))),
     );

@@ -83,6 +83,9 @@ pub(crate) struct ControlPlane<'a> {
     pub(crate) safeguards: &'a Safeguards<'a>,
 }
 
+/// What a hop waits for a window to do. The release follows.
+pub(crate) const HOP_WORK: &str = "update the control plane to";
+
 impl ControlPlane<'_> {
     /// With windows, collects the first hop's approvals in working hours, and then waits for a
     /// window and a healthy cluster. Without, it waits only for the end of a freeze. Nothing on the
@@ -329,7 +332,7 @@ impl ControlPlane<'_> {
     }
 
     fn hop(&self, name: &str, release: &Release, before: Duration) -> Disruption<'_> {
-        let what = format!("update the control plane to {}", release.title());
+        let what = format!("{HOP_WORK} {}", release.title());
         let needs = Duration::from_secs(self.settings.estimates().hop.p90_seconds);
         let hop = self.run.disruption(name, what).of_kind(StageKind::Hop);
         let hop = hop.with_lead(self.settings.hop_lead());

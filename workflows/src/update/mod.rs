@@ -39,7 +39,7 @@ pub use blocking_pods::BLOCKED_SIGNAL;
 pub(crate) use canary::CANARY_DRILL;
 pub(crate) use cluster_update::CLUSTER_UPDATE;
 pub use cluster_update::{ClusterUpdate, cluster_update};
-pub(crate) use control_plane::PREPARATION;
+pub(crate) use control_plane::{HOP_WORK, PREPARATION};
 pub(crate) use eus_update::EUS_UPDATE;
 pub use eus_update::{EusUpdate, eus_update};
 pub use guard::{is_guard, lifted_text};

@@ -128,6 +128,7 @@ impl AcceptChecks for PlanFindings {
                 .collect(),
             drains: self.drains.clone(),
             at_once: self.at_once.clone(),
+            vital_pools: self.vital_pools.clone(),
             max_unavailable: std::collections::BTreeMap::new(),
             has_mirror_rules: false,
         }

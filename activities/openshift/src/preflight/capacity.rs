@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use windlass_cluster::views::{MachineConfigPool, View as _};
+use windlass_cluster::views::{MachineConfigPool, Pod, View as _};
 use windlass_common::check::{BlockingFinding, FindingKey};
 use windlass_common::drain::{BlockCause, Blocker, BudgetIndex, SchedulingFailure};
 
@@ -65,6 +65,26 @@ pub(super) fn allowed_at_once(facts: &Facts, plan: &Preflight) -> BTreeMap<Strin
         (pool.name().to_owned(), allowed)
     });
     allowed.collect()
+}
+
+/// Goes by names: of the pods of routers and Ceph, and of a node's labels, such as its role.
+pub(super) fn vital_pools(facts: &Facts, plan: &Preflight) -> Vec<String> {
+    let is_vital = |pod: &&Pod| {
+        pod.namespace_name() == "openshift-ingress"
+            || ["rook-ceph-osd-", "rook-ceph-mon-"]
+                .iter()
+                .any(|it| pod.name().starts_with(it))
+    };
+    let pods = facts.pods.iter().filter(is_vital);
+    let hosts: BTreeSet<&str> = pods.filter_map(|it| it.spec.node_name.as_deref()).collect();
+    let pools = facts.pools.iter().filter(|pool| {
+        plan.window_seconds.is_some()
+            && facts.members(pool).iter().any(|node| {
+                let mut labels = node.meta().labels.iter().flatten();
+                hosts.contains(node.name()) || labels.any(|(key, _)| key.ends_with("storage"))
+            })
+    });
+    pools.map(|pool| pool.name().to_owned()).collect()
 }
 
 /// The most nodes that hold, on average, no more of any PDB's pods than it lets go at once. With

@@ -80,6 +80,7 @@ pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
         checks: checks.collect(),
         drains: Deletions::new(facts, plan).predict(),
         at_once: capacity::allowed_at_once(facts, plan),
+        vital_pools: capacity::vital_pools(facts, plan),
         max_unavailable: (facts.pools.iter().map(PoolState::of))
             .map(|pool| (pool.name, pool.max_unavailable))
             .collect(),
@@ -183,6 +184,7 @@ impl ClusterActivity for Preflight {
     const PLANNING: Planning<Self> = Planning::Check(|report: &mut PreflightReport| PlanFindings {
         drains: std::mem::take(&mut report.drains),
         at_once: std::mem::take(&mut report.at_once),
+        vital_pools: std::mem::take(&mut report.vital_pools),
         ..PlanFindings::of(std::mem::take(&mut report.checks))
     });
     type Output = PreflightReport;

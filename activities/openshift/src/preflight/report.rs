@@ -18,6 +18,9 @@ pub struct PreflightReport {
     /// For a run with windows: how many nodes of each pool capacity and PDBs allow to be down.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub at_once: std::collections::BTreeMap<String, u32>,
+    /// For a run with windows: the pools with routers or storage.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub vital_pools: Vec<String>,
     /// That of each pool, with the run's options. No rollout exceeds it without a new approval.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub max_unavailable: std::collections::BTreeMap<windlass_cluster::PoolName, String>,

@@ -9,20 +9,33 @@ use windlass_cluster::views::{MachineConfig, MachineConfigPool, Node, View as _}
 use windlass_cluster::{Cluster, PoolName, Query, RenderedConfig, membership};
 use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::rbac::{LIST_POOLS, Permission, on};
+use windlass_common::release::Minor;
 use windlass_engine::{ActivityContext, ActivityError};
-use windlass_openshift::rendering::READ_RENDERED;
+use windlass_openshift::rendering::{READ_RENDERED, release_of};
 
 const PULL_SECRET: &str = "/var/lib/kubelet/config.json";
-const KUBELET_CA: &str = "/etc/kubernetes/kubelet-ca.crt";
-const RELOADED: [&str; 3] = [
-    "/etc/containers/registries.conf",
-    "/etc/containers/registries.d",
-    "/etc/containers/policy.json",
-];
+const MIRROR_RULES: &str = "/etc/containers/registries.conf";
 const KERNEL_ARGUMENTS: &str = "kernelArguments";
+const ALWAYS: Minor = Minor::new(4, 0);
 
-/// The rest are counted.
-const MAX_NAMED: usize = 5;
+/// The files and directories that need no reboot, and since which release.
+const WITHOUT_REBOOT: [(&str, Minor); 9] = [
+    (PULL_SECRET, ALWAYS),
+    (MIRROR_RULES, ALWAYS),
+    ("/etc/kubernetes/kubelet-ca.crt", ALWAYS),
+    ("/etc/containers/policy.json", ALWAYS),
+    (
+        "/etc/machine-config-daemon/no-reboot/containers-gpg.pub",
+        ALWAYS,
+    ),
+    (
+        "/etc/pki/ca-trust/source/anchors/openshift-config-user-ca-bundle.crt",
+        Minor::new(4, 14),
+    ),
+    ("/etc/containers/registries.d", Minor::new(4, 16)),
+    ("/etc/nmstate/openshift", Minor::new(4, 16)),
+    ("/etc/crio/policies", Minor::new(4, 18)),
+];
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FindConfigChange {
@@ -35,7 +48,7 @@ pub struct FindConfigChange {
 pub struct ConfigChange {
     /// Empty if a configuration is gone, or the login may not read it.
     pub what: Vec<String>,
-    /// How many nodes of the pool get to the new one without a drain or a reboot.
+    /// How many nodes of the pool get to the new one without a reboot.
     pub spared: u32,
     /// How many others have the earlier one.
     pub again: u32,
@@ -70,13 +83,18 @@ impl ClusterActivity for FindConfigChange {
         }
         by_config.retain(|config, _| !config.is_empty() && *config != self.to.as_str());
         let new = read_parts(cluster, self.to.as_str()).await?;
+        let version = release_of(cluster, self.to.as_str()).await?;
+        let release = version
+            .and_then(|it| it.parse().ok())
+            .map_or(ALWAYS, |it| Minor::of(&it));
         let mut change = ConfigChange::default();
         for (config, count) in by_config {
             let changed = match (read_parts(cluster, config).await?, &new) {
                 (Some(old), Some(new)) => difference(&old, new),
                 (None, _) | (_, None) => BTreeSet::new(),
             };
-            let is_spared = !changed.is_empty() && changed.iter().all(ConfigPart::needs_no_reboot);
+            let is_spared =
+                !changed.is_empty() && changed.iter().all(|it| it.needs_no_reboot(release));
             if is_spared {
                 change.spared += count;
             }
@@ -104,17 +122,23 @@ pub(crate) type ConfigParts = BTreeMap<ConfigPart, Value>;
 
 impl ConfigPart {
     /// Unless a node disruption policy says otherwise.
-    pub(crate) fn needs_no_reboot(&self) -> bool {
+    pub(crate) fn needs_no_reboot(&self, release: Minor) -> bool {
         match self {
-            Self::File(path) => path == PULL_SECRET || path == KUBELET_CA,
+            Self::File(path) => (WITHOUT_REBOOT.iter())
+                .any(|(known, since)| *since <= release && Path::new(path).starts_with(known)),
             Self::Users => true,
             Self::Field(_) | Self::KernelArgument(_) | Self::Unit(_) => false,
         }
     }
 
-    /// Whether the daemon only reloads CRI-O for it, perhaps after a drain.
-    pub(crate) fn only_reloads(&self) -> bool {
-        matches!(self, Self::File(path) if RELOADED.iter().any(|it| Path::new(path).starts_with(it)))
+    /// Whether the daemon may drain for it even without a reboot.
+    pub(crate) fn may_drain(&self) -> bool {
+        matches!(self, Self::File(path) if path == MIRROR_RULES)
+    }
+
+    /// Whether a node disruption policy can say what it takes.
+    pub(crate) fn follows_policy(&self, release: Minor) -> bool {
+        release >= Minor::new(4, 17) && matches!(self, Self::File(_) | Self::Unit(_) | Self::Users)
     }
 
     pub(crate) fn describe(&self) -> String {
@@ -193,15 +217,7 @@ pub(crate) fn difference(old: &ConfigParts, new: &ConfigParts) -> BTreeSet<Confi
 }
 
 fn names(changed: &BTreeSet<ConfigPart>) -> Vec<String> {
-    let mut names: Vec<String> = changed
-        .iter()
-        .take(MAX_NAMED)
-        .map(ConfigPart::describe)
-        .collect();
-    if changed.len() > MAX_NAMED {
-        names.push(format!("{} more", changed.len() - MAX_NAMED));
-    }
-    names
+    changed.iter().map(ConfigPart::describe).collect()
 }
 
 #[cfg(test)]
@@ -229,7 +245,10 @@ mod tests {
             *new["spec"].pointer_mut(field).unwrap() = json!("secret");
             let changed = difference(&parts(old.clone()), &parts(new));
             assert_eq!(names(&changed), [name]);
-            assert_eq!(changed.iter().all(ConfigPart::needs_no_reboot), is_spared);
+            assert_eq!(
+                changed.iter().all(|it| it.needs_no_reboot(ALWAYS)),
+                is_spared
+            );
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use windlass_cluster::views::{
     ClusterVersion, ConfigurationName, MachineConfigPool, Node, View as _,
 };
@@ -17,7 +18,7 @@ use windlass_openshift::rendering::{READ_RENDERED, release_of};
 
 use crate::config_change::{ConfigPart, ConfigParts, difference, read_parts};
 
-/// The rest are counted.
+/// A short plan counts the rest.
 const MAX_NAMED: usize = 12;
 
 /// How a pool's target differs from what its nodes have.
@@ -39,6 +40,9 @@ pub struct WaitingChange {
     pub what: Vec<String>,
     /// Whether a configuration is gone, or the login may not read it.
     pub is_unread: bool,
+    /// What the count of reboots relies on.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub assumes: BTreeSet<String>,
 }
 
 /// The last part of a configuration's name. Pools with the same content share it.
@@ -65,14 +69,29 @@ impl WaitingChange {
         }
     }
 
+    /// With only the first few of its names.
+    #[must_use]
+    pub fn abridged(&self) -> Self {
+        Self {
+            sources: list::entries(&self.sources, MAX_NAMED),
+            what: list::entries(&self.what, MAX_NAMED),
+            ..self.clone()
+        }
+    }
+
     pub fn effect(&self) -> String {
-        match self.reboots {
+        let effect = match self.reboots {
             _ if self.is_unread => "its nodes may reboot".to_owned(),
             0 if self.may_drain => "by default no node reboots, but nodes may drain".to_owned(),
             0 => "by default no node drains or reboots".to_owned(),
             1 => "1 node reboots".to_owned(),
             nodes => format!("{nodes} nodes reboot"),
+        };
+        if self.assumes.is_empty() {
+            return effect;
         }
+        let assumes: Vec<&str> = self.assumes.iter().map(String::as_str).collect();
+        format!("{effect} (assuming {})", assumes.join(" and "))
     }
 
     /// Those of the paused pools outside the control plane.
@@ -107,6 +126,7 @@ impl WaitingChange {
             sources: Vec::new(),
             what: Vec::new(),
             is_unread: false,
+            assumes: BTreeSet::new(),
         }
     }
 
@@ -126,11 +146,14 @@ impl WaitingChange {
         change.nodes = count(members);
         let new = read_parts(cluster, target).await?;
         let version = release.version.to_string();
-        let kubelet = Minor::of(&release.version).kubernetes();
+        let minor = Minor::of(&release.version);
+        let kubelet = minor.kubernetes();
+        let mut earlier = Vec::new();
         let mut changed = BTreeMap::new();
         for (config, nodes) in by_config {
             let old = read_parts(cluster, config).await?;
-            changed.extend(change.add(old.as_ref().zip(new.as_ref()), &nodes));
+            changed.extend(change.add(old.as_ref().zip(new.as_ref()), &nodes, minor));
+            earlier.extend(old);
             let is_behind = match release_of(cluster, config).await? {
                 Some(theirs) => theirs != version,
                 None => (nodes.iter()).any(|it| it.kubelet_minor().is_some_and(|it| it < kubelet)),
@@ -140,7 +163,7 @@ impl WaitingChange {
             }
         }
         let what = changed.iter().map(|(part, how)| part.describe() + how);
-        change.what = list::entries(&what.collect::<Vec<_>>(), MAX_NAMED);
+        change.what = what.collect();
         let mut configs = Vec::new();
         for source in (pool.spec.configuration.source.iter()).filter(|_| !changed.is_empty()) {
             let parts = read_parts(cluster, &source.name).await?;
@@ -148,12 +171,10 @@ impl WaitingChange {
         }
         let mut sources = added_and_removed(&pool.status.configuration, &pool.spec.configuration);
         if let Some(new) = &new {
-            let origins = changed
-                .keys()
-                .filter_map(|part| origin(part, new, &configs));
-            sources.extend(origins.map(str::to_owned));
+            configs.retain(|(_, own)| earlier.iter().any(|old| contributes(own, old, new)));
+            sources.extend(configs.into_iter().map(|(name, _)| name.to_owned()));
         }
-        change.sources = list::entries(&Vec::from_iter(sources), MAX_NAMED);
+        change.sources = Vec::from_iter(sources);
         Ok(change)
     }
 
@@ -162,6 +183,7 @@ impl WaitingChange {
         &mut self,
         configs: Option<(&ConfigParts, &ConfigParts)>,
         nodes: &[&Node],
+        release: Minor,
     ) -> Vec<(ConfigPart, &'static str)> {
         self.waiting += count(nodes);
         let Some((old, new)) = configs else {
@@ -170,13 +192,20 @@ impl WaitingChange {
             return Vec::new();
         };
         let changed = difference(old, new);
-        let mut disruptive = changed.iter().filter(|part| !part.needs_no_reboot());
+        let is_spared_in = |minor| changed.iter().all(|part| part.needs_no_reboot(minor));
         // A pool with an image of its own may build a new one for any change.
         let has_image = nodes.iter().any(|node| node.desired_image().is_some());
-        if has_image || !disruptive.clone().all(ConfigPart::only_reloads) {
+        if has_image || !is_spared_in(release) {
             self.reboots += count(nodes);
-        } else if disruptive.next().is_some() {
-            self.may_drain = true;
+        } else {
+            self.may_drain |= changed.iter().any(ConfigPart::may_drain);
+            // The later entries of the daemon's list may have come with a patch.
+            if release <= Minor::new(4, 18) && !is_spared_in(Minor::new(4, 13)) {
+                self.assumes.insert(format!("a recent patch of {release}"));
+            }
+        }
+        if !changed.is_empty() && changed.iter().all(|part| part.follows_policy(release)) {
+            self.assumes.insert("no node disruption policy".to_owned());
         }
         let how = |part: &ConfigPart| match (old.contains_key(part), new.contains_key(part)) {
             (false, _) => " (new)",
@@ -217,24 +246,27 @@ fn added_and_removed(old: &ConfigurationName, new: &ConfigurationName) -> BTreeS
     added.map(|it| it.name.clone()).chain(removed).collect()
 }
 
-/// The MachineConfig that gives the `rendered` one this part. A later one wins.
-fn origin<'a>(
-    part: &ConfigPart,
-    rendered: &ConfigParts,
-    sources: &[(&'a str, ConfigParts)],
-) -> Option<&'a str> {
-    let value = rendered.get(part)?;
-    let gives = |own: &serde_json::Value| match part {
-        ConfigPart::Field(_) => own == value,
-        // Rendering may encode these in another way.
-        ConfigPart::KernelArgument(_)
-        | ConfigPart::Unit(_)
-        | ConfigPart::File(_)
-        | ConfigPart::Users => !own.is_null(),
-    };
-    let mut sources = sources.iter();
-    let (name, _) = sources.rfind(|(_, parts)| parts.get(part).is_some_and(gives))?;
-    Some(*name)
+/// Whether a MachineConfig has a value that the `new` configuration has, and the `old` one lacks.
+/// Its place among the others says little, since keys, arguments and drop-ins are merged.
+fn contributes(own: &ConfigParts, old: &ConfigParts, new: &ConfigParts) -> bool {
+    own.keys().any(|part| {
+        let [own, old, new] =
+            [own, old, new].map(|it| it.get(part).map_or_else(Vec::new, |it| leaves("", it)));
+        own.iter().any(|it| new.contains(it) && !old.contains(it))
+    })
+}
+
+/// The plain values in a field, each with the name of the nearest field.
+fn leaves<'a>(name: &'a str, value: &'a Value) -> Vec<(&'a str, &'a Value)> {
+    match value {
+        Value::Null => Vec::new(),
+        Value::Array(items) => items.iter().flat_map(|it| leaves(name, it)).collect(),
+        Value::Object(fields) => fields
+            .iter()
+            .flat_map(|(key, it)| leaves(key, it))
+            .collect(),
+        Value::Bool(_) | Value::Number(_) | Value::String(_) => vec![(name, value)],
+    }
 }
 
 /// Reads how this target differs from what the pool's nodes have.
@@ -282,7 +314,7 @@ impl ClusterActivity for FindWaitingChange {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, from_value, json};
+    use serde_json::{from_value, json};
 
     use super::*;
     use crate::config_change::parts;
@@ -334,19 +366,19 @@ mod tests {
         ] {
             let [old, new] = [old, new].map(|spec| parts(json!({"spec": spec})));
             let mut change = WaitingChange::none("worker".into(), "r".into());
-            let changed = change.add(Some((&old, &new)), &[&node]);
+            let changed = change.add(Some((&old, &new)), &[&node], Minor::new(4, 16));
             let named = changed.iter().map(|(part, how)| part.describe() + how);
             assert_eq!(named.collect::<Vec<_>>().join(", "), what);
             assert_eq!(change.effect(), effect);
         }
         let mut unread = WaitingChange::none("worker".into(), "r".into());
-        assert!(unread.add(None, &[&node]).is_empty());
+        assert!(unread.add(None, &[&node], Minor::new(4, 16)).is_empty());
         assert!(unread.names().contains("may not read the MachineConfigs"));
         assert_eq!(unread.effect(), "its nodes may reboot");
     }
 
     #[test]
-    fn the_sources_are_those_added_or_removed_and_the_last_with_a_changed_part() {
+    fn the_sources_are_those_added_or_removed_and_those_with_a_new_value() {
         let config = |names: &[&str]| -> ConfigurationName {
             let source: Vec<Value> = names.iter().map(|it| json!({"name": it})).collect();
             from_value(json!({"name": "r", "source": source})).unwrap()
@@ -355,10 +387,44 @@ mod tests {
         assert_eq!(listed(&["a", "b"], &["a", "c"]), ["b (removed)", "c"]);
         assert_eq!(listed(&[], &["a"]), [""; 0]);
 
-        let with = |path: &str| parts(json!({"spec": file(path, "")}));
-        let sources = [("00", with("/a")), ("50", with("/a")), ("99", with("/b"))];
-        let part = ConfigPart::File("/a".to_owned());
-        assert_eq!(origin(&part, &with("/a"), &sources), Some("50"));
-        assert_eq!(origin(&part, &with("/b"), &sources), None);
+        let merged: [fn(&[&str]) -> Value; 4] = [
+            |it| json!({"config": {"passwd": {"users": [{"name": "core", "sshAuthorizedKeys": it}]}}}),
+            |it| json!({"config": {"systemd": {"units": [{"name": "crio.service", "dropins": it}]}}}),
+            |it| json!({"kernelArguments": it}),
+            |it| json!({"extensions": it}),
+        ];
+        for spec in merged {
+            let with = |values: &[&str]| parts(json!({"spec": spec(values)}));
+            let [old, new] = [with(&["a=1"]), with(&["a=2", "a=1"])];
+            assert!(contributes(&with(&["a=2"]), &old, &new));
+            assert!(!contributes(&with(&["a=1"]), &old, &new));
+        }
+        let with = |contents: &str| parts(json!({"spec": file("/a", contents)}));
+        assert!(contributes(&with("new"), &with("old"), &with("new")));
+        assert!(!contributes(
+            &with("overridden"),
+            &with("old"),
+            &with("new")
+        ));
+    }
+
+    #[test]
+    fn the_effect_depends_on_the_release_and_says_what_it_assumes() {
+        let node: Node = from_value(json!({"metadata": {"name": "worker-0"}})).unwrap();
+        let signatures = "/etc/containers/registries.d/a.yaml";
+        let bundle = "/etc/pki/ca-trust/source/anchors/openshift-config-user-ca-bundle.crt";
+        for (path, minor, reboots, end) in [
+            (signatures, 15, 1, "1 node reboots"),
+            (signatures, 16, 0, "(assuming a recent patch of 4.16)"),
+            (bundle, 13, 1, "1 node reboots"),
+            (bundle, 20, 0, "(assuming no node disruption policy)"),
+            ("/etc/motd", 17, 1, "(assuming no node disruption policy)"),
+        ] {
+            let [old, new] = ["a", "b"].map(|it| parts(json!({"spec": file(path, it)})));
+            let mut change = WaitingChange::none("worker".into(), "r".into());
+            change.add(Some((&old, &new)), &[&node], Minor::new(4, minor));
+            assert_eq!((change.reboots, change.may_drain), (reboots, false));
+            assert!(change.effect().ends_with(end), "{}", change.effect());
+        }
     }
 }

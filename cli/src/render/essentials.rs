@@ -59,7 +59,7 @@ pub(crate) fn summary(outline: &Outline) -> String {
         0 => "no node reboots".to_owned(),
         1 => "1 node reboots".to_owned(),
         nodes => format!("{nodes} nodes reboot"),
-    };
+    } + outline.changes.caveat;
     let approvals = if outline.approvals == 0 {
         "no approvals".to_owned()
     } else {

@@ -441,7 +441,7 @@ pub(crate) fn add_wrapped(text: &mut String, mark: &str, paragraph: &str, width:
 mod tests {
     use windlass_activities::windows::{Calendar, Window};
     use windlass_engine::Timestamp;
-    use windlass_workflows::plan::{Canary, PlanSection};
+    use windlass_workflows::plan::{Canary, ChangeOutline, PlanSection};
 
     use super::*;
 
@@ -561,6 +561,7 @@ mod tests {
             first_step,
         };
         Outline {
+            changes: ChangeOutline::default(),
             commitments: Vec::new(),
             activities: Vec::new(),
             hosted_cluster: None,

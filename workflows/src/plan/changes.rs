@@ -1,16 +1,19 @@
 //! What a plan says about an update without hops: the changes that wait, and unused options.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use windlass_activities::openshift::deadline::Deadline;
 use windlass_activities::openshift::estimate::Estimated;
+use windlass_activities::openshift::round::OpenRound;
 use windlass_activities::update::canary::{ChooseWaves, FindLeftWaves};
 use windlass_activities::update::target::ResolveTarget;
 use windlass_activities::update::waiting_change::WaitingChange;
 use windlass_engine::Timestamp;
+use windlass_engine::dry_run::ActivityRequest;
 
 use super::Plan;
-use super::predicted::results;
+use super::predicted::{input, results};
 use super::scope::PlanScope;
 use super::sources::{PlanSources, activities, has_no_hops};
 use crate::CLUSTER_UPDATE;
@@ -58,11 +61,66 @@ pub(super) fn facts(changes: &[WaitingChange]) -> Vec<(&'static str, String)> {
         let text = format!("pool {pool} gets {release}, from an update that was not finished");
         Some((RELEASE, text))
     });
-    let named = changes.iter().map(|change| {
-        let text = format!("{}: {}; {}", change.pool, change.names(), change.effect());
-        (CHANGES, text)
-    });
-    releases.chain(named).collect()
+    let named = changes.iter().map(|change| (CHANGES, line(change)));
+    let may_not_drain = changes.iter().any(|it| it.reboots < it.waiting);
+    let text = "the checks and times allow for a drain and a reboot of each node all the same";
+    let caution = may_not_drain.then(|| ("assumes", text.to_owned()));
+    releases.chain(named).chain(caution).collect()
+}
+
+fn line(change: &WaitingChange) -> String {
+    format!("{}: {}; {}", change.pool, change.names(), change.effect())
+}
+
+/// What the screens must know of the changes that wait. Empty for any other plan.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ChangeOutline {
+    /// The short form of each fact about a change.
+    pub abridged: BTreeMap<String, String>,
+    /// The pools and waves in which not every node is known to reboot.
+    pub spared_pools: BTreeSet<String>,
+    /// Follows the count of the nodes that reboot.
+    pub caveat: &'static str,
+}
+
+impl ChangeOutline {
+    pub(super) fn of(sources: &PlanSources<'_>) -> Self {
+        let mut outline = Self::of_changes(&waiting(sources).unwrap_or_default());
+        let dry_run = &sources.draft.dry_run;
+        let chosen = results::<ChooseWaves>(dry_run).flat_map(|it| it.waves);
+        for wave in chosen {
+            if outline.spared_pools.contains(wave.source.as_str()) {
+                outline.spared_pools.insert(wave.pool.to_string());
+            }
+        }
+        outline
+    }
+
+    fn of_changes(changes: &[WaitingChange]) -> Self {
+        let spared = changes
+            .iter()
+            .filter(|it| it.is_unread || it.reboots < it.waiting);
+        Self {
+            abridged: changes
+                .iter()
+                .map(|it| (line(it), line(&it.abridged())))
+                .collect(),
+            spared_pools: spared.map(|it| it.pool.to_string()).collect(),
+            caveat: if changes.iter().any(|it| it.is_unread) {
+                " at most"
+            } else if changes.iter().any(|it| !it.assumes.is_empty()) {
+                " by default"
+            } else {
+                ""
+            },
+        }
+    }
+
+    /// The pool, if the step opens one of the spared ones.
+    pub(super) fn spared_by(&self, asked: &ActivityRequest) -> Option<String> {
+        let pool = input::<OpenRound>(asked)?.seen.pool;
+        self.spared_pools.get(pool.as_str()).cloned()
+    }
 }
 
 /// Whether a pause that outlasts the run, which `ends` then, may reach the deadline.
@@ -155,6 +213,21 @@ mod tests {
             "worker: MachineConfig 99-a: file /a; 2 nodes reboot",
         ];
         assert_eq!(lines, expected);
+    }
+
+    #[test]
+    fn only_the_short_form_is_cut_and_no_reboot_is_announced_without_cause() {
+        let changes: [WaitingChange; 1] = from_value(json!([{
+            "pool": "worker", "target": "r", "nodes": 2, "waiting": 2, "reboots": 0,
+            "may_drain": false, "sources": [], "what": vec!["file /a"; 20], "is_unread": false,
+        }]))
+        .unwrap();
+        let facts = facts(&changes);
+        assert_eq!(facts[0].1.matches("file /a").count(), 20);
+        assert_eq!(facts[1].0, "assumes");
+        let outline = ChangeOutline::of_changes(&changes);
+        assert!(outline.abridged[&facts[0].1].contains("and 8 more"));
+        assert!(outline.spared_pools.contains("worker"));
     }
 
     #[test]

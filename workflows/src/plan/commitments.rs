@@ -13,6 +13,7 @@ use windlass_engine::Effect;
 use windlass_engine::dry_run::ActivityRequest;
 
 use super::PlannedStep;
+use super::changes::ChangeOutline;
 use super::hooks::is_hook;
 use super::predicted::{is, predicted};
 use super::sources::PlanSources;
@@ -30,6 +31,7 @@ pub struct Commitment {
 /// if there is nothing of that kind, the other changes.
 pub(super) fn commitments(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<Commitment> {
     let numbered: Vec<(usize, &PlannedStep)> = steps.iter().enumerate().collect();
+    let changes = ChangeOutline::of(sources);
     let mut all = Vec::new();
     for stretch in numbered.split(|(_, step)| step.is_gate()) {
         let mut found: Vec<Commitment> = Vec::new();
@@ -40,8 +42,8 @@ pub(super) fn commitments(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> V
                 continue;
             }
             let mut requests = predicted(&sources.draft.dry_run).map(|(asked, _)| asked);
-            let asked = requests.find(|asked| asked.summary == step.summary);
-            match asked.and_then(well_known) {
+            let asked = requests.find(|asked| step.stands_for(asked));
+            match asked.and_then(|asked| well_known(asked, &changes)) {
                 Some(does) if found.iter().any(|known| known.does == does) => {}
                 Some(does) => found.push(Commitment { first_step, does }),
                 None if asked.is_some_and(is_severe) => severe.push((first_step, step)),
@@ -59,7 +61,7 @@ pub(super) fn commitments(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> V
 }
 
 /// For the steps whose summary names the request rather than what follows from it.
-fn well_known(asked: &ActivityRequest) -> Option<String> {
+fn well_known(asked: &ActivityRequest, changes: &ChangeOutline) -> Option<String> {
     let input = &asked.input;
     if is::<RequestUpdate>(asked) {
         let release = input.to::<RequestUpdate>().ok()?.release.title();
@@ -70,6 +72,8 @@ fn well_known(asked: &ActivityRequest) -> Option<String> {
     } else if is::<ReleasePool>(asked) {
         let pool = input.to::<ReleasePool>().ok()?.pool;
         Some(format!("drains and reboots the nodes of pool {pool}"))
+    } else if let Some(pool) = changes.spared_by(asked) {
+        Some(format!("rolls the change to the nodes of pool {pool}"))
     } else if is::<OpenRound>(asked) {
         let pool = input.to::<OpenRound>().ok()?.seen.pool;
         Some(format!("drains and reboots the nodes of pool {pool}"))

@@ -26,7 +26,7 @@ use windlass_activities::update::target::{ResolveTarget, UpdateTarget};
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, Timestamp};
 
-use super::changes;
+use super::changes::{self, ChangeOutline};
 use super::commitments::{Commitment, commitments};
 use super::describe::{of_adoption, of_central};
 use super::hooks::{ends_stage, is_hook, on_failure};
@@ -90,6 +90,8 @@ pub struct Outline {
     /// The activity of each step of the plan; empty for a gate or a wait for a window.
     #[serde(skip)]
     pub activities: Vec<String>,
+    #[serde(skip)]
+    pub changes: ChangeOutline,
 }
 
 #[expect(
@@ -166,6 +168,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
         .map(|(label, text)| (label.to_owned(), text))
         .collect(),
         ways,
+        changes: ChangeOutline::of(sources),
         parts: parts(sources, &plan.steps),
         commitments: commitments(sources, &plan.steps),
         activities: activity_names(sources, &plan.steps),
@@ -186,7 +189,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
 fn activity_names(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<String> {
     let name = |step: &PlannedStep| {
         let mut all = predicted(&sources.draft.dry_run).map(|(asked, _)| asked);
-        let asked = all.find(|asked| asked.summary == step.summary);
+        let asked = all.find(|asked| step.stands_for(asked));
         asked.map(|it| it.activity.clone()).unwrap_or_default()
     };
     steps.iter().map(name).collect()
@@ -399,7 +402,7 @@ fn of_pool(pool: &PoolState) -> String {
 fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
     let asked = |step: &PlannedStep| {
         let mut all = predicted(&sources.draft.dry_run).map(|(asked, _)| asked);
-        all.find(|asked| asked.summary == step.summary)
+        all.find(|asked| step.stands_for(asked))
     };
     let steps: Vec<(&PlannedStep, Option<&ActivityRequest>)> =
         steps.iter().map(|step| (step, asked(step))).collect();

@@ -196,7 +196,7 @@ impl Changes {
         let release = (change.release.iter()).map(|it| format!("The nodes get release {it}.\n"));
         let release: String = release.collect();
         // The gate itself counts the nodes that reboot.
-        let effect = if change.reboots == 0 {
+        let effect = if change.reboots == 0 || !change.assumes.is_empty() {
             format!("; {}", change.effect())
         } else {
             String::new()

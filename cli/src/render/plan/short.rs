@@ -72,10 +72,11 @@ fn folded_note(counts: &[(usize, &str)]) -> String {
     format!("Folded: {}; -v shows all.", parts.join(", "))
 }
 
-/// All pools share a paragraph.
+/// All pools share a paragraph, and long lists are cut.
 fn with_fewer_facts(outline: &Outline) -> Outline {
     let mut facts: Vec<(String, String)> = Vec::new();
     for (label, fact) in &outline.facts {
+        let fact = outline.changes.abridged.get(fact).unwrap_or(fact);
         match facts.last_mut() {
             _ if FOLDED_FACTS.contains(&label.as_str()) => {}
             Some((last, pools)) if last == label && label == "pools" => {
@@ -141,7 +142,7 @@ impl ShortSteps<'_> {
         let first = group[0];
         let nights = self.nights(first);
         if !nights.is_empty() {
-            return nights.into_iter().map(night_row).collect();
+            return nights;
         }
         let step = &self.plan.steps[first];
         let mut summary = group_summary(&step.summary, group.len());
@@ -178,7 +179,7 @@ impl ShortSteps<'_> {
     }
 
     /// If the step opens a pool's rounds: each of their windows.
-    fn nights(&self, index: usize) -> Vec<&PlacedStep> {
+    fn nights(&self, index: usize) -> Vec<StepRow> {
         if self.activity(index) != OpenRound::NAME.as_str() {
             return Vec::new();
         }
@@ -189,17 +190,21 @@ impl ShortSteps<'_> {
             return Vec::new();
         };
         let span = rounds.expected_at..next.expected_at;
+        let spared = &self.outline.changes.spared_pools;
+        let is_spared = rounds.rolled_pool().is_some_and(|it| spared.contains(it));
+        let effect = if is_spared { "" } else { ": each reboots" };
         let placements = self.plan.placements.iter();
         placements
             .filter(|it| span.contains(&Some(it.placement.begin_at)))
+            .map(|it| night_row(it, effect))
             .collect()
     }
 }
 
-fn night_row(night: &PlacedStep) -> StepRow {
+fn night_row(night: &PlacedStep, effect: &str) -> StepRow {
     StepRow {
         when: day_and_time(night.placement.begin_at),
-        summary: format!("{}: each reboots", night.step),
+        summary: format!("{}{effect}", night.step),
         mark: IRREVERSIBLE.to_owned(),
     }
 }

@@ -142,9 +142,14 @@ pub struct GateAcknowledged {
 impl ClusterActivity for AcknowledgeGate {
     card!("acknowledge-gate", Declare);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const RELEASED_SUMMARY: Option<fn(&Self) -> String> =
+        Some(|step| format!("acknowledge {}", step.gate.key));
     type Output = GateAcknowledged;
 
     fn summary(&self) -> String {
+        if self.gate.key == UNKNOWN_UNTIL_HOP {
+            return "give the admin-acks that the cluster then requires".to_owned();
+        }
         format!("acknowledge {}", self.gate.key)
     }
 

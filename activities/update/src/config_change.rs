@@ -48,7 +48,7 @@ pub struct FindConfigChange {
 pub struct ConfigChange {
     /// Empty if a configuration is gone, or the login may not read it.
     pub what: Vec<String>,
-    /// How many nodes of the pool get to the new one without a reboot.
+    /// How many nodes of the pool get to the new one without a drain or a reboot.
     pub spared: u32,
     /// How many others have the earlier one.
     pub again: u32,
@@ -93,8 +93,10 @@ impl ClusterActivity for FindConfigChange {
                 (Some(old), Some(new)) => difference(&old, new),
                 (None, _) | (_, None) => BTreeSet::new(),
             };
-            let is_spared =
-                !changed.is_empty() && changed.iter().all(|it| it.needs_no_reboot(release));
+            let is_spared = !changed.is_empty()
+                && changed
+                    .iter()
+                    .all(|it| it.needs_no_reboot(release) && !it.may_drain());
             if is_spared {
                 change.spared += count;
             }

@@ -144,6 +144,8 @@ async fn confirm_and_start(app: &App, args: &Args, proposed: ProposedRun) -> Out
         &prepared.outline,
         Layout {
             width: plan::width_of_stderr(),
+            is_short: !app.ui.verbose(),
+            in_full: app.ui.verbose(),
             ..Layout::default()
         },
     );
@@ -324,9 +326,11 @@ async fn consents(
         return Ok(true);
     }
     if app.ui.asks {
-        // The plan may have scrolled away.
-        app.ui
-            .page(essentials::text(plan, &prepared.outline).trim_end());
+        if app.ui.verbose() {
+            // The plan's head has scrolled away.
+            app.ui
+                .page(essentials::text(plan, &prepared.outline).trim_end());
+        }
         app.ui.paragraphs(&unasked::of_run(prepared, approvals));
         return Ok(app.ui.confirm("Start this run? [y/N]").await);
     }

@@ -143,7 +143,9 @@ fn blackout(closed: &Blackout) -> String {
 pub(crate) fn text(plan: &Plan, outline: &Outline) -> String {
     let mut text = String::new();
     text.line(title(plan, outline));
-    text.line(summary(outline));
+    for line in summary(outline).lines() {
+        text.line(line);
+    }
     for (label, entry) in plan.calendar.iter().flat_map(calendar) {
         text.line(format!("{label}: {entry}"));
     }

@@ -361,7 +361,7 @@ fn draw_steps(text: &mut String, plan: &Plan, outline: &Outline, width: Option<u
     let hidden = plan.steps.len() - shown.len();
     if hidden > 0 {
         text.line(format!(
-            "  and {} in between; --requests lists every step",
+            "  and {} in between; `plan -v` lists every step",
             format::count(hidden, "short check")
         ));
     }

@@ -12,6 +12,20 @@ use crate::fleet::FleetPlan;
 /// More lines would push the first one off the screen.
 const LISTED: usize = 8;
 
+/// Changes that a short plan folds, but that others on the cluster will notice.
+const NOTICEABLE: [(&[&str], &str); 7] = [
+    (&["pin-images"], "pulls images"),
+    (&["set-channel", "set-hosted-channel"], "sets the channel"),
+    (&["pause-pool", "hold-node-pool"], "pauses pools"),
+    (
+        &["pause-health-check", "pause-node-health-check"],
+        "pauses health checks",
+    ),
+    (&["hold-operator"], "holds operators"),
+    (&["silence-alerts"], "silences alerts"),
+    (&["guard-pools"], "adds admission policies"),
+];
+
 /// The sentences for one cluster, with these gates approved in advance.
 pub(crate) fn of_run(prepared: &PreparedRun, approved: &[String]) -> Vec<String> {
     let steps = &prepared.plan.steps;
@@ -19,7 +33,7 @@ pub(crate) fn of_run(prepared: &PreparedRun, approved: &[String]) -> Vec<String>
     match unasked(prepared, approved).as_slice() {
         [] => text.push("This changes nothing before its first question.".to_owned()),
         [first, others @ ..] => {
-            let when = beginning(&steps[..=first.first_step]);
+            let when = beginning(prepared, first);
             let does = &first.does;
             text.push(format!("This {does} {when}, without another question."));
             let timed = |one: &&Commitment| {
@@ -28,6 +42,7 @@ pub(crate) fn of_run(prepared: &PreparedRun, approved: &[String]) -> Vec<String>
             add_others(&mut text, &others.iter().map(timed).collect::<Vec<_>>());
         }
     }
+    text.extend(on_the_way(prepared, approved));
     match first_question(steps, approved).map(|index| &steps[index]) {
         Some(gate) => text.push(format!(
             "The next question is gate {}{}.",
@@ -53,7 +68,7 @@ pub(crate) fn of_fleet(plan: &FleetPlan, approved: &[String]) -> Vec<String> {
         for one in unasked(prepared, approved) {
             start.get_or_insert_with(|| {
                 let when = match index {
-                    0 => beginning(&prepared.plan.steps[..=one.first_step]),
+                    0 => beginning(prepared, one),
                     _ => "at its turn".to_owned(),
                 };
                 format!("{} {when}", member.name)
@@ -107,11 +122,30 @@ fn first_question(steps: &[PlannedStep], approved: &[String]) -> Option<usize> {
         .position(|step| step.gate.as_ref().is_some_and(asks))
 }
 
-/// When the last of these steps begins.
-fn beginning(steps: &[PlannedStep]) -> String {
+/// The noticeable changes before the first question that have no sentence of their own.
+fn on_the_way(prepared: &PreparedRun, approved: &[String]) -> Option<String> {
+    let outline = &prepared.outline;
+    let end = first_question(&prepared.plan.steps, approved).unwrap_or(usize::MAX);
+    let is_unsaid = |index| outline.commitments.iter().all(|it| it.first_step != index);
+    let found = NOTICEABLE.iter().filter(|(names, _)| {
+        let mut activities = outline.activities.iter().take(end).enumerate();
+        activities.any(|(index, it)| names.contains(&it.as_str()) && is_unsaid(index))
+    });
+    let found: Vec<&str> = found.map(|(_, does)| *does).collect();
+    Some(match found.split_last()? {
+        (only, []) => format!("It also {only}."),
+        (last, others) => format!("It also {} and {last}.", others.join(", ")),
+    })
+}
+
+fn beginning(prepared: &PreparedRun, work: &Commitment) -> String {
+    let steps = &prepared.plan.steps[..=work.first_step];
+    let at = steps[work.first_step].expected_at;
+    let is_frozen = |at| prepared.freezes.iter().any(|it| it.freezes_at(at));
     let waits = |step: &PlannedStep| step.awaits_window_to().is_some() && step.p50_seconds > 0;
-    if steps.iter().any(waits) {
-        let at = steps.last().and_then(|step| step.expected_at);
+    if !prepared.is_finishing && at.is_some_and(is_frozen) {
+        "after the freeze".to_owned()
+    } else if steps.iter().any(waits) {
         format!("in its window{}", about(at))
     } else {
         "now".to_owned()

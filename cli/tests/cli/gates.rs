@@ -91,9 +91,9 @@ fn a_gate_that_is_answered_elsewhere_leaves_nothing_for_the_next() {
 
 /// Catches: a `y` that was typed before the plan starts the run; the prompt hides the update.
 #[test]
-fn the_first_prompt_says_what_begins_and_takes_no_earlier_answer() {
+fn the_first_prompt_is_short_says_what_begins_and_takes_no_earlier_answer() {
     let cli = CliHarness::new();
-    let sim = Served::start(&cli, &["--nodes", "3+2"]);
+    let sim = Served::start(&cli, &["--nodes", "3+24"]);
     let kubeconfig = sim.kubeconfig();
     let update = ["eus-update", "--to", "4.18"];
     try_until("a plan without blockers", || {
@@ -107,26 +107,36 @@ fn the_first_prompt_says_what_begins_and_takes_no_earlier_answer() {
             options,
         ]
         .concat();
-        let mut terminal = Terminal::open(&cli, &args);
+        let mut terminal = Terminal::with_columns(&cli, 100, &args);
         terminal.press("y\n");
         let shown = terminal.await_prompt();
         terminal.press("n\n");
         let output = terminal.finish();
         assert_eq!(output.code, 3, "{}", output.out);
         assert!(!cli.journal().exists(), "{}", output.out);
-        shown
+        (shown, output.out)
     };
-    let plain = decline(&[]);
-    let now = "This updates the control plane to 4.17.11 now, without another question. The next \
-               question is gate ack-hop-2, at about 20";
+    let (plain, _) = decline(&["-v"]);
+    let now = "This updates the control plane to 4.17.11 now, without another question. It also sets \
+               the channel, pauses pools, pauses health checks and adds admission policies. The \
+               next question is gate ack-hop-2, at about 20";
     assert!(plain.contains(now), "{plain}");
     let gates = "gates, if each is answered at once ack-hop-2 at about 20";
     assert!(plain.contains(gates), "{plain}");
 
+    let (_, screen) = decline(&["--window", "daily 22:00-02:00 Europe/Berlin"]);
+    let (before, _) = screen.split_once("Start this run?").unwrap();
+    let (_, plan) = before.split_once("plan: ").unwrap();
+    assert!(plan.lines().count() <= 35, "{screen}");
+
     let day = (chrono::Utc::now() + chrono::Days::new(4)).format("%a");
     let window = format!("{day} 00:00-24:00 UTC");
-    let approve = ["--approve", "ack-hop-2", "--approve", "release-pool-worker"];
-    let later = decline(&[&["--window", &window], &approve[..]].concat());
+    let approve = [
+        "--approve=ack-hop-2",
+        "--approve=release-pool-infra",
+        "--approve=release-pool-worker",
+    ];
+    let (later, _) = decline(&[&["--window", &window], &approve[..]].concat());
     for part in [
         "This updates the control plane to 4.17.11 in its window, at about 20",
         "It also updates the control plane to 4.18.5, at about 20",

@@ -29,9 +29,9 @@ pub struct Planned {
 /// is no window. Shows more than `windows` if a step falls into a later one.
 pub fn text(calendar: &Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> String {
     let mut text = format!(
-        "maintenance windows, in {} time: {}\n",
-        calendar.zone,
-        calendar.summary()
+        "maintenance windows: {} ({})\n",
+        calendar.summary(),
+        calendar.zone
     );
     let rows = rows(calendar, now, windows, steps);
     let lines: Vec<[String; 3]> = rows.iter().map(|row| columns(calendar, now, row)).collect();

@@ -464,7 +464,12 @@ fn without_a_replica_a_new_run_takes_over_what_the_lost_one_marked() {
     expect(&other, &["leftovers"], 0, &["there is no journal", advice]);
     expect(&other, &["adopt", "--from", "cluster"], 4, &[advice]);
     let start = [&["start", "--yes"], &UPDATE[..]].concat();
-    expect(&other, &start, 0, &["take over canary pool", "completed"]);
+    expect(
+        &other,
+        &[&start[..], &["-v"]].concat(),
+        0,
+        &["take over canary pool", "completed"],
+    );
     assert_eq!(marks(), 0);
 }
 

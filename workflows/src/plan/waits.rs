@@ -66,14 +66,13 @@ pub(super) fn long_pause(
         ", and machine health checks do not replace machines"
     };
     let why = if has_release {
-        ": their nodes reboot only once, after the control plane is at its target"
+        " so that their nodes reboot only once,"
     } else {
         ""
     };
     (length >= LONG).then(|| {
         format!(
-            "pools stay paused for up to {}, from the first window to the last{why}. Until then \
-             they get no new configuration{checks}",
+            "pools stay paused for up to {},{why} and get no new configuration until then{checks}",
             format_duration(length)
         )
     })

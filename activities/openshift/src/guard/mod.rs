@@ -116,17 +116,28 @@ pub struct GuardPools {
 impl ClusterActivity for GuardPools {
     card!("guard-pools", Declare);
     const PLANNING: Planning<Self> = Planning::Assume;
-    type Output = ();
-
-    fn summary(&self) -> String {
-        let pools: Vec<&str> = self.pools.iter().map(PoolName::as_str).collect();
+    const RELEASED_SUMMARY: Option<fn(&Self) -> String> = Some(|step| {
+        let pools: Vec<&str> = step.pools.iter().map(PoolName::as_str).collect();
         if pools.is_empty() {
-            return format!("take over admission policy {TICKETS}, or create it");
+            return step.summary();
         }
         format!(
             "let the cluster refuse updates of the nodes of {}, until this run starts them",
             pools.join(", ")
         )
+    });
+    type Output = ();
+
+    fn summary(&self) -> String {
+        let pools: Vec<&str> = self.pools.iter().map(PoolName::as_str).collect();
+        let pools = pools.join(", ");
+        if pools.is_empty() {
+            format!("take over admission policy {TICKETS}, or create it")
+        } else if self.only_adds {
+            format!("extend admission policy {TICKETS} to the nodes of {pools}")
+        } else {
+            format!("create two admission policies that hold back the nodes of {pools}")
+        }
     }
 
     fn requests(&self) -> Vec<String> {

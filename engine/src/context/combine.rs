@@ -8,23 +8,63 @@ use std::task::{Context, Poll, ready};
 use super::calls::PendingCommand;
 use crate::replay::SharedReplayState;
 
+/// One part of a combinator. Its output also says whether it has got the run's cancellation.
+pub(super) struct Branch<F> {
+    shared: Arc<SharedReplayState>,
+    future: Pin<Box<F>>,
+    /// `None` until its first poll, when it knows what its parent knows.
+    knows_cancel: Option<bool>,
+}
+
+impl<F> Branch<F> {
+    pub(super) fn new(shared: &Arc<SharedReplayState>, future: F) -> Self {
+        Self {
+            shared: shared.clone(),
+            future: Box::pin(future),
+            knows_cancel: None,
+        }
+    }
+}
+
+impl<F: Future> Future for Branch<F> {
+    type Output = (F::Output, bool);
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let mut shared = self.shared.lock();
+        let parent_knows = shared.knows_cancel;
+        shared.knows_cancel = self.knows_cancel.unwrap_or(parent_knows);
+        drop(shared);
+        let polled = self.future.as_mut().poll(cx);
+        let knows = std::mem::replace(&mut self.shared.lock().knows_cancel, parent_knows);
+        self.knows_cancel = Some(knows);
+        polled.map(|output| (output, knows))
+    }
+}
+
 /// Waits for all parts.
 #[must_use = "futures run only when they are awaited"]
 pub struct All<F: Future> {
+    shared: Arc<SharedReplayState>,
     parts: Vec<JoinSlot<F>>,
+    knows_cancel: bool,
 }
 
 enum JoinSlot<F: Future> {
-    Waiting(Pin<Box<F>>),
+    Waiting(Branch<F>),
     Done(Option<F::Output>),
 }
 
 impl<F: Future> All<F> {
-    pub(super) fn new(futures: impl IntoIterator<Item = F>) -> Self {
+    pub(super) fn new(
+        shared: &Arc<SharedReplayState>,
+        futures: impl IntoIterator<Item = F>,
+    ) -> Self {
         Self {
+            shared: shared.clone(),
+            knows_cancel: false,
             parts: futures
                 .into_iter()
-                .map(|future| JoinSlot::Waiting(Box::pin(future)))
+                .map(|future| JoinSlot::Waiting(Branch::new(shared, future)))
                 .collect(),
         }
     }
@@ -37,16 +77,23 @@ impl<F: Future> Future for All<F> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let mut waiting = false;
-        for part in &mut self.parts {
+        let all = &mut *self;
+        for part in &mut all.parts {
             if let JoinSlot::Waiting(future) = part {
-                match future.as_mut().poll(cx) {
-                    Poll::Ready(output) => *part = JoinSlot::Done(Some(output)),
+                match Pin::new(future).poll(cx) {
+                    Poll::Ready((output, knows)) => {
+                        all.knows_cancel |= knows;
+                        *part = JoinSlot::Done(Some(output));
+                    }
                     Poll::Pending => waiting = true,
                 }
             }
         }
         if waiting {
             return Poll::Pending;
+        }
+        if !self.parts.is_empty() {
+            self.shared.lock().knows_cancel = self.knows_cancel;
         }
         let take = |part: &mut JoinSlot<F>| match part {
             JoinSlot::Done(output) => output.take(),
@@ -72,6 +119,7 @@ pub struct Race<A: Future, B: Future> {
     first: Cancellable<A>,
     second: Cancellable<B>,
     winner: Option<Either<A::Output, B::Output>>,
+    winner_knows_cancel: bool,
 }
 
 impl<A: Future, B: Future> Race<A, B> {
@@ -80,6 +128,7 @@ impl<A: Future, B: Future> Race<A, B> {
             first: Cancellable::new(shared, first),
             second: Cancellable::new(shared, second),
             winner: None,
+            winner_knows_cancel: false,
         }
     }
 }
@@ -95,9 +144,12 @@ impl<A: Future, B: Future> Future for Race<A, B> {
                 Poll::Ready(output) => Either::First(output),
                 Poll::Pending => Either::Second(ready!(self.second.poll(cx))),
             });
+            let knows = self.first.shared.lock().knows_cancel;
+            self.winner_knows_cancel = knows;
         }
         match (self.first.poll_cancel(), self.second.poll_cancel()) {
             (Poll::Ready(()), Poll::Ready(())) => {
+                self.first.shared.lock().knows_cancel = self.winner_knows_cancel;
                 self.winner.take().map_or(Poll::Pending, Poll::Ready)
             }
             (Poll::Pending, _) | (_, Poll::Pending) => Poll::Pending,
@@ -108,7 +160,7 @@ impl<A: Future, B: Future> Future for Race<A, B> {
 /// A future that a combinator may cancel.
 pub(super) struct Cancellable<F> {
     shared: Arc<SharedReplayState>,
-    future: Option<Pin<Box<F>>>,
+    future: Option<Branch<F>>,
     /// The steps that outlive it until their outcome is known.
     spared: Vec<PendingCommand>,
 }
@@ -117,7 +169,7 @@ impl<F: Future> Cancellable<F> {
     pub(super) fn new(shared: &Arc<SharedReplayState>, future: F) -> Self {
         Self {
             shared: shared.clone(),
-            future: Some(Box::pin(future)),
+            future: Some(Branch::new(shared, future)),
             spared: Vec::new(),
         }
     }
@@ -125,7 +177,9 @@ impl<F: Future> Cancellable<F> {
     /// Never ready once it is cancelled.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<F::Output> {
         let future = self.future.as_mut();
-        future.map_or(Poll::Pending, |future| future.as_mut().poll(cx))
+        let (output, knows) = ready!(future.map_or(Poll::Pending, |it| Pin::new(it).poll(cx)));
+        self.shared.lock().knows_cancel = knows;
+        Poll::Ready(output)
     }
 
     /// Drops the future. Ready when none of its steps has an open outcome.

@@ -31,7 +31,7 @@ use crate::replay::{CommandKind, SharedReplayState};
 use crate::time::Timestamp;
 use crate::workflow_error::{WorkflowError, WorkflowResult};
 use calls::PendingCommand;
-use combine::Cancellable;
+use combine::{Branch, Cancellable};
 use steps::Invocation;
 
 /// The workflow's side of the engine. Cheap to clone; all clones are the same run.
@@ -263,12 +263,16 @@ impl WorkflowContext {
 
     /// Waits for all of the futures; their results come in the order given.
     pub fn all<F: Future>(&self, futures: impl IntoIterator<Item = F>) -> All<F> {
-        All::new(futures)
+        All::new(&self.shared, futures)
     }
 
     /// Waits for two futures of different types.
     pub async fn join<A: Future, B: Future>(&self, first: A, second: B) -> (A::Output, B::Output) {
-        futures::future::join(first, second).await
+        let first = Branch::new(&self.shared, first);
+        let second = Branch::new(&self.shared, second);
+        let (first, second) = futures::future::join(first, second).await;
+        self.shared.lock().knows_cancel = first.1 || second.1;
+        (first.0, second.0)
     }
 
     /// Waits for a future with a durable timeout. On expiry, cancels it and returns `None`.

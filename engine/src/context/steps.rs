@@ -343,7 +343,8 @@ macro_rules! options {
         }
 
         /// Says that this step reverts a change, or ends work that has begun. Neither a
-        /// cancellation, a [`Permit`](crate::Permit) nor a replica that has failed holds it back.
+        /// [`Permit`](crate::Permit) nor a replica that has failed holds it back, and it may begin in
+        /// a cancelled run. The cancellation itself can still arrive at this call: repeat it then.
         pub fn reverts(mut self) -> Self {
             self.invocation.policy.is_revert = true;
             self

@@ -43,9 +43,13 @@ pub fn decide(
     }
     withdrawal::refuse_overtaken(state, &request.what)?;
     let event = recovery::decide(state, request);
-    Ok(vec![
-        event.unwrap_or_else(|| event_for(state, request, context))?,
-    ])
+    let event = event.unwrap_or_else(|| event_for(state, request, context))?;
+    if let Event::CancelRequested { by, .. } = &event
+        && let Some(first) = state.before_cancel(by)
+    {
+        return Ok(vec![first, event]);
+    }
+    Ok(vec![event])
 }
 
 /// The event that records a request to an open run.

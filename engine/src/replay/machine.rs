@@ -200,6 +200,7 @@ impl ReplayMachine {
         if matches!(record.event, Event::CancelRequested { .. }) {
             return self.cancel(&record);
         }
+        let is_stale = self.shared.lock().is_stale(&self.state, &record.event);
         self.state.apply(&record);
         if record.event.is_observation() {
             return Ok(());
@@ -243,12 +244,12 @@ impl ReplayMachine {
             } => self.wake(seq, at, |shared| {
                 shared
                     .lock()
-                    .decide(&gate, CommandOutcome::Approved { by, reason });
+                    .decide(&gate, CommandOutcome::Approved { by, reason }, is_stale);
             }),
             Event::GateRejected { gate, by, reason } => self.wake(seq, at, |shared| {
                 shared
                     .lock()
-                    .decide(&gate, CommandOutcome::Rejected { by, reason });
+                    .decide(&gate, CommandOutcome::Rejected { by, reason }, is_stale);
             }),
             _ => Ok(()),
         }
@@ -357,7 +358,11 @@ impl ReplayMachine {
         inner.note_open_outcomes(&self.state);
         inner.pauses.follow(&self.state);
         drop(inner);
-        self.poll(seq)
+        self.poll(seq)?;
+        if self.future.is_some() {
+            self.shared.lock().close_passed_waits(&self.state);
+        }
+        Ok(())
     }
 
     /// Applies a cancellation, using the same fold as readers.

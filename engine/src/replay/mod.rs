@@ -1,6 +1,7 @@
 //! Replay: from a history and a workflow function to the commands that come next. Pure: no clock,
 //! no disk, no tasks.
 
+mod answers;
 mod command;
 mod lookahead;
 mod machine;

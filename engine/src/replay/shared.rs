@@ -26,6 +26,10 @@ const SPARES_STEPS: &str = "engine/await-open-outcomes";
 /// Earlier builds recorded and ran them.
 const CANCEL_COMES_FIRST: &str = "engine/cancel-comes-first";
 
+/// The patch that marks a run whose cancellation has kept a second branch from waiting at a gate or
+/// for a signal. Earlier builds let it wait.
+const CANCEL_REACHES_BRANCHES: &str = "engine/cancel-reaches-branches";
+
 /// Shared by the context, its futures and the machine; only one of them runs at a time, so the lock
 /// is never contended.
 pub(crate) struct SharedReplayState(Mutex<ReplayState>);
@@ -45,12 +49,15 @@ pub(crate) struct ReplayState {
     last_asked: Option<LastCommand>,
     /// While a combinator drops a future: the steps that must not be cancelled with it.
     pub(crate) spared: Option<Vec<(CommandId, &'static Location<'static>)>>,
-    /// Decisions about gates that are not open yet.
-    early_decisions: BTreeMap<String, CommandOutcome>,
+    pub(super) early_decisions: BTreeMap<String, EarlyDecision>,
+    /// An answer has arrived while the history's waits were not the workflow's.
+    pub(super) was_answered_ahead: bool,
     pub(crate) early_signals: BTreeMap<String, VecDeque<Json>>,
     /// A cancellation that found nothing to end; the next wait receives it.
     pub(crate) cancel_undelivered: bool,
     pub(crate) is_cancelled: bool,
+    /// Whether the branch that is being polled has got the cancellation.
+    pub(crate) knows_cancel: bool,
     pub(crate) pauses: HeededPauses,
     /// Whether this is the shadow instance, which only checks the first.
     is_shadow: bool,
@@ -70,6 +77,13 @@ pub(crate) struct ReplayState {
     pub(crate) violation: Option<String>,
     /// The machine is being dropped, so its futures issue no more commands.
     pub(crate) ending: bool,
+}
+
+/// A decision about a gate that is not open yet.
+pub(super) struct EarlyDecision {
+    pub(super) outcome: CommandOutcome,
+    /// It was about a dropped gate, and an earlier build has saved it.
+    pub(super) is_stale: bool,
 }
 
 /// The activity that restores a kept change, or that of a watch.
@@ -96,6 +110,8 @@ pub(crate) struct CommandSlot {
     pub(crate) doubted_at: Option<Timestamp>,
     /// Whether the run was cancelled while it was open.
     pub(crate) is_cancelled: bool,
+    /// Whether the branch that issued it had got the cancellation.
+    knows_cancel: bool,
 }
 
 /// What becomes of a command when a combinator drops its future.
@@ -138,9 +154,11 @@ impl SharedReplayState {
             last_asked: None,
             spared: None,
             early_decisions: BTreeMap::new(),
+            was_answered_ahead: false,
             early_signals: BTreeMap::new(),
             cancel_undelivered: false,
             is_cancelled: false,
+            knows_cancel: false,
             pauses: HeededPauses::default(),
             is_shadow,
             continued: None,
@@ -170,14 +188,8 @@ impl ReplayState {
         mut kind: CommandKind,
         site: &'static Location<'static>,
     ) -> Result<CommandId, CommandOutcome> {
-        if !matches!(
-            kind,
-            CommandKind::Timer {
-                is_deadline: true,
-                ..
-            }
-        ) && std::mem::take(&mut self.cancel_undelivered)
-        {
+        if self.take_cancel(&kind, site) {
+            self.knows_cancel = true;
             return Err(CommandOutcome::NotBegun);
         }
         if let CommandKind::Activity(asked) = &mut kind {
@@ -195,10 +207,9 @@ impl ReplayState {
             CommandKind::Signal { name } => {
                 (SlotWait::Signal(name.clone()), self.buffered_signal(name))
             }
-            CommandKind::Gate { name, .. } => (
-                SlotWait::Gate(name.clone()),
-                self.early_decisions.remove(name),
-            ),
+            CommandKind::Gate { name, .. } => {
+                (SlotWait::Gate(name.clone()), self.take_early_decision(name))
+            }
             CommandKind::Cancel { .. }
             | CommandKind::Patch { .. }
             | CommandKind::Hold { .. }
@@ -219,9 +230,25 @@ impl ReplayState {
                 on_drop: OnDrop::Cancel,
                 doubted_at: None,
                 is_cancelled: false,
+                knows_cancel: self.knows_cancel,
             },
         );
         Ok(id)
+    }
+
+    /// Whether the cancellation comes in place of this command.
+    fn take_cancel(&mut self, kind: &CommandKind, site: &'static Location<'static>) -> bool {
+        if !self.is_cancelled
+            || matches!(kind, CommandKind::Timer { is_deadline, .. } if *is_deadline)
+        {
+            return false;
+        }
+        // Nothing else would end these.
+        let is_endless = matches!(kind, CommandKind::Gate { .. } | CommandKind::Signal { .. });
+        std::mem::take(&mut self.cancel_undelivered)
+            || (is_endless
+                && !self.knows_cancel
+                && self.patched_onward(CANCEL_REACHES_BRANCHES, site))
     }
 
     /// Issues a command that only needs recording.
@@ -283,7 +310,8 @@ impl ReplayState {
     /// Takes a command's outcome, if any.
     pub(crate) fn take_answer(&mut self, id: CommandId) -> Option<CommandOutcome> {
         let answer = self.slots.get_mut(&id)?.answer.take()?;
-        self.slots.remove(&id);
+        self.knows_cancel = self.slots.remove(&id)?.knows_cancel
+            || matches!(answer, CommandOutcome::Cancelled | CommandOutcome::NotBegun);
         Some(answer)
     }
 
@@ -430,6 +458,7 @@ impl ReplayState {
     }
 
     pub(crate) fn signal(&mut self, name: &str, payload: Json) {
+        self.note_answer();
         if let Some(withdrawn) = WithdrawnApproval::in_signal(name, &payload) {
             self.early_decisions.remove(&withdrawn.gate);
         }
@@ -440,13 +469,6 @@ impl ReplayState {
                 .entry(name.to_owned())
                 .or_default()
                 .push_back(payload),
-        }
-    }
-
-    pub(crate) fn decide(&mut self, gate: &str, decision: CommandOutcome) {
-        match self.first_waiting(|wait| matches!(wait, SlotWait::Gate(n) if n == gate)) {
-            Some(id) => self.answer(id, decision),
-            None => drop(self.early_decisions.insert(gate.to_owned(), decision)),
         }
     }
 
@@ -496,11 +518,6 @@ impl ReplayState {
         self.kept.insert(key, kept);
     }
 
-    pub(crate) fn is_approved_in_advance(&self, gate: &str) -> bool {
-        let decision = self.early_decisions.get(gate);
-        matches!(decision, Some(CommandOutcome::Approved { .. }))
-    }
-
     /// Accepts the marker of a change if the history has it here.
     pub(crate) fn deprecate_patch(&mut self, name: &str, site: &'static Location<'static>) {
         if self
@@ -537,6 +554,10 @@ impl ReplayState {
         self.slots.values().any(|slot| slot.answer.is_none())
     }
 
+    pub(super) fn awaits(&self, id: CommandId) -> bool {
+        self.slots.get(&id).is_some_and(|it| it.answer.is_none())
+    }
+
     fn buffered_signal(&mut self, name: &str) -> Option<CommandOutcome> {
         self.early_signals
             .get_mut(name)?
@@ -544,7 +565,7 @@ impl ReplayState {
             .map(CommandOutcome::Signal)
     }
 
-    fn first_waiting(&self, wanted: impl Fn(&SlotWait) -> bool) -> Option<CommandId> {
+    pub(super) fn first_waiting(&self, wanted: impl Fn(&SlotWait) -> bool) -> Option<CommandId> {
         self.slots
             .iter()
             .find(|(_, slot)| slot.answer.is_none() && wanted(&slot.wait))

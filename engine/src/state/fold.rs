@@ -14,6 +14,10 @@ use crate::state::{
 use crate::time::Timestamp;
 use crate::withdrawn::WithdrawnApproval;
 
+/// The signal that precedes a cancellation which gives up only the step that parked its run. Those
+/// of earlier builds gave up every step in doubt, and must replay that way.
+const KEEP_CHECKS_SIGNAL: &str = "engine/keep-outcome-checks";
+
 impl OpenRun {
     /// Starts from a history's first record; `None` unless it is `RunStarted`.
     pub fn begin(record: &Record) -> Option<Self> {
@@ -299,17 +303,32 @@ impl OpenRun {
         }
     }
 
+    /// What must be recorded just before a cancellation, if anything.
+    pub(crate) fn before_cancel(&self, by: &str) -> Option<Event> {
+        let parked = self.parked.as_ref()?.command();
+        let others = self.open.keys().filter(|id| Some(**id) != parked);
+        let mut others = others.filter_map(|id| self.activity(*id));
+        let is_needed = others.any(|it| matches!(it.phase, Phase::InDoubt))
+            && !self.has_unread_signal(KEEP_CHECKS_SIGNAL);
+        is_needed.then(|| Event::SignalReceived {
+            signal: KEEP_CHECKS_SIGNAL.to_owned(),
+            payload: Json::null(),
+            by: by.to_owned(),
+        })
+    }
+
     /// Ends every wait, and every step that needs a retry or a user. A mutating attempt in flight
     /// may finish, to avoid a half-made change.
     fn cancel(&mut self) {
         self.cancelling = true;
         self.paused = None;
-        let checking_outcome = self.parked.take().is_none();
-        self.open.retain(|_, command| match command {
+        let keeps_checks = self.parked.is_none() || self.has_unread_signal(KEEP_CHECKS_SIGNAL);
+        let given_up = self.parked.take().and_then(|why| why.command());
+        self.open.retain(|id, command| match command {
             OpenCommand::Activity(activity) if activity.class != Effect::Observe => {
                 match activity.phase {
                     Phase::Began | Phase::Cleared => true,
-                    Phase::InDoubt => checking_outcome,
+                    Phase::InDoubt => keeps_checks && given_up != Some(*id),
                     Phase::RetryDue { .. } => false,
                 }
             }

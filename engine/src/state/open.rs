@@ -235,7 +235,7 @@ impl OpenRun {
         self.ended.is_some() || self.is_suspended() || (!self.open.is_empty() && (gates || !timers))
     }
 
-    pub(super) fn first_open(&self, wanted: impl Fn(&OpenCommand) -> bool) -> Option<CommandId> {
+    pub(crate) fn first_open(&self, wanted: impl Fn(&OpenCommand) -> bool) -> Option<CommandId> {
         self.open
             .iter()
             .find(|(_, command)| wanted(command))

@@ -87,7 +87,9 @@ impl RunView {
             Event::TimerFired { command } => self.close(*command, StepState::Done, record.at),
             Event::CommandCancelled { target, .. } => {
                 let step = self.live.get(target).and_then(|at| self.steps.get(*at));
-                if let Some(StepKind::Gate { name }) = step.map(|step| &step.kind) {
+                if let Some(StepKind::Gate { name }) = step.map(|step| &step.kind)
+                    && !self.is_asking(name)
+                {
                     // The workflow no longer asks.
                     self.gates
                         .retain(|gate| gate.name != *name || !gate.is_open());
@@ -362,7 +364,9 @@ impl RunView {
     fn decided(&mut self, gate: &str, decision: Decision) {
         let approved = decision.approved;
         let at = decision.at;
-        self.gate(gate).decision = Some(decision);
+        if !self.is_asking(gate) {
+            self.gate(gate).decision = Some(decision);
+        }
         self.close_answered(
             if approved {
                 StepState::Done
@@ -371,6 +375,11 @@ impl RunView {
             },
             at,
         );
+    }
+
+    /// Two open gates can have one name, and then share their view.
+    fn is_asking(&self, gate: &str) -> bool {
+        self.state.open_gates().any(|name| name == gate)
     }
 
     fn parked(&mut self, why: &ParkReason, at: Timestamp) {

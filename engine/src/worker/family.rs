@@ -150,13 +150,11 @@ impl Worker {
                 .is_some_and(|state| state.ended.is_none() && !state.cancelling)
         {
             let was_suspended = self.is_suspended(run);
-            self.record(
-                run,
-                Event::CancelRequested {
-                    by: format!("run {parent}"),
-                    reason: None,
-                },
-            );
+            let by = format!("run {parent}");
+            if let Some(first) = self.state(run).and_then(|state| state.before_cancel(&by)) {
+                self.record(run, first);
+            }
+            self.record(run, Event::CancelRequested { by, reason: None });
             self.abort_ended_attempts(run, was_suspended);
             self.advance_soon(run);
         }

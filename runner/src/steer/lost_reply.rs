@@ -49,6 +49,8 @@ impl<'a> UnansweredRequest<'a> {
             if record.seq > after_seq
                 && let Ok(events) = decide(state.as_ref(), self.request, &context)
                 && events.first() == Some(&record.event)
+                // The event that precedes some cancellations is not the cancellation.
+                && (events.len() == 1 || state.is_none())
             {
                 return Ok(true);
             }

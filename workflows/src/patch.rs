@@ -243,6 +243,8 @@ patches! {
         NetworksRecheck = "networks-recheck",
         /// A canary wave fails if its nodes are worse than before their update.
         WavesHaveBaselines = "waves-have-baselines",
+        /// Once a migration's wait for one pool is cancelled, it begins none for another.
+        CancelReachesEveryPool = "cancel-reaches-every-pool",
     }
 }
 

@@ -1,5 +1,6 @@
 //! Waits for the network operator, the pools and the cluster's health.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use windlass_activities::card::{THROUGH_OUTAGE, minutes};
@@ -9,9 +10,10 @@ use windlass_activities::network::infer::Inferred;
 use windlass_activities::network::operator::AwaitNetworkOperator;
 use windlass_activities::openshift::pool::{ListPools, PoolState};
 use windlass_activities::openshift::verify::CheckHealth;
-use windlass_engine::{Either, WorkflowResult};
+use windlass_engine::{Either, WorkflowError, WorkflowResult};
 
 use super::Migration;
+use crate::patch::Patch;
 use crate::run::{Checked, LONG_WAIT};
 use crate::steps::pools::await_pool;
 
@@ -73,9 +75,18 @@ impl Migration<'_> {
         moves: bool,
         name: &str,
     ) -> WorkflowResult<()> {
+        // A cancel that came during a write reaches only the first wait.
+        let is_cancelled = &AtomicBool::new(false);
         let waits = pools.iter().map(|pool| async move {
+            if is_cancelled.load(Ordering::Relaxed)
+                && self.run.patched_onward(Patch::CancelReachesEveryPool)
+            {
+                return Err(WorkflowError::Cancelled);
+            }
             let was = moves.then_some(&pool.target);
-            await_pool(self.run, pool, was, &format!("{name}-{}", pool.name)).await
+            let waited = await_pool(self.run, pool, was, &format!("{name}-{}", pool.name)).await;
+            is_cancelled.fetch_or(waited == Err(WorkflowError::Cancelled), Ordering::Relaxed);
+            waited
         });
         // A pool looks idle until it has its target.
         let _rolling = self.run.block_rest();

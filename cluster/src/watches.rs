@@ -21,8 +21,11 @@ use crate::snapshot::{Objects, Snapshot, WatchProblem, WatchProblemKind, WatchSt
 use crate::transport::{ApiTransport, Projection, call_on, get_part_unfenced, get_unfenced};
 use crate::views::{ClusterOperator, ClusterVersion, MachineConfigPool, Node, View};
 
-/// How often to check that the watches are current. A dropped connection can go unnoticed for
-/// minutes.
+/// The server ends a watch after so many seconds. The client gives up one that is silent for five
+/// more, and continues it on another connection.
+const WATCH_SECONDS: u32 = 60;
+
+/// How often to check that the server answers, and that the watches are current.
 const SAFETY_CHECK: Duration = Duration::from_secs(60);
 
 /// How long a watch may lag behind a read before it is restarted.
@@ -262,8 +265,12 @@ impl Watched for Node {
 async fn follow<K: Watched>(transport: Arc<ApiTransport>, board: Arc<watch::Sender<Snapshot>>) {
     let mut clients = transport.clients();
     let config = watcher::Config {
-        // The client's own limit finds dead connections. Without it, the server chooses one.
-        timeout: transport.is_in_memory().then_some(0),
+        // No connection drops in memory, so the client needs no limit there.
+        timeout: Some(if transport.is_in_memory() {
+            0
+        } else {
+            WATCH_SECONDS
+        }),
         ..watcher::Config::default()
     };
     loop {
@@ -580,4 +587,24 @@ fn clear_trouble(board: &watch::Sender<Snapshot>, transport: &ApiTransport) {
             .into_iter()
             .for_each(|watch| *watch = WatchState::default());
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{FakeApiServer, clock};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_watch_is_replaced_after_about_a_minute() {
+        let server = FakeApiServer::healthy();
+        let mut transport = ApiTransport::new(None, server.client(), clock());
+        "https://api.example".clone_into(&mut transport.address);
+        let board = Arc::new(watch::Sender::new(Snapshot::default()));
+        tokio::spawn(follow::<ClusterOperator>(Arc::new(transport), board));
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        server.stall_watches();
+        let before = server.requests().len();
+        tokio::time::sleep(Duration::from_secs(70)).await;
+        assert_eq!(server.requests().len(), before + 1);
+    }
 }

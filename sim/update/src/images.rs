@@ -10,8 +10,9 @@ use windlass_sim_common::rng::Rng;
 use windlass_sim_common::store::resources::{
     MACHINECONFIGPOOLS, MACHINEOSBUILDS, MACHINEOSCONFIGS,
 };
-use windlass_sim_common::world::image_mode::{build_name, os_build, succeed};
+use windlass_sim_common::world::image_mode::{NAMES_BUILD_FROM, build_name, os_build, succeed};
 use windlass_sim_common::world::json::{annotate, name, text};
+use windlass_sim_common::world::operators::ordinal_of;
 use windlass_sim_common::world::pools::mco;
 
 /// Seconds that a build takes.
@@ -53,6 +54,8 @@ impl Controller for Images {
             };
             let rendered = text(&pool, "/spec/configuration/name");
             let build = build_name(config, rendered);
+            let minor = ordinal_of(cx.store, "machine-config");
+            let generation = config["metadata"]["generation"].clone();
             match cx.store.get(&MACHINEOSBUILDS, None, &build) {
                 None if !rendered.is_empty() => {
                     cx.create(
@@ -61,6 +64,9 @@ impl Controller for Images {
                     );
                     cx.modify(&MACHINEOSCONFIGS, None, name(config), |stored| {
                         annotate(stored, &mco("current-machine-os-build"), &build);
+                        if minor >= NAMES_BUILD_FROM {
+                            stored["status"]["observedGeneration"] = generation;
+                        }
                     });
                     self.running
                         .insert(build, cx.in_seconds(self.rng.range(BUILD_SECONDS)));
@@ -69,7 +75,8 @@ impl Controller for Images {
                     self.running.remove(&build);
                     let mut config = (**config).clone();
                     let mut done = (*object).clone();
-                    succeed(&mut config, &mut done, &rfc3339(cx.now));
+                    succeed(&mut config, &mut done, &rfc3339(cx.now), minor);
+                    config["status"]["observedGeneration"] = generation;
                     cx.modify(&MACHINEOSBUILDS, None, &build, |build| *build = done);
                     cx.modify(&MACHINEOSCONFIGS, None, name(&config), |stored| {
                         stored["status"] = config["status"].clone();

@@ -11,6 +11,9 @@ use crate::store::resources::{MACHINEOSBUILDS, MACHINEOSCONFIGS};
 /// Where the images are pushed.
 const REGISTRY: &str = "registry.harbour.example/os";
 
+/// From this minor release, a config's status names its build, and a build's start is observed.
+pub const NAMES_BUILD_FROM: u64 = 21;
+
 /// The images that run when the simulation starts.
 pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     let mut all = vec![];
@@ -23,6 +26,7 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
             &mut config,
             &mut build,
             &plan.ago(super::workloads::POD_AGE),
+            plan.release.ordinal(),
         );
         all.push(ObjectDraft::new(MACHINEOSCONFIGS, config));
         all.push(ObjectDraft::new(MACHINEOSBUILDS, build));
@@ -104,17 +108,19 @@ pub fn os_build(config: &Value, rendered: &str, now: &str) -> Value {
 }
 
 /// Completes a build and makes its image the desired one.
-pub fn succeed(config: &mut Value, build: &mut Value, now: &str) {
+pub fn succeed(config: &mut Value, build: &mut Value, now: &str, minor: u64) {
     let image = image(config, text(build, "/spec/machineConfig/name"));
     build["status"]["buildEnd"] = json!(now);
     build["status"]["digestedImagePushSpec"] = json!(image);
     build["status"]["conditions"] = conditions("Succeeded", now);
     config["status"]["currentImagePullSpec"] = json!(image);
-    config["status"]["machineOSBuild"] = json!({
-        "group": MACHINEOSBUILDS.group,
-        "resource": MACHINEOSBUILDS.plural,
-        "name": name(build),
-    });
+    if minor >= NAMES_BUILD_FROM {
+        config["status"]["machineOSBuild"] = json!({
+            "group": MACHINEOSBUILDS.group,
+            "resource": MACHINEOSBUILDS.plural,
+            "name": name(build),
+        });
+    }
     super::json::annotate(config, &mco("current-machine-os-build"), name(build));
 }
 

@@ -111,6 +111,7 @@ async fn a_node_that_leaves_its_pool_loses_the_pools_image_by_a_reboot() {
 }
 
 /// upstream: image-mode-by-pool-name
+/// upstream: image-mode-build-under-way
 #[tokio::test(start_paused = true)]
 async fn a_changed_image_is_built_while_its_pool_is_paused_and_rolls_out_later() {
     // A new machine would boot once more, into the image.
@@ -137,9 +138,13 @@ async fn a_changed_image_is_built_while_its_pool_is_paused_and_rolls_out_later()
         file,
     )
     .await;
-    advance_minutes(&sim, 30).await;
-    let after =
-        get(&sim, &MACHINEOSCONFIGS, None, "worker")["status"]["currentImagePullSpec"].clone();
+    let status = || get(&sim, &MACHINEOSCONFIGS, None, "worker")["status"].clone();
+    advance_minutes(&sim, 2).await;
+    assert_eq!(status()["observedGeneration"], 1);
+    advance_minutes(&sim, 28).await;
+    assert_eq!(status()["observedGeneration"], 2);
+    assert!(status()["machineOSBuild"].is_null(), "only from 4.21");
+    let after = status()["currentImagePullSpec"].clone();
     assert!(after != before && sim.reboots().is_empty());
     patch(&sim, worker, json!({ "spec": { "paused": false } })).await;
     until(&sim, 24 * 60, "the new image", |sim| {

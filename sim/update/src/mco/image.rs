@@ -28,12 +28,16 @@ impl Image {
             return Self::Plain;
         };
         let build = build_name(config, text(pool, "/spec/configuration/name"));
-        let succeeded = cx
+        let image = text(config, "/status/currentImagePullSpec");
+        let is_built = cx
             .store
             .get(&MACHINEOSBUILDS, None, &build)
-            .is_some_and(|b| condition_is(&b, "Succeeded", "True"));
-        if succeeded && text(config, "/status/machineOSBuild/name") == build {
-            Self::Built(text(config, "/status/currentImagePullSpec").to_owned())
+            .is_some_and(|b| {
+                condition_is(&b, "Succeeded", "True")
+                    && text(&b, "/status/digestedImagePushSpec") == image
+            });
+        if is_built {
+            Self::Built(image.to_owned())
         } else {
             Self::Building
         }

@@ -131,11 +131,7 @@ impl ClusterActivity for DrainNode {
             }
             if cx.now() >= until {
                 let blocked = explain_blocked_drain(cx.world(), &self.node).await?;
-                let left = on_it
-                    .bare
-                    .into_iter()
-                    .chain([blocked.to_string()])
-                    .collect();
+                let left = on_it.bare.into_iter().chain([blocked]).collect();
                 return Ok(NodeDrained {
                     node: self.node,
                     evicted: gone.len(),

@@ -13,6 +13,8 @@ use windlass_engine::Timestamp;
 use super::recorded::{SubjectKind, Symptom};
 use super::{Concern, Reason};
 pub use crate::drain::BlockedEvictions;
+use crate::drain::budgets::machine_of;
+use crate::drain::operators::{BudgetOperator, state_command};
 use crate::drain::{blocked, full_name};
 use crate::text::list;
 
@@ -56,7 +58,7 @@ pub struct Evictions {
     pub reasons: Vec<Reason>,
     /// The PDBs and pods, if nothing else blocks the drain.
     pub held: Option<BlockedEvictions>,
-    /// The pods that block the drain, as `namespace/name`.
+    /// The pods that block the drain, as `namespace/name`, in the order of the reasons.
     pub blockers: Vec<String>,
     /// Until when the drain's age is no sign of trouble: pods leave, or all use their grace period.
     pub moves_until: Option<Timestamp>,
@@ -85,13 +87,8 @@ impl fmt::Display for BlockedEvictions {
 impl BlockedEvictions {
     /// The reason to report for a drain blocked by these pods.
     fn reason(&self, subject: String, verb: &str) -> Reason {
-        let namespace = self
-            .budgets
-            .first()
-            .and_then(|budget| budget.split_once('/'))
-            .map_or("", |(namespace, _)| namespace);
         Reason::waiting(subject, format!("{verb} not drain: {self}"))
-            .look(format!("oc -n {} get pdb,pods -o wide", quote(namespace)))
+            .look(self.look.clone())
             .remedy(self.remedy.clone())
     }
 }
@@ -143,7 +140,7 @@ pub fn evictions(
         .filter(|pod| deadline(pod).is_some_and(|at| at <= now));
     let late: Vec<&Pod> = late.copied().collect();
     let held_pods = held.iter().flat_map(|held| held.pods.iter().cloned());
-    let blockers = held_pods
+    let mut blockers: Vec<String> = held_pods
         .chain(late.iter().map(|pod| full_name(*pod)))
         .collect();
     let is_stopping = late.is_empty() && ending.clone().count() == left.len();
@@ -169,6 +166,13 @@ pub fn evictions(
     };
     let mut reasons: Vec<Reason> = causes.map(graded).collect();
     let held = held.pop().filter(|_| reasons.len() == 1);
+    if reasons.is_empty()
+        && now >= stalls_at.unwrap_or(since.plus(SLOW_DRAIN))
+        && let Some((pod, reason)) = left.iter().find_map(|pod| unmigrated(subject(), pod))
+    {
+        blockers.push(pod);
+        reasons.push(graded(reason));
+    }
     if reasons.is_empty() && !left.is_empty() && now.since(since) >= SLOW_DRAIN {
         let names: Vec<String> = left.iter().map(|pod| full_name(*pod)).collect();
         let is = if names.len() == 1 { "is" } else { "are" };
@@ -199,6 +203,17 @@ pub fn namespaces_left<'a>(node: &NodeName, pods: &'a [Pod]) -> Vec<&'a str> {
     namespaces.sort_unstable();
     namespaces.dedup();
     namespaces
+}
+
+/// A VM stays until it has migrated, even without a PDB. Returns its pod's name too.
+fn unmigrated(subject: String, pod: &Pod) -> Option<(String, Reason)> {
+    let machine = machine_of(pod).filter(|_| pod.runs())?;
+    let namespace = pod.namespace_name();
+    let what = Symptom::NoDrain.because(format!("VM {namespace}/{machine} has not migrated"));
+    let reason = Reason::waiting(subject, what)
+        .look(state_command(Some(BudgetOperator::KubeVirt), namespace))
+        .remedy(BudgetOperator::KubeVirt.advice());
+    Some((full_name(pod), reason))
 }
 
 /// Pods stuck terminating.
@@ -411,6 +426,22 @@ mod tests {
         assert_eq!((early.reasons.len(), early.look_again_at), (0, Some(at(4))));
         let remedy = look(&pods, &budgets, 6).reasons.remove(0).remedy.unwrap();
         assert!(remedy.starts_with("Rook manages the PDB for CephCluster main"));
+    }
+
+    #[test]
+    fn a_machine_without_a_budget_leads_to_its_migration() {
+        let pods = [pod("launcher", "vm-0", "VirtualMachineInstance")];
+        assert_reasons(&pods, &[], 9, &[]);
+        let found = look(&pods, &[], 10);
+        assert_eq!(found.blockers, ["shop/launcher"]);
+        let reason = &found.reasons[0];
+        assert_eq!(reason.what, "does not drain: VM shop/vm-0 has not migrated");
+        assert_eq!(
+            reason.look.as_deref(),
+            Some("oc -n shop get vmim,pods -o wide")
+        );
+        let moving = evictions(&"worker-0".into(), at(-30), Some(at(-9)), &pods, &[], at(0));
+        assert!(moving.blockers.is_empty());
     }
 
     #[test]

@@ -51,6 +51,19 @@ pub fn pod_trouble(pod: &Pod, now: Timestamp) -> Option<String> {
     })
 }
 
+/// The same for a pod that is not ready, however young it is.
+pub(crate) fn why_unready(pod: &Pod) -> String {
+    if let Some(why) = unschedulable(pod) {
+        return format!("can't be scheduled: {why}");
+    }
+    let status = &pod.status;
+    let mut containers = status.init_containers.iter().chain(&status.containers);
+    containers.find_map(failing).unwrap_or_else(|| {
+        let node = pod.spec.node_name.as_ref().map(|it| format!(" on {it}"));
+        format!("is not ready{}", node.unwrap_or_default())
+    })
+}
+
 fn does_not_stop(pod: &Pod) -> String {
     let node = pod.spec.node_name.as_deref().unwrap_or_default();
     match pod.metadata.finalizers.as_deref() {

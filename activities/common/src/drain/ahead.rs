@@ -328,7 +328,7 @@ fn blocked(
         });
     }
     let more = found.len().saturating_sub(MAX_LISTED);
-    let more = (more > 0).then(|| format!("and {more} more: `windlass preflight` lists them"));
+    let more = (more > 0).then(|| format!("and {more} more: see `oc get pdb -A`"));
     DrainsChecked {
         keys: found.keys().cloned().collect(),
         blocked: found.into_values().take(MAX_LISTED).chain(more).collect(),

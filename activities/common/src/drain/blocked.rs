@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use windlass_cluster::views::{Budget, Pod};
+use windlass_cluster::views::{Budget, Pod, View as _};
 use windlass_cluster::{CallError, Cluster, NodeName, Query};
 
-use super::budgets::{Allowance, BudgetIndex, EvictionHold, full_name};
+use super::budgets::{Allowance, BudgetIndex, EvictionHold, full_name, is_of_machine};
+use super::operators::{BudgetOperator, state_command};
+use super::siblings::find_awaited;
 use crate::text::list;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,6 +31,8 @@ pub struct BlockedEvictions {
     pub pods: Vec<String>,
     /// The PDB's counts, or why it has none.
     pub state: String,
+    /// The command that shows more.
+    pub look: String,
     /// How to let the pods go.
     pub remedy: String,
     /// Whether it lasts until someone acts.
@@ -38,7 +42,7 @@ pub struct BlockedEvictions {
 }
 
 impl BlockedEvictions {
-    fn of<'a>(hold: &EvictionHold<'a>, index: &BudgetIndex<'a>) -> Self {
+    fn of<'a>(pod: &Pod, hold: &EvictionHold<'a>, index: &BudgetIndex<'a>) -> Self {
         let state = match (hold.allowance, hold.budgets.as_slice()) {
             (Allowance::Failed(why), _) => format!("it can't count its pods: {why}"),
             (Allowance::Uncounted, _) => "it can't count its pods: expectedPods is 0".to_owned(),
@@ -49,10 +53,12 @@ impl BlockedEvictions {
             _ => String::new(),
         };
         let is_lifted = hold.budgets.iter().all(|one| index.may_be_lifted(one));
+        let operator = hold.budgets.iter().find_map(|one| index.operator(one));
         Self {
             budgets: hold.names(),
             pods: Vec::new(),
             state,
+            look: state_command(operator, pod.namespace_name()),
             remedy: index.remedy(hold),
             for_ever: hold.is_lasting() && !is_lifted,
             is_lifted,
@@ -97,7 +103,7 @@ fn named(pods: &[String]) -> String {
 pub async fn explain_blocked_drain(
     cluster: &Cluster,
     node: &NodeName,
-) -> Result<BlockedDrain, CallError> {
+) -> Result<String, CallError> {
     let pods: Vec<Pod> = cluster
         .list(&Query {
             fields: Some(format!("spec.nodeName={node}")),
@@ -105,7 +111,19 @@ pub async fn explain_blocked_drain(
         })
         .await?;
     let budgets: Vec<Budget> = cluster.list(&Query::default()).await?;
-    Ok(blocked(node, &pods, &budgets))
+    let drain = blocked(node, &pods, &budgets);
+    let is_machine = |pod: &&Pod| pod.runs() && is_of_machine(pod);
+    let (pod, look) = if let Some(held) = drain.held.first() {
+        (held.pods[0].clone(), held.look.clone())
+    } else if let Some(pod) = pods.iter().find(is_machine) {
+        let look = state_command(Some(BudgetOperator::KubeVirt), pod.namespace_name());
+        (full_name(pod), look)
+    } else {
+        return Ok(drain.to_string());
+    };
+    let cause = find_awaited(cluster, &pod, &pods, &budgets).await?;
+    let cause = cause.map(|it| format!("; {it}")).unwrap_or_default();
+    Ok(format!("{drain}{cause}; see `{look}`"))
 }
 
 /// Finds the pods and PDBs that block the node's drain.
@@ -118,7 +136,7 @@ pub fn blocked(node: &NodeName, pods: &[Pod], budgets: &[Budget]) -> BlockedDrai
     for pod in &left {
         if let Some(hold) = index.refusal(pod) {
             let entry = held.entry(hold.names());
-            let entry = entry.or_insert_with(|| BlockedEvictions::of(&hold, &index));
+            let entry = entry.or_insert_with(|| BlockedEvictions::of(pod, &hold, &index));
             entry.pods.push(full_name(*pod));
         }
     }

@@ -148,7 +148,7 @@ impl<'a> BudgetIndex<'a> {
         }
     }
 
-    fn operator(&self, budget: &Budget) -> Option<BudgetOperator> {
+    pub(super) fn operator(&self, budget: &Budget) -> Option<BudgetOperator> {
         BudgetOperator::of(budget).filter(|operator| {
             *operator != BudgetOperator::Guards || self.beside(budget).any(Pod::is_static)
         })
@@ -327,7 +327,14 @@ fn holds_data(pod: &Pod) -> bool {
 
 /// Whether a pod runs a VM.
 pub fn is_of_machine(pod: &Pod) -> bool {
-    pod.is_owned_by("VirtualMachineInstance")
+    machine_of(pod).is_some()
+}
+
+/// The name of the VM that a pod runs.
+pub(crate) fn machine_of(pod: &Pod) -> Option<&str> {
+    let mut owners = pod.metadata.owner_references.iter().flatten();
+    let owner = owners.find(|owner| owner.kind == "VirtualMachineInstance")?;
+    Some(&owner.name)
 }
 
 #[cfg(test)]

@@ -5,8 +5,9 @@ pub mod blocked;
 pub mod budgets;
 pub mod capacity;
 mod deletion;
-mod operators;
+pub(crate) mod operators;
 mod predicted;
+mod siblings;
 
 pub use ahead::{
     CheckDrains, DrainsChecked, FindBlockedDrains, PoolPause, RolloutSize, budget_key,
@@ -16,3 +17,4 @@ pub use budgets::{Allowance, BudgetIndex, full_name};
 pub use capacity::{ClusterCapacity, SchedulingFailure};
 pub use deletion::{DRAIN_RETRY, PodDeletion, is_platform_namespace};
 pub use predicted::{BlockCause, Blocker, PredictedDrain};
+pub use siblings::find_awaited;

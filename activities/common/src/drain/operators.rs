@@ -1,9 +1,10 @@
 //! Operators that manage the PDBs of their pods. An edit of such a PDB is undone, or risks data.
 
+use windlass_cluster::shell::quote;
 use windlass_cluster::views::Budget;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum BudgetOperator {
+pub(crate) enum BudgetOperator {
     CloudNativePg,
     Elastic,
     /// The operators of etcd, the API server, the controller manager and the scheduler.
@@ -45,6 +46,23 @@ const SELECTED: [(&str, Option<&str>, BudgetOperator); 6] = [
     ("spilo-role", Some("master"), BudgetOperator::Zalando),
 ];
 
+/// The command that shows why pods are held, with their operator's own state.
+pub(crate) fn state_command(operator: Option<BudgetOperator>, namespace: &str) -> String {
+    let own = match operator {
+        None => "pdb",
+        Some(BudgetOperator::CloudNativePg) => "clusters.postgresql.cnpg.io",
+        Some(BudgetOperator::Elastic) => "elasticsearches.elasticsearch.k8s.elastic.co",
+        Some(BudgetOperator::Guards) => "clusteroperators",
+        Some(BudgetOperator::HyperShift) => "hostedcontrolplanes",
+        Some(BudgetOperator::KubeVirt) => "vmim",
+        Some(BudgetOperator::Longhorn) => "volumes.longhorn.io,replicas.longhorn.io",
+        Some(BudgetOperator::Rook) => "cephclusters",
+        Some(BudgetOperator::Strimzi) => "kafkas",
+        Some(BudgetOperator::Zalando) => "postgresqls",
+    };
+    format!("oc -n {} get {own},pods -o wide", quote(namespace))
+}
+
 impl BudgetOperator {
     pub(super) fn of(budget: &Budget) -> Option<Self> {
         let owners = budget.metadata.owner_references.as_deref();
@@ -65,6 +83,19 @@ impl BudgetOperator {
     /// Whether it may lift the PDB, or move the pod itself, in the course of an ordinary drain.
     pub(super) fn takes_part_in_drains(self) -> bool {
         !matches!(self, Self::Guards | Self::HyperShift)
+    }
+
+    /// The label that a pod shares with those it depends on, if its PDB may not cover them.
+    pub(super) fn family_label(self) -> Option<&'static str> {
+        match self {
+            Self::CloudNativePg => Some(DATABASE),
+            Self::Longhorn => Some("longhorn.io/component"),
+            Self::Rook => Some("app"),
+            Self::Zalando => Some("cluster-name"),
+            Self::Elastic | Self::Guards | Self::HyperShift | Self::KubeVirt | Self::Strimzi => {
+                None
+            }
+        }
     }
 
     /// What its pods are, if they must never be deleted past their PDB.
@@ -92,7 +123,7 @@ impl BudgetOperator {
     }
 
     /// What lets the pod go, while the PDB stays as it is.
-    pub(super) fn advice(self) -> &'static str {
+    pub(crate) fn advice(self) -> &'static str {
         match self {
             Self::CloudNativePg => {
                 "it moves the primary only to a ready instance on another node, so add or repair one"

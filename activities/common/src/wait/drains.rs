@@ -12,9 +12,12 @@ use crate::condition::recorded::SubjectKind;
 use crate::condition::{
     BlockedEvictions, Concern, Evictions, Reason, held_together, namespaces_left,
 };
+use crate::drain::find_awaited;
 
 /// Delay before the first inspection: most pods terminate within 30 seconds.
 const FIRST_POLL: Duration = Duration::from_secs(30);
+/// Until then, a held pod usually just waits for a replacement to start.
+const USUAL_HOLD: Duration = Duration::from_secs(2 * 60);
 /// Maximum interval between inspections.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5 * 60);
 /// Maximum nodes per batch; each takes a handful of calls.
@@ -80,10 +83,8 @@ impl DrainTracker {
             let Some(look) = self.looks.get_mut(&node) else {
                 continue;
             };
-            match read(cluster, &node).await {
-                Ok((pods, budgets)) => {
-                    look.note(inspect_drain(&node, look.since, &pods, &budgets, now), now);
-                }
+            match explain(cluster, &node, look.since, now).await {
+                Ok(found) => look.note(found, now),
                 Err(error) => {
                     // Keep waiting; the next check may succeed.
                     let what = format!("is being drained; its pods could not be read: {error}");
@@ -208,6 +209,27 @@ pub async fn blocked_now(
         }
     }
     Ok(blocked)
+}
+
+/// Inspects a drain, and adds what its first blocker waits for.
+async fn explain(
+    cluster: &Cluster,
+    node: &NodeName,
+    since: Timestamp,
+    now: Timestamp,
+) -> Result<Evictions, CallError> {
+    let (pods, budgets) = read(cluster, node).await?;
+    let mut found = inspect_drain(node, since, &pods, &budgets, now);
+    if now.since(since) >= USUAL_HOLD
+        && let (Some(pod), Some(reason)) = (found.blockers.first(), found.reasons.first_mut())
+        && let Some(cause) = find_awaited(cluster, pod, &pods, &budgets).await?
+    {
+        reason.what = format!("{}; {cause}", reason.what);
+        if let Some(held) = &mut found.held {
+            held.state = format!("{}; {cause}", held.state);
+        }
+    }
+    Ok(found)
 }
 
 /// A node's pods, and the PDBs of namespaces with pods left to evict.

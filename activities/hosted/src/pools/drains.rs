@@ -10,7 +10,7 @@ use windlass_cluster::{CallError, Cluster, NodeName, Query};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card};
 use windlass_common::condition::recorded::Symptom;
 use windlass_common::condition::{Concern, Reason, pod_trouble, unschedulable};
-use windlass_common::drain::{BlockCause, Blocker, PredictedDrain, blocked};
+use windlass_common::drain::{BlockCause, Blocker, PredictedDrain, blocked, find_awaited};
 use windlass_common::rbac::Permission;
 use windlass_common::text::list;
 use windlass_common::wait::{drain_moves, inspect_drain};
@@ -77,14 +77,20 @@ pub(crate) async fn explain_drain(
             .remedy("make room for that pod: add a node, or uncordon one");
     }
     if let Some(held) = drain.held.iter().find(|held| held.for_ever || is_late) {
+        let what = match find_awaited(&guest.api, &held.pods[0], &pods, &budgets).await {
+            Ok(None) => drain.to_string(),
+            Ok(Some(cause)) => format!("{drain}; {cause}"),
+            Err(error) => format!("{drain}; its other pods can't be read: {error}"),
+        };
         return guest
-            .about_node(node, Symptom::NoDrain.because(&drain))
+            .about_node(node, Symptom::NoDrain.because(what))
             .since(since)
             .graded(Concern::BlockedDrain(name))
             .remedy(format!(
-                "in the hosted cluster ({}): {}",
+                "in the hosted cluster ({}): {}; see `{}`",
                 guest.oc(),
-                held.remedy
+                held.remedy,
+                held.look
             ));
     }
     let stuck = pods

@@ -266,8 +266,8 @@ fn judge_pools(
         if adds_rules && pool.spec.paused {
             let line = format!(
                 "pool {name} is paused, so its nodes would get no mirror rule, and could not pull \
-                 the DaemonSets of a new release; unpause it first, or pass the registry that the \
-                 cluster has rules for"
+                 the DaemonSets of a new release; unpause it when its nodes may reboot, or pass the \
+                 registry that the cluster has rules for"
             );
             ids.insert(line.clone(), PAUSED_POOLS.to_owned());
             blockers.push(line);

@@ -150,8 +150,8 @@ impl ClusterActivity for RequestUpdate {
     }
 
     fn lasting_writes(&self) -> Vec<LastingWrite> {
-        let advice = "commit the new release before the tool syncs again (after a freeze, the \
-             gate commit-version asks for that)";
+        let advice = "remove that field from Git, and don't commit the new release until the run \
+             has installed it: a sync would start the update";
         LastingWrite::advising(&self.requests(), advice)
     }
 

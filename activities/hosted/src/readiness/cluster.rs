@@ -138,7 +138,10 @@ pub(crate) fn leftovers(facts: &PlaneFacts, pools: &[&str], is_update: bool) -> 
         .filter(|key| state.hosted.annotation(key).is_some());
     found.warn(set.map(|key| format!("{key} is set: {oc} annotate hostedcluster {name} {key}-")));
     found.fine("no pause, no forced release");
-    checks::LEFTOVERS.judge(found, "find out who set it, then remove it as shown")
+    checks::LEFTOVERS.judge(
+        found,
+        "find out who set it, then remove it as shown; what it holds back rolls out at once",
+    )
 }
 
 fn pauses(facts: &PlaneFacts) -> Vec<String> {

@@ -87,7 +87,7 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
         (
             facts.ovn().encrypts(),
             "IPsec is configured, which nodes on OpenShift SDN can't use; disable it before a \
-             live migration",
+             live migration, when nodes may reboot",
         ),
     ];
     found.live.blockers.extend(

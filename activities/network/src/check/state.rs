@@ -80,7 +80,7 @@ pub(super) fn further_rollouts(asked: &CheckMigration, facts: &NetworkFacts, fou
     if asked.to == NetworkPlugin::OvnKubernetes && facts.ovn().encrypts() {
         found.offline.blockers.push(
             "IPsec is configured, so nodes would drain and reboot for it while pods have no \
-             network; disable it, and enable it after the migration"
+             network; disable it when nodes may reboot, and enable it after the migration"
                 .to_owned(),
         );
     }
@@ -223,7 +223,7 @@ fn pool_trouble(asked: &CheckMigration, pool: &MachineConfigPool) -> Option<Stri
             "would not be prepared and would lose their network"
         };
         return Some(format!(
-            "pool {name} is paused: its nodes {effect}; unpause it first"
+            "pool {name} is paused: its nodes {effect}; unpause it when they may reboot"
         ));
     }
     if pool.says("Degraded") == Status::True {

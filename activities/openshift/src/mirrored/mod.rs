@@ -151,10 +151,14 @@ fn mirror_check(found: CheckFindings) -> Check {
 }
 
 fn signature_check(found: CheckFindings) -> Check {
-    let remedy = "run `windlass start release-mirror`, or `oc apply` oc-mirror's \
-         signature-configmap.json; if the cluster does reach a signature store, add \
-         --accept-check release-signature";
-    table::RELEASE_SIGNATURE.judge(found, remedy)
+    let mut remedy = "run `windlass start release-mirror`, or `oc apply` oc-mirror's \
+         signature-configmap.json"
+        .to_owned();
+    if found.blocks() {
+        remedy +=
+            "; if the cluster does reach a signature store, add --accept-check release-signature";
+    }
+    table::RELEASE_SIGNATURE.judge(found, &remedy)
 }
 
 /// A release has some two hundred images, and five times as many blobs.

@@ -65,7 +65,8 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let remedy = if are_all_healthy && !found.blocks() {
         "the run starts it with --rhel-inventory, and otherwise asks you to"
     } else if are_all_healthy {
-        "these nodes are healthy; correct their labels, or update or replace them first"
+        "these nodes are healthy; when they may reboot, correct their labels, or update or \
+         replace them"
     } else {
         "bring these nodes back first (`oc describe node`)"
     };
@@ -224,7 +225,7 @@ pub(super) fn cordons(facts: &Facts, _: &Preflight) -> CheckOutcome {
     found.warn(facts.pools.iter().filter_map(|pool| eaten(pool, facts)));
     found.fine.push("no node is cordoned".to_owned());
     found.conclude(
-        "uncordon it with `oc adm uncordon NODE`; until then it takes a slot of its pool, and is \
+        "find out why, then `oc adm uncordon NODE`; until then it takes a slot of its pool, and is \
          not updated",
     )
 }

@@ -126,14 +126,20 @@ pub(super) fn leftovers(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             "the last update was forced: signature and Upgradeable were not checked".to_owned(),
         ]);
     }
-    found.warn(facts.pools.iter().filter_map(|pool| ours(pool, "pool")));
-    found.warn(facts.nodes.iter().filter_map(|node| ours(node, "node")));
+    let of_pools = facts.pools.iter().filter_map(|pool| ours(pool, "pool"));
+    let of_nodes = facts.nodes.iter().filter_map(|node| ours(node, "node"));
+    let marks: Vec<String> = of_pools.chain(of_nodes).collect();
+    let remedy = if spec.overrides.iter().any(|one| one.unmanaged) {
+        "find out why each override was set: without it, the cluster resets that object at once; \
+         then `oc patch clusterversion version --type merge -p '{\"spec\":{\"overrides\":null}}'`"
+    } else if marks.is_empty() {
+        "find out why it was forced; this run forces nothing"
+    } else {
+        "`windlass leftovers` lists what an earlier run left"
+    };
+    found.warn(marks);
     found.fine("no overrides, no forced update, no annotations from an earlier run");
-    found.conclude(
-        "`oc patch clusterversion version --type merge -p '{\"spec\":{\"overrides\":null}}'` \
-         clears overrides; `windlass leftovers` lists what an earlier run left, `windlass \
-         resume` finishes that run",
-    )
+    found.conclude(remedy)
 }
 
 fn ours<K: View>(object: &K, kind: &str) -> Option<String> {

@@ -1,5 +1,6 @@
 //! Checks of the pools, and of what would hurt nodes whose pool is paused or rebooting.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -79,7 +80,7 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             let why = if plan.rolls_changes {
                 "the control plane has no rounds; unpause it, which rolls its changes at once"
             } else {
-                "the control plane's update would never finish; unpause it"
+                "the control plane's update would never finish; unpause it when its nodes may reboot"
             };
             found.hold_on(key("paused"), format!("pool {name} is paused: {why}"));
         } else if pool.spec.paused && is_left_behind(pool, facts) {
@@ -168,7 +169,7 @@ fn paused_control_plane(mut found: CheckFindings, facts: &Facts) -> CheckOutcome
             found.only_on(facts.members(pool).into_iter().map(View::name));
         }
     }
-    found.conclude("find out why, then unpause it")
+    found.conclude("find out why, then unpause it when its nodes may reboot")
 }
 
 /// Whether a pool awaits the second half of an update, so unpausing now would cost an extra reboot.
@@ -250,10 +251,15 @@ pub(super) fn rendered_configs(facts: &Facts, plan: &Preflight) -> CheckOutcome 
              pools in the next release; remove its annotation generated-by-controller-version"
         )
     }));
-    let remedy = if found.blocks() || !facts.copied_configs.is_empty() {
+    let needs_repair = found.blocks() || !facts.copied_configs.is_empty();
+    let remedy = if needs_repair && plan.rolls_changes {
+        "a repair can reboot a pool at once; pause it first, then correct or delete the cause"
+    } else if needs_repair {
         "a repair can reboot the pool at once; to choose the time, pause it first (`oc patch \
          mcp/POOL --type=merge -p '{\"spec\":{\"paused\":true}}'`), then correct or delete the \
          cause, and update with --accept-check pools"
+    } else if facts.unrendered.seen().is_none_or(BTreeSet::is_empty) {
+        "move nodes between these pools only when they may reboot"
     } else {
         "have the machine-config operator render them again, or restore them from a backup or \
          another cluster"
@@ -304,8 +310,8 @@ fn contents(pool: &MachineConfigPool) -> &str {
 /// Which machine and node health checks the run will pause.
 pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
-    let mut remedy = "let a remediation finish; if a pause was forgotten, remove it (annotation \
-         cluster.x-k8s.io/paused, spec.pauseRequests)";
+    let mut remedy = "let a remediation finish; if a pause was forgotten, remove it once its nodes \
+         are healthy (annotation cluster.x-k8s.io/paused, spec.pauseRequests)";
     for check in facts.health_checks.iter().filter(|it| can_be_paused(it)) {
         let check = described(check);
         let name = format!("machine health check {}", check.name);

@@ -17,9 +17,13 @@ use super::{Check, CheckFindings, CheckVerdict, OptionalRead};
 
 pub use signs::{managed, restorer};
 
-const REMEDY: &str = "remove the fields that the run changes from the manifest in Git; \
-     or stop the tool from restoring them (Argo CD: ignoreDifferences with \
-     RespectIgnoreDifferences=true, Flux: suspend, ACM: inform), then add --accept-check reconcilers";
+const REMEDY: &str = "stop the tool from restoring these fields (Argo CD: ignoreDifferences with \
+     RespectIgnoreDifferences=true, Flux: suspend, ACM: inform), then add --accept-check \
+     reconcilers; or remove a field from Git if its default is safe: without `paused`, a pool rolls \
+     at the next sync";
+
+/// For a check that does not block.
+const IF_UNDONE: &str = "if it undoes a change of the run, stop it from syncing that object";
 
 /// For objects that are deleted, and fields that a manifest can't do without.
 const REMEDY_TO_STOP: &str = "stop the tool from syncing these objects until Git describes the \
@@ -200,7 +204,9 @@ impl OwnerFindings {
 
     fn conclude(mut self) -> Check {
         self.found.fine("what the run changes shows no sign of one");
-        let remedy = if self.must_stop {
+        let remedy = if !self.found.blocks() {
+            IF_UNDONE
+        } else if self.must_stop {
             REMEDY_TO_STOP
         } else {
             REMEDY

@@ -26,10 +26,15 @@ pub(super) fn os_images(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     }
     found.unread("rendered configurations", &facts.own_images);
     found.fine("no MachineConfig overrides osImageURL");
-    found.conclude(
-        "delete the MachineConfig first; or build the image on the new release's base, and set it \
-         once the control plane is updated (--accept-check os-images)",
-    )
+    let remedy = if found.blocks() {
+        "a change of that MachineConfig reboots the pool at once, so pause the pool before you \
+         delete it; or build the image on the new release's base, and set it once the control \
+         plane is updated (--accept-check os-images)"
+    } else {
+        "build the image on the new release's base, and set it once the control plane is updated, \
+         while the pool is still paused"
+    };
+    found.conclude(remedy)
 }
 
 /// Kernel Module Management labels each node with the modules that it has loaded.

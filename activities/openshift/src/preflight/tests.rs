@@ -84,6 +84,11 @@ pub(super) fn look(id: &str, edit: impl FnOnce(&mut Facts, &mut Preflight), expe
         "{id}"
     );
     assert_eq!(check.remedy.is_some(), check.verdict != CheckVerdict::Pass);
+    let remedy = check.remedy.as_deref().unwrap_or_default();
+    let waives = remedy.contains(&format!("--accept-check {}", check.id));
+    assert!(!waives || check.verdict == CheckVerdict::Block, "{remedy}");
+    let has_override = check.evidence.iter().any(|it| it.contains("override"));
+    assert!(has_override || !remedy.contains("override"), "{remedy}");
 }
 
 /// Modifies a healthy cluster and compares the one check that then warns or blocks, apart from the
@@ -178,7 +183,7 @@ fn each_fact_has_its_check() {
         |facts| facts.pools[0].spec.paused = true,
         &[
             "block pools: pool master is paused: the control plane's update would never finish; \
-             unpause it",
+             unpause it when its nodes may reboot",
         ],
     );
     check(

@@ -95,7 +95,8 @@ fn name_problems(wave: &WaveSpec, pools: &[MachineConfigPool], nodes: &[Node]) -
     let taken = pools.iter().filter(|there| there.name() == pool.as_str());
     let taken = taken.map(|_| {
         format!(
-            "pool {pool} exists already; give wave {} another name, or delete the pool",
+            "pool {pool} exists already; give wave {} another name, or delete the pool once it \
+             has no nodes",
             wave.name
         )
     });
@@ -103,7 +104,7 @@ fn name_problems(wave: &WaveSpec, pools: &[MachineConfigPool], nodes: &[Node]) -
     taken
         .chain(labelled.map(|node| {
             format!(
-                "node {} has the label {label} already; remove it",
+                "node {} has the label {label} already; remove it when the node may reboot",
                 node.name()
             )
         }))

@@ -22,6 +22,8 @@ fn assert_judged(write: &LastingWrite, mut metadata: Value, expect: &str) {
     let check = owners.conclude();
     let found = format!("{}: {}", check.verdict, check.evidence.join("; "));
     assert!(found.starts_with(expect), "{found}");
+    let waives = check.remedy.is_some_and(|it| it.contains("--accept-check"));
+    assert_eq!(waives, check.verdict == CheckVerdict::Block, "{found}");
 }
 
 fn owning(manager: &str, operation: &str, fields: &Value) -> Value {

@@ -188,7 +188,8 @@ fn source_pool_must_be_idle() {
                     .insert(label, String::new());
             });
         },
-        "node worker-2 has the label node-role.kubernetes.io/workerpool-canary already; remove it",
+        "node worker-2 has the label node-role.kubernetes.io/workerpool-canary already; remove it \
+         when the node may reboot",
     );
 }
 
@@ -214,7 +215,8 @@ fn nodes_of_another_custom_pool_and_taken_names_are_refused() {
     });
     assert_eq!(
         outcome(&snapshot, "canary=worker-1").unwrap_err(),
-        "pool workerpool-canary exists already; give wave canary another name, or delete the pool; \
+        "pool workerpool-canary exists already; give wave canary another name, or delete the pool \
+         once it has no nodes; \
          wave canary: node worker-1 is in pool workerpool-canary already"
     );
     assert_eq!(

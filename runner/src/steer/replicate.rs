@@ -6,9 +6,13 @@ use std::sync::PoisonError;
 use windlass_cluster::lease::LeaseRecord;
 use windlass_engine::RunId;
 
+use crate::drive::ownership::existing_holder;
 use crate::drive::session::Session;
+use crate::event::RunnerEvent;
+use crate::failure::{Failure, FailureClass};
 use crate::owner::RunStanding;
-use crate::replica::{ReplicaOptions, SavedReplica};
+use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaStatus, SavedReplica};
+use crate::run::recorded::is_permission_missing;
 use crate::runner::{Runner, RunnerFuture};
 
 impl Runner {
@@ -19,7 +23,7 @@ impl Runner {
             .insert(run);
     }
 
-    /// If this fails, `status` shows the replica's lag, and the next runner closes it.
+    /// Warns if this fails. The next runner then closes the gap.
     pub async fn replicate_requests(&self) {
         let runs = std::mem::take(
             &mut *self
@@ -28,11 +32,45 @@ impl Runner {
                 .unwrap_or_else(PoisonError::into_inner),
         );
         let quiet = self.reporting_to(|_| {});
+        let mut causes = Vec::new();
         for run in runs {
-            if let Err(failure) = quiet.replicate_run(run).await {
-                tracing::debug!(%run, %failure, "the replica lacks the last request");
-            }
+            let failure = quiet.replicate_run(run).await.err();
+            causes.push((run, failure.map(|it| it.message)));
         }
+        for (run, cause) in causes {
+            let cause = match self.lagging_replica(run).await {
+                Ok(None) => continue,
+                Ok(Some(replica)) => cause.or(replica.state.error),
+                Err(failure) => Some(failure.message),
+            };
+            self.report(RunnerEvent::JournalWarning(&format!(
+                "run {run:#}: a takeover would miss this until a runner updates the replica{}",
+                cause.map(|it| format!(": {it}")).unwrap_or_default()
+            )));
+        }
+    }
+
+    /// The replica of an open run, if it lacks events that no runner is about to add.
+    async fn lagging_replica(&self, run: RunId) -> Result<Option<ReplicaStatus>, Failure> {
+        if SavedReplica::current(self.journal_dir()?)?.is_none() {
+            return Ok(None);
+        }
+        let state = self.view()?.run(run)?.view.state;
+        let replica = ReplicaStatus::read(&self.view()?, state.cluster.as_deref())?;
+        let goes_on = state.ended.is_none() && !state.awaits_recovery();
+        let Some(replica) = replica.filter(|it| it.behind > 0 && goes_on) else {
+            return Ok(None);
+        };
+        // The run's start has warned that it has none.
+        let is_denied = replica.is_default
+            && replica
+                .state
+                .error
+                .as_deref()
+                .is_some_and(is_permission_missing);
+        let is_followed = self.worker().await.is_some()
+            && (replica.target != IN_CLUSTER || !self.undriven().await.contains_key(&run));
+        Ok((!is_denied && !is_followed).then_some(replica))
     }
 
     fn replicate_run(&self, run: RunId) -> RunnerFuture<'_, ()> {
@@ -41,20 +79,23 @@ impl Runner {
                 return Ok(());
             }
             let state = self.view()?.run(run)?.view.state;
-            if !self.has_list(&state) || state.awaits_recovery() {
+            let goes_on = state.ended.is_none() && !state.awaits_recovery();
+            let Some(id) = self.lease_cluster(&state).filter(|_| goes_on) else {
                 return Ok(());
+            };
+            let cluster = self.look_at(id).await?;
+            let lease = self.read_lease(&cluster).await?;
+            // A killed runner stays the holder, and the journal's lock proves that it is gone. Any
+            // other holder may be a copy of this journal, which writes to the same replica.
+            let us = existing_holder(self)?;
+            let is_ours =
+                |it: &LeaseRecord| it.is_free() || us.as_ref().is_some_and(|us| it.is_of(us));
+            if !lease.record.as_ref().is_some_and(is_ours)
+                || RunStanding::of(run, &self.readable(run), &lease, None).is_taken_over()
+            {
+                let message = "the cluster's lease is not this journal's";
+                return Err(Failure::new(FailureClass::Busy, message, "windlass status"));
             }
-            let look = async {
-                let cluster = self.look_at(state.cluster.as_deref()?).await.ok()?;
-                // A holder may be a copy of this journal, which writes to the same replica.
-                let lease = self.read_lease(&cluster).await.ok()?;
-                let is_ours = lease.record.as_ref().is_some_and(LeaseRecord::is_free)
-                    && !RunStanding::of(run, &self.readable(run), &lease, None).is_taken_over();
-                is_ours.then_some(cluster)
-            };
-            let Some(cluster) = look.await else {
-                return Ok(());
-            };
             let options = ReplicaOptions {
                 defaults_to_cluster: true,
                 ..ReplicaOptions::default()

@@ -210,6 +210,9 @@ impl Runner {
                 Recorder::Etcd => self.undriven().await,
             };
             Ok(if undriven.get(&run) == Some(&None) {
+                if !self.is_shared() {
+                    self.note_unreplicated(run);
+                }
                 Delivery::Offline
             } else {
                 Delivery::Worker

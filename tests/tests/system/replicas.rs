@@ -290,7 +290,8 @@ async fn status_reports_replica_lag_and_its_cause() {
     // The command would replicate its note if it could read the lease.
     let kubeconfig = served.server.kubeconfig().to_owned();
     moved(&kubeconfig, &served.path("no-login"));
-    expect_exit(&served, 0, &["note", "latest", "not replicated yet"]).await;
+    let output = expect_exit(&served, 0, &["note", "latest", "not replicated yet"]).await;
+    assert!(output.contains("a takeover would miss this"), "{output}");
     moved(&served.path("no-login"), &kubeconfig);
     let (row, object) = replica_status(&served).await;
     assert!(row.contains(": 1 record behind for "), "{row}");
@@ -326,6 +327,22 @@ async fn status_reports_replica_lag_and_its_cause() {
         (&object["behind"], &object["error"]),
         (&json!(0), &Value::Null)
     );
+}
+
+/// A killed runner stays the lease's holder. So may a live one of a copy of its journal.
+async fn notes_are_replicated_after_a_crash(served: &ServedCluster) {
+    let writes = served.sim.audit().records();
+    let holders = writes
+        .iter()
+        .filter_map(|it| it.body["spec"]["holderIdentity"].as_str());
+    let own = holders.max_by_key(|it| it.len()).expect("it was taken");
+    for (holder, warns) in [(format!("copy-{own}"), true), (own.to_owned(), false)] {
+        let hold = |lease: &mut Value| lease["spec"]["holderIdentity"] = json!(holder);
+        let held = (served.sim.store()).modify(&LEASES, Some("windlass"), "windlass", hold);
+        held.expect("there is a lease");
+        let output = expect_exit(served, 0, &["note", "latest", "after a crash"]).await;
+        assert_eq!(output.contains("would miss this"), warns, "{output}");
+    }
 }
 
 /// Catches: the missing permission is treated as a refusal; the lease is kept.
@@ -373,6 +390,7 @@ async fn in_cluster_replica_without_permission_is_refused_or_lags() {
     );
     served.sim.faults().clear();
     expect_exit(&served, 3, &["resume"]).await;
+    notes_are_replicated_after_a_crash(&served).await;
     assert_eq!(replica_status(&served).await.0, "cluster: up to date");
     let output = expect_exit(&served, 0, &["rbac", "eus-update", "--replica", "cluster"]).await;
     assert!(output.contains("- secrets"), "{output}");

@@ -36,13 +36,12 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
             (read.runs, read.damage)
         }
     };
-    let going_on = Box::pin(owners::take_old_copies(app, &mut runs)).await;
-    let mut has_foreign = Box::pin(owners::drop_held_elsewhere(app, &mut runs)).await;
-    has_foreign |= !going_on.is_empty();
+    let foreign = Box::pin(owners::take_foreign(app, &mut runs)).await;
+    let mut has_foreign = foreign.has_later_run || !foreign.going_on.is_empty();
     let find_others = async {
         if runs.iter().all(|run| run.ended.is_some() || is_watch(run)) {
             let access = app.cluster_access();
-            let known = [runs.clone(), going_on.clone()].concat();
+            let known = [runs.clone(), foreign.going_on.clone()].concat();
             let marked = app.runner.changes_without_run(&access, &known);
             tokio::join!(app.runner.cluster_runs(&access), marked)
         } else {
@@ -109,7 +108,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     if let Some(damage) = damage {
         return Err(damage.into());
     }
-    refuse_unchecked(unasked, &survey)?;
+    refuse_unchecked(unasked, foreign.is_unchecked || !survey.failures.is_empty())?;
     has_foreign |= !others.is_empty();
     if !has_foreign && journal.is_none() {
         elsewhere::print_nothing_known(app)?;
@@ -128,12 +127,12 @@ fn unasked(others: Option<&Failure>, marked: Option<&Failure>) -> Option<Failure
 }
 
 /// A list that may be wrong must not pass for the state of the clusters.
-fn refuse_unchecked(unasked: Option<Failure>, survey: &ChangeSurvey) -> Result<(), Failure> {
+fn refuse_unchecked(unasked: Option<Failure>, has_failed_read: bool) -> Result<(), Failure> {
     if let Some(failure) = unasked {
         let message = format!("not checked: the cluster may have other changes: {failure}");
         return Err(Failure { message, ..failure });
     }
-    if survey.failures.is_empty() {
+    if !has_failed_read {
         return Ok(());
     }
     Err(Failure::new(

@@ -115,7 +115,10 @@ impl<'a> StatusSources<'a> {
             (read.model.found_overtaking, read.model.rest) = (None, None);
         }
         let later = app.runner.yield_to_later_run(&mut read.model.view.state);
-        let later = Box::pin(later).await;
+        let later = Box::pin(later).await.unwrap_or_else(|failure| {
+            app.ui.notice(&format!("warning: {}", failure.message));
+            None
+        });
         if let Some(warning) = later.as_ref().and_then(|it| it.warning.as_deref()) {
             app.ui.notice(warning);
         }

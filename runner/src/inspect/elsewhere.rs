@@ -8,6 +8,7 @@ use windlass_cluster::shell::quote;
 use windlass_engine::{Event, OpenRun, Record, RunId, Timestamp};
 
 use crate::connect::access::ClusterAccess;
+use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::owner::{ClusterCopies, LeaseReading, RunOwner, RunStanding};
 use crate::plan::{BlockingRun, Planner, WorkflowInput};
@@ -319,10 +320,11 @@ impl Runner {
         let replica = ReplicaOptions::default();
         let found = self.runs_in_replicas(&planner.cluster, &replica).await;
         let found = found.unwrap_or_else(|failure| {
-            tracing::warn!(
-                "can't look for the runs of other machines: {}",
+            let warning = format!(
+                "the runs of other machines are not checked: {}",
                 failure.message
             );
+            self.report(RunnerEvent::JournalWarning(&warning));
             Vec::new()
         });
         let Some(other) = found.iter().find(|other| !other.allows(input)) else {

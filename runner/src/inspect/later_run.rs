@@ -2,6 +2,8 @@
 
 use windlass_engine::{OpenRun, RunId};
 
+use super::elsewhere::ClusterRuns;
+use crate::failure::{Failure, FailureCause};
 use crate::journal::{has_leftovers, retain_leftovers};
 use crate::runner::Runner;
 
@@ -13,13 +15,36 @@ pub struct LaterRun {
 }
 
 impl Runner {
-    /// Drops the changes of an ended run that such a run relies on. `None` also if the cluster does
-    /// not answer.
-    pub async fn yield_to_later_run(&self, ended: &mut OpenRun) -> Option<LaterRun> {
+    /// Drops the changes of an ended run that such a run relies on. A failure is the warning to show
+    /// above any command that reverts them.
+    pub async fn yield_to_later_run(
+        &self,
+        ended: &mut OpenRun,
+    ) -> Result<Option<LaterRun>, Failure> {
         if !has_leftovers(ended) {
-            return None;
+            return Ok(None);
         }
-        let found = self.runs_beside(ended).await.ok()??;
+        let failure = match self.runs_beside(ended).await {
+            Ok(found) => return Ok(found.and_then(|found| LaterRun::among(&found, ended))),
+            Err(failure) => failure,
+        };
+        // A login that may read no replica is refused only if the lease shows no open run.
+        if failure.cause == FailureCause::PermissionMissing
+            && matches!(self.look_at_run(ended).await, Some(Ok(_)))
+        {
+            return Ok(None);
+        }
+        let message = format!(
+            "not checked whether a later run relies on what run {:#} has left, so revert nothing \
+             yet: {}",
+            ended.run, failure.message
+        );
+        Err(Failure { message, ..failure })
+    }
+}
+
+impl LaterRun {
+    fn among(found: &ClusterRuns, ended: &mut OpenRun) -> Option<Self> {
         let open = || found.runs.iter().filter(|other| other.is_open());
         let last = open().next_back().map(|other| &other.standing);
         let holder = found.unreplicated.as_ref().or(last)?;
@@ -29,7 +54,7 @@ impl Runner {
             found.unreplicated.is_none() && open().all(|it| !it.state.held.contains_key(key))
         });
         let warning = holder.summary().filter(|_| ended.held.len() < before);
-        Some(LaterRun {
+        Some(Self {
             run: holder.run,
             warning: warning.map(|holder| {
                 format!(

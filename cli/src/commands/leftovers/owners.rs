@@ -13,40 +13,71 @@ use crate::app::App;
 /// The clusters that are asked at once.
 const AT_ONCE: usize = 64;
 
-/// Takes the old copies out of `runs`, and names their owners. Returns those whose runs go on.
-pub(super) async fn take_old_copies(app: &App, runs: &mut Vec<OpenRun>) -> Vec<OpenRun> {
+/// What the clusters say of other journals.
+#[derive(Default)]
+pub(super) struct OtherOwners {
+    /// The old copies whose runs go on.
+    pub(super) going_on: Vec<OpenRun>,
+    /// Whether a later run has, or may have, taken over a change.
+    pub(super) has_later_run: bool,
+    /// Whether a read has failed, so that a change on the list may be another run's.
+    pub(super) is_unchecked: bool,
+}
+
+/// Takes what is another journal's out of `runs`, and names the owners.
+pub(super) async fn take_foreign(app: &App, runs: &mut Vec<OpenRun>) -> OtherOwners {
+    let mut found = OtherOwners::default();
+    take_old_copies(app, runs, &mut found).await;
+    drop_held_elsewhere(app, runs, &mut found).await;
+    found
+}
+
+async fn take_old_copies(app: &App, runs: &mut Vec<OpenRun>, found: &mut OtherOwners) {
     let with_changes = runs.iter().filter(|run| !run.held.is_empty());
     let standings = futures::stream::iter(with_changes).map(|run| app.runner.standing(run.run));
     let standings: Vec<_> = standings.buffered(AT_ONCE).collect().await;
-    let mut going_on = Vec::new();
     for standing in standings.into_iter().flatten() {
+        if standing.owner == RunOwner::Unknown {
+            found.is_unchecked = true;
+            app.ui.notice(&format!(
+                "warning: not checked whether another machine has taken over run {:#}, so revert \
+                 nothing yet: the cluster's lease can't be read",
+                standing.run
+            ));
+        }
         let is_other = matches!(standing.owner, RunOwner::Other { .. });
         if !is_other && !standing.can_catch_up() {
             continue;
         }
         let copies = runs.extract_if(.., |run| run.run == standing.run);
-        going_on.extend(copies.filter(|_| standing.end.is_none()));
+        found
+            .going_on
+            .extend(copies.filter(|_| standing.end.is_none()));
         if let Some(summary) = standing.summary() {
             app.ui.notice(&format!(
                 "{summary}; its changes are not this copy's to revert"
             ));
         }
     }
-    going_on
 }
 
 /// Drops the changes of ended runs that an open run of another machine has, or may have, taken over.
-/// Returns whether there were any. The survey of the changes reports a cluster that does not answer.
-pub(super) async fn drop_held_elsewhere(app: &App, runs: &mut [OpenRun]) -> bool {
+async fn drop_held_elsewhere(app: &App, runs: &mut [OpenRun], found: &mut OtherOwners) {
     let ended = runs.iter_mut().filter(|run| has_leftovers(run));
-    let drop_changes = async |run: &mut OpenRun| {
-        let later = app.runner.yield_to_later_run(run).await;
-        let warning = later.and_then(|later| later.warning);
-        warning.inspect(|warning| app.ui.notice(warning)).is_some()
-    };
-    let answers = futures::stream::iter(ended).map(drop_changes);
-    let answers: Vec<bool> = answers.buffered(AT_ONCE).collect().await;
-    answers.contains(&true)
+    let answers = futures::stream::iter(ended).map(|run| app.runner.yield_to_later_run(run));
+    for answer in answers.buffered(AT_ONCE).collect::<Vec<_>>().await {
+        match answer.map(|later| later?.warning) {
+            Ok(None) => {}
+            Ok(Some(warning)) => {
+                found.has_later_run = true;
+                app.ui.notice(&warning);
+            }
+            Err(failure) => {
+                found.is_unchecked = true;
+                app.ui.notice(&format!("warning: {}", failure.message));
+            }
+        }
+    }
 }
 
 /// Names what the cluster's last run has left, if that has ended on another machine. Returns whether

@@ -45,7 +45,7 @@ impl InheritArgs {
     }
 
     /// Plans that can't inherit must have the blackouts of the runs that they try again.
-    pub(crate) fn require_blackouts(
+    pub(crate) async fn require_blackouts(
         &self,
         app: &App,
         plans: &[&PreparedRun],
@@ -53,7 +53,7 @@ impl InheritArgs {
         if self.no_inherit {
             return Ok(());
         }
-        app.runner.refuse_left_blackouts(plans)
+        app.runner.refuse_left_blackouts(plans).await
     }
 
     /// Plans that input. The plan says what is inherited.

@@ -238,7 +238,10 @@ async fn propose(app: &App, args: &Args) -> Result<Option<ProposedRun>, Failure>
             }
             let _reading = ReadProgress::of(starter.planner().cluster(), &app.ui);
             let prepared = starter.planner().replan(input).await?;
-            args.consent.inherit.require_blackouts(app, &[&prepared])?;
+            args.consent
+                .inherit
+                .require_blackouts(app, &[&prepared])
+                .await?;
             let drift = file.plan.drift(&prepared.plan);
             Ok(Some(ProposedRun {
                 starter,

@@ -54,6 +54,10 @@ fn a_copy_catches_up_or_closes_and_never_stands_for_the_next_run() {
     expect(&person("restored", "history"), 0, "INC-1");
 
     copy("restored", "server");
+    copy("restored", "forked");
+    std::fs::rename(sim.kubeconfig(), cli.path("away")).unwrap();
+    expect(&person("forked", "note latest fork"), 0, "would miss this");
+    std::fs::rename(cli.path("away"), sim.kubeconfig()).unwrap();
     expect(&person("ben", "adopt --no-drive"), 0, "is complete");
     expect(&person("restored", "list"), 0, "was adopted by ben");
     let journal = cli.path("server").display().to_string();
@@ -61,8 +65,15 @@ fn a_copy_catches_up_or_closes_and_never_stands_for_the_next_run() {
     let place = ["--journal", &journal, "--kubeconfig", &kubeconfig];
     let serve = [&place[..], &["serve", "--listen", "127.0.0.1:0"]].concat();
     let (_server, _) = Running::serving(&mut cli.command(&serve));
+    let blackout = "reschedule latest --blackout 2099-01-01 --reason CHG-2";
+    expect(&person("ben", blackout), 0, "");
     expect(&person("ben", "cancel --reason later"), 0, "");
     expect(&person("ben", "resume"), 1, "cancelled");
+    // Neither an open copy nor a closed one that has forked has the blackout in its own history.
+    expect(&person("forked", "resume"), 0, "its copy is closed");
+    for name in ["restored", "forked"] {
+        expect(&person(name, "plan sdn-to-ovn -o json"), 0, "2099-01-01");
+    }
     try_seldom("the server to close its copy", || {
         let state = json("server", "list -o json")[0]["state"].clone();
         (state == "cancelled")
@@ -153,6 +164,15 @@ fn a_run_without_a_replica_keeps_what_an_earlier_one_has_left() {
         let offers = |command| shown.out.contains(command);
         assert!(!offers("patch mcp") && !offers(" start "), "{}", shown.out);
     }
+    std::fs::rename(sim.kubeconfig(), cli.path("away")).unwrap();
+    for (line, code) in [("leftovers", 1), ("explain", 0)] {
+        expect(
+            &person("ana", line),
+            code,
+            "not checked whether a later run",
+        );
+    }
+    std::fs::rename(cli.path("away"), sim.kubeconfig()).unwrap();
     expect(
         &person("ana", "pause sim --reason INC-1"),
         4,

@@ -77,7 +77,8 @@ impl Runner {
                     format!("windlass cancel {run:#} && windlass resume {run:#}"),
                 ));
             }
-            let mut history = self.history(run)?;
+            let of_owner = self.owners_history(&ended).await?;
+            let mut history = of_owner.map_or_else(|| self.history(run), Ok)?;
             history.retain(|record| !record.event.ends_run());
             let expected = Expectation::of(&history);
             let planner = self.advisory_planner(&ended).await?;

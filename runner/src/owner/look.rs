@@ -14,7 +14,7 @@ use crate::drive::ownership::existing_holder;
 use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::replica::{ReplicaOptions, ReplicaSource};
 use crate::run::kind::RunKind;
-use crate::run::recorded::{EndCause, is_ended_login};
+use crate::run::recorded::{EndCause, is_ended_login, outcome_there};
 use crate::runner::{Runner, RunnerFuture};
 
 /// A run of this journal, beside its cluster.
@@ -150,6 +150,50 @@ impl Runner {
             )));
         }
         self.look_at_run(&self.first_state(run)?).await
+    }
+
+    /// The history of a run that another journal has given up, if this one lacks a part of it. Work
+    /// that continues the run needs that part, which may have other windows and blackouts.
+    pub(crate) async fn owners_history(
+        &self,
+        copy: &OpenRun,
+    ) -> Result<Option<Vec<Record>>, Failure> {
+        if !matches!(
+            EndCause::of(copy),
+            None | Some(EndCause::Moved | EndCause::Abandoned)
+        ) {
+            return Ok(None);
+        }
+        let run = copy.run;
+        let look = match Box::pin(self.look_at_copy(run)).await.transpose() {
+            Err(failure)
+                if failure.kind == FailureClass::Unavailable
+                    && failure.cause != FailureCause::PermissionMissing =>
+            {
+                return Err(failure);
+            }
+            // A login that can't read the lease can start no run.
+            look => look.unwrap_or_default(),
+        };
+        let end = look.as_ref().and_then(|it| it.standing.ended_elsewhere());
+        let end = end.or(copy.ended.as_ref().and_then(outcome_there));
+        if end.is_none_or(|end| end == EndCause::Completed) {
+            return Ok(None);
+        }
+        let history = look.as_ref().and_then(|RunLook { lease, copies, .. }| {
+            copies.history_in(lease.adopter(run).or(lease.journal.as_deref())?, run)
+        });
+        match history.filter(|it| EndCause::of_history(it).is_some()) {
+            Some(history) => Ok(Some(history.to_vec())),
+            None => Err(Failure::usage(
+                format!(
+                    "run {run:#} has ended in another journal, and its last windows and blackouts \
+                     can't be read from the cluster"
+                ),
+                "continue in that journal, or name the workflow, its windows and its blackouts, \
+                 and add --no-inherit",
+            )),
+        }
     }
 
     /// False if the run's cluster has not shown its lease in this time.

@@ -23,6 +23,7 @@ use crate::journal::{JournalView, left_behind};
 use crate::run::kind::is_watch;
 use crate::runner::{Runner, RunnerFuture};
 use crate::steer::reschedule::calendar_standing;
+use crate::stops::goal_of;
 
 pub struct Inheritance {
     pub from: RunId,
@@ -71,8 +72,17 @@ impl Runner {
                 return Ok(None);
             };
             planner.resolve_hosted(input).await?;
-            let Some(earlier) = continued_run(&journal, planner, input).await? else {
-                let from = take_left_blackouts(&journal, planner, input)?;
+            let cluster = planner.cluster.id().as_str();
+            let runs = journal.runs_on(cluster).runs;
+            let goal = goal_of(input.workflow(), &input.json()?);
+            let given_up = self.given_up(&runs, cluster, &goal).await?;
+            let foreign = given_up.as_ref().filter(|it| it.is_foreign);
+            let earlier = match foreign {
+                Some(foreign) => continued_elsewhere(&foreign.state, planner, input).await?,
+                None => continued_run(&journal, planner, input).await?,
+            };
+            let Some(earlier) = earlier else {
+                let from = take_left_blackouts(given_up.as_ref(), planner, input)?;
                 return Ok(from.map(|from| Inheritance {
                     from,
                     calendar: Some("blackouts"),
@@ -86,7 +96,10 @@ impl Runner {
                 ..failure
             };
             let given = input.local_use()?.lines();
-            let history: Vec<_> = journal.records_of(earlier.run).collect::<Result<_, _>>()?;
+            let history = match foreign {
+                Some(foreign) => foreign.history.clone(),
+                None => self.history(earlier.run)?,
+            };
             let calendar = take_calendar(input, &earlier, &history, planner.now());
             let calendar = calendar.map_err(advise)?;
             let parts = take_over(input, &earlier).map_err(advise)?;
@@ -129,6 +142,27 @@ async fn continued_run(
         }
         Some(InheritsFrom::Migration) | None => None,
     })
+}
+
+/// The same for a run that another journal has given up.
+async fn continued_elsewhere(
+    run: &OpenRun,
+    planner: &Planner,
+    input: &WorkflowInput,
+) -> Result<Option<OpenRun>, Failure> {
+    let Planner { cluster, clock, .. } = planner;
+    let is_continued = match inherits_from(input.workflow()) {
+        Some(InheritsFrom::Update) => {
+            let pools = Survey { cluster, clock }.read(ListPools {}).await?;
+            holds_paused_pool(run, &pools) || may_have_left_rhel_nodes(run)
+        }
+        Some(InheritsFrom::Migration) => input.adopts_migration(),
+        Some(InheritsFrom::Rollout(rollout_of)) => {
+            continued_rollout(vec![run.clone()], &input.json()?, rollout_of).is_some()
+        }
+        None => false,
+    };
+    Ok(is_continued.then(|| run.clone()))
 }
 
 fn inherits_from(workflow: &str) -> Option<InheritsFrom> {

@@ -3,21 +3,53 @@
 
 use chrono::TimeDelta;
 use windlass_activities::windows::Calendar;
-use windlass_engine::{OpenRun, RunEnd, RunId, Timestamp};
+use windlass_engine::{OpenRun, Record, RunEnd, RunId, Timestamp};
 
 use super::calendar::{CalendarSource, combine_calendars, ignored_blackout};
 use super::input::WorkflowInput;
 use super::planner::Planner;
 use super::prepared::PreparedRun;
 use crate::failure::Failure;
-use crate::journal::JournalView;
 use crate::runner::Runner;
 use crate::steer::reschedule::calendar_standing;
 use crate::stops::goal_of;
 
+/// A cluster's last run with some goal, which has failed or was cancelled.
+pub(super) struct GivenUpRun {
+    pub(super) state: OpenRun,
+    pub(super) history: Vec<Record>,
+    /// Whether both are from another journal, and this one has only an old copy.
+    pub(super) is_foreign: bool,
+}
+
 impl Runner {
+    pub(super) async fn given_up(
+        &self,
+        runs: &[OpenRun],
+        cluster: &str,
+        goal: &str,
+    ) -> Result<Option<GivenUpRun>, Failure> {
+        let Some(last) = runs.iter().rfind(|run| {
+            run.cluster.as_deref() == Some(cluster) && goal_of(&run.workflow, &run.input) == goal
+        }) else {
+            return Ok(None);
+        };
+        let (history, is_foreign) = match (self.owners_history(last).await?, &last.ended) {
+            (Some(history), _) => (history, true),
+            (None, Some(RunEnd::Failed(_) | RunEnd::Cancelled(_))) => {
+                (self.history(last.run)?, false)
+            }
+            (None, None | Some(RunEnd::Completed(_))) => return Ok(None),
+        };
+        Ok(OpenRun::fold(&history).map(|state| GivenUpRun {
+            state,
+            history,
+            is_foreign,
+        }))
+    }
+
     /// For a plan file and a fleet, whose plans inherit nothing.
-    pub fn refuse_left_blackouts(&self, plans: &[&PreparedRun]) -> Result<(), Failure> {
+    pub async fn refuse_left_blackouts(&self, plans: &[&PreparedRun]) -> Result<(), Failure> {
         let Some(journal) = self.view_if_present()? else {
             return Ok(());
         };
@@ -27,17 +59,17 @@ impl Runner {
             let goal = goal_of(&plan.workflow, input);
             let own = all.is_none().then(|| journal.runs_on(&plan.cluster).runs);
             let runs = all.as_deref().or(own.as_deref()).unwrap_or_default();
-            let Some(earlier) = given_up(runs, &plan.cluster, &goal) else {
+            let Some(earlier) = self.given_up(runs, &plan.cluster, &goal).await? else {
                 continue;
             };
-            let now = self.clock_of_run(earlier).now();
-            let left = blackouts_of(&journal, earlier, now)?;
+            let now = self.clock_of_run(&earlier.state).now();
+            let left = blackouts_of(&earlier, now)?;
             if let Some(blackout) = ignored_blackout(plan.calendar.as_ref(), left.as_slice(), now)?
             {
                 return Err(Failure::usage(
                     format!(
                         "nothing was changed: the plan lacks the blackout {blackout} of {}",
-                        self.run_title(earlier.run)
+                        self.run_title(earlier.state.run)
                     ),
                     "plan again with that blackout, or drop it with --no-inherit",
                 ));
@@ -49,17 +81,14 @@ impl Runner {
 
 /// Adds them to an input. Returns their run, if the input lacked one.
 pub(super) fn take_left_blackouts(
-    journal: &JournalView,
+    earlier: Option<&GivenUpRun>,
     planner: &Planner,
     input: &mut WorkflowInput,
 ) -> Result<Option<RunId>, Failure> {
-    let cluster = planner.cluster.id().as_str();
-    let runs = journal.runs_on(cluster).runs;
-    let goal = goal_of(input.workflow(), &input.json()?);
-    let Some(earlier) = given_up(&runs, cluster, &goal) else {
+    let Some(earlier) = earlier else {
         return Ok(None);
     };
-    let left = blackouts_of(journal, earlier, planner.now())?;
+    let left = blackouts_of(earlier, planner.now())?;
     let ours = input.calendar_mut();
     if ignored_blackout(ours.as_ref(), left.as_slice(), planner.now())?.is_none() {
         return Ok(None);
@@ -67,26 +96,14 @@ pub(super) fn take_left_blackouts(
     let mut sources = Vec::from_iter(ours.take().map(CalendarSource::Whole));
     sources.extend(left);
     *ours = combine_calendars(&sources)?;
-    Ok(Some(earlier.run))
-}
-
-/// The cluster's last run with this goal, if that failed or was cancelled.
-fn given_up<'a>(runs: &'a [OpenRun], cluster: &str, goal: &str) -> Option<&'a OpenRun> {
-    let last = runs.iter().rfind(|run| {
-        run.cluster.as_deref() == Some(cluster) && goal_of(&run.workflow, &run.input) == goal
-    })?;
-    matches!(last.ended, Some(RunEnd::Failed(_) | RunEnd::Cancelled(_))).then_some(last)
+    Ok(Some(earlier.state.run))
 }
 
 /// Those that may not be over, in any time zone.
-fn blackouts_of(
-    journal: &JournalView,
-    run: &OpenRun,
-    now: Timestamp,
-) -> Result<Option<CalendarSource>, Failure> {
-    let history: Vec<_> = journal.records_of(run.run).collect::<Result<_, _>>()?;
+fn blackouts_of(earlier: &GivenUpRun, now: Timestamp) -> Result<Option<CalendarSource>, Failure> {
+    let run = &earlier.state;
     let mut input = WorkflowInput::parse(&run.workflow, &run.input)?;
-    let calendar = calendar_standing(&history, input.calendar_mut().take()).inherited()?;
+    let calendar = calendar_standing(&earlier.history, input.calendar_mut().take()).inherited()?;
     let yesterday = (now.to_datetime() - TimeDelta::days(1)).date_naive();
     let lasting = |mut calendar: Calendar| {
         calendar.blackouts.retain(|it| it.last >= yesterday);

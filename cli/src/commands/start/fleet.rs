@@ -32,7 +32,7 @@ pub(super) async fn run(app: &App, args: &FleetArgs, consent: &Consent) -> Outco
         return Ok(Exit::Done);
     }
     let plans: Vec<_> = plan.members.values().map(|one| &one.prepared).collect();
-    consent.inherit.require_blackouts(app, &plans)?;
+    consent.inherit.require_blackouts(app, &plans).await?;
     let approvals = approved(&plan, &file, consent)?;
     if let Some(given) = consent
         .digest

@@ -66,6 +66,8 @@ pub struct Runner {
     pub(crate) memory: Option<Arc<JournalMemory>>,
     /// The runs to which this process has added a request without a runner.
     pub(crate) unreplicated: Arc<Mutex<BTreeSet<RunId>>>,
+    /// The clusters whose replica this process has found full. `None` is a directory.
+    pub(crate) full_replicas: Arc<Mutex<BTreeSet<Option<String>>>>,
 }
 
 impl Runner {
@@ -101,6 +103,7 @@ impl Runner {
             token: None,
             clocks: Arc::default(),
             unreplicated: Arc::default(),
+            full_replicas: Arc::default(),
             followed: None,
             memory: None,
             is_visit: false,

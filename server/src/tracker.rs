@@ -582,13 +582,18 @@ impl Tracker {
             let known = &followed.tracked;
             let driver = self.drivers.of(known.state());
             let driver = driver.filter(|_| undriven.get(run) != Some(&None));
-            if obstacle.as_deref() != known.obstacle() || driver != known.driver {
+            let is_full = self.runner.is_replica_full(known.state());
+            if obstacle.as_deref() != known.obstacle()
+                || driver != known.driver
+                || is_full != known.watched.is_replica_full
+            {
                 let tracked = Arc::make_mut(&mut followed.tracked);
                 // The obstacle may have been that the cluster's context was unknown.
                 tracked.cluster = self.runner.run_label(tracked.state());
                 tracked.clock = self.runner.clock_of_run(tracked.state());
                 tracked.watched.on_obstacle(obstacle, tracked.clock.now());
                 tracked.watched.is_driven = driver.is_some();
+                tracked.watched.is_replica_full = is_full;
                 tracked.driver = driver;
                 self.announce(*run, followed.tracked.state().next_seq - 1, None);
             }

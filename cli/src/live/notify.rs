@@ -92,6 +92,7 @@ impl Notifier {
         let of_time = [
             NotifyEvent::Frozen,
             NotifyEvent::LoginEnding,
+            NotifyEvent::ReplicaFull,
             NotifyEvent::WindowEnding,
             NotifyEvent::WindowMissed,
         ];

@@ -445,6 +445,9 @@ impl<'a> LiveView<'a> {
                 (Some(_) | None, _) => {}
             }
             board.on_obstacle(obstacle, now);
+            board.is_replica_full = self
+                .runner
+                .is_some_and(|it| it.is_replica_full(&board.view.state));
         }
         for line in lines {
             self.print(&line);

@@ -21,8 +21,11 @@ use crate::error::{CallError, CallFailure};
 /// The last chunk is rewritten on each commit, so small chunks reduce etcd load.
 pub const CHUNK_BYTES: usize = 64 << 10;
 
-/// Maximum chunks per journal: 8 MiB, a thousandth of etcd's capacity.
-pub const MOST_CHUNKS: u32 = 128;
+/// Maximum chunks per journal: 32 MiB, or 0.4% of etcd's capacity. No reader checks it.
+pub const MOST_CHUNKS: u32 = 512;
+
+/// Starts the error of a replica that has so many.
+pub const FULL: &str = "it is full";
 
 /// Starts the error of a login whose role does not allow the replica.
 pub const PERMISSION_MISSING: &str = "permission missing";

@@ -15,7 +15,7 @@ use super::secret::{
     Content, ReplicaDescriptor, ReplicaSecret, ReplicaSecrets, SecretLocation, StoredInSecret,
     changed, created,
 };
-use super::{CHUNK_BYTES, MOST_CHUNKS, describe};
+use super::{CHUNK_BYTES, FULL, MOST_CHUNKS, describe};
 use crate::api::Patch;
 use crate::client::Cluster;
 use crate::error::CallError;
@@ -165,7 +165,7 @@ impl ClusterReplica {
         let count = u32::try_from(growth.new.len()).unwrap_or(u32::MAX);
         if about.total().saturating_add(count) > MOST_CHUNKS {
             return Err(ReplicaError::trouble(format!(
-                "it is full: {MOST_CHUNKS} secrets of {} KiB, all of them used by open runs",
+                "{FULL}: {MOST_CHUNKS} secrets of {} KiB, all of them used by open runs",
                 CHUNK_BYTES >> 10
             )));
         }

@@ -83,6 +83,7 @@ impl StateRecorder {
         while self.watch.changed().await {
             self.file.note_change(&self.saved, &self.watch);
             let state = self.watch.state();
+            runner.note_replica_error(self.saved.cluster.clone(), state.error.as_deref());
             if state.held_to > held_to {
                 held_to = state.held_to;
                 failing_since = None;

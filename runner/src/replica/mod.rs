@@ -3,6 +3,7 @@
 mod attached;
 mod configure;
 mod damage;
+mod full;
 mod leave;
 mod lost;
 mod options;

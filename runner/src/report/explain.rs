@@ -108,6 +108,9 @@ pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
         ..0,
         [details.interference_lines(), details.stop_lines()].concat(),
     );
+    explanation
+        .evidence
+        .splice(..0, details.run.cut_off_warning());
     if let Some(fleet) = &details.fleet {
         let table = fleet.lines(width.map(|width| width.saturating_sub(2)));
         explanation.evidence.extend(table);

@@ -252,7 +252,15 @@ impl RunDetails<'_> {
             return format!("not running; {warning}");
         }
         match self.worker {
-            Some(owner) => format!("pid {} on {}", owner.pid, owner.host),
+            Some(owner) => {
+                let warning = self.run.cut_off_warning().map(|it| format!("; {it}"));
+                format!(
+                    "pid {} on {}{}",
+                    owner.pid,
+                    owner.host,
+                    warning.unwrap_or_default()
+                )
+            }
             None if self.run.obstacle().is_some()
                 || adviser.fit(Suggestion::Resume) != Some(Suggestion::Resume) =>
             {

@@ -22,6 +22,7 @@ use windlass_workflows::stops::marks_finishing;
 use windlass_workflows::{PlacedStep, PlannedStep, WINDOW_SIGNAL};
 
 use crate::approval::FirstApproval;
+use crate::drive::open_pool::{open_pool_advice, pool_in_doubt};
 use crate::fleet::new_fleet_history;
 use crate::owner::{RunOwner, RunStanding};
 use crate::plan_in;
@@ -35,7 +36,7 @@ use crate::run::note::Note;
 use crate::run::overtaken::Rest;
 use crate::run::recheck::RecheckLog;
 use crate::run::recorded::{ObstacleKind, Overtaking, over_clause};
-use crate::stops::Told;
+use crate::stops::{Told, pause_command};
 
 /// One run, with its latest progress and its planned steps.
 #[derive(Clone)]
@@ -84,6 +85,8 @@ pub struct RunModel {
     /// Whether a runner has it, or tries to. Its history does not show that.
     pub is_driven: bool,
     pub obstacle: Option<Obstacle>,
+    /// Set only in the process that drives it.
+    pub is_replica_full: bool,
     /// Set only where the cluster was asked. See [`Self::on_standing`].
     pub standing: Option<RunStanding>,
     pub viewpoint: Viewpoint,
@@ -156,6 +159,7 @@ impl RunModel {
             hints,
             is_driven: true,
             obstacle: None,
+            is_replica_full: false,
             standing: None,
             viewpoint: Viewpoint::default(),
             is_outage_over: false,
@@ -325,6 +329,21 @@ impl RunModel {
 
     pub fn obstacle(&self) -> Option<&str> {
         Some(&self.obstacle.as_ref()?.text)
+    }
+
+    /// For a runner that is cut off in a round, and so can't close its pool.
+    pub fn cut_off_warning(&self) -> Option<String> {
+        let kind = self.obstacle.as_ref()?.kind;
+        let is_cut_off = matches!(kind, ObstacleKind::Cluster | ObstacleKind::SilentRunner);
+        if !is_cut_off || !self.is_driven || self.is_old_copy() {
+            return None;
+        }
+        let warning = open_pool_advice(&self.view.state, None)?;
+        let command = pause_command(&pool_in_doubt(&self.view.state)?);
+        Some(
+            self.hints
+                .complete(&format!("{warning}; to pause it: `{command}`")),
+        )
     }
 
     pub fn at(&self, now: Timestamp) -> Situation<'_> {

@@ -25,6 +25,7 @@ pub use frozen_run::{ForgottenFreeze, way_past, way_past_run};
 pub use goal::goal_of;
 pub(crate) use goal::pauses_goal;
 pub(crate) use keeper::StopKeeper;
+pub(crate) use reach::pause_command;
 pub use reach::unstopped;
 pub(crate) use steer::stop_on;
 pub use steer::{StopDelivery, Unpaused, is_pause_of};

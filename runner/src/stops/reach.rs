@@ -57,7 +57,7 @@ fn unless_closed(pool: &PoolName) -> String {
     )
 }
 
-fn pause_command(pool: &PoolName) -> String {
+pub(crate) fn pause_command(pool: &PoolName) -> String {
     format!("oc patch mcp/{pool} --type merge -p '{{\"spec\":{{\"paused\":true}}}}'")
 }
 

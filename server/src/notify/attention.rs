@@ -58,6 +58,7 @@ impl<'a> Attention<'a> {
             attention.add_window_end();
             attention.add_warnings();
             attention.add_login_end();
+            attention.add_full_replica();
             attention.add_forgotten_freeze();
         }
         attention
@@ -112,8 +113,10 @@ impl<'a> Attention<'a> {
         let lasts = |since: Timestamp| {
             self.now.since(since.max(moved_at.unwrap_or(since))) >= LASTING_OBSTACLE
         };
+        let open_pool = self.watched.cut_off_warning();
+        let matters = open_pool.is_some() || !view.state.is_suspended();
         match &self.watched.obstacle {
-            Some(obstacle) if lasts(obstacle.since) && !view.state.is_suspended() => {
+            Some(obstacle) if lasts(obstacle.since) && matters => {
                 let why = &obstacle.text;
                 let text = match self.schedule.needed_before(self.now) {
                     Some(before) => format!("can't continue unless this is fixed {before}: {why}"),
@@ -122,7 +125,9 @@ impl<'a> Attention<'a> {
                     }
                     None => format!("can't continue: {why}"),
                 };
-                self.add(key, NotifyEvent::Blocked, &text);
+                // A short message cuts off its end.
+                let parts: Vec<String> = open_pool.into_iter().chain([text]).collect();
+                self.add(key, NotifyEvent::Blocked, &parts.join("; "));
             }
             Some(_) | None => self.lasting.push(key),
         }
@@ -171,6 +176,17 @@ impl<'a> Attention<'a> {
             let key = format!("{run}/warning/{:?}/{:?}", warning.pool, warning.kind);
             self.add(key, NotifyEvent::Warning, &warning.text);
         }
+    }
+
+    /// Once for each run, since each new attempt hides the error for a moment.
+    fn add_full_replica(&mut self) {
+        let key = format!("{}/replica-full", self.watched.view.state.run);
+        if !self.watched.is_replica_full {
+            return self.lasting.push(key);
+        }
+        let text = "the replica is full, so only this machine has the run's latest events; \
+                    restart its runner with --replica DIR";
+        self.add(key, NotifyEvent::ReplicaFull, text);
     }
 
     fn add_login_end(&mut self) {

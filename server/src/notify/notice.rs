@@ -50,10 +50,12 @@ pub enum NotifyEvent {
     LoginEnding,
     /// A freeze without an end is about to cost the run a window.
     Frozen,
+    /// The replica has no room for more events.
+    ReplicaFull,
 }
 
 impl NotifyEvent {
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::Gate,
         Self::Parked,
         Self::Stuck,
@@ -71,6 +73,7 @@ impl NotifyEvent {
         Self::Warning,
         Self::LoginEnding,
         Self::Frozen,
+        Self::ReplicaFull,
     ];
 
     pub const fn as_str(self) -> &'static str {
@@ -92,6 +95,7 @@ impl NotifyEvent {
             Self::Warning => "warning",
             Self::LoginEnding => "login-ending",
             Self::Frozen => "frozen",
+            Self::ReplicaFull => "replica-full",
         }
     }
 }

@@ -110,6 +110,7 @@ const fn type_and_title(event: NotifyEvent) -> (&'static str, &'static str) {
         NotifyEvent::Warning => ("windlass.watch.warning", "Warning"),
         NotifyEvent::LoginEnding => ("windlass.login.ending", "Login ends soon"),
         NotifyEvent::Frozen => ("windlass.run.frozen", "Still frozen"),
+        NotifyEvent::ReplicaFull => ("windlass.replica.full", "Replica is full"),
         NotifyEvent::TakenOver => ("windlass.run.taken_over", "Run taken over"),
         NotifyEvent::Wave => ("windlass.wave.started", "Wave started"),
         NotifyEvent::Interference => ("windlass.run.interference", "Interference"),

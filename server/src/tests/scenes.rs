@@ -92,6 +92,14 @@ fn behind(mut run: RunModel, obstacle: &str) -> RunModel {
     run
 }
 
+/// Its link has broken just after a round's unpause.
+pub(super) fn cut_off_in_round(is_paused: bool) -> RunModel {
+    let seen = json!({"pool": "worker", "target": "t", "nodes": 4, "waiting": 4});
+    let mut events = vec![step_with(0, "open-round", &seen)];
+    events.extend(is_paused.then(|| pause("ana", "INC-1")));
+    behind(run(&events), &"can't reach the API server ".repeat(20))
+}
+
 pub(super) fn undriven(mut run: RunModel) -> RunModel {
     run.is_driven = false;
     run

@@ -301,6 +301,31 @@ fn nothing_is_expected_before_the_end_of_a_freeze() {
 }
 
 #[test]
+fn a_runner_that_is_cut_off_in_a_round_warns_of_its_pool() {
+    for is_paused in [false, true] {
+        let mut run = scenes::cut_off_in_round(is_paused);
+        let warning = run.cut_off_warning().unwrap();
+        assert!(warning.contains("may be open and rolling; to pause it: `oc "));
+        let explained = explain(&RunDetails::new(&run, &Registry::default(), now()), None);
+        assert!(explained.evidence.contains(&warning));
+        let mut sent = notices(&run, now()).into_iter();
+        assert!(sent.any(|(event, text)| event == NotifyEvent::Blocked && text.contains(&warning)));
+        run.on_obstacle(None, now());
+        assert_eq!(run.cut_off_warning(), None);
+    }
+}
+
+#[test]
+fn a_full_replica_is_a_notification() {
+    let mut run = scenes::working(&[]);
+    for is_full in [false, true] {
+        run.is_replica_full = is_full;
+        let mut sent = notices(&run, now()).into_iter();
+        assert_eq!(sent.any(|it| it.0 == NotifyEvent::ReplicaFull), is_full);
+    }
+}
+
+#[test]
 fn status_has_only_the_latest_note() {
     let note = |text| json!({"NoteAdded": {"by": "ben", "text": text}});
     let status = status(&scenes::working(&[note("old"), note("call\nstorage")]));

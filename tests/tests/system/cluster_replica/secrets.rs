@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 use windlass_activities::rbac::{LEASE, MIRROR};
 use windlass_cluster::replica::{CHUNK_BYTES, MOST_CHUNKS, read_cluster};
-use windlass_engine::replica::{ReplicaContents, ReplicaError, ReplicaTarget as _};
+use windlass_engine::replica::{ReplicaContents, ReplicaError, ReplicaTarget as _, grow};
 use windlass_sim::api::Verb;
 use windlass_sim::faults::FaultEffect;
 use windlass_sim::store::resources::{LEASES, SECRETS};
@@ -168,6 +168,28 @@ async fn ended_run_keeps_only_an_end_marker() {
     assert_eq!(leased.copy().await.ended.len(), 3);
 }
 
+/// The sizes are those in docs/dev/journal.md. Surveys in a row waste most room.
+#[test]
+fn five_hundred_nodes_fit_for_sixty_nights() {
+    let surveys = [500 * 135; 3];
+    let nodes = [7_000 + 2_500; 500_usize.div_ceil(60)];
+    let rechecks = [10_000; 6];
+    let night = [&surveys[..], &nodes, &rechecks, &[15_000]].concat();
+    let night: Vec<_> = (1..)
+        .zip(night)
+        .map(|(seq, bytes)| record(1, seq, bytes))
+        .collect();
+    let chunks = grow(run(1), None, &night, CHUNK_BYTES)
+        .expect("it is JSON")
+        .new
+        .len();
+    let plan_and_hops = 16;
+    assert!(
+        plan_and_hops + 60 * chunks <= MOST_CHUNKS as usize,
+        "{chunks}"
+    );
+}
+
 /// Catches: the limit is one too high; chunks of ended runs are counted.
 #[tokio::test(start_paused = true)]
 async fn replica_reports_full_until_a_run_ends() {
@@ -178,8 +200,8 @@ async fn replica_reports_full_until_a_run_ends() {
     mirror
         .put(
             [
-                numbered(1, 1..=most - 1, 60_000),
-                numbered(2, 1..=1, 60_000),
+                numbered(1, 1..=most - 1, 33_000),
+                numbered(2, 1..=1, 33_000),
             ]
             .concat(),
         )
@@ -191,7 +213,7 @@ async fn replica_reports_full_until_a_run_ends() {
         .expect_err("it is full");
     assert_eq!(
         error.to_string(),
-        "it is full: 128 secrets of 64 KiB, all of them used by open runs"
+        "it is full: 512 secrets of 64 KiB, all of them used by open runs"
     );
     assert!(matches!(error, ReplicaError::Trouble(_)));
     mirror.open(true).await.expect("it opens");

@@ -1,0 +1,31 @@
+//! Which replicas have no room left. Unlike their other errors, that does not pass.
+
+use std::sync::PoisonError;
+
+use windlass_cluster::replica::FULL;
+use windlass_engine::OpenRun;
+
+use crate::run::kind::is_watch;
+use crate::runner::Runner;
+
+/// How the operating system says it of a directory.
+const DISK_FULL: &str = "No space left on device";
+
+impl Runner {
+    pub(super) fn note_replica_error(&self, cluster: Option<String>, error: Option<&str>) {
+        let full = self.full_replicas.lock();
+        let mut full = full.unwrap_or_else(PoisonError::into_inner);
+        if error.is_some_and(|it| it.starts_with(FULL) || it.contains(DISK_FULL)) {
+            full.insert(cluster);
+        } else {
+            full.remove(&cluster);
+        }
+    }
+
+    /// Whether this process has found that at its last write.
+    pub fn is_replica_full(&self, run: &OpenRun) -> bool {
+        let full = self.full_replicas.lock();
+        let full = full.unwrap_or_else(PoisonError::into_inner);
+        (full.contains(&None) || full.contains(&run.cluster)) && !is_watch(run)
+    }
+}

@@ -110,7 +110,8 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     expect(&history, 0, "windlass noted: paused pool worker");
 
     // An adoption that is refused leaves the run with the journal that has it.
-    expect(&run("note latest diverged"), 5, "was adopted by");
+    let taken = "was adopted by";
+    expect(&run("note latest diverged"), 5, taken);
     let away = path("away");
     std::fs::rename(sim.kubeconfig(), &away).unwrap();
     assert_eq!(run("note latest diverged").code, 0);
@@ -118,7 +119,7 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     let refused = run(&adopt);
     assert!(refused.err.contains("different event"), "{}", refused.err);
     let resumed = other("resume");
-    assert!(!resumed.err.contains("continues there"), "{}", resumed.err);
+    assert!(!resumed.err.contains(taken), "{}", resumed.err);
     expect(&resumed, 3, "paused");
 
     // The journal that has lost the run can only stop it, through the cluster.

@@ -166,13 +166,6 @@ fn a_pause_during_the_checks_before_a_hop_resumes_the_health_checks() {
     tell(setting, &events).assert_says("is completed");
 }
 
-/// The pause has to meet a step of a few milliseconds, so this story is a drawn one.
-#[test]
-fn a_hook_that_is_undone_as_a_pause_arrives_is_off_the_record() {
-    let telling = Telling::of(&Story::of(93_010_073));
-    assert!(telling.findings.is_empty(), "{:#?}", telling.script);
-}
-
 /// Catches: the outcome of the unpause is not checked under a pause, so the pool stays open.
 #[test]
 fn a_run_that_was_killed_in_the_unpause_of_a_pool_comes_to_rest() {

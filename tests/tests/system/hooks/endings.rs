@@ -1,8 +1,11 @@
 //! Each kind of hook through crashes, cancellations and failures.
 
+use std::time::Duration;
+
 use tempfile::TempDir;
 use windlass_engine::control::Action;
 use windlass_sim::Scenario;
+use windlass_sim::faults::{ApiFault, FaultEffect, FaultScript, FaultTrigger, Match};
 use windlass_sim::store::resources::{CONFIGMAPS, JOBS, MACHINECONFIGPOOLS};
 
 use super::*;
@@ -194,6 +197,41 @@ async fn a_cancellation_undoes_exactly_the_hooks_that_ran() {
         trial.resume(None).await;
         trial.assert_each_ran_once(&format!("a cancellation at append {append} of the ending"));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hook_that_is_undone_as_a_pause_arrives_is_off_the_record() {
+    let file = "hooks:\n\
+        - {name: quiet, before: run, patch: {api_version: v1, resource: configmaps, \
+           namespace: default, name: shop, set: {data: {mode: quiet}}}}\n\
+        - {name: stop, before: run, command: {program: 'false'}}";
+    let trial = HookTrial::new(file);
+    let cluster = &trial.cluster;
+    trial.start(None).await;
+    trial.reject(STOP);
+    let slow = ApiFault {
+        on: Match {
+            verbs: vec![windlass_sim::api::Verb::Patch],
+            name: Some("shop".to_owned()),
+            ..Match::default()
+        },
+        when: FaultTrigger::default(),
+        effect: FaultEffect::Delay { seconds: 20.0 },
+    };
+    cluster.sim.faults().add(FaultScript { api: vec![slow] });
+    tokio::join!(trial.resume(None), async {
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        let sent = cluster.send_with_reason(Action::Pause, "INC-1").await;
+        sent.expect("it is recorded").expect("it is accepted");
+        assert_eq!(
+            trial.shop(),
+            json!({"mode": "quiet"}),
+            "the undo is under way"
+        );
+        assert_eq!(held(cluster).len(), 1);
+    });
+    assert_eq!(trial.shop(), json!({"mode": "busy"}));
+    assert_eq!(held(cluster), [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]

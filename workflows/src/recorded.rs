@@ -101,13 +101,9 @@ pub(crate) fn how_to_continue(command: &str) -> String {
     format!("{TO_CONTINUE} with the pools that are still paused: {command}")
 }
 
-/// The command in such a line.
-pub fn command_to_continue(line: &str) -> Option<&str> {
-    let (_, command) = line
-        .strip_prefix(TO_CONTINUE)?
-        .strip_prefix(' ')?
-        .split_once(": ")?;
-    Some(command)
+/// Whether this is such a line.
+pub fn says_how_to_continue(line: &str) -> bool {
+    line.starts_with(&how_to_continue(""))
 }
 
 /// Between a person and a gate, as in the engine's error. The person's reason follows.
@@ -164,7 +160,7 @@ mod tests {
             how_to_continue("a").as_str(),
             "To continue with the pools that are still paused: a",
         ] {
-            assert_eq!(command_to_continue(line), Some("a"));
+            assert!(says_how_to_continue(line));
         }
         assert_eq!(crate::WINDOW_CLOSE, "the window to close");
         assert_eq!(crate::NEWS, "An approval in advance does not cover this.");

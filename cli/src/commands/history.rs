@@ -1,6 +1,6 @@
 //! `windlass history`
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::Path;
 use std::time::Duration;
 
@@ -15,11 +15,12 @@ use windlass_runner::report::cluster_history::ClusterHistory;
 use windlass_runner::report::compare::Comparison;
 use windlass_runner::report::hints::Hints;
 use windlass_runner::report::history::Flattener;
-use windlass_runner::report::logbook::{LogEntry, LogFilter, Logbook};
+use windlass_runner::report::logbook::{LogEntry, LogFilter, Logbook, Tone};
 use windlass_runner::report::redact::RunRedactor;
 use windlass_runner::report::requests::{self, RecordedRequest, requests_in};
+use windlass_runner::report::setbacks::Setback;
 use windlass_runner::report::short_history::shorten;
-use windlass_runner::report::step::StepDetail;
+use windlass_runner::report::step::{StepDetail, traced_history};
 use windlass_runner::report::step_lines::step_lines;
 use windlass_runner::{Delivery, Failure, LATEST, labels, no_such_run};
 
@@ -56,7 +57,7 @@ pub(crate) struct Args {
     /// Show a line per event, also for deadline checks, with digests and developer notes
     #[arg(long, short)]
     all: bool,
-    /// Only what went wrong, with every failed attempt
+    /// Only what went wrong: failed attempts, hold-ups, lost windows and late reboots
     #[arg(long)]
     failures: bool,
     /// Only what people did: starts, approvals, stops, takeovers, overrides and notes
@@ -65,7 +66,7 @@ pub(crate) struct Args {
     /// Open the step with this number: its attempts, approval, requests, input and result
     #[arg(long, group = "view", value_name = "N", value_parser = step_number)]
     step: Option<CommandId>,
-    /// Show when each node drained, rebooted and came back, and what held it up
+    /// Show when each node drained and rebooted, who approved that, and what held it up
     #[arg(long, group = "view")]
     nodes: bool,
     /// Show when each operator started and ended, in each hop
@@ -188,7 +189,7 @@ async fn print_view(app: &App, args: &Args) -> Outcome {
         }
         return Ok(Exit::Done);
     }
-    let history = ClusterHistory::of(&records);
+    let history = traced_history(&records);
     let (what, objects, table) = if args.nodes {
         (
             "update of a node",
@@ -346,8 +347,20 @@ struct Printer {
     since: Option<Timestamp>,
     /// The records so far, if they are shown step by step.
     by_step: Option<Vec<Record>>,
+    failures: Option<FailureSearch>,
+    /// Whether a filter has let no line pass, and the reader does not know that yet.
+    is_blank: bool,
     /// Buffers the last N records until the end is known.
     kept: Option<(usize, VecDeque<RenderedRecord>)>,
+}
+
+/// Setbacks show only in a whole history, so `--failures` keeps it.
+#[derive(Default)]
+struct FailureSearch {
+    records: Vec<Record>,
+    /// How many of them have been printed.
+    done: usize,
+    shown: BTreeSet<(Timestamp, String)>,
 }
 
 /// A record rendered in the requested format.
@@ -372,6 +385,8 @@ impl Printer {
         let is_by_step = is_text && !args.all && !args.follow && filters.is_empty();
         Self {
             by_step: is_by_step.then(Vec::new),
+            failures: (is_text && args.failures).then(FailureSearch::default),
+            is_blank: is_text && !filters.is_empty(),
             logbook: logbook.with_hints(hints).on_cluster(cluster.clone()),
             flattener: (!is_text).then(|| Flattener::on_cluster(cluster)),
             filters,
@@ -381,17 +396,46 @@ impl Printer {
     }
 
     fn print(&mut self, ui: &Ui, record: Record) -> Result<(), Failure> {
-        if let Some(records) = &mut self.by_step {
+        let searched = self.failures.as_mut().map(|it| &mut it.records);
+        if let Some(records) = self.by_step.as_mut().or(searched) {
             records.push(record);
             return Ok(());
         }
+        self.print_event(ui, &record)
+    }
+
+    /// Prints the new records, and the new setbacks between them.
+    fn print_failures(&mut self, ui: &Ui, search: &mut FailureSearch) -> Result<(), Failure> {
+        let records = &search.records;
+        let mut setbacks = Setback::all(records, &ClusterHistory::of(records));
+        let key = |it: &Setback| (it.at, it.name.clone());
+        setbacks.retain(|it| !search.shown.contains(&key(it)));
+        search.shown.extend(setbacks.iter().map(key));
+        let mut unread = records[search.done..].iter().peekable();
+        search.done = records.len();
+        for setback in setbacks {
+            while let Some(record) = unread.next_if(|it| it.at <= setback.at) {
+                self.print_event(ui, record)?;
+            }
+            let entry = self
+                .logbook
+                .lay_out(setback.at, Tone::Bad, &setback.to_string());
+            self.offer(ui, RenderedRecord::LogEntry(entry), setback.until)?;
+        }
+        unread.try_for_each(|record| self.print_event(ui, record))
+    }
+
+    fn print_event(&mut self, ui: &Ui, record: &Record) -> Result<(), Failure> {
         // Skipped records are still needed to label later ones.
-        let object = self.flattener.as_mut().map(|it| it.object(&record));
+        let object = self.flattener.as_mut().map(|it| it.object(record));
         let needs_line = object.is_none() || !self.filters.is_empty();
-        let line = needs_line.then(|| self.logbook.advise(&record)).flatten();
+        let line = needs_line.then(|| self.logbook.advise(record)).flatten();
         let passes = |filter: &LogFilter| {
             line.as_ref()
                 .is_some_and(|(tone, _)| filter.keeps(&record.event, *tone))
+                || *filter == LogFilter::Failures
+                    && object.is_some()
+                    && Setback::is_in(&record.event)
         };
         if !self.filters.is_empty() && !self.filters.iter().any(passes) {
             return Ok(());
@@ -416,6 +460,7 @@ impl Printer {
         if until.is_some_and(|until| Some(until) < self.since) {
             return Ok(());
         }
+        self.is_blank = false;
         let Some((lines, kept)) = &mut self.kept else {
             return self.write(ui, rendered);
         };
@@ -453,6 +498,19 @@ impl Printer {
             if let Some(folded) = folded {
                 ui.data(&format!("{folded}\n"))?;
             }
+        }
+        if let Some(mut search) = self.failures.take_if(|it| it.done < it.records.len()) {
+            self.print_failures(ui, &mut search)?;
+            self.failures = Some(search);
+        }
+        if std::mem::take(&mut self.is_blank) {
+            let what = if self.failures.is_some() {
+                "no failure, hold-up or lost window"
+            } else {
+                "nothing that people did"
+            };
+            let when = self.since.map_or("", |_| " since then");
+            ui.info(&format!("this run has recorded {what}{when}"));
         }
         let kept = self.kept.take().map(|(_, kept)| kept).unwrap_or_default();
         kept.into_iter()

@@ -15,7 +15,9 @@ use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::report::{change, logbook};
 use windlass_runner::run::kind::RunKind;
 use windlass_runner::run::model::RunModel;
-use windlass_runner::run::recorded::{START_HOLD, split_next_command, starts_held};
+use windlass_runner::run::recorded::{
+    START_HOLD, after_cancelled, split_continuation, starts_held,
+};
 use windlass_runner::run::unfinished::Unfinished;
 use windlass_runner::{
     ActiveWorker, DrivenRun, Failure, FailureClass, GatePolicy, Session, Started, labels,
@@ -463,12 +465,14 @@ fn conclusion(app: &App, run: &OpenRun, ending: WatchEnd) -> (String, Vec<String
                 Some(RunEnd::Failed(error) | RunEnd::Cancelled(error)) => error.clone(),
                 Some(RunEnd::Completed(_)) | None => String::new(),
             };
-            let (error, again) = split_next_command(&error);
-            let again = again.map(|command| format!("{command}    # finishes the paused pools"));
-            let error = if error == status.as_str() {
-                String::new()
+            let (error, again) = split_continuation(&error);
+            let again =
+                again.map(|_| suggest(Suggestion::StartRest) + "    # finishes the paused pools");
+            let error = local_time::local_times(&error);
+            let error = if matches!(status, RunStatus::Cancelled) {
+                after_cancelled(&error)
             } else {
-                format!(": {}", local_time::local_times(&error))
+                format!(": {error}")
             };
             let next = std::iter::once(suggest(Suggestion::History))
                 .chain(again)

@@ -45,12 +45,14 @@ fn commands_carry_the_journal_and_the_context_of_their_run() {
     let reject = suggested(&show("explain"), "reject").replace('…', "oc get nodes shows trouble");
     let rejected = both.paste(&reject);
     let ended = both.paste(&suggested(&rejected, "resume"));
-    for output in [&ended, &show("status"), &show("explain"), &show("history")] {
+    for (output, what) in [
+        (&ended, "--rest-of"),
+        (&show("status"), "cluster-update"),
+        (&show("explain"), "--rest-of"),
+        (&show("history"), "cluster-update"),
+    ] {
         let text = output.transcript();
-        assert!(
-            text.contains(&format!("{options}start cluster-update")),
-            "{text}"
-        );
+        assert!(text.contains(&format!("{options}start {what}")), "{text}");
         assert!(text.contains(": oc get nodes shows trouble"), "{text}");
         assert!(!text.contains("oc patch"), "{text}");
     }

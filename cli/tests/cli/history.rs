@@ -39,8 +39,9 @@ fn an_update_over_several_nights_answers_each_question() {
         let time = |name: &str| &node[name].as_str().expect("it is known")[11..19];
         let name = format!("  {} ", node["node"].as_str().unwrap());
         let row = table.lines().find(|line| line.starts_with(&name)).unwrap();
-        let [started, drained] = ["started_at", "drained_at"].map(time);
-        assert!(row.contains(&format!("{started}  ~{drained}")), "{row}");
+        assert!(row.contains(time("started_at")), "{row}");
+        assert!(row.contains(&format!(" #{} ", node["step"])), "{row}");
+        assert!(row.ends_with(" rehearsal"), "{row}");
         assert!(row.contains(time("down_at")) && row.contains(time("back_at")));
         assert_eq!(node["seen"], json!(["drained_at", "uncordoned_at"]));
     }
@@ -168,6 +169,10 @@ fn failures_and_people_have_filters_and_a_step_hides_its_secrets() {
     assert_eq!(events("--failures"), json!([3]));
     assert_eq!(events("--people"), json!([1, 4, 5]));
     assert_eq!(events("--failures --people -n 3"), json!([3, 4, 5]));
+    let none = cli
+        .windlass(&["history", "--failures", "--since", "1m"])
+        .transcript();
+    assert!(none.contains("has recorded no failure"), "{none}");
     let failures = succeed(&cli, "history --failures");
     assert!(failures.contains("#0 log in") && failures.lines().count() == 2);
     let page = html(&cli);

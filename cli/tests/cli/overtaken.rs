@@ -31,7 +31,7 @@ fn an_overtaken_run_that_has_ended_does_not_advise_its_old_release() {
             reason: None,
         };
         let end = Event::RunCancelled {
-            error: format!("cancelled\nTo continue now: windlass {command}"),
+            error: format!("To continue with the pools that are still paused: windlass {command}"),
         };
         let paused_pool = Event::ChangeHeld {
             command: CommandId(0),
@@ -48,7 +48,8 @@ fn an_overtaken_run_that_has_ended_does_not_advise_its_old_release() {
         append(&mut journal, id(1), 1, (0..).zip(events).collect());
         Box::new(journal).close().unwrap();
         let said = cli.windlass(&["explain", "latest"]).transcript();
-        assert_eq!(said.contains(command), is_advised, "{said}");
+        assert_eq!(said.contains("start --rest-of"), is_advised, "{said}");
+        assert!(!said.contains(command), "{said}");
     }
 }
 

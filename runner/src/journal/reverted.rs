@@ -13,7 +13,7 @@ use crate::documents::Document;
 use crate::failure::Failure;
 use crate::run::change::ChangeId;
 use crate::run::model::RunModel;
-use crate::run::recorded::{PLAIN_CANCEL, split_next_command};
+use crate::run::recorded::{PLAIN_CANCEL, split_continuation};
 use crate::run::unfinished::OUTAGE;
 
 const REVERTED: Document<RevertedChanges> =
@@ -73,7 +73,7 @@ pub fn retain_leftovers(run: &mut OpenRun, is_left: impl Fn(&str) -> bool) {
     if run.held.keys().all(|key| paused_pool(key).is_none())
         && let Some(RunEnd::Failed(error) | RunEnd::Cancelled(error)) = &mut run.ended
     {
-        *error = split_next_command(error).0;
+        *error = split_continuation(error).0;
         // Only a cancellation has no cause of its own.
         if error.is_empty() {
             error.push_str(PLAIN_CANCEL);

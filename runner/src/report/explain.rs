@@ -22,7 +22,8 @@ use crate::report::wrap::wrap;
 use crate::report::{change, gate_facts, options, overtaken, parked, recheck};
 use crate::run::frozen::frozen_until;
 use crate::run::recorded::{
-    ObstacleKind, PauseCause, is_plain_cancel, rejection_ends_run, split_advice, split_next_command,
+    ObstacleKind, PauseCause, after_cancelled, fleet_of, rejection_ends_run, split_advice,
+    split_continuation,
 };
 use crate::run::state::RunState;
 use crate::run::unfinished::Unfinished;
@@ -509,24 +510,33 @@ fn ended(details: &RunDetails<'_>) -> Reasons {
         .map(local_time::moment)
         .unwrap_or_default();
     let (error, again) = match end {
-        Some(RunEnd::Failed(error) | RunEnd::Cancelled(error)) => split_next_command(error),
+        Some(RunEnd::Failed(error) | RunEnd::Cancelled(error)) => split_continuation(error),
         Some(RunEnd::Completed(_)) | None => (String::new(), None),
     };
     let error = details.run.hints.complete(&error);
+    let mut evidence = Vec::new();
     let headline = match end {
         Some(RunEnd::Completed(_)) | None => format!("Completed at {at}."),
         Some(RunEnd::Failed(_)) => format!("Failed at {at}: {error}"),
-        Some(RunEnd::Cancelled(_)) if is_plain_cancel(&error) => format!("Cancelled at {at}."),
-        Some(RunEnd::Cancelled(_)) => format!("Cancelled at {at}: {error}"),
+        Some(RunEnd::Cancelled(_)) => {
+            let more = after_cancelled(&error);
+            let (cause, notes) = more.split_once('\n').unwrap_or((&more, ""));
+            evidence.extend(notes.lines().map(str::to_owned));
+            format!("Cancelled at {at}{cause}.")
+        }
     };
-    let evidence = change::left_by(details.run);
+    evidence.extend(change::left_by(details.run));
     let adviser = details.adviser();
-    let again = again
-        .filter(|_| !details.run.has_outdated_advice())
-        .and_then(|command| {
-            let effect = "continues with the pools that are still paused";
-            adviser.option(Suggestion::FollowUp(command), effect)
-        });
+    let is_current =
+        !details.run.has_outdated_advice() && details.run.viewpoint.later_run.is_none();
+    let recorded = again.filter(|_| is_current);
+    let effect = "continues with the pools that are still paused";
+    let again = adviser
+        .option(Suggestion::StartRest, effect)
+        .filter(|_| recorded.is_some() && fleet_of(&details.run.view.by).is_none());
+    if again.is_none() {
+        evidence.extend(recorded.map(|line| details.run.hints.complete(line)));
+    }
     let has_leftovers = crate::has_leftovers(&details.run.view.state);
     let later = details.run.viewpoint.later_run.filter(|_| has_leftovers);
     let later = later.and_then(|run| {

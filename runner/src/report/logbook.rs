@@ -37,7 +37,7 @@ use crate::local_time;
 use crate::report::backups::BackupKind;
 use crate::report::change;
 use crate::run::recheck::RecheckLog;
-use crate::run::recorded::is_plain_cancel;
+use crate::run::recorded::after_cancelled;
 
 use crate::report::cause::was_not_started;
 use crate::report::cluster_history::finished_unseen;
@@ -330,10 +330,9 @@ impl Logbook {
                 format!("completed{}", because(result(output).as_ref())),
             ),
             Event::RunFailed { error } => (Tone::Bad, format!("failed: {error}")),
-            Event::RunCancelled { error } if is_plain_cancel(error) => {
-                (Tone::Bad, "cancelled".to_owned())
+            Event::RunCancelled { error } => {
+                (Tone::Bad, format!("cancelled{}", after_cancelled(error)))
             }
-            Event::RunCancelled { error } => (Tone::Bad, format!("cancelled: {error}")),
             Event::ActivityScheduled {
                 command,
                 activity,

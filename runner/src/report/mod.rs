@@ -44,6 +44,7 @@ pub mod run_option;
 #[cfg(test)]
 pub(crate) mod scene;
 pub mod schedule;
+pub mod setbacks;
 pub mod short_history;
 mod stall;
 pub mod status;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use windlass_activities::update::waiting_change::WaitingChange;
 use windlass_engine::view::RunView;
 use windlass_engine::{CommandId, Event, Record, Timestamp};
 
@@ -45,7 +46,7 @@ pub fn step_lines<'a>(logbook: &mut Logbook, records: &'a [Record]) -> Vec<StepL
             until: Some(record.at),
             waited,
             tone,
-            text: with_wait(&record.event, text, waited),
+            text: with_wait(&record.event, text, waited) + &changed_configs(&record.event),
         };
         if let Some(step) = started_step(&record.event) {
             starts.insert(step, line.record.seq);
@@ -91,6 +92,17 @@ fn with_wait(event: &Event, text: String, waited: Option<Duration>) -> String {
         }
         _ => text,
     }
+}
+
+/// A further line for the step that reads a pool's change of configuration.
+fn changed_configs(event: &Event) -> String {
+    if let Event::ActivityCompleted { output, .. } = event
+        && let Ok(WaitingChange { sources, .. }) = output.to()
+        && !sources.is_empty()
+    {
+        return format!("\nchanged MachineConfigs: {}", sources.join(", "));
+    }
+    String::new()
 }
 
 fn describe(rounds: &Rounds) -> String {

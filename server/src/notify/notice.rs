@@ -11,8 +11,7 @@ use windlass_runner::report::suggestion::Suggestion;
 use windlass_runner::report::unfinished::Alarm;
 use windlass_runner::report::{format, gate_facts, logbook, result};
 use windlass_runner::run::model::RunModel;
-use windlass_runner::run::recorded::is_journal_line;
-use windlass_runner::run::recorded::{PauseCause, START_HOLD};
+use windlass_runner::run::recorded::{PauseCause, START_HOLD, after_cancelled, is_journal_line};
 use windlass_runner::run::state::RunState;
 use windlass_runner::{labels, local_time};
 
@@ -375,7 +374,11 @@ fn ended(watched: &RunModel) -> Option<Need> {
             [] => (String::new(), String::new()),
             lines => (format!("; {}", lines.join("; ")), explain_command(state)),
         },
-        RunEnd::Failed(error) | RunEnd::Cancelled(error) => (
+        RunEnd::Cancelled(error) => (
+            after_cancelled(error).replacen('\n', ".\n", 1),
+            Adviser::of(watched).next(Suggestion::History),
+        ),
+        RunEnd::Failed(error) => (
             format!(": {error}"),
             Adviser::of(watched).next(Suggestion::History),
         ),

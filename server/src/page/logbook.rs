@@ -5,8 +5,10 @@ use windlass_engine::Effect::Observe;
 use windlass_engine::{CommandId, Event, Record};
 use windlass_runner::Failure;
 use windlass_runner::labels;
+use windlass_runner::report::cluster_history::ClusterHistory;
 use windlass_runner::report::format;
 use windlass_runner::report::logbook::{LogFilter, Logbook, Tone, step_of};
+use windlass_runner::report::setbacks::Setback;
 use windlass_runner::report::step::StepDetail;
 use windlass_runner::report::step_lines::{StepLine, step_lines};
 
@@ -109,6 +111,17 @@ fn matching<'a>(
     let kind = widgets::choice(query, "kind", &KINDS)?;
     let words = query.get("q").map(str::to_lowercase);
     let mut lines = describe(records);
+    if kind == Some("problems") {
+        for setback in Setback::all(records, &ClusterHistory::of(records)) {
+            let next = records.iter().find(|it| it.at >= setback.at);
+            lines.extend(next.or(records.last()).map(|record| LogbookLine {
+                record,
+                tone: Tone::Bad,
+                text: setback.to_string(),
+            }));
+        }
+        lines.sort_by_key(|line| line.record.seq);
+    }
     lines.retain(|line| {
         let has_words = |words: &String| {
             let text = text::shown(&line.text).to_lowercase();

@@ -1,6 +1,7 @@
 //! What `--to current` adds to a run without hops. It rolls the changes that wait in paused pools.
 //! No pool is unpaused before the last one is done, so a later change reaches no node unasked.
 
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use windlass_activities::openshift::pool::{FindPools, PoolState};
@@ -42,6 +43,8 @@ struct Endings {
     held: Vec<PoolName>,
     /// The waves and their sources. Nodes return only to a pool that is open.
     reopened: Vec<PoolName>,
+    /// The MachineConfigs that the gates have named.
+    sources: BTreeSet<String>,
 }
 
 /// What a pool's gate says of the change.
@@ -188,6 +191,7 @@ impl Changes {
             target: target.clone(),
         };
         let found = run.step(find).or_ask(format!("rollout-{pool}")).await?;
+        self.endings().sources.extend(found.sources.clone());
         // Only a dry run has no target.
         let is_dry_run = target.as_str().is_empty();
         let change = planned.filter(|_| is_dry_run).unwrap_or(&found);
@@ -211,10 +215,16 @@ impl Changes {
     /// The result of a run that has rolled these pools: its summary, and what is left to know.
     pub(super) fn report(&self, pools: &[PoolName]) -> (String, Option<String>) {
         let names: Vec<&str> = pools.iter().map(PoolName::as_str).collect();
+        let sources = Vec::from_iter(self.endings().sources.clone());
+        let of = match sources.as_slice() {
+            [] => String::new(),
+            [one] => format!(" of MachineConfig {one}"),
+            several => format!(" of MachineConfigs {}", several.join(", ")),
+        };
         let summary = match names.as_slice() {
             [] => "no change was waiting".to_owned(),
-            [one] => format!("pool {one} has its change"),
-            several => format!("pools {} have their changes", several.join(", ")),
+            [one] => format!("pool {one} has its change{of}"),
+            several => format!("pools {} have their changes{of}", several.join(", ")),
         };
         let next = if self.keeps_paused {
             "The pools stay paused, and get no change until you roll it: windlass start \

@@ -209,8 +209,11 @@ pub fn namespaces_left<'a>(node: &NodeName, pods: &'a [Pod]) -> Vec<&'a str> {
 fn unmigrated(subject: String, pod: &Pod) -> Option<(String, Reason)> {
     let machine = machine_of(pod).filter(|_| pod.runs())?;
     let namespace = pod.namespace_name();
-    let what = Symptom::NoDrain.because(format!("VM {namespace}/{machine} has not migrated"));
-    let reason = Reason::waiting(subject, what)
+    let cause = format!(
+        "VM {namespace}/{machine} has not migrated (pod {})",
+        pod.name()
+    );
+    let reason = Reason::waiting(subject, Symptom::NoDrain.because(cause))
         .look(state_command(Some(BudgetOperator::KubeVirt), namespace))
         .remedy(BudgetOperator::KubeVirt.advice());
     Some((full_name(pod), reason))
@@ -435,7 +438,10 @@ mod tests {
         let found = look(&pods, &[], 10);
         assert_eq!(found.blockers, ["shop/launcher"]);
         let reason = &found.reasons[0];
-        assert_eq!(reason.what, "does not drain: VM shop/vm-0 has not migrated");
+        assert_eq!(
+            reason.what,
+            "does not drain: VM shop/vm-0 has not migrated (pod launcher)"
+        );
         assert_eq!(
             reason.look.as_deref(),
             Some("oc -n shop get vmim,pods -o wide")

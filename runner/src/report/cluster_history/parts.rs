@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use windlass_activities::update::watch::WatchLog;
-use windlass_engine::Timestamp;
+use windlass_engine::{CommandId, Timestamp};
 
 /// What the cluster did during a run, each list in the order of time.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -63,6 +63,9 @@ pub struct NodeUpdate {
     pub is_done: bool,
     /// Whether it has a new boot ID.
     pub has_rebooted: bool,
+    /// The step that began it. Only `traced_history` sets this and the approvers.
+    pub step: Option<CommandId>,
+    pub approved_by: Vec<String>,
     /// What delayed it.
     pub holds: Vec<String>,
 }

@@ -72,6 +72,8 @@ impl ClusterHistory {
                 "reboot_seconds": seconds(update.reboot()),
                 "seconds": seconds(update.took()),
                 "held_by": update.holds,
+                "step": update.step,
+                "approved_by": update.approved_by,
                 "pool_completed_at": pool.and_then(|pool| pool.completed_at).map(format::rfc3339),
             });
             let times = [
@@ -163,8 +165,14 @@ fn span(from: Timestamp, until: Option<Timestamp>) -> String {
 }
 
 fn node_table(nodes: &[&NodeUpdate]) -> String {
+    let has_steps = nodes.iter().any(|it| it.step.is_some());
+    let [step, by] = if has_steps {
+        ["STEP", "APPROVER"]
+    } else {
+        [""; 2]
+    };
     let header = [
-        "NODE", "DAY", "CORDONED", "DRAINED", "DOWN", "BACK", "DRAIN", "REBOOT", "TOTAL",
+        "NODE", "DAY", "CORDONED", "DOWN", "BACK", "DRAIN", "REBOOT", "TOTAL", step, by,
     ];
     let row = |update: &NodeUpdate| {
         let first = update.moments().next().map(|first| first.at);
@@ -178,12 +186,13 @@ fn node_table(nodes: &[&NodeUpdate]) -> String {
             update.node.clone(),
             local_time::day(first),
             clock(update.started, first),
-            clock(update.drained, first),
             clock(update.down, first),
             clock(update.back, first),
             length(update.drain()),
             length(update.reboot()),
             total,
+            update.step.map(|it| it.to_string()).unwrap_or_default(),
+            update.approved_by.join(", "),
         ]
     };
     let rows = nodes.iter().map(|update| (row(update), &update.holds[..]));

@@ -119,6 +119,19 @@ pub(super) fn approvals_of(records: &[Record], start: usize) -> Vec<StepApproval
     all
 }
 
+/// Who approved that step's gate, or the plan if it has none.
+pub(super) fn approvers_of(records: &[Record], start: usize) -> Vec<String> {
+    let mut all = approvals_of(records, start);
+    let has_gate = all.iter().any(|it| it.relation == Relation::Gate);
+    let wanted = if has_gate {
+        Relation::Gate
+    } else {
+        Relation::Plan
+    };
+    all.retain(|it| it.relation == wanted);
+    all.into_iter().map(|it| it.decision.by).collect()
+}
+
 /// The decision on the gate that `records[opened]` opens, after the approvals that a policy asked
 /// for before it. Empty if there is none.
 fn answers(records: &[Record], opened: usize, relation: Relation) -> Vec<StepApproval> {

@@ -1,6 +1,7 @@
 //! One step of a history, with all that was recorded about it.
 
 mod approvals;
+mod reboots;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -16,6 +17,7 @@ use crate::report::history::Flattener;
 use crate::report::logbook::step_of;
 use crate::report::requests::{RecordedRequest, requests_in};
 
+pub use reboots::traced_history;
 pub use text::StepRow;
 
 pub struct StepDetail<'a> {
@@ -30,6 +32,8 @@ pub struct StepDetail<'a> {
     records: Vec<&'a Record>,
     requests: Vec<RecordedRequest>,
     approvals: Vec<StepApproval>,
+    /// Those whose drain or reboot it began.
+    nodes: Vec<String>,
 }
 
 impl<'a> StepDetail<'a> {
@@ -62,6 +66,8 @@ impl<'a> StepDetail<'a> {
         };
         let mut requests = requests_in(records);
         requests.retain(|request| request.step == Some(command));
+        let mut nodes = traced_history(records).nodes;
+        nodes.retain(|it| it.step == Some(command));
         Some(Self {
             step,
             site,
@@ -70,6 +76,7 @@ impl<'a> StepDetail<'a> {
             records: records.iter().filter(|record| is_own(record)).collect(),
             requests,
             approvals: approvals_of(records, start),
+            nodes: nodes.into_iter().map(|it| it.node).collect(),
         })
     }
 

@@ -73,6 +73,7 @@ impl StepDetail<'_> {
         let source = format!("{} in build {}", self.site, self.build);
         let question = self.question.map(str::to_owned);
         let requests = self.requests.iter().flat_map(|one| self.request(one));
+        let nodes = (!self.nodes.is_empty()).then(|| self.nodes.join(", "));
         let mut rows = vec![
             prose("state", vec![state]),
             prose("started", vec![local_time::moment(step.started_at)]),
@@ -80,6 +81,7 @@ impl StepDetail<'_> {
             prose("activity", Vec::from_iter(activity)),
             prose("source", vec![source]),
             prose("question", Vec::from_iter(question)),
+            prose("nodes", Vec::from_iter(nodes)),
             prose("gate", approvals(Relation::Gate)),
             prose("last gate", approvals(Relation::LastGate)),
             prose("plan", approvals(Relation::Plan)),

@@ -4,8 +4,21 @@
 use windlass_engine::journal::JournalId;
 use windlass_engine::{Event, OpenRun, Record, RunEnd};
 
+use super::error::PLAIN_CANCEL;
+
 const MOVED: &str = "moved to journal ";
 const ABANDONED: &str = "abandoned by ";
+
+/// What follows the word "cancelled". A workflow's notes are not the cause, so they go below it.
+pub fn after_cancelled(error: &str) -> String {
+    if error.is_empty() || error == PLAIN_CANCEL {
+        String::new()
+    } else if error.starts_with(MOVED) || error.starts_with(ABANDONED) {
+        format!(": {error}")
+    } else {
+        format!("\n{error}")
+    }
+}
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum EndCause {
@@ -106,6 +119,13 @@ fn journal_in(error: &str) -> Option<JournalId> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn notes_do_not_read_as_the_cause_of_a_cancel() {
+        assert_eq!(after_cancelled("cancelled"), "");
+        assert_eq!(after_cancelled("Alerts: new"), "\nAlerts: new");
+        assert_eq!(after_cancelled("abandoned by ana"), ": abandoned by ana");
+    }
 
     #[test]
     fn imposed_ends_are_read_as_released() {

@@ -1,8 +1,7 @@
 //! Errors that arrive as text: those of runs, activities, replicas and the cluster, and obstacles.
 
 use windlass_cluster::replica::PERMISSION_MISSING;
-use windlass_cluster::shell::quote;
-use windlass_workflows::recorded::command_to_continue;
+use windlass_workflows::recorded::says_how_to_continue;
 
 const BEFORE_ADVICE: &str = "; ";
 
@@ -28,41 +27,11 @@ pub(crate) fn is_permission_missing(error: &str) -> bool {
 /// The error of a cancelled run that has nothing to add.
 pub(crate) const PLAIN_CANCEL: &str = "cancelled";
 
-pub(crate) fn is_plain_cancel(error: &str) -> bool {
-    error == PLAIN_CANCEL
-}
-
-/// Splits a run's error from the follow-up command, which workflows put on its own line.
-pub fn split_next_command(error: &str) -> (String, Option<&str>) {
-    // The error may quote the cluster, so only suggest a command that shows a plan and prompts.
-    let known = [
-        "--to",
-        "--to-image",
-        "--graph",
-        "--registry-auth",
-        "--registry-ca",
-    ];
-    let is_target =
-        |pair: &[&str]| matches!(pair, [option, it] if known.contains(option) && quote(it) == *it);
-    let is_start = |command: &&str| match &command.split(' ').collect::<Vec<_>>()[..] {
-        [
-            "windlass",
-            "start",
-            "eus-update" | "cluster-update",
-            rest @ ..,
-        ] => !rest.is_empty() && rest.chunks(2).all(is_target),
-        _ => false,
-    };
-    let mut lines: Vec<&str> = error.lines().collect();
-    let found = lines.iter().enumerate().rev().find_map(|(place, line)| {
-        command_to_continue(line)
-            .filter(is_start)
-            .map(|command| (place, command))
-    });
-    if let Some((place, _)) = found {
-        lines.remove(place);
-    }
-    (lines.join("\n"), found.map(|(_, command)| command))
+/// Splits a run's error from the line that says how to continue with its paused pools.
+pub fn split_continuation(error: &str) -> (String, Option<&str>) {
+    let (mut advice, rest): (Vec<&str>, Vec<&str>) =
+        error.lines().partition(|line| says_how_to_continue(line));
+    (rest.join("\n"), advice.pop())
 }
 
 #[cfg(test)]
@@ -70,24 +39,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn follow_up_command_is_split_from_the_error() {
-        assert_eq!(
-            split_next_command("degraded\nTo continue now: windlass start eus-update --to $(id)").1,
-            None
-        );
-        let error = "ana rejected gate go\nTo continue with the pools that are still paused: \
-             windlass start eus-update --to 4.18";
-        assert_eq!(
-            split_next_command(error),
-            (
-                "ana rejected gate go".to_owned(),
-                Some("windlass start eus-update --to 4.18")
-            )
-        );
-        assert_eq!(
-            split_next_command("the graph moved"),
-            ("the graph moved".to_owned(), None)
-        );
+    fn the_way_to_continue_is_split_from_the_error_whatever_its_options() {
+        let line = "To continue with the pools that are still paused: windlass start eus-update \
+             --to 4.18 --via 4.17.11";
+        let error = format!("no\n{line}");
+        assert_eq!(split_continuation(&error), ("no".to_owned(), Some(line)));
+        assert_eq!(split_continuation("no"), ("no".to_owned(), None));
     }
 
     #[test]
@@ -98,7 +55,6 @@ mod tests {
         assert!(is_permission_missing(
             "permission missing: list secrets; ask for it"
         ));
-        assert!(is_plain_cancel("cancelled"));
         assert!(!is_permission_missing("it does not answer"));
     }
 }

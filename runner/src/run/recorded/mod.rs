@@ -21,14 +21,13 @@ pub(crate) use author::{
 };
 pub use decision::rejection_ends_run;
 pub(crate) use decision::{Decision, DecisionKind, Origin, obeying, persons_reason};
+pub use end::after_cancelled;
 pub use end::{EndCause, is_imposed_end};
 pub(crate) use end::{
     abandoned_error, abandoned_event, ended_elsewhere_event, moved_event, moved_to, outcome_there,
 };
-pub use error::split_next_command;
-pub(crate) use error::{
-    PLAIN_CANCEL, before_all_advice, is_permission_missing, is_plain_cancel, split_advice,
-};
+pub use error::split_continuation;
+pub(crate) use error::{PLAIN_CANCEL, before_all_advice, is_permission_missing, split_advice};
 pub(crate) use findings::{
     alert_name, is_about_whole_hop, is_critical_alert, leaves_member_short, resolved_alerts,
     restore_lines, says_pool_by_pool,

@@ -55,7 +55,7 @@ pub(crate) fn adds_time(calendar: &Calendar, other: Option<&Calendar>, now: Time
 /// Where the changes of a run's calendar stand.
 pub(crate) struct CalendarStanding {
     /// The newest that needed no approval, or has it.
-    accepted: Option<Calendar>,
+    pub(crate) accepted: Option<Calendar>,
     /// The last change and its gate, if it adds time and lacks approval.
     pub(super) awaited: Option<(Calendar, String)>,
 }

@@ -5,6 +5,7 @@ use windlass_engine::view::RunView;
 use windlass_engine::{Record, Timestamp};
 use windlass_runner::report::cluster_history::ClusterHistory;
 use windlass_runner::report::schedule::RunSchedule;
+use windlass_runner::report::setbacks::Setback;
 
 use super::header;
 use super::sections::Sections;
@@ -20,6 +21,7 @@ pub(in crate::page) fn report(
     let schedule = RunSchedule::of(view);
     let sections = Sections {
         history: &history,
+        setbacks: &Setback::all(records, &history),
         calendar: schedule.calendar().filter(|one| !one.has_only_blackouts()),
         now: view.ended_at.unwrap_or(now),
     };
@@ -28,6 +30,6 @@ pub(in crate::page) fn report(
         (header::clusters(view, records))
         (header::decisions(records))
         (watch::report(&history.watch))
-        @if !history.is_empty() { (sections.draw()) }
+        @if history.is_empty() { (sections.holds()) } @else { (sections.draw()) }
     }
 }

@@ -11,6 +11,7 @@ use windlass_runner::report::cluster_history::{
     ClusterHistory, Hop, Moment, NodeUpdate, OperatorUpdate, PoolUpdate,
 };
 use windlass_runner::report::format;
+use windlass_runner::report::setbacks::Setback;
 
 use super::chart::{Chart, ChartRow, SHORTEST_DAY};
 use crate::page::scale::{TimeSpan, length, merged};
@@ -35,6 +36,7 @@ const STAGES: [(&str, &str); 4] = [
 
 pub(super) struct Sections<'a> {
     pub(super) history: &'a ClusterHistory,
+    pub(super) setbacks: &'a [Setback],
     pub(super) calendar: Option<&'a Calendar>,
     /// Where the bars of unfinished work end.
     pub(super) now: Timestamp,
@@ -274,25 +276,17 @@ impl Sections<'_> {
         }
     }
 
-    fn holds(&self) -> Markup {
-        let operators = self.history.hops.iter().flat_map(|hop| &hop.operators);
-        let operators = operators.map(|one| ("operator", &one.operator, one.took(), &one.holds));
-        let nodes = self.history.nodes.iter();
-        let nodes = nodes.map(|one| ("node", &one.node, one.took(), &one.holds));
-        let held = operators
-            .chain(nodes)
-            .filter(|(.., holds)| !holds.is_empty());
-        let held: Vec<_> = held.take(MOST_ROWS).collect();
+    pub(super) fn holds(&self) -> Markup {
         html! {
-            @if !held.is_empty() {
+            @if !self.setbacks.is_empty() {
                 section {
                     h2 { "What held it up" }
                     dl.card.facts.holds {
-                        @for (kind, name, length, holds) in held {
-                            dt { (took(length)) }
+                        @for one in self.setbacks.iter().take(MOST_ROWS) {
+                            dt { (took(one.took)) }
                             dd {
-                                (kind) " " b { (text::shown(name)) }
-                                " " (text::shown(&holds.join("\n")))
+                                (one.kind) " " b { (text::shown(&one.name)) }
+                                " " (text::shown(&one.what))
                             }
                         }
                     }

@@ -216,8 +216,7 @@ fn nodes_of_another_custom_pool_and_taken_names_are_refused() {
     assert_eq!(
         outcome(&snapshot, "canary=worker-1").unwrap_err(),
         "pool workerpool-canary exists already; give wave canary another name, or delete the pool \
-         once it has no nodes; \
-         wave canary: node worker-1 is in pool workerpool-canary already"
+         once it has no nodes; wave canary: node worker-1 is in pool workerpool-canary already"
     );
     assert_eq!(
         shown(&outcome(&snapshot, "first=60%").unwrap()),

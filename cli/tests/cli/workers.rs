@@ -110,7 +110,7 @@ fn assert_advises_resuming(command: &str, output: &CommandOutput, id: &str) {
         output.err
     );
     assert!(
-        !output.transcript().contains("unpause them"),
+        output.transcript().contains("the run keeps it paused"),
         "{command} must not undo what the run did: {}",
         output.transcript()
     );

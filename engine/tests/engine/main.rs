@@ -12,6 +12,7 @@ mod archive;
 mod check;
 mod commits;
 mod expiry;
+mod generator;
 mod group;
 mod hibernation;
 mod journal_suite;

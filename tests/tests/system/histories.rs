@@ -7,7 +7,7 @@ use serde_json::json;
 use windlass_activities::windows::{FindWindow, MissedWindow, Placement};
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::journal::{JournalReader, verify};
-use windlass_engine::{Effect, Event, Json, Record, Registry, replay};
+use windlass_engine::{Effect, Event, Json, OpenCommand, Record, Registry, replay};
 
 fn corpus() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("histories");
@@ -76,8 +76,20 @@ async fn every_recorded_history_replays() {
                 .records_of(head.run)
                 .map(|record| record.expect("it decodes"))
                 .collect();
-            let step =
+            let mut step =
                 replay(history, &registry).unwrap_or_else(|mismatch| panic!("{name}: {mismatch}"));
+            if dir.ends_with("cluster-update-r1-0.5-stale-yes-half-way") {
+                // The gate that the stale yes has passed is still shown, and is closed next.
+                let asked = std::mem::take(&mut step.asked);
+                let [
+                    Event::PatchMarked { .. },
+                    Event::CommandCancelled { target, .. },
+                ] = &asked[..]
+                else {
+                    panic!("{name}: {asked:?}");
+                };
+                assert!(matches!(step.state.open[target], OpenCommand::Gate { .. }));
+            }
             assert!(
                 step.asked.is_empty(),
                 "{name}: the code asks for more than is on record: {:?}",

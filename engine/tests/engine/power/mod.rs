@@ -7,6 +7,6 @@ mod faults;
 mod file;
 mod harness;
 mod pruning;
-mod seeds;
+pub(crate) mod seeds;
 mod upkeep;
 mod working;

@@ -1,7 +1,7 @@
 //! Replay: results, mismatch messages and determinism.
 
+mod earlier_builds;
 mod leads;
 mod live;
 mod mismatches;
-mod property;
 mod support;

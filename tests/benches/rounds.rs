@@ -11,7 +11,7 @@ use chrono::{DateTime, TimeDelta, Timelike as _, Utc};
 use serde_json::{Value, json};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::Preconditions;
-use windlass_sim::store::resources::{MACHINECONFIGPOOLS, NODES, PDBS, PODS};
+use windlass_sim::store::resources::{MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NODES, PDBS, PODS};
 use windlass_sim::{ClusterShape, Rng, Scenario, Sim};
 use windlass_tests::migration::{patch_by_hand, pause_by_hand};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
@@ -155,6 +155,19 @@ impl Case {
 
     async fn unpaused(&self, seed: u64) -> Result<Observed> {
         let (cluster, held) = self.cluster(seed).await?;
+        // As in the vendor's procedure. A health check would replace the slow nodes.
+        let store = cluster.sim.store();
+        for check in store.list(&MACHINEHEALTHCHECKS) {
+            let [namespace, name] = ["namespace", "name"].map(|it| check["metadata"][it].as_str());
+            store.modify(
+                &MACHINEHEALTHCHECKS,
+                namespace,
+                name.unwrap_or_default(),
+                |it| {
+                    it["metadata"]["annotations"]["cluster.x-k8s.io/paused"] = json!("");
+                },
+            )?;
+        }
         pause_by_hand(&cluster, "worker", false).await;
         self.observe(&cluster.sim, &held).await
     }

@@ -131,8 +131,7 @@ impl WorldState {
         rng: &mut Rng,
     ) -> Option<DateTime<Utc>> {
         let timing = &self.shape.timing;
-        let sigma = if timing.uneven_workers { 0.0 } else { SIGMA };
-        let usual = minutes(rng.lognormal(timing.reboot_minutes, sigma));
+        let usual = minutes(rng.lognormal(timing.reboot_minutes, SIGMA));
         match self.faults.reboot(node, now) {
             ScriptedReboot::AsUsual => Some(now + usual),
             ScriptedReboot::BackAt(at) => Some(at),

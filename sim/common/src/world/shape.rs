@@ -211,10 +211,6 @@ pub struct Timing {
     pub write_minutes: f64,
     /// Kubelet downtime during a reboot.
     pub reboot_minutes: f64,
-    /// Each worker's update takes its own time between 8 and 12 minutes, and one in ten takes 20
-    /// more. The time depends only on the seed and the node's name.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub uneven_workers: bool,
     /// The chance that pools are `RenderDegraded` for some seconds in an update.
     pub render_degraded: f64,
 }
@@ -229,7 +225,6 @@ impl Default for Timing {
             heavy_tail: 0.0,
             write_minutes: 2.5,
             reboot_minutes: 4.0,
-            uneven_workers: false,
             render_degraded: 0.5,
         }
     }

@@ -177,35 +177,3 @@ async fn open_if(sim: &Sim, target: &Value) -> StatusCode {
     let reply = sim.service().handle(request.unwrap()).await;
     reply.unwrap().status()
 }
-
-#[tokio::test(start_paused = true)]
-async fn uneven_workers_take_the_same_time_in_every_rollout() {
-    let mut shape = shape(40, 5);
-    shape.timing.uneven_workers = true;
-    let sim = at_rest(shape).await;
-    pause(&sim, "worker", false).await;
-    until(&sim, 600, "the first", |sim| rolled_out(sim, "worker")).await;
-    retarget(&sim).await;
-    until(&sim, 600, "the second", |sim| rolled_out(sim, "worker")).await;
-    let disruptions = sim.disruptions();
-    let reboots = sim.reboots();
-    let mut slow = 0;
-    for node in chosen(&sim) {
-        let back = reboots.iter().filter(|reboot| reboot.node == node);
-        let times = back.map(|reboot| {
-            let mut all = disruptions.iter();
-            let last = all.rfind(|one| one.node == node && one.at < reboot.at);
-            (reboot.at - last.unwrap().chosen.unwrap()).num_seconds()
-        });
-        let times: Vec<i64> = times.collect();
-        assert!(
-            times.len() == 2 && (times[0] - times[1]).abs() <= 1,
-            "{node}: {times:?}"
-        );
-        // A node is done about a minute after its kubelet is back.
-        let minutes = (times[0] + 52) / 60;
-        assert!(matches!(minutes, 8..12 | 28..32), "{node}: {minutes} min");
-        slow += usize::from(minutes > 12);
-    }
-    assert!((1..=8).contains(&slow), "{slow} slow nodes");
-}

@@ -23,8 +23,6 @@ use super::image;
 const RETRY_SECONDS: u64 = 60;
 /// The spread of image write times.
 const SIGMA: f64 = 0.3;
-/// The mean time from the return of the kubelet to the uncordon.
-const MINUTES_AFTER_BOOT: f64 = 0.85;
 
 /// A node that is being updated.
 pub(super) struct NodeUpdate {
@@ -224,7 +222,7 @@ impl NodeUpdate {
             // There is nowhere for the pods of a single node to go.
             ConfigChange::Reboot if cx.shared.shape.control_plane == 1 => {
                 set(cx, node, &[("state", "Working"), ("reason", "")]);
-                self.write(cx, node, rng);
+                self.write(cx, rng);
             }
             ConfigChange::Reboot => self.request_drain(cx, node, rng),
         }
@@ -245,18 +243,12 @@ impl NodeUpdate {
         self.phase = NodeUpdatePhase::Asked(cx.in_seconds(rng.range(1..4)));
     }
 
-    fn write(&mut self, cx: &ReconcileContext<'_>, node: &str, rng: &mut Rng) {
+    fn write(&mut self, cx: &ReconcileContext<'_>, rng: &mut Rng) {
         if self.only_reloads {
             self.phase = NodeUpdatePhase::Settling(cx.in_seconds(rng.range(1..4)));
             return;
         }
-        let shape = &cx.shared.shape;
-        let until = if shape.timing.uneven_workers && !cx.informer.masters.contains(node) {
-            let after = shape.timing.reboot_minutes + MINUTES_AFTER_BOOT;
-            self.chosen + minutes(uneven_minutes(shape.seed, node) - after)
-        } else {
-            cx.now + minutes(rng.lognormal(shape.timing.write_minutes, SIGMA))
-        };
+        let until = cx.now + minutes(rng.lognormal(cx.shared.shape.timing.write_minutes, SIGMA));
         self.phase = NodeUpdatePhase::Writing(until);
     }
 
@@ -282,7 +274,7 @@ impl NodeUpdate {
                     ("reason", ""),
                 ],
             );
-            self.write(cx, node, rng);
+            self.write(cx, rng);
             return;
         }
         if drain.is_overdue(cx.now) {
@@ -295,13 +287,6 @@ impl NodeUpdate {
         }
         self.phase = NodeUpdatePhase::Draining(drain);
     }
-}
-
-/// A worker's time from its choice to its uncordon, where speeds are uneven.
-fn uneven_minutes(seed: u64, node: &str) -> f64 {
-    let mut rng = Rng::new(seed).fork("pace").fork(node);
-    let slower = if rng.chance(0.1) { 20.0 } else { 0.0 };
-    8.0 + 4.0 * rng.uniform() + slower
 }
 
 fn set(cx: &ReconcileContext<'_>, node: &str, annotations: &[(&str, &str)]) {

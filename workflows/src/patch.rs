@@ -245,6 +245,8 @@ patches! {
         WavesHaveBaselines = "waves-have-baselines",
         /// Once a migration's wait for one pool is cancelled, it begins none for another.
         CancelReachesEveryPool = "cancel-reaches-every-pool",
+        /// Under the admission policy, a round opens when a tenth of the slots is free.
+        RoundsRefillEarly = "rounds-refill-early",
     }
 }
 

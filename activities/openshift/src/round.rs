@@ -12,9 +12,9 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use windlass_common::check::AcceptedFindings;
-use windlass_common::condition::health::{HealthFinding, NextStep, findings};
+use windlass_common::condition::health::{HealthFinding, NextStep, findings, misses_a_node};
 use windlass_common::condition::recorded::SubjectKind;
-use windlass_common::condition::{Reason, Round, Verdict, moves};
+use windlass_common::condition::{DrainHold, Reason, Refill, Round, Verdict, moves, not_ready};
 use windlass_common::rbac::{LIST_OS_CONFIGS, PATCH_POOL, Permission, READ_POOL, WAIT};
 use windlass_common::text::requests::patch_line;
 use windlass_common::wait::{STALL, WaitOptions, blocked_now, drain_moves, wait_despite};
@@ -465,12 +465,18 @@ pub struct AwaitRound {
     pub stall_seconds: Option<u64>,
     #[serde(default, skip_serializing_if = "AcceptedFindings::is_empty")]
     pub accepted: AcceptedFindings,
+    /// Whether the run has the [guard], and so may open the pool more often.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_guarded: bool,
 }
+
+/// The drains that stood still when they were last inspected.
+type HeldDrains = BTreeMap<NodeName, DrainHold>;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RoundGoal {
-    /// Half the slots are free and the cluster is healthy, or there is nothing to open for.
+    /// Enough slots are free and the cluster is healthy, or there is nothing to open for.
     Room,
     /// Every node is back.
     Rest,
@@ -514,7 +520,7 @@ impl ClusterActivity for AwaitRound {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolProgress, ActivityError> {
-        let mut blocked = Vec::new();
+        let mut blocked = HeldDrains::new();
         loop {
             let seen = self.follow(&cx, &blocked).await?;
             let opens_next = self.goal == RoundGoal::Room
@@ -532,7 +538,7 @@ impl ClusterActivity for AwaitRound {
             }
             let draining = cx.world().snapshots().borrow().draining_since.clone();
             blocked = blocked_now(cx.world(), &draining, cx.now()).await?;
-            if blocked.is_empty() {
+            if self.may_open_beside(&cx, &mut blocked) {
                 let is_held = !judge_storage(cx.world()).await?.is_met();
                 return Ok(PoolProgress { is_held, ..seen });
             }
@@ -545,11 +551,37 @@ impl AwaitRound {
         self.until.is_some_and(|until| cx.now() >= until)
     }
 
-    /// The pool has no room until the `blocked` drains have ended, or move again.
+    fn refill(&self, snapshot: &Snapshot) -> Refill {
+        Refill::at(snapshot.now, self.until, self.is_guarded)
+    }
+
+    /// Adds the drains that are old for no known reason, and judges them all.
+    fn may_open_beside(&self, cx: &ActivityContext<Cluster>, blocked: &mut HeldDrains) -> bool {
+        let mut snapshot = cx.world().snapshots().borrow().clone();
+        snapshot.now = cx.world().time();
+        let Some(round) = round_of(&snapshot, &self.seen.pool) else {
+            return false;
+        };
+        let old = round.blocked_drains();
+        for node in old.iter().filter_map(|it| it.concern.drained()) {
+            blocked.entry(node.clone()).or_insert(DrainHold::Lasting);
+        }
+        self.tolerates(&round, &snapshot, blocked)
+    }
+
+    /// A drain counts until it has ended, or moves again.
+    fn tolerates(&self, round: &Round<'_>, snapshot: &Snapshot, blocked: &HeldDrains) -> bool {
+        let standing = blocked.iter().filter(|(node, _)| {
+            snapshot.draining_since.contains_key(node.as_str()) && !drain_moves(node, snapshot.now)
+        });
+        let holds: Vec<DrainHold> = standing.map(|(_, hold)| *hold).collect();
+        round.tolerates(&holds, self.refill(snapshot))
+    }
+
     async fn follow(
         &self,
         cx: &ActivityContext<Cluster>,
-        blocked: &[NodeName],
+        blocked: &HeldDrains,
     ) -> Result<PoolProgress, ActivityError> {
         // The watch of nodes may be behind that of pools, and must not hide a late choice.
         let mut chosen: Vec<Node> = Vec::new();
@@ -602,7 +634,7 @@ impl AwaitRound {
         Ok(seen)
     }
 
-    /// What stands against the next round, apart from the nodes of the last ones.
+    /// What stands against the next round, apart from the nodes of the last ones and their echoes.
     fn troubles(&self, round: &Round<'_>, snapshot: &Snapshot) -> Vec<Reason> {
         let next = NextStep::Pool {
             pool: self.seen.pool.clone(),
@@ -612,7 +644,14 @@ impl AwaitRound {
             let node = SubjectKind::Node.name_in(&reason.subject);
             node.is_some_and(|name| round.is_under_way(name))
         };
+        let expects_echoes = self.refill(snapshot) != Refill::Closing
+            && round.under_way.iter().any(|it| not_ready(it).is_some());
+        let is_echo = |it: &HealthFinding| {
+            let operator = SubjectKind::Operator.name_in(&it.key.object);
+            it.may_echo_dead_node() && operator.is_some_and(|name| misses_a_node(snapshot, name))
+        };
         let found = findings(snapshot, &[], &next, &self.accepted).into_iter();
+        let found = found.filter(|it| !(expects_echoes && is_echo(it)));
         let reasons = found.filter_map(HealthFinding::objection);
         reasons.filter(|reason| !is_own(reason)).collect()
     }
@@ -621,11 +660,8 @@ impl AwaitRound {
         &self,
         round: &Round<'_>,
         snapshot: &Snapshot,
-        blocked: &[NodeName],
+        blocked: &HeldDrains,
     ) -> Vec<Reason> {
-        let stands_still = |node: &NodeName| {
-            snapshot.draining_since.contains_key(node.as_str()) && !drain_moves(node, snapshot.now)
-        };
         let pool = round.pool;
         let target = &pool.spec.configuration.name;
         let mut troubles = Vec::new();
@@ -637,11 +673,9 @@ impl AwaitRound {
         let is_met = match self.goal {
             RoundGoal::Room if round.waiting == 0 || target != self.seen.target.as_str() => true,
             RoundGoal::Room if rolls_by_hand(pool) => false,
-            RoundGoal::Room if round.has_room() && !blocked.iter().any(stands_still) => {
+            RoundGoal::Room if round.has_room(self.refill(snapshot)) => {
                 troubles = self.troubles(round, snapshot);
-                let old = round.blocked_drains();
-                let mut old = old.iter().filter_map(|it| it.concern.drained());
-                troubles.is_empty() && !old.any(stands_still)
+                troubles.is_empty() && self.tolerates(round, snapshot, blocked)
             }
             RoundGoal::Room => false,
             RoundGoal::Rest if round.waiting == 0 => round.is_done(),
@@ -655,5 +689,51 @@ impl AwaitRound {
             troubles.extend(round.progress());
         }
         troubles
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_cluster::testing::fixtures::{at, healthy, node, operator};
+    use windlass_cluster::views::Status;
+
+    use super::*;
+
+    /// Catches: one reboot of over ten minutes degrades an operator, and so stops all rounds.
+    #[test]
+    fn the_echo_of_its_own_slow_node_holds_a_round_only_near_the_close() {
+        const DAEMON: &str = "MachineConfigDaemonFailed";
+        for (cause, ready, minutes_left, holds) in [
+            (DAEMON, Status::Unknown, 90, false),
+            (DAEMON, Status::Unknown, 30, true),
+            (DAEMON, Status::True, 90, true),
+            ("RenderConfigFailed", Status::Unknown, 90, true),
+        ] {
+            let mut snapshot = healthy();
+            operator(&mut snapshot, "machine-config", |it| {
+                it.status.conditions[2].status = Status::True;
+                it.status.conditions[2].reason = cause.to_owned();
+            });
+            node(&mut snapshot, "worker-0", |it| {
+                it.status.conditions[0].status = ready;
+                let key = "machineconfiguration.openshift.io/state".to_owned();
+                let notes = it.metadata.annotations.get_or_insert_default();
+                notes.insert(key, "Working".to_owned());
+            });
+            let wait = AwaitRound {
+                seen: PoolProgress::unseen(&PoolName::new("worker")),
+                goal: RoundGoal::Room,
+                until: Some(at(minutes_left)),
+                stall_seconds: None,
+                accepted: AcceptedFindings::new(),
+                is_guarded: true,
+            };
+            let round = round_of(&snapshot, &wait.seen.pool).unwrap();
+            let found = wait.troubles(&round, &snapshot);
+            let is_named = found
+                .iter()
+                .any(|it| it.subject == "operator machine-config");
+            assert_eq!(is_named, holds, "{cause} {minutes_left}: {found:?}");
+        }
     }
 }

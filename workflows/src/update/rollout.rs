@@ -261,6 +261,7 @@ impl Rollout<'_> {
             until: None,
             stall_seconds: self.workers.playbooks.stall_seconds(),
             accepted: run.accepted_findings(),
+            is_guarded: false,
         };
         let rest = run.step(rest).or_ask(gate).into_future();
         self.unblocking(Some(&chosen), rest).await?;

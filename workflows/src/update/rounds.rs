@@ -14,6 +14,7 @@ use windlass_engine::{ActivityError, Either, Timestamp, WorkflowError, WorkflowR
 use super::enforce_pause::{allow_unpause, refuse_unpause};
 use super::pool_approval::Rollout;
 use super::pool_size::size_refusal;
+use crate::patch::Patch;
 use crate::run::{Basis, Run};
 use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
 use crate::steps::pools::{is_guarded, keep_paused, pool_key};
@@ -239,6 +240,9 @@ impl Rounds<'_> {
             until,
             stall_seconds: workers.playbooks.stall_seconds(),
             accepted: self.run.accepted_findings(),
+            is_guarded: goal == RoundGoal::Room
+                && is_guarded(self.run)
+                && self.run.patched_onward(Patch::RoundsRefillEarly),
         };
         let gate = format!("rollout-{}", wait.seen.pool);
         loop {

@@ -60,6 +60,8 @@ pub struct Evictions {
     pub held: Option<BlockedEvictions>,
     /// The pods that block the drain, as `namespace/name`, in the order of the reasons.
     pub blockers: Vec<String>,
+    /// Whether one of them stays until someone acts.
+    pub is_lasting: bool,
     /// Until when the drain's age is no sign of trouble: pods leave, or all use their grace period.
     pub moves_until: Option<Timestamp>,
     /// When a terminating pod, or one that its operator should move, would count as stuck.
@@ -189,6 +191,7 @@ pub fn evictions(
         reasons,
         held,
         blockers,
+        is_lasting,
         moves_until: stopping_until.max(stalls_at),
         look_again_at,
     }

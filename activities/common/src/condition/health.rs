@@ -149,6 +149,19 @@ pub fn findings(
     found
 }
 
+/// Whether this operator is degraded only because it has waited ten minutes for a pod on every node.
+/// upstream: daemon-needs-every-node
+/// upstream: network-needs-every-node
+pub fn misses_a_node(snapshot: &Snapshot, operator: &str) -> bool {
+    let found = snapshot.operators.get(operator);
+    let degraded = found.and_then(|it| it.holds("Degraded"));
+    degraded.is_some_and(|it| match (operator, it.reason.as_str()) {
+        ("machine-config", "MachineConfigDaemonFailed") => true,
+        ("network", "RolloutHung") => !it.message.contains("CrashLoopBackOff"),
+        _ => false,
+    })
+}
+
 /// The key under which a worker that is down is accepted.
 pub fn dead_node_key(node: &str) -> FindingKey {
     FindingKey::new("nodes", SubjectKind::Node.named(node), NOT_READY)

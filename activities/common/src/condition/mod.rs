@@ -35,6 +35,6 @@ pub use pools::{pool_rolled_out, pool_troubles, rolled_out_config};
 pub use report::{
     Finding, NodePhase, NodeRollout, PoolRollout, READING, Severity, WaitReport, rollouts,
 };
-pub use rounds::{Round, moves};
+pub use rounds::{DrainHold, Refill, Round, moves};
 pub use updates::{CHANNEL_CHANGED, offers_minor, updates_retrieved};
 pub use verdict::{Concern, Reason, Verdict, summarize_reasons};

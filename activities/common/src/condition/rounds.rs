@@ -1,16 +1,54 @@
 //! A pool that rests paused and rolls round by round. Its `Updating` condition is false throughout,
 //! so only the nodes tell.
 
+use std::time::Duration;
+
 use windlass_cluster::Snapshot;
 use windlass_cluster::shell::quote;
 use windlass_cluster::views::{
     Condition, Conditions as _, MachineConfigPool, Node, Status, View as _,
 };
+use windlass_engine::Timestamp;
 
 use super::health::is_new;
 use super::nodes::{configuring, held_by_cordon, is_scaled_down, not_ready, subject};
 use super::pools::{rolled_out_config, unfinished, waiting_for_their_turn};
 use super::{Concern, Reason, drains_blocked};
+
+/// A slow node that begins this long before a window's last round may outlast the window.
+const CLOSING: Duration = Duration::from_secs(60 * 60);
+
+/// How readily a pool is opened beside the nodes under way.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Refill {
+    /// When a tenth of the slots is free.
+    Tenth,
+    /// When half are. Without the admission policy, a crash in any opening lets the whole pool roll.
+    Half,
+    /// The same, but not beside a held drain or a degraded operator.
+    Closing,
+}
+
+impl Refill {
+    pub fn at(now: Timestamp, latest_start: Option<Timestamp>, is_guarded: bool) -> Self {
+        if latest_start.is_some_and(|latest| now.plus(CLOSING) >= latest) {
+            Self::Closing
+        } else if is_guarded {
+            Self::Tenth
+        } else {
+            Self::Half
+        }
+    }
+}
+
+/// Why a drain stands still.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DrainHold {
+    /// A PDB that can yield by itself.
+    Passing,
+    /// Anything else.
+    Lasting,
+}
 
 /// A pool's nodes, by how far they are.
 pub struct Round<'a> {
@@ -55,12 +93,21 @@ impl<'a> Round<'a> {
         round
     }
 
-    /// Whether half the usable slots are free, or all that are still needed. Waiting for the slowest
-    /// node of each round would take up to twice as long.
-    pub fn has_room(&self) -> bool {
+    /// Whether enough of the usable slots are free, or all that are still needed.
+    pub fn has_room(&self, refill: Refill) -> bool {
         let slots = self.usable_slots();
         let free = slots.saturating_sub(self.under_way.len());
-        self.can_choose() && free >= slots.div_ceil(2).min(self.candidates())
+        let enough = slots.div_ceil(if refill == Refill::Tenth { 10 } else { 2 });
+        self.can_choose() && free >= enough.min(self.candidates())
+    }
+
+    /// Whether a round may open beside these drains. More nodes may queue up behind the same PDB,
+    /// and still be draining at the close.
+    pub fn tolerates(&self, holds: &[DrainHold], refill: Refill) -> bool {
+        holds.is_empty()
+            || refill != Refill::Closing
+                && !holds.contains(&DrainHold::Lasting)
+                && holds.len() * 2 < self.usable_slots()
     }
 
     /// Whether every node has the pool's target. The status follows the last one by some seconds.
@@ -156,7 +203,7 @@ impl<'a> Round<'a> {
             .collect()
     }
 
-    /// More nodes would queue up behind the same PDB, and still be draining at the close.
+    /// Its drains that are old enough to count as blocked.
     pub fn blocked_drains(&self) -> Vec<Reason> {
         let mut blocked = drains_blocked(self.snapshot);
         blocked.retain(|reason| {
@@ -191,4 +238,85 @@ fn unfitness(node: &Node) -> Option<&Condition> {
     unready
         .or_else(|| node.holds("DiskPressure"))
         .or_else(|| node.holds("NetworkUnavailable"))
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+    use windlass_cluster::testing::fixtures::{at, healthy};
+
+    use super::DrainHold::{Lasting, Passing};
+    use super::Refill::{Closing, Half, Tenth};
+    use super::*;
+
+    /// A pool of 500, with so many slots, nodes under way, nodes out of service and waiting nodes.
+    fn ask(counts: [usize; 4], question: impl Fn(&Round<'_>) -> bool) -> bool {
+        let [slots, under_way, out_of_service, waiting] = counts;
+        let snapshot = healthy();
+        let mut pool = snapshot.pools["worker"].as_ref().clone();
+        pool.spec.max_unavailable = Some(IntOrString::Int(slots.try_into().unwrap()));
+        let node = snapshot.nodes["worker-0"].as_ref();
+        question(&Round {
+            snapshot: &snapshot,
+            pool: &pool,
+            nodes: vec![node; 500],
+            under_way: vec![node; under_way],
+            out_of_service: vec![node; out_of_service],
+            waiting,
+        })
+    }
+
+    #[test]
+    fn only_the_policy_refills_early_and_not_near_the_close() {
+        for (latest_start, is_guarded, expect) in [
+            (None, true, Tenth),
+            (None, false, Half),
+            (Some(61), true, Tenth),
+            (Some(61), false, Half),
+            (Some(60), true, Closing),
+            (Some(60), false, Closing),
+        ] {
+            assert_eq!(Refill::at(at(0), latest_start.map(at), is_guarded), expect);
+        }
+    }
+
+    #[test]
+    fn a_round_needs_its_share_of_the_usable_slots() {
+        for (counts, refill, expect) in [
+            ([1, 1, 0, 99], Tenth, false),
+            ([3, 2, 0, 99], Tenth, true),
+            ([3, 2, 1, 99], Tenth, false),
+            ([3, 1, 1, 99], Tenth, true),
+            ([3, 0, 3, 99], Tenth, false),
+            ([50, 46, 0, 99], Tenth, false),
+            ([50, 45, 0, 99], Tenth, true),
+            ([50, 49, 0, 1], Tenth, true),
+            ([3, 2, 0, 99], Half, false),
+            ([3, 1, 0, 99], Half, true),
+            ([3, 2, 0, 99], Closing, false),
+            ([3, 1, 0, 99], Closing, true),
+        ] {
+            let has_room = ask(counts, |it| it.has_room(refill));
+            assert_eq!(has_room, expect, "{counts:?} {refill:?}");
+        }
+    }
+
+    #[test]
+    fn rounds_go_on_beside_passing_holds_until_half_the_slots_are_held() {
+        for (slots, out_of_service, holds, refill, expect) in [
+            (1, 0, vec![], Closing, true),
+            (2, 0, vec![Passing], Tenth, false),
+            (3, 0, vec![Passing], Tenth, true),
+            (3, 0, vec![Passing], Half, true),
+            (3, 1, vec![Passing], Tenth, false),
+            (12, 0, vec![Passing; 5], Tenth, true),
+            (12, 0, vec![Passing; 6], Tenth, false),
+            (12, 0, vec![Passing, Lasting], Tenth, false),
+            (12, 0, vec![Passing], Closing, false),
+        ] {
+            let counts = [slots, holds.len(), out_of_service, 99];
+            let goes_on = ask(counts, |it| it.tolerates(&holds, refill));
+            assert_eq!(goes_on, expect, "{counts:?} {holds:?} {refill:?}");
+        }
+    }
 }

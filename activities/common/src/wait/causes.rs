@@ -6,14 +6,15 @@ use windlass_cluster::Snapshot;
 use windlass_cluster::views::{Condition, Conditions as _, Node, View as _};
 use windlass_engine::Timestamp;
 
+use crate::condition::health::misses_a_node;
 use crate::condition::recorded::{SubjectKind, Symptom, UPDATE};
 use crate::condition::{Concern, Reason, Severity, moves, not_ready, pool_troubles};
 
 /// In a hop, pools are degraded for some seconds after their controller has restarted.
 const CONTROLLER_RESTART: Duration = Duration::from_secs(60);
 
-/// After a master's return, the next one starts, or both operators have noticed the end.
-const AFTER_A_MASTER: Duration = Duration::from_secs(10 * 60);
+/// After a node's return, the next one starts, or both operators have noticed the end.
+const AFTER_A_NODE: Duration = Duration::from_secs(10 * 60);
 
 /// How long the machine-config operator waits for a node's daemon.
 const DAEMON_TIMEOUT: Duration = Duration::from_secs(10 * 60);
@@ -33,8 +34,8 @@ pub(super) fn put_causes_first(reasons: &mut [Reason], snapshot: &Snapshot) {
             reason.concern = Concern::Waiting;
         }
         if reason.concern == Concern::Broken
-            && is_timeout_of_masters(reason, snapshot)
-            && masters_advance(snapshot)
+            && (is_timeout_of_masters(reason, snapshot) && masters_advance(snapshot)
+                || !is_hop && echoes_missing_node(reason, snapshot) && workers_advance(snapshot))
         {
             reason.concern = Concern::Slow;
         }
@@ -71,20 +72,36 @@ fn has_dead_worker(snapshot: &Snapshot) -> bool {
         .any(|since| snapshot.now.since(since) >= DAEMON_TIMEOUT)
 }
 
-/// Whether a master is under way, or has just come back. One that hangs has its own alarm.
+/// With full slots, some worker is always down, and operators may stay degraded for hours.
+fn echoes_missing_node(reason: &Reason, snapshot: &Snapshot) -> bool {
+    let operator = SubjectKind::Operator.name_in(&reason.subject);
+    Symptom::Degraded.is_in(&reason.what) && operator.is_some_and(|it| misses_a_node(snapshot, it))
+}
+
+/// Whether workers are updating, and no other node is down.
+fn workers_advance(snapshot: &Snapshot) -> bool {
+    let mut workers = snapshot.nodes.values().filter(|it| !it.is_control_plane());
+    workers.any(|it| is_active(it, snapshot.now))
+        && (snapshot.restless_nodes()).all(|it| moves(it) || not_ready(it).is_none())
+}
+
+/// Whether a node is under way, or has just come back. One that hangs has its own alarm.
+fn is_active(node: &Node, now: Timestamp) -> bool {
+    let back = node.holds("Ready").and_then(Condition::since);
+    moves(node) || back.is_some_and(|at| now.since(at) < AFTER_A_NODE)
+}
+
 fn masters_advance(snapshot: &Snapshot) -> bool {
-    let is_active = |node: &Node| {
-        let back = node.holds("Ready").and_then(Condition::since);
-        moves(node) || back.is_some_and(|at| snapshot.now.since(at) < AFTER_A_MASTER)
-    };
     snapshot
         .pools
         .values()
         .all(|pool| pool_troubles(pool).is_empty())
         && snapshot.required_pools().all(|pool| !pool.spec.paused)
-        && snapshot
-            .required_pools()
-            .any(|pool| snapshot.nodes_of(pool).any(is_active))
+        && snapshot.required_pools().any(|pool| {
+            snapshot
+                .nodes_of(pool)
+                .any(|it| is_active(it, snapshot.now))
+        })
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -141,7 +158,9 @@ fn node_of<'a>(reason: &Reason, snapshot: &'a Snapshot) -> Option<&'a Node> {
 #[cfg(test)]
 mod tests {
     use windlass_cluster::NodeName;
-    use windlass_cluster::testing::fixtures::{at, condition, healthy, node, operator, pool};
+    use windlass_cluster::testing::fixtures::{
+        at, by_name, condition, healthy, node, operator, pool,
+    };
     use windlass_cluster::views::Status;
 
     use super::*;
@@ -185,6 +204,42 @@ mod tests {
                 ("node worker-0", None),
             ]
         );
+    }
+
+    #[test]
+    fn an_operator_that_misses_a_rebooting_worker_is_only_slow() {
+        use Concern::{Broken, Slow};
+        const DAEMON: &str = "MachineConfigDaemonFailed";
+        for (name, cause, message, state, expect) in [
+            ("machine-config", DAEMON, "", "Working", Slow),
+            ("machine-config", DAEMON, "", "Done", Broken),
+            ("machine-config", "Other", "", "Working", Broken),
+            ("network", "RolloutHung", "last change", "Working", Slow),
+            (
+                "network",
+                "RolloutHung",
+                "CrashLoopBackOff",
+                "Working",
+                Broken,
+            ),
+        ] {
+            let mut snapshot = healthy();
+            let mut degraded = snapshot.operators["machine-config"].as_ref().clone();
+            degraded.metadata.name = Some(name.to_owned());
+            degraded.status.conditions[2] = condition("Degraded", Status::True, message);
+            degraded.status.conditions[2].reason = cause.to_owned();
+            snapshot.operators = by_name([degraded]);
+            node(&mut snapshot, "worker-0", |it| {
+                it.status.conditions[0].status = Status::Unknown;
+                let key = "machineconfiguration.openshift.io/state".to_owned();
+                let notes = it.metadata.annotations.get_or_insert_default();
+                notes.insert(key, state.to_owned());
+            });
+            let subject = SubjectKind::Operator.named(name);
+            let mut reasons = [Reason::waiting(subject, "is degraded").graded(Broken)];
+            put_causes_first(&mut reasons, &snapshot);
+            assert_eq!(reasons[0].concern, expect, "{cause} {message} {state}");
+        }
     }
 
     /// upstream: required-pools-time-out

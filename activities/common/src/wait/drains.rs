@@ -10,7 +10,7 @@ use windlass_engine::Timestamp;
 use super::motion::{drain_moves, inspect_drain};
 use crate::condition::recorded::SubjectKind;
 use crate::condition::{
-    BlockedEvictions, Concern, Evictions, Reason, held_together, namespaces_left,
+    BlockedEvictions, Concern, DrainHold, Evictions, Reason, held_together, namespaces_left,
 };
 use crate::drain::find_awaited;
 
@@ -195,17 +195,16 @@ pub async fn blocked_now(
     cluster: &Cluster,
     draining_since: &BTreeMap<String, Timestamp>,
     now: Timestamp,
-) -> Result<Vec<NodeName>, CallError> {
-    let mut blocked = Vec::new();
+) -> Result<BTreeMap<NodeName, DrainHold>, CallError> {
+    let mut blocked = BTreeMap::new();
     for (node, since) in draining_since {
         let node = NodeName::new(node);
         let (pods, budgets) = read(cluster, &node).await?;
-        let reasons = inspect_drain(&node, *since, &pods, &budgets, now).reasons;
-        if reasons
-            .iter()
-            .any(|it| matches!(it.concern, Concern::BlockedDrain(_)))
-        {
-            blocked.push(node);
+        let found = inspect_drain(&node, *since, &pods, &budgets, now);
+        if found.is_lasting {
+            blocked.insert(node, DrainHold::Lasting);
+        } else if !found.blockers.is_empty() {
+            blocked.insert(node, DrainHold::Passing);
         }
     }
     Ok(blocked)

@@ -69,6 +69,7 @@ impl RollingPool {
             until: None,
             stall_seconds: None,
             accepted: AcceptedFindings::new(),
+            is_guarded: false,
         };
         let summary = follow.released_summary();
         Some(Self {

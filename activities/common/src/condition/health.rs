@@ -150,8 +150,7 @@ pub fn findings(
 }
 
 /// Whether this operator is degraded only because it has waited ten minutes for a pod on every node.
-/// upstream: daemon-needs-every-node
-/// upstream: network-needs-every-node
+/// upstream: daemon-needs-every-node, network-needs-every-node
 pub fn misses_a_node(snapshot: &Snapshot, operator: &str) -> bool {
     let found = snapshot.operators.get(operator);
     let degraded = found.and_then(|it| it.holds("Degraded"));

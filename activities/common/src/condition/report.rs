@@ -2,9 +2,9 @@
 //! rolling out.
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::Snapshot;
 use windlass_cluster::shell::quote;
 use windlass_cluster::views::{MachineConfigPool, Node, View as _};
+use windlass_cluster::{Snapshot, membership};
 use windlass_engine::Timestamp;
 
 use super::nodes::not_ready;
@@ -199,12 +199,18 @@ fn usual_look(subject: &str) -> Option<String> {
 
 /// The pools that are rolling out, with `reasons` attached to their nodes.
 pub fn rollouts(snapshot: &Snapshot, reasons: &[Reason]) -> Vec<PoolRollout> {
+    let has_moving_node = |pool: &MachineConfigPool| {
+        let moving = snapshot.restless_nodes().filter(|node| moves(node));
+        let mut homes =
+            moving.filter_map(|node| membership(node, snapshot.pools.values().map(AsRef::as_ref)));
+        homes.any(|home| home.name() == pool.name())
+    };
     let pools = snapshot
         .pools
         .values()
         .filter(|pool| is_rolling(pool))
         // A pause does not stop the nodes that are chosen.
-        .filter(|pool| !pool.spec.paused || snapshot.nodes_of(pool).any(moves));
+        .filter(|pool| !pool.spec.paused || has_moving_node(pool));
     pools
         .map(|pool| rollout(snapshot, pool, reasons))
         .filter(|rollout| rollout.updated < rollout.total)

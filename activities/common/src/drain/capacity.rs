@@ -76,8 +76,9 @@ impl<'a> ClusterCapacity<'a> {
         pods: &[&'p Pod],
     ) -> Vec<(&'p Pod, SchedulingFailure)> {
         let is_left = |place: &&NodeCapacity| place.open && !gone.contains(place.node.name());
-        let left = self.nodes.iter().filter(is_left);
-        let mut left: Vec<(&Node, Amounts)> = left.map(|place| (place.node, place.free)).collect();
+        // This runs for every node, and most pods fit one of the first.
+        let mut untried = self.nodes.iter().filter(is_left);
+        let mut tried: Vec<(&Node, Amounts)> = Vec::new();
         let mut by_size: Vec<&Pod> = pods.to_vec();
         by_size.sort_by_cached_key(|pod| {
             (
@@ -90,16 +91,24 @@ impl<'a> ClusterCapacity<'a> {
         for pod in by_size {
             let tie = self.tie(pod);
             let needed = needs(pod);
-            let fit = left.iter_mut().find(|(node, free)| {
+            let fits = |(node, free): &(&Node, Amounts)| {
                 needed
                     .iter()
                     .zip(free.iter())
                     .all(|(need, free)| need <= free)
                     && may_run(pod, node)
                     && tie.is_none_or(|tie| tie.selects(node.name(), node.metadata.labels.as_ref()))
+            };
+            let fit = tried.iter().position(fits).or_else(|| {
+                untried.find_map(|place| {
+                    let index = tried.len();
+                    tried.push((place.node, place.free));
+                    fits(&tried[index]).then_some(index)
+                })
             });
             match fit {
-                Some((_, free)) => free
+                Some(index) => tried[index]
+                    .1
                     .iter_mut()
                     .zip(needed)
                     .for_each(|(free, need)| *free -= need),

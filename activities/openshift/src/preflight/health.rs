@@ -17,11 +17,17 @@ use super::{CheckFindings, Facts, Preflight};
 impl Facts {
     pub(super) fn snapshot(&self) -> Snapshot {
         Snapshot {
+            nodes: by_name(&self.nodes),
+            ..self.snapshot_without_nodes()
+        }
+    }
+
+    pub(super) fn snapshot_without_nodes(&self) -> Snapshot {
+        Snapshot {
             now: self.now,
             versions: by_name(std::slice::from_ref(&self.version)),
             operators: by_name(&self.operators),
             pools: by_name(&self.pools),
-            nodes: by_name(&self.nodes),
             ..Snapshot::default()
         }
     }

@@ -95,7 +95,7 @@ pub(super) fn add_skipped(
 fn add_unhealthy(found: &mut CheckFindings, facts: &Facts, plan: &Preflight) -> bool {
     let mut left = left_rhel_nodes(facts, plan);
     left.retain(|node| node.is_down);
-    let snapshot = facts.snapshot();
+    let snapshot = std::cell::LazyCell::new(|| facts.snapshot());
     let mut unhealthy = plan.health(facts, "nodes", &[]);
     // The check `cordons` names these.
     unhealthy.retain(|it| it.bearing != Bearing::Passes);

@@ -173,7 +173,7 @@ pub(super) fn operators(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         found.add_health(finding);
     }
     // No step waits for the operators of other products.
-    let snapshot = facts.snapshot();
+    let snapshot = facts.snapshot_without_nodes();
     for operator in &facts.operators {
         if snapshot
             .release_operators()

@@ -80,7 +80,7 @@ pub(super) fn vital_pools(facts: &Facts, plan: &Preflight) -> Vec<String> {
     let pools = facts.pools.iter().filter(|pool| {
         plan.window_seconds.is_some()
             && facts.members(pool).iter().any(|node| {
-                let mut labels = node.meta().labels.iter().flatten();
+                let mut labels = node.metadata.labels.iter().flatten();
                 hosts.contains(node.name()) || labels.any(|(key, _)| key.ends_with("storage"))
             })
     });

@@ -29,6 +29,7 @@ use windlass_runner::report::list::{Item, ListEntry};
 use windlass_runner::report::logbook::{Logbook, Tone};
 use windlass_runner::report::redact::RunRedactor;
 use windlass_runner::report::run_details::RunDetails;
+use windlass_runner::report::run_log::node_lines;
 use windlass_runner::run::change::ChangeId;
 use windlass_runner::run::model::RunModel;
 use windlass_runner::run::state::Need;
@@ -489,6 +490,14 @@ impl Tracker {
         let Some((mut followed, record)) = self.advance(runs.open.remove(&run), raw) else {
             return true;
         };
+        if runs.answered_at.is_some() {
+            for line in node_lines(&followed.tracked.watched) {
+                self.log(&format!(
+                    "{}: run {run:#}: {line}",
+                    followed.tracked.cluster
+                ));
+            }
+        }
         if let Some((tone, text)) = followed.logbook.describe(&record) {
             let cluster = followed.tracked.cluster.clone();
             if runs.answered_at.is_some() && is_notable(&record.event, tone) {

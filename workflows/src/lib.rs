@@ -47,7 +47,7 @@ pub use inheritance::{HostedRollout, InheritsFrom, RolloutTarget};
 pub use options::Options;
 pub use plan::{PlacedStep, Plan, PlannedStep};
 pub use run::hooks::{HOOK_SIGNAL, hook_and_stage, hook_of_run};
-pub use run::requests::{UNFINISHED, is_request};
+pub use run::requests::{UNFINISHED, UPDATE_REQUEST, is_request};
 pub use run::window::{Override, WINDOW_SIGNAL};
 pub use run::{DESPITE_GATE, next_recheck};
 pub use run::{Extras, NEWS, Run, WINDOW_CLOSE};

@@ -87,7 +87,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 
 async fn offer_to_continue(app: &App, runs: &[RunId]) -> Result<bool, Failure> {
     for run in runs {
-        status::print(app, *run).await?;
+        status::print_from(app, *run, None, true).await?;
     }
     Ok(app.ui.confirm("Continue on this machine? [y/N]").await)
 }

@@ -11,7 +11,7 @@ use crate::exit::{Exit, Outcome};
 use crate::located::{Located, Purpose};
 use crate::{steer, stop};
 
-/// Cancel a run: it stops waiting, reverts its temporary changes and ends.
+/// Cancel a run: it stops waiting, reverts what it safely can, and ends.
 ///
 /// It also works for a run of another machine, with only a login to its cluster. No timer starts
 /// that work again.

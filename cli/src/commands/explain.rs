@@ -31,9 +31,12 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         .filter(|_| app.ui.format == Format::Table);
     let details = found.details();
     let state = &details.run.view.state;
-    let answer = explain(&details, width);
+    let mut answer = explain(&details, width);
     match app.ui.format {
         Format::Table => {
+            if app.ui.verbose() {
+                answer.evidence.append(&mut answer.decisions);
+            }
             let title = labels::title(state).map(|title| format!("{title}, run {run:#}\n"));
             let page = title.unwrap_or_default() + &answer.text(width);
             app.ui.data(&page)?;

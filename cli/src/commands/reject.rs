@@ -13,7 +13,7 @@ use crate::commands::approve::{confirms, only_gate, print_gate};
 use crate::exit::{Exit, Outcome};
 use crate::steer;
 
-/// Reject an open gate. The run reverts its temporary changes and ends.
+/// Reject an open gate. At most gates, the run then reverts what it safely can, and ends.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The run: its id, a part of it, or its cluster's or fleet's name [default: the only open run]

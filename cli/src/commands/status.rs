@@ -16,8 +16,9 @@ use crate::live::drive;
 use crate::located::{Located, Purpose};
 use crate::output::ui::Format;
 
-/// Show where a run stands: what it is doing, what holds it up, its gates and its temporary
-/// changes.
+/// Show where a run stands: what it is doing, what holds it up, and when it needs you.
+///
+/// With -v, it also lists all gates, windows, backups and temporary changes.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The run: its id, a part of it, its cluster's or fleet's name, or `latest`
@@ -41,7 +42,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
                 "leave out --watch and -o runbook, or use them there",
             ));
         }
-        let exit = print_from(found.app(), run, Some(other)).await;
+        let exit = print_from(found.app(), run, Some(other), false).await;
         found.print_origin();
         return exit;
     }
@@ -68,15 +69,23 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 
 /// Prints a run's status.
 pub(crate) async fn print(app: &App, run: RunId) -> Outcome {
-    print_from(app, run, None).await
+    print_from(app, run, None, false).await
 }
 
-pub(super) async fn print_from(app: &App, run: RunId, elsewhere: Option<&RunElsewhere>) -> Outcome {
+/// A person who takes a run over sees it `in_full`, with the approvals that come with it.
+pub(super) async fn print_from(
+    app: &App,
+    run: RunId,
+    elsewhere: Option<&RunElsewhere>,
+    in_full: bool,
+) -> Outcome {
     let found = StatusSources::load(app, run, elsewhere).await?;
     let details = found.details();
     match app.ui.format {
         Format::Table => {
-            let page = details.text(app.ui.text_style());
+            let mut style = app.ui.text_style();
+            style.verbose |= in_full;
+            let page = details.text(style);
             app.ui.styled(&page)?;
             app.ui
                 .repeat_headline(&page.to_string(), &explain(&details, None).headline)?;

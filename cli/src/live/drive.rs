@@ -363,7 +363,7 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
                 app.ui.notice(&hints.complete(&line));
             }
         }
-        for line in [interference(run), alerts(run), follow_up(run)].concat() {
+        for line in [follow_up(run), interference(run), alerts(run)].concat() {
             app.ui.notice(&hints.complete(&line));
         }
         for line in backups_of(app, run) {
@@ -384,6 +384,9 @@ fn backups_of(app: &App, run: &OpenRun) -> Vec<String> {
         return Vec::new();
     }
     match app.runner.view().and_then(|journal| journal.run(run.run)) {
+        Ok(read) if RunStatus::of(run) == RunStatus::Completed && !app.ui.verbose() => {
+            backups::places(&read.view)
+        }
         Ok(read) => backups::lines(&read.view),
         Err(failure) => vec![format!("its backups, if any, can't be listed: {failure}")],
     }
@@ -493,8 +496,10 @@ fn conclusion(app: &App, run: &OpenRun, ending: WatchEnd) -> (String, Vec<String
         }
         RunStatus::Parked => {
             let why = logbook::suspension_reason(run).unwrap_or_default();
+            // The reason of a pause or a hold begins with that state.
+            let state = if run.paused.is_some() { "" } else { "parked: " };
             (
-                format!("run {id:#} is parked: {}", local_time::local_times(&why)),
+                format!("run {id:#} is {state}{}", local_time::local_times(&why)),
                 vec![suggest(Suggestion::Explain)],
                 Exit::NeedsPerson,
             )

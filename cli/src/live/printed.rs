@@ -9,17 +9,27 @@ use windlass_runner::report::cause;
 /// Minimum interval between prints of a wait whose text keeps changing.
 const AGAIN: Duration = Duration::from_secs(60);
 
+/// The same while all goes well, without `-v`.
+const ROUTINE_AGAIN: Duration = Duration::from_secs(10 * 60);
+
 /// The last output for a wait, and its time.
 pub(super) struct Printed {
     at: Timestamp,
     /// All problems; the first finding if there are none.
     pub(super) lines: Vec<String>,
     is_grave: bool,
+    /// Never with `-v`.
+    pub(super) is_routine: bool,
 }
 
 impl Printed {
-    pub(super) fn new(progress: &Progress, at: Timestamp) -> Self {
-        let findings = cause::report(progress).findings;
+    pub(super) fn new(progress: &Progress, at: Timestamp, is_verbose: bool) -> Self {
+        let report = cause::report(progress);
+        let mut findings = report.findings;
+        if !is_verbose {
+            // Nodes that go well have lines of their own.
+            findings.retain(|it| !cause::is_in_table(it, &report.rollouts));
+        }
         let is_grave = findings
             .first()
             .is_some_and(|finding| finding.severity <= Severity::Slow);
@@ -37,6 +47,7 @@ impl Printed {
                 .map(|finding| line(cause::marked(finding)))
                 .collect(),
             is_grave,
+            is_routine: !is_verbose && findings.iter().all(|it| it.severity == Severity::Waiting),
         }
     }
 
@@ -47,7 +58,12 @@ impl Printed {
                 .lines
                 .iter()
                 .all(|line| known.lines.iter().any(|other| is_alike(line, other)));
-        self.lines != known.lines && (is_new_problem || self.at.since(known.at) >= AGAIN)
+        let again = if self.is_routine {
+            ROUTINE_AGAIN
+        } else {
+            AGAIN
+        };
+        self.lines != known.lines && (is_new_problem || self.at.since(known.at) >= again)
     }
 }
 
@@ -74,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_problem_is_printed_at_once_and_in_full_and_numbers_once_a_minute() {
+    fn a_problem_is_printed_at_once_and_in_full_and_numbers_seldom() {
         let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
         let printed = |text: &str, seconds: i64| {
             let run = RunId::from_bytes([1; 16]);
@@ -88,11 +104,12 @@ mod tests {
                     details: None,
                 },
                 at(seconds),
+                false,
             )
         };
         let known = printed("3 of 900 done", 0);
-        assert!(!printed("4 of 900 done", 10).is_news_after(&known));
-        assert!(printed("4 of 900 done", 60).is_news_after(&known));
+        assert!(!printed("4 of 900 done", 599).is_news_after(&known));
+        assert!(printed("4 of 900 done", 600).is_news_after(&known));
         let long = format!("!! node a does not drain: {}", "x".repeat(400));
         let stuck = printed(&format!("{long};\n!! node b is lost;\n4 of 900 done"), 20);
         assert_eq!(stuck.lines, [long.as_str(), "!! node b is lost"]);

@@ -1,6 +1,7 @@
 //! Watches runs: turns updates into frames or lines, and sends the user's answers back.
 
 mod gates;
+mod log;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -269,6 +270,7 @@ impl<'a> LiveView<'a> {
                 },
                 _ = ticks.tick(), if self.ticks => {
                     self.drawn_at = None;
+                    self.log_waits();
                     self.flag_needed_input();
                     if !self.check_worker(sink).await {
                         self.catch_up();
@@ -330,7 +332,7 @@ impl<'a> LiveView<'a> {
             return;
         }
         let fresh = match self.boards.get_mut(&record.run) {
-            Some(board) => board.apply(record),
+            Some(board) => board.apply_live(record),
             None => match RunView::begin(record) {
                 Some(mut view) => {
                     let first = self
@@ -351,43 +353,16 @@ impl<'a> LiveView<'a> {
                 None => false,
             },
         };
-        if fresh
-            && self.prints_log()
-            && let Some(logbook) = self.logbooks.get_mut(&record.run)
-        {
-            let lines = logbook.lines(record);
-            for line in lines.lines().filter(|_| !self.quiet) {
-                self.ui.info(line);
-            }
+        if fresh && self.prints_log() {
+            self.log_record(record);
         }
     }
 
     fn progress(&mut self, progress: &Progress) {
-        let Some(board) = self.boards.get_mut(&progress.run) else {
-            return;
-        };
-        board.on_progress(progress);
-        if !self.prints_log() {
-            return;
+        if let Some(board) = self.boards.get_mut(&progress.run) {
+            board.on_progress(progress);
+            self.log_progress(progress);
         }
-        let key = (progress.run, progress.command);
-        let now = self.clock.now();
-        let new = Printed::new(progress, now);
-        if self
-            .printed
-            .get(&key)
-            .is_none_or(|known| new.is_news_after(known))
-        {
-            for line in &new.lines {
-                self.ui
-                    .info(&format!("{}              … {line}", local_time::clock(now)));
-            }
-            self.printed.insert(key, new);
-        }
-    }
-
-    fn prints_log(&self) -> bool {
-        self.screen.is_none() && self.paced_at.is_none()
     }
 
     /// Detects when a run needs attention. A frame shows this; line mode prints it at once and then

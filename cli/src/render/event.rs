@@ -322,7 +322,7 @@ fn adoptable(replica: &str, found: &Adoptable, now: Timestamp) -> Vec<String> {
         .map(|step| format!(", at: {step}"))
         .unwrap_or_default();
     let summary = format!(
-        "run {:#} ({}) in replica {replica} of journal {}: {}, the last {}{at}",
+        "run {:#} ({}) of journal {} (replica: {replica}): {}, the last {}{at}",
         found.run,
         view.state.workflow,
         found.journal,

@@ -179,7 +179,7 @@ fn only_a_planned_gate_that_is_still_to_come_is_approved_ahead() {
     let shown = ["The plan expects gate", "pool worker", "(irreversible)"];
     check(&["approve", gate, "--ahead"], 0, &shown);
     check(
-        &["status"],
+        &["status", "-v"],
         0,
         &["release-pool-worker: approved in advance by ana@HOST"],
     );

@@ -49,7 +49,23 @@ fn a_plan_learns_from_the_nodes_of_an_earlier_run() {
     expect(&plan(), 0, "measured elsewhere");
     let update = windlass(&cli, &sim, "start cluster-update --to latest --yes", &[]);
     expect(&update, 0, "completed");
+    assert_log_names_each_node(&cli, &update.err);
     expect(&plan(), 0, "from 6 nodes in earlier runs on this cluster");
+}
+
+fn assert_log_names_each_node(cli: &CliHarness, log: &str) {
+    let (_, log) = log.split_once(" running on ").unwrap();
+    let nodes = cli.windlass(&["history", "--nodes", "-o", "json"]).out;
+    assert_eq!(nodes.lines().count(), 9, "{nodes}");
+    for node in nodes.lines() {
+        let node: Value = serde_json::from_str(node).unwrap();
+        let name = format!("  {} ", node["node"].as_str().unwrap());
+        assert!(
+            (1..=3).contains(&log.matches(&name).count()),
+            "{name}: {log}"
+        );
+    }
+    assert!(!log.contains("list the machine config pools"), "{log}");
 }
 
 /// Catches: a person pauses the run when nodes reboot, and `resume` then leaves the pool open.

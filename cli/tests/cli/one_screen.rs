@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use windlass_engine::view::RunView;
-use windlass_engine::{Event, Record, Timestamp};
+use windlass_engine::{Event, Record, Registry, Timestamp};
 use windlass_runner::report::forecast::{Forecast, TimeRemaining};
+use windlass_runner::report::printable::TextStyle;
+use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::run::model::RunModel;
 use windlass_runner::{JournalView, LATEST, plan_in};
@@ -83,7 +85,42 @@ fn a_rehearsal_and_its_history_fit_and_keep_what_disrupted() {
         assert_fits(&history, &parts);
         assert!(history.contains("rehearsal approved gates "), "{history}");
         assert!(printed(&cli, "history -v").contains("temporary change: "));
+        if workflow == update {
+            assert_status_fits_between_nights(&cli);
+        }
     }
+}
+
+/// With a runner and without one.
+fn assert_status_fits_between_nights(cli: &CliHarness) {
+    let journal = JournalView::open(&cli.journal()).unwrap();
+    let records = journal.records_of(journal.resolve(LATEST).unwrap());
+    let records: Vec<Record> = records.map(Result::unwrap).collect();
+    let mut run = RunModel::new(RunView::begin(&records[0]).unwrap());
+    let registry = Registry::default();
+    let style = TextStyle {
+        width: Some(100),
+        ..TextStyle::default()
+    };
+    let mut waits = 0;
+    for record in &records {
+        run.apply(record);
+        if !matches!(record.event, Event::SignalAwaited { .. })
+            || RunSchedule::of(&run.view).awaited_step().is_none()
+        {
+            continue;
+        }
+        waits += 1;
+        for is_driven in [false, true] {
+            run.is_driven = is_driven;
+            let status = RunDetails::new(&run, &registry, record.at)
+                .text(style)
+                .to_string();
+            assert!(status.lines().count() <= 20, "{status}");
+            assert!(status.contains("\nnext window "), "{status}");
+        }
+    }
+    assert!(waits > 1, "{waits}");
 }
 
 #[test]

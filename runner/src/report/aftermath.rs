@@ -1,15 +1,17 @@
 //! What a cancel, a rejection or a pause leaves on the cluster.
 
+use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_workflows::fate::Fate;
-use windlass_workflows::{is_guard, paused_pool};
+use windlass_workflows::{UPDATE_REQUEST, is_guard, is_health_check_pause, paused_pool};
 
 use crate::report::adviser::Adviser;
 use crate::report::change;
 use crate::report::format::count;
+use crate::report::progress::is_update;
 use crate::report::suggestion::Suggestion;
 use crate::report::unfinished::{after_the_end, describe};
 use crate::run::model::RunModel;
-use crate::run::unfinished::{Course, Unfinished};
+use crate::run::unfinished::{Course, Unfinished, steps};
 
 /// More changes than this are counted.
 const LISTED: usize = 4;
@@ -71,25 +73,36 @@ fn warning(run: &RunModel, one: Unfinished<'_>, stop: Stop) -> Option<String> {
     }
 }
 
+/// What the cluster still does after a pause or a cancel. Only an update's runner can stop a pool.
+pub fn what_goes_on(run: &RunModel) -> &'static str {
+    if !is_update(run) || !run.is_driven {
+        "what the cluster has begun goes on"
+    } else if run.view.current().any(steps::is::<AwaitControlPlane>) {
+        "the control plane's update goes on"
+    } else {
+        "nodes that have started will finish"
+    }
+}
+
 fn left_at_the_end(run: &RunModel) -> Vec<String> {
     let mut notes = Vec::new();
     let mut pools = Vec::new();
-    let mut has_guard = false;
     for (key, held) in &run.view.state.held {
-        if Fate::of(key) == Fate::Stays {
+        if key == UPDATE_REQUEST {
+            if !change::is_accepted(run, key) {
+                let note = "the update is withdrawn only if the cluster has not accepted it yet";
+                notes.push(note.to_owned());
+            }
+        } else if is_guard(key) {
+            notes.push("the clean-up deletes the admission policies".to_owned());
+        } else if Fate::of(key) == Fate::Stays {
             notes.push(format!("not reverted: {}", change::headline(held)));
         }
         pools.extend(paused_pool(key));
-        has_guard |= is_guard(key);
     }
     if !pools.is_empty() {
-        let guard = if has_guard {
-            ", behind the admission policy,"
-        } else {
-            ""
-        };
         notes.push(format!(
-            "left paused{guard} if their nodes would reboot: {} ({})",
+            "left paused if their nodes would reboot: {} ({})",
             count(pools.len(), "pool"),
             some_of(&pools)
         ));
@@ -102,8 +115,15 @@ fn left_in_a_pause(run: &RunModel) -> Vec<String> {
     let mut notes = Vec::new();
     for (key, change) in held {
         match Fate::of(key) {
-            Fate::Reverted | Fate::Stays if notes.len() < LISTED => {
-                notes.push(format!("left in place: {}", change::headline(change)));
+            Fate::Reverted | Fate::Stays
+                if notes.len() < LISTED && !change::is_accepted(run, key) =>
+            {
+                let how = if is_health_check_pause(key) {
+                    "until a runner brings the run to rest"
+                } else {
+                    "left in place"
+                };
+                notes.push(format!("{how}: {}", change::headline(change)));
             }
             Fate::Reverted | Fate::Stays | Fate::MustBeFinished(_) => {}
         }

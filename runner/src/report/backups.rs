@@ -135,13 +135,25 @@ impl Backup {
 
 /// The backups of a run, line by line, except those that its result or its error names rightly.
 pub fn lines(view: &RunView) -> Vec<String> {
+    unnamed(view).into_iter().flat_map(|it| it.lines).collect()
+}
+
+/// The same without the commands that restore them.
+pub fn places(view: &RunView) -> Vec<String> {
+    let backups = unnamed(view).into_iter();
+    backups
+        .filter_map(|it| it.lines.into_iter().next())
+        .collect()
+}
+
+fn unnamed(view: &RunView) -> Vec<Backup> {
     let named = match &view.state.ended {
         Some(RunEnd::Failed(error) | RunEnd::Cancelled(error)) => vec![error.clone()],
         Some(RunEnd::Completed(_)) | None => follow_up(&view.state),
     };
     let mut backups = backups_of(view);
     backups.retain(|it| it.is_missing || !named.iter().any(|text| text.contains(&it.place)));
-    backups.into_iter().flat_map(|it| it.lines).collect()
+    backups
 }
 
 /// One line for each backup of a run whose file this machine lacks.

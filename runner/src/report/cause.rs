@@ -204,12 +204,13 @@ impl<'a> Situation<'a> {
             .collect()
     }
 
-    /// The pools that are rolling out.
+    /// The pools that are rolling out. Parallel waits each report all, and the newest counts.
     pub fn rollouts(&self) -> Vec<PoolRollout> {
-        self.steps()
-            .into_iter()
-            .flat_map(|step| self.report(step).rollouts)
-            .collect()
+        let steps = self.steps().into_iter();
+        let mut reports: Vec<_> = steps.filter_map(|step| self.progress_of(step)).collect();
+        reports.sort_by_key(|it| it.at);
+        let mut rollouts = reports.into_iter().map(|it| report(it).rollouts);
+        rollouts.rfind(|it| !it.is_empty()).unwrap_or_default()
     }
 
     /// How long a step has reported nothing new, if notable.

@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use windlass_activities::update::control_plane::RequestUpdate;
 use windlass_engine::{OpenRun, PendingRevert};
 use windlass_workflows::fate::{Fate, Harm};
-use windlass_workflows::{is_guard, paused_pool};
+use windlass_workflows::{UPDATE_REQUEST, is_guard, paused_pool};
 
 use crate::local_time;
 use crate::report::format;
 use crate::run::model::RunModel;
 use crate::run::recorded::PauseCause;
-use crate::run::unfinished::Unfinished;
+use crate::run::unfinished::{Unfinished, steps};
 
 /// What becomes of a change in one run. The JSON form is a public contract.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
@@ -55,12 +56,12 @@ pub struct ChangeGroup<'a> {
     pub caveat: Option<&'static str>,
 }
 
-/// What must be finished comes first. A harm that is over is left out.
+/// What must be finished comes first. A harm that is over and an accepted request are left out.
 pub fn groups(run: &RunModel) -> Vec<ChangeGroup<'_>> {
     let state = &run.view.state;
     let mut groups = group_by(state, |key| ChangeFate::of(run, key));
     for (key, change) in &state.held {
-        if Harm::of(key).is_some_and(|harm| run.is_harm_over(harm)) {
+        if Harm::of(key).is_some_and(|harm| run.is_harm_over(harm)) || is_accepted(run, key) {
             for group in &mut groups {
                 group.changes.retain(|it| it.text != change.text);
             }
@@ -70,7 +71,17 @@ pub fn groups(run: &RunModel) -> Vec<ChangeGroup<'_>> {
     groups
 }
 
-/// The same for an ended run that has nothing [unfinished](Unfinished).
+/// Whether it is an open run's request for a release that the cluster has begun to install.
+pub(super) fn is_accepted(run: &RunModel, key: &str) -> bool {
+    if key != UPDATE_REQUEST || run.view.state.ended.is_some() {
+        return false;
+    }
+    let last = steps::of::<RequestUpdate>(&run.view).last();
+    let request = last.and_then(steps::input::<RequestUpdate>);
+    request.is_some_and(|it| Some(it.release.version.to_string()) == run.accepted_release)
+}
+
+/// The groups of an ended run that has nothing [unfinished](Unfinished).
 pub fn groups_of_ended(run: &OpenRun) -> Vec<ChangeGroup<'_>> {
     group_by(run, ChangeFate::of_key)
 }

@@ -34,13 +34,16 @@ pub struct Explanation {
     pub headline: String,
     pub why: String,
     pub evidence: Vec<String>,
+    /// The gates that were answered. The text leaves them out.
+    pub decisions: Vec<String>,
     pub options: Vec<RunOption>,
 }
 
 impl Explanation {
     /// The JSON form; a public contract.
     pub fn object(&self, run: &OpenRun) -> Value {
-        let evidence: Vec<&str> = self.evidence.iter().flat_map(|item| item.lines()).collect();
+        let evidence = self.evidence.iter().chain(&self.decisions);
+        let evidence: Vec<&str> = evidence.flat_map(|item| item.lines()).collect();
         let options: Vec<String> = self.options.iter().map(ToString::to_string).collect();
         json!({
             "run": run.run,
@@ -154,6 +157,7 @@ fn lead_with_alarms(details: &RunDetails<'_>, reasons: Reasons) -> Explanation {
         why: reasons.headline.clone(),
         headline: reasons.headline,
         evidence: reasons.evidence,
+        decisions: decisions(details).collect(),
         options: reasons.options,
     };
     for alarm in details.alarms().into_iter().rev() {
@@ -235,8 +239,6 @@ fn under_way(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
         evidence.extend(facts(details, gate, width));
         options.splice(..0, options::approval(details, gate));
     }
-    // Earlier approvals would push a cause off the screen.
-    evidence.extend(decisions(details).filter(|_| details.situation().cause().is_none()));
     Reasons {
         headline: headline(details, width),
         evidence,
@@ -454,7 +456,6 @@ fn at_gates(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
         options.extend(adviser.option(Suggestion::Reject(&gate.name), effect));
     }
     evidence.extend(details.approval_lines());
-    evidence.extend(decisions(details));
     let effect = "afterwards, to continue: the run isn't being driven now";
     options.extend(adviser.option(Suggestion::Resume, effect));
     let since = details

@@ -241,17 +241,26 @@ impl<'a> Forecast<'a> {
 
     /// The next step that needs a window, and its place when the run gets to it.
     pub(super) fn next_placement(&self) -> Option<(&str, Placement)> {
-        if let Some((asked, _)) = self.schedule.awaited_step() {
-            return Some((&asked.step, self.schedule.next_placement(self.run.now)?));
-        }
-        let mut at = self.current_ends()?;
-        for (index, planned) in self.run.planned.iter().enumerate().skip(self.next) {
-            if let Some((step, need)) = self.windowed(planned) {
-                return Some((step, self.schedule.calendar()?.place(at, need).ok()?));
-            }
-            at = self.end_of(planned, self.run.planned.get(index + 1), at)?;
-        }
-        None
+        self.next_placements().next()
+    }
+
+    /// The same for all steps to come, as far as there are windows.
+    fn next_placements(&self) -> impl Iterator<Item = (&str, Placement)> {
+        let awaited = self
+            .schedule
+            .awaited_step()
+            .map(|(asked, _)| asked.step.as_str());
+        let awaited = awaited.zip(self.schedule.next_placement(self.run.now));
+        let mut next = self.current_ends();
+        let ahead = self.run.planned.iter().enumerate().skip(self.next);
+        awaited
+            .into_iter()
+            .chain(ahead.filter_map(move |(index, planned)| {
+                let at = next?;
+                next = self.end_of(planned, self.run.planned.get(index + 1), at);
+                let (step, need) = self.windowed(planned)?;
+                Some((step, self.schedule.calendar()?.place(at, need).ok()?))
+            }))
     }
 
     /// For a wait for a window: what it is for, and how long the window must stay open.

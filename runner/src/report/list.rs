@@ -179,6 +179,9 @@ impl ListEntry<'_> {
         let summary = self.standing()?.summary()?;
         // That `resume` compares the copy, and lifts no pause.
         let next = Adviser::of(self.model?).next(Suggestion::MakeSafe);
+        if self.standing()?.ended_elsewhere().is_some() {
+            return Some(format!("{summary}; to close this copy: {next}"));
+        }
         Some(format!("{summary}; next: {next}"))
     }
 

@@ -40,6 +40,7 @@ pub mod result;
 pub mod rollout;
 pub mod rounds;
 pub mod run_details;
+pub mod run_log;
 pub mod run_option;
 #[cfg(test)]
 pub(crate) mod scene;

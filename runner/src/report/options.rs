@@ -7,7 +7,7 @@ use windlass_engine::control::{Action, DecisionContext, Refusal, Request, decide
 use windlass_engine::view::{GateView, StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, ParkReason};
 
-use crate::report::aftermath::{Aftermath, Stop};
+use crate::report::aftermath::{Aftermath, Stop, what_goes_on};
 use crate::report::fleet::FleetTable;
 use crate::report::run_details::RunDetails;
 use crate::report::run_option::{RunOption, option};
@@ -89,11 +89,14 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
     }
     if !state.cancelling {
         let effect = if Aftermath::of(details.run, Stop::End).warnings.is_empty() {
-            "ends the run and reverts what it safely can; a rollout goes on"
+            format!(
+                "ends the run and reverts what it safely can; {}",
+                what_goes_on(details.run)
+            )
         } else {
-            "is no way back: it ends the run, and leaves the work unfinished"
+            "is no way back: it ends the run, and leaves the work unfinished".to_owned()
         };
-        options.extend(adviser.option(Suggestion::Cancel, effect));
+        options.extend(adviser.option(Suggestion::Cancel, &effect));
     } else if details.fleet.is_none()
         && (!details.run.is_driven || details.run.obstacle().is_some())
     {

@@ -10,6 +10,7 @@ use windlass_workflows::has_rechecks;
 use super::cause::rough;
 use super::format;
 use crate::run::model::RunModel;
+use crate::run::recheck::asks_despite;
 
 /// `blocks hop-2, pool-worker`, or `passed for hop-2`.
 pub fn verdict(report: &RecheckReport) -> String {
@@ -38,12 +39,18 @@ pub fn not_checked(report: &RecheckReport) -> Option<String> {
 
 /// What was not checked, and a line for each finding.
 pub fn findings(report: &RecheckReport) -> Vec<String> {
+    findings_with(report, true)
+}
+
+fn findings_with(report: &RecheckReport, can_accept: bool) -> Vec<String> {
     let mut lines = Vec::from_iter(not_checked(report));
     for obstacle in distinct(&report.found.obstacles) {
         let way = if obstacle.is_firm {
             "must be fixed"
-        } else {
+        } else if can_accept {
             "fix or accept"
+        } else {
+            "to fix"
         };
         lines.push(format!("{way}: {}", obstacle.text));
     }
@@ -64,7 +71,7 @@ pub fn lines(run: &RunModel, now: Timestamp) -> Vec<String> {
     };
     let age = rough(now.since(report.at));
     let mut lines = vec![format!("{} (rechecked {age} ago)", verdict(report))];
-    lines.extend(findings(report));
+    lines.extend(findings_with(report, asks_despite(&run.view)));
     lines
 }
 
@@ -188,7 +195,7 @@ mod tests {
         let expected = [
             "blocks hop-1, pool-a (rechecked 30 min ago)",
             "not checked: storage",
-            "fix or accept: web",
+            "to fix: web",
         ];
         assert_eq!(lines(&run, minute(40)), expected);
     }
@@ -201,6 +208,16 @@ mod tests {
             crate::report::person::next_needed(&run, minute(60)).unwrap(),
             "now, to fix or accept what the preflight has found"
         );
+    }
+
+    #[test]
+    fn a_finding_can_be_accepted_only_while_its_gate_is_open() {
+        let rejected = json!({"GateRejected": {"gate": "despite-1", "by": "ben"}});
+        let events = [by_day(&["hop-1"]), poll(), gate(1, "despite-1"), rejected];
+        for (count, expected) in [(3, "fix or accept: web"), (4, "to fix: web")] {
+            let run = model("eus-update", &json!({}), &events[..count]);
+            assert_eq!(lines(&run, minute(60)).last().unwrap(), expected);
+        }
     }
 
     #[test]

@@ -40,7 +40,10 @@ pub fn text(status: &ReplicaStatus, now: Timestamp) -> String {
 /// Where an adopted run came from. Its record calls a replica by its former name.
 pub fn origin(recorded: &str) -> String {
     match replica_in(recorded) {
-        Some(place) => format!("replica {place}"),
+        Some(place) => match place.strip_prefix("cluster of ") {
+            Some(journal) => format!("the cluster's replica of {journal}"),
+            None => format!("replica {place}"),
+        },
         None => recorded.to_owned(),
     }
 }
@@ -70,6 +73,10 @@ mod tests {
     #[test]
     fn a_recorded_origin_is_called_a_replica_and_keeps_its_path() {
         assert_eq!(origin("mirror /mnt/mirror"), "replica /mnt/mirror");
+        assert_eq!(
+            origin("mirror cluster of journal 1"),
+            "the cluster's replica of journal 1"
+        );
         assert_eq!(origin("journal /mnt/mirror 2"), "journal /mnt/mirror 2");
     }
 }

@@ -110,7 +110,7 @@ impl RunSchedule {
             ),
             None => "no window is left".to_owned(),
         };
-        Some(format!("to {} ({needs} at most): {when}", asked.step))
+        Some(format!("to {} ({needs} reserved): {when}", asked.step))
     }
 
     /// When a worker has to be back for the run's next window: `before Sat 2026-12-05 22:00 UTC`.
@@ -135,6 +135,20 @@ impl RunSchedule {
             placement,
         });
         planned.into_iter().collect()
+    }
+
+    /// What is wrong with the windows.
+    pub(super) fn warnings(&self, now: Timestamp) -> Vec<String> {
+        let mut lines = Vec::from_iter(self.missed(now).map(|missed| missed.summary()));
+        if self.next_placement(now).is_none() {
+            lines.extend(self.awaited(now));
+        }
+        if let Some(calendar) = &self.calendar
+            && !self.is_ending
+        {
+            lines.extend(calendar.caution().map(|it| format!("warning: {it}")));
+        }
+        lines
     }
 
     pub fn windows(&self, now: Timestamp) -> Vec<String> {
@@ -176,17 +190,10 @@ impl RunSchedule {
         objects.unwrap_or_default()
     }
 
-    /// The deadlines as text, with urgent ones marked.
+    /// The deadlines as text, with urgent ones marked. Empty while none is near, unless `in_full`.
     pub fn deadlines(&self, now: Timestamp, in_full: bool) -> Vec<String> {
-        if let Some(first) = self
-            .deadlines
-            .first()
-            .filter(|first| now < first.warn_at() && !in_full)
-        {
-            return vec![format!(
-                "none before {}; -v lists them",
-                local_time::moment(first.at)
-            )];
+        if !in_full && self.deadlines.iter().all(|it| now < it.warn_at()) {
+            return Vec::new();
         }
         let line = |deadline: &Deadline| {
             let mark = if deadline.escalate_at() <= now {

@@ -62,7 +62,7 @@ impl RunDetails<'_> {
             text = text.styled(&line, &bold).plain("\n");
         }
         text = text.plain(&self.lead(&progress, width)).plain("\n");
-        text = text.plain(&self.head(width));
+        text = text.plain(&self.head(width, style.verbose));
         let mut section = |title: &str, lines: Vec<String>| {
             let lines: String = lines
                 .iter()
@@ -85,26 +85,17 @@ impl RunDetails<'_> {
                 .collect(),
         );
         section("stops", self.stop_lines());
-        for (title, lines) in self.present(&progress, width) {
+        for (title, lines) in self.present(&progress, width, style.verbose) {
             section(title, lines);
         }
         section("not seen", latest_unseen(&self.run.watch));
         if let Some(fleet) = &self.fleet {
             section("clusters", fleet.lines(Some(width.saturating_sub(2))));
         }
-        section("gates", self.gates(width));
-        section("gates to come", self.gates_to_come());
+        section("gates", self.gates(width, style.verbose));
         section("approvals", self.approval_lines());
-        let alerts = self.run.alerts.iter().map(|note| note.0.replace('\n', " "));
-        section("alerts", alerts.collect());
-        section("backups", backups::lines(&self.run.view));
-        let schedule = RunSchedule::of(&self.run.view);
-        section("windows", schedule.windows(self.now));
-        let mut deadlines = schedule.deadlines(self.now, style.verbose);
-        deadlines.extend(self.situation().next_check().filter(|_| style.verbose));
-        section("deadlines", deadlines);
-        for group in change::groups(self.run) {
-            section(group.title, self.changes(&group));
+        for (title, lines) in self.background(style.verbose) {
+            section(title, lines);
         }
         if self.run.view.state.is_suspended() || self.run.overtaking().is_some() {
             let halt = match PauseCause::of_run(&self.run.view.state) {
@@ -124,21 +115,77 @@ impl RunDetails<'_> {
         text
     }
 
-    fn head(&self, width: usize) -> String {
+    /// Unless `in_full`, only what is wrong, and what a person may have to deal with.
+    fn background(&self, in_full: bool) -> Vec<(&'static str, Vec<String>)> {
+        let view = &self.run.view;
+        let has_ended = view.state.ended.is_some();
+        let schedule = RunSchedule::of(view);
+        let mut deadlines = schedule.deadlines(self.now, in_full);
+        let mut sections = if in_full {
+            deadlines.extend(self.situation().next_check());
+            vec![
+                ("gates to come", self.gates_to_come()),
+                ("alerts", self.alerts().collect()),
+                ("backups", backups::lines(view)),
+                ("windows", schedule.windows(self.now)),
+            ]
+        } else if has_ended {
+            vec![("backups", backups::places(view))]
+        } else {
+            vec![
+                ("backups", backups::missing(view)),
+                ("windows", schedule.warnings(self.now)),
+            ]
+        };
+        sections.push(("deadlines", deadlines));
+        for group in change::groups(self.run) {
+            let needs_person = match group.fate {
+                ChangeFate::MustBeFinished => true,
+                ChangeFate::Stays => !self.run.is_driven,
+                ChangeFate::Reverted => false,
+            };
+            if in_full || has_ended || needs_person {
+                sections.push((group.title, self.changes(&group)));
+            }
+        }
+        sections
+    }
+
+    fn alerts(&self) -> impl DoubleEndedIterator<Item = String> {
+        self.run.alerts.iter().map(|note| note.0.replace('\n', " "))
+    }
+
+    /// The rows that stand for sections of `-v`.
+    fn folded(&self, width: usize) -> Vec<(&'static str, String)> {
+        let alerts = self.alerts().rev().collect::<Vec<_>>().join("; ");
+        let mut rows = vec![(
+            "alerts",
+            format::one_line(&alerts, width.clamp(40, 100) - HEAD),
+        )];
+        for group in change::groups(self.run) {
+            if group.fate == ChangeFate::Reverted && self.run.view.state.ended.is_none() {
+                let changes = format::count(group.changes.len(), "temporary change");
+                rows.push(("on record", format!("{changes}; -v shows all")));
+            }
+        }
+        rows
+    }
+
+    fn head(&self, width: usize, in_full: bool) -> String {
         let state = &self.run.view.state;
-        let mut rows = vec![
-            ("run", state.run.to_string()),
-            (
+        let mut rows = vec![("run", state.run.to_string())];
+        if in_full {
+            let subject = super::list::subject(state);
+            let build = &self.run.view.build;
+            rows.push((
                 "workflow",
-                format!(
-                    "{} (revision {}, windlass {})",
-                    super::list::subject(state),
-                    state.revision,
-                    self.run.view.build
-                ),
-            ),
-            self.target(),
-        ];
+                format!("{subject} (revision {}, windlass {build})", state.revision),
+            ));
+        }
+        // The title has the cluster's name.
+        if in_full || self.fleet.is_some() || labels::cluster(state).is_none() {
+            rows.push(self.target());
+        }
         let started = local_time::moment(state.started_at);
         rows.push(("started", format!("{started} by {}", self.run.view.by)));
         rows.extend(labels::reason(state).map(|reason| ("reason", reason.to_owned())));
@@ -152,10 +199,12 @@ impl RunDetails<'_> {
                 ),
             ));
         } else {
-            rows.push((
-                "running for",
-                format::duration(self.now.since(state.started_at)),
-            ));
+            if in_full {
+                rows.push((
+                    "running for",
+                    format::duration(self.now.since(state.started_at)),
+                ));
+            }
             rows.push(("driven by", self.run.hints.complete(&self.driver())));
             rows.extend(
                 self.run
@@ -163,7 +212,9 @@ impl RunDetails<'_> {
                     .map(|why| ("held up by", self.run.hints.complete(why))),
             );
         }
-        if let Some(status) = self.replica {
+        if let Some(status) = self.replica
+            && (in_full || status.since.is_some() || status.state.error.is_some())
+        {
             rows.push(("replica", replica::text(status, self.now)));
         }
         if let Some(end) = &state.ended {
@@ -181,6 +232,9 @@ impl RunDetails<'_> {
                 .iter()
                 .map(|line| ("", self.run.hints.complete(line))),
         );
+        if !in_full {
+            rows.extend(self.folded(width));
+        }
         aligned(rows, width)
     }
 
@@ -282,9 +336,10 @@ impl RunDetails<'_> {
         &self,
         progress: &ClusterProgress,
         width: usize,
+        in_full: bool,
     ) -> Vec<(&'static str, Vec<String>)> {
         let Some(watch) = self.watch_status() else {
-            return vec![("now", self.under_way(progress, width))];
+            return vec![("now", self.under_way(progress, width, in_full))];
         };
         let width = Some(width.saturating_sub(2));
         let mut now = vec![watch.summary(width)];
@@ -316,7 +371,7 @@ impl RunDetails<'_> {
     }
 
     /// The current work, blockers first.
-    fn under_way(&self, progress: &ClusterProgress, width: usize) -> Vec<String> {
+    fn under_way(&self, progress: &ClusterProgress, width: usize, in_full: bool) -> Vec<String> {
         let situation = self.situation();
         let inner = Some(width.saturating_sub(2));
         let mut lines: Vec<String> = situation.headline(inner).into_iter().collect();
@@ -327,7 +382,11 @@ impl RunDetails<'_> {
                 .and_then(|cause| cause.look)
                 .map(|look| format!("  {}", self.run.hints.complete(&look))),
         );
-        lines.extend(self.with_work(abridged(situation.others()), progress, width, |_| true));
+        let has_window_row = self.run.awaits_window() && self.next_window(progress).is_some();
+        let shown = |step: &StepView| {
+            in_full || !has_window_row || !matches!(step.kind, StepKind::Timer { .. })
+        };
+        lines.extend(self.with_work(abridged(situation.others()), progress, width, shown));
         lines
     }
 
@@ -423,7 +482,7 @@ impl RunDetails<'_> {
         lines
     }
 
-    fn gates(&self, width: usize) -> Vec<String> {
+    fn gates(&self, width: usize, in_full: bool) -> Vec<String> {
         let mut lines = Vec::new();
         for gate in &self.run.view.gates {
             match (&gate.decision, gate.opened_at) {
@@ -442,8 +501,8 @@ impl RunDetails<'_> {
                     let approval = options::approval(self, gate);
                     lines.extend(approval.map(|it| self.run.hints.complete(&format!("  {it}"))));
                 }
-                (Some(decision), _) => lines.push(decided(gate, decision)),
-                (None, None) => {}
+                (Some(decision), _) if in_full => lines.push(decided(gate, decision)),
+                (_, _) => {}
             }
         }
         lines

@@ -31,7 +31,7 @@ use crate::report::consent::PlanConsent;
 use crate::report::hints::Hints;
 use crate::report::interference::Interference;
 use crate::report::watch::WatchStatus;
-use crate::run::nodes::RecordedNodes;
+use crate::run::nodes::{NodeMove, RecordedNodes};
 use crate::run::note::Note;
 use crate::run::overtaken::Rest;
 use crate::run::recheck::RecheckLog;
@@ -54,6 +54,10 @@ pub struct RunModel {
     /// How many nodes each pool had when the run was planned.
     pub planned_pools: BTreeMap<String, usize>,
     pub nodes: RecordedNodes,
+    /// Those of the latest record.
+    pub(crate) node_moves: Vec<(String, NodeMove)>,
+    /// The newest release in the cluster's own history.
+    pub(crate) accepted_release: Option<String>,
     /// When it last recorded a change of its cluster.
     pub observed_at: Option<Timestamp>,
     /// The latest one.
@@ -144,6 +148,8 @@ impl RunModel {
             placements: Vec::new(),
             planned_pools: BTreeMap::new(),
             nodes: RecordedNodes::default(),
+            node_moves: Vec::new(),
+            accepted_release: None,
             observed_at: None,
             note: None,
             interference: Vec::new(),
@@ -200,6 +206,7 @@ impl RunModel {
             self.ends_overtaken = self.view.state.is_overtaken();
         }
         self.view.apply(record);
+        self.node_moves.clear();
         if matches!(record.event, Event::ActivityScheduled { .. }) {
             self.harms_over.clear();
         }
@@ -213,7 +220,10 @@ impl RunModel {
             if let Some(hold) = changes.holds.pop() {
                 self.last_hold = Some((record.at, hold));
             }
-            self.nodes.record(changes.nodes, record.at);
+            if let Some(hop) = changes.hop {
+                self.accepted_release = Some(hop.version);
+            }
+            self.node_moves = self.nodes.record(changes.nodes, record.at, changes.at);
             self.observed_at = Some(record.at);
         }
         if let Some(note) = Note::of(record) {
@@ -255,6 +265,14 @@ impl RunModel {
         let runs = |step: &StepView| matches!(step.state, StepState::Running | StepState::InDoubt);
         progress.retain(|progress| view.step(progress.command).is_some_and(runs));
         true
+    }
+
+    /// The same for a view that never asks the cluster, and so must not forget what a hold has said.
+    pub fn apply_live(&mut self, record: &Record) -> bool {
+        if matches!(record.event, Event::CancelRequested { .. }) {
+            self.is_outage_over |= self.is_harm_over(Harm::NetworkOutage);
+        }
+        self.apply(record)
     }
 
     pub(crate) fn on_stops(&mut self, mut stops: Vec<Stop>) {

@@ -8,7 +8,7 @@ use windlass_engine::view::GateView;
 use windlass_engine::{CommandId, RunId};
 use windlass_runner::approval::ApprovalSubject;
 use windlass_runner::report::adviser::Adviser;
-use windlass_runner::report::aftermath::Stop;
+use windlass_runner::report::aftermath::{Stop, what_goes_on};
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::run_option::{OptionPurpose, RunOption};
 use windlass_runner::report::suggestion::Suggestion;
@@ -53,7 +53,7 @@ struct ControlSpec {
 const PAUSE: ControlSpec = ControlSpec {
     action: "pause",
     label: "Pause",
-    effect: "No new step starts. Running ones finish, and a rollout goes on.",
+    effect: "This run begins nothing new.",
     submit: "Pause run",
     needs_text: true,
 };
@@ -95,7 +95,7 @@ const NOTE: ControlSpec = ControlSpec {
 const CANCEL: ControlSpec = ControlSpec {
     action: "cancel",
     label: "Cancel",
-    effect: "Ends the run and reverts what it safely can. A rollout goes on. This can't be undone.",
+    effect: "Ends the run and reverts what it safely can. This can't be undone.",
     submit: "Cancel run",
     needs_text: false,
 };
@@ -372,6 +372,9 @@ impl RunForms<'_> {
                 form.panel method="post" action={ "/runs/" (run) "/" (spec.action) }
                     autocomplete="off" data-guard="state" data-digest=[&digest] {
                     p { (text::shown(effect.as_deref().unwrap_or(spec.effect))) }
+                    @if [PAUSE.label, CANCEL.label].contains(&spec.label) && self.run.watched.fleet.is_none() {
+                        p { "However, " (what_goes_on(&self.run.watched)) "." }
+                    }
                     @if let Some(stop) = changes::stop_of(spec.action) {
                         (changes::aftermath(self.rights.tracker, self.run, stop))
                     }

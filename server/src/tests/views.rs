@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use maud::Render as _;
 use serde_json::{Value, json};
-use windlass_engine::{Clock, Registry, Timestamp};
+use windlass_engine::{Clock, Record, Registry, Timestamp};
 use windlass_runner::report::aftermath::{Aftermath, Stop};
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::list::{self, ListEntry};
@@ -103,6 +103,17 @@ fn status(run: &RunModel) -> String {
     let registry = Registry::default();
     let details = RunDetails::new(run, &registry, now());
     details.text(TextStyle::default()).to_string()
+}
+
+fn full_status(run: &RunModel) -> String {
+    let style = TextStyle {
+        verbose: true,
+        ..TextStyle::default()
+    };
+    let registry = Registry::default();
+    RunDetails::new(run, &registry, now())
+        .text(style)
+        .to_string()
 }
 
 fn scrape(run: &RunModel) -> String {
@@ -250,6 +261,25 @@ fn an_outage_leads_every_view_after_the_run_has_ended() {
 }
 
 #[test]
+fn a_live_view_has_no_alarm_for_an_outage_that_people_have_ended() {
+    let hold = json!({"by": "windlass cluster check", "reason": "the network outage is over"});
+    let mut run = scenes::outage(&[json!({"RunPaused": hold})]);
+    for event in [
+        r#"{"CancelRequested": {"by": "ana"}}"#,
+        r#"{"RunCancelled": {"error": "cancelled"}}"#,
+    ] {
+        run.apply_live(&Record {
+            global: 0,
+            run: run.view.state.run,
+            seq: run.view.state.next_seq,
+            at: now(),
+            event: serde_json::from_str(event).unwrap(),
+        });
+        assert!(Alarm::of(&run, now()).is_empty(), "{event}");
+    }
+}
+
+#[test]
 fn the_command_of_an_alarm_is_the_one_that_gets_on() {
     let next = |run: &RunModel| Alarm::of(run, now())[0].next.clone().unwrap();
     let alone = |event| scenes::undriven(scenes::outage(&[event]));
@@ -339,7 +369,7 @@ fn status_has_only_the_latest_note() {
 #[test]
 fn a_paused_pool_is_not_promised_to_every_ending() {
     let pool = scenes::held(1, "pool/a/paused", "pool a is paused");
-    let status = status(&scenes::working(&[pool]));
+    let status = full_status(&scenes::working(&[pool]));
     assert!(status.contains("if the run ends early, a pool"), "{status}");
 }
 
@@ -359,7 +389,7 @@ fn a_wrapped_row_of_status_keeps_its_column() {
 
 #[test]
 fn a_migration_is_never_promised_to_be_reverted() {
-    let status = status(&scenes::outage(&[]));
+    let status = full_status(&scenes::outage(&[]));
     let (before, reverted) = status.split_once("(will be reverted)").unwrap();
     assert!(before.contains("must be finished\n  the migration"));
     assert!(reverted.contains("health check") && !reverted.contains("migration"));

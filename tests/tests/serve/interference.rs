@@ -174,7 +174,7 @@ fn without_a_worker_the_guard_is_explained_with_its_age_and_the_way_to_lift_it()
     with_paused_pool(&served, vec![guard]);
     let unchecked = String::from_utf8(served.run(&["leftovers"]).stdout).unwrap();
     for text in [
-        served.succeed(&["status"]),
+        served.succeed(&["status", "-v"]),
         served.succeed(&["explain"]),
         unchecked,
     ] {

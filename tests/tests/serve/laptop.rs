@@ -242,7 +242,8 @@ fn a_closed_terminal_and_the_window_that_is_then_missed_are_reported() {
     );
     let next = shown(opens + Duration::days(1));
     let continues = format!("continues at {next}");
-    expect(&site.laptop, &["status"], 0, &[&missed, &continues]);
+    expect(&site.laptop, &["status"], 0, &[&missed]);
+    expect(&site.laptop, &["status", "-v"], 0, &[&continues]);
     let explained = expect(&site.laptop, &["explain"], 0, &[&missed, &next]);
     let (_, options) = explained.split_once("you can\n").unwrap();
     assert!(
@@ -422,7 +423,7 @@ fn another_machine_finds_a_lost_run_and_takes_it_over() {
     assert_eq!(adopted.status.code(), Some(code), "{printed}");
     expect(
         &other,
-        &["status"],
+        &["status", "-v"],
         0,
         &[&run.to_string(), "cluster: up to date"],
     );

@@ -42,7 +42,7 @@ fn name_and_reason_are_everywhere_and_survive_an_export() {
         ("list", &["  sim-2  "][..]),
         ("leftovers", &["cluster sim-2"]),
         ("check sim-2", &["  sim-2  "]),
-        ("status sim-2", &["sim-2 (", TICKET, "\n  pool worker "]),
+        ("status -v sim-2", &["sim-2 (", TICKET, "\n  pool worker "]),
         ("explain sim-2", &["cluster sim-2, run "]),
         ("history sim-2", &["on cluster sim-2", TICKET]),
     ] {
@@ -85,7 +85,7 @@ fn name_and_reason_are_everywhere_and_survive_an_export() {
         .unwrap();
     let elsewhere = Served::new();
     elsewhere.succeed(&["import", &file, "--signer", key]);
-    let status = elsewhere.succeed(&["status", "sim-2"]);
+    let status = elsewhere.succeed(&["status", "-v", "sim-2"]);
     assert!(
         status.contains("sim-2 (") && status.contains(TICKET),
         "{status}"

@@ -226,7 +226,9 @@ async fn adoption_from_required_replica_resumes_without_repeating_steps() {
         let laptops = TwoLaptops::new(seed, mirror).await;
         let run = laptops.first_laptop(&["--replica-required"]).await;
         assert!(run.required, "seed {seed}");
-        let status = laptops.run("a", &["status", &run.run.to_string()]).await;
+        let status = laptops
+            .run("a", &["status", "-v", &run.run.to_string()])
+            .await;
         assert!(
             output_text(&status).contains(&format!("{}, required: ", laptops.mirror())),
             "seed {seed}: {}",

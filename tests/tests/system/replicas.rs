@@ -74,7 +74,7 @@ async fn expect_exit_on(
 
 /// The replica's `status` output, as text and JSON.
 async fn replica_status(served: &ServedCluster) -> (String, Value) {
-    let table = expect_exit(served, 0, &["status"]).await;
+    let table = expect_exit(served, 0, &["status", "-v"]).await;
     let row = table
         .lines()
         .find_map(|line| line.strip_prefix("replica "))
@@ -478,7 +478,7 @@ async fn each_cluster_replicates_only_its_own_runs() {
         .expect("JSON");
     for run in runs.as_array().expect("a list") {
         let run = run["run"].as_str().expect("an id");
-        let status = expect_exit(&served, 0, &["status", run]).await;
+        let status = expect_exit(&served, 0, &["status", "-v", run]).await;
         assert!(status.contains("cluster, required: up to date"), "{status}");
     }
     // Switch replicas here. The other cluster's stays authoritative until a worker connects there.

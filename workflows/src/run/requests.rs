@@ -10,7 +10,7 @@ use crate::patch::Patch;
 pub const UNFINISHED: &str = "unfinished/";
 
 /// The key of a request for an update that the cluster may not have accepted yet.
-pub(crate) const UPDATE_REQUEST: &str = "update-request";
+pub const UPDATE_REQUEST: &str = "update-request";
 
 fn key(name: &str) -> String {
     format!("{UNFINISHED}request/{name}")

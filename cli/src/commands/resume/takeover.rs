@@ -33,7 +33,13 @@ pub(super) async fn offer(app: &App, options: &ResumeOptions) -> Result<Takeover
     if !other.standing.is_offered() {
         return Ok(Takeover::NotOffered);
     }
-    status::print_from(&app.with_runner(visit.runner.clone()), run, Some(other)).await?;
+    status::print_from(
+        &app.with_runner(visit.runner.clone()),
+        run,
+        Some(other),
+        true,
+    )
+    .await?;
     let question = format!(
         "The runner on {} is not active. Take run {run:#} over, and continue it here? [y/N]",
         other.machine()

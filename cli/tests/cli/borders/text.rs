@@ -191,6 +191,7 @@ fn every_event_field_is_escaped_and_json_stays_exact() {
         expect(&run(&cli, &format!("export {id} {id}.jsonl")), 0, "");
         let commands = [
             "status ID",
+            "status -v ID",
             "explain ID",
             "history --all ID",
             "history ID.jsonl",

@@ -214,18 +214,21 @@ fn a_list_suggests_resume_only_where_it_works() {
             now: run.view.state.last_at,
         };
         let note = entry.copy_note().unwrap_or_default();
-        let next = note.split("; next: ").nth(1).unwrap_or("-").to_owned();
+        let next = note.rsplit_once("; ").map_or("-", |(_, next)| next);
         format!("{next}, {}", entry.awaits_resume())
     };
     assert_eq!(notes(idle(&[])), "-, true");
     let theirs = copy(idle(&[]), of_other(true));
-    assert_eq!(notes(theirs), "windlass explain 01010101, false");
+    assert_eq!(notes(theirs), "next: windlass explain 01010101, false");
     let ended = RunStanding {
         end: Some(EndCause::Completed),
         ..of_other(false)
     };
     let closes = notes(copy(idle(&[]), ended));
-    assert_eq!(closes, "windlass resume 01010101, false");
+    assert_eq!(
+        closes,
+        "to close this copy: windlass resume 01010101, false"
+    );
 }
 
 #[test]

@@ -110,8 +110,16 @@ impl Forecast<'_> {
         let (window, mut work) = if let Some(first) = reboots.first() {
             (calendar.first_from(first.at).ok()?, Vec::new())
         } else {
-            let (step, placement) = self.next_placement()?;
-            (placement.window, vec![format!("it will {step}")])
+            let window = self.next_placement()?.1.window;
+            let inside = self
+                .next_placements()
+                .take_while(|(_, it)| it.begin_at < window.ends);
+            let mut steps: Vec<&str> = inside.map(|(step, _)| step).collect();
+            steps.dedup();
+            let more = steps.split_off(steps.len().min(2)).len();
+            let mut work = vec![format!("it will {}", steps.join(", then "))];
+            work.extend((more > 0).then(|| format!("then take {}", count(more, "more step"))));
+            (window, work)
         };
         if calendar.has_only_blackouts() || !self.run.is_clear_until(window.ends) {
             return None;

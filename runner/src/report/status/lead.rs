@@ -60,7 +60,7 @@ impl RunDetails<'_> {
         text + &aligned(rows, width)
     }
 
-    fn next_window(&self, progress: &ClusterProgress) -> Option<(&'static str, String)> {
+    pub(super) fn next_window(&self, progress: &ClusterProgress) -> Option<(&'static str, String)> {
         let state = &self.run.view.state;
         if state.ended.is_some() || state.cancelling {
             return None;

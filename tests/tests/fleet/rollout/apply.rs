@@ -193,7 +193,7 @@ fn blackouts_reach_the_open_run_and_its_cancel_outlasts_the_journal() {
     let url = format!("/api/v1/runs/{run}");
     let await_start_on = |ahead| {
         try_seldom("the wait for that window", || {
-            let text = served.succeed(&["status"]);
+            let text = served.succeed(&["status", "-v"]);
             let is_it = |line: &str| {
                 let (_, rest) = line.split_once("continues at ").unwrap_or_default();
                 rest.contains(&day(ahead).to_string())

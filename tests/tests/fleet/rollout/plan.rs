@@ -51,7 +51,7 @@ fn the_example_of_the_manual_updates_its_clusters_in_waves() {
 
     assert_eq!(plan["waves"][0]["added_by_windows_seconds"], 0);
     let mirror = |run: &str| {
-        let status = served.succeed(&["status", run]);
+        let status = served.succeed(&["status", "-v", run]);
         let line = status.lines().find(|line| line.starts_with("replica"));
         line.map(str::to_owned)
     };

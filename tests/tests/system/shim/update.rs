@@ -116,6 +116,7 @@ pub(crate) async fn run_with_fault(
     fault: &Fault,
 ) -> (ExitStatus, String) {
     let mut command = harness.command();
+    command.arg("-v");
     let _ = std::fs::remove_file(harness.beside("trace"));
     shim.strike(
         command.as_std_mut(),
@@ -143,7 +144,7 @@ pub(crate) fn assert_on_record(what: &str, output: &str, records: &[Record]) {
         });
         numbers.collect::<Vec<_>>()
     };
-    for step in steps("begin: #") {
+    for step in steps("started: #") {
         let started = records.iter().any(
             |r| matches!(&r.event, Event::ActivityScheduled { command, .. } if command.0 == step),
         );

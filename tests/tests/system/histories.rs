@@ -207,3 +207,26 @@ async fn a_cancel_stops_the_step_behind_each_recorded_approval() {
     }
     assert!(stopped > 0);
 }
+
+/// No wait is open during the last unpause, so only the first pool's wait gets the cancel.
+#[tokio::test(start_paused = true)]
+async fn a_cancel_during_the_last_unpause_awaits_no_pool() {
+    let dir = windlass_tests::readers::corpus("ovn-to-sdn-r1-adopted");
+    let reader = JournalReader::open(&dir).unwrap();
+    let records = reader.records_of(reader.runs().runs[0].run);
+    let mut history: Vec<Record> = records.map(Result::unwrap).collect();
+    let is_step = |event: &Event, name: &str| matches!(event, Event::ActivityScheduled { activity: it, .. } if it == name);
+    let unpause = (history.iter()).rposition(|it| is_step(&it.event, "release-pool"));
+    history.truncate(unpause.unwrap() + 2);
+    let mut unpaused = history.last().unwrap().clone();
+    assert!(matches!(unpaused.event, Event::ActivityCompleted { .. }));
+    history.last_mut().unwrap().event = Event::CancelRequested {
+        by: "ana".to_owned(),
+        reason: None,
+    };
+    unpaused.seq += 1;
+    history.push(unpaused);
+    let asked = replay(history, &registry()).unwrap().asked;
+    let waits = asked.iter().any(|it| is_step(it, "await-pool"));
+    assert!(!waits, "{asked:?}");
+}

@@ -247,6 +247,8 @@ patches! {
         CancelReachesEveryPool = "cancel-reaches-every-pool",
         /// Under the admission policy, a round opens when a tenth of the slots is free.
         RoundsRefillEarly = "rounds-refill-early",
+        /// A revert leaves a pause that someone else has set since, and the run's result says so.
+        LaterPausesStay = "later-pauses-stay",
     }
 }
 

@@ -78,6 +78,11 @@ pub trait ClusterActivity: Serialize + DeserializeOwned + Clone + Send + Sync + 
         None
     }
 
+    /// For a revert: says what it has left in place, because that is someone else's.
+    fn left_to_others(&self, _output: &Self::Output) -> Option<String> {
+        None
+    }
+
     /// The one node that it works on. If it fails and that node is gone, the run notes that, and
     /// takes [`Self::without_node`]. This needs the permission to get nodes.
     fn node(&self) -> Option<&NodeName> {

@@ -215,6 +215,10 @@ impl<A: HostedActivity> ClusterActivity for InHosted<A> {
             .collect()
     }
 
+    fn left_to_others(&self, output: &Self::Output) -> Option<String> {
+        self.step.left_to_others(output)
+    }
+
     fn assumed(&self) -> Option<A::Output> {
         self.step.assumed()
     }

@@ -36,9 +36,25 @@ pub struct HostedPauses {
     /// The release image that each pool, or the cluster itself, asks for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     releases: Vec<(Option<String>, String)>,
+    /// The pauses that no run has set for its suspension, likewise, each with its value.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    foreign: Vec<(Option<String>, String)>,
+}
+
+/// The value of a pause, unless a suspension has set it.
+fn foreign_pause(object: &impl View, until: Option<&str>) -> Option<String> {
+    let is_foreign = undone::is_foreign(object.meta(), "/f:spec/f:pausedUntil");
+    let until = until.filter(|it| *it != "false" && (is_foreign || *it != "true"));
+    until.map(str::to_owned)
 }
 
 impl HostedPauses {
+    /// Whether this revert would change a pause that someone else has set.
+    pub fn forbids(&self, back: &SetHostedPause) -> bool {
+        let mut pauses = self.foreign.iter();
+        pauses.any(|(of, until)| *of == back.pool && Some(until) != back.until.as_ref())
+    }
+
     pub fn release(&self, pool: Option<&str>) -> Option<&str> {
         let found = self.releases.iter().find(|(of, _)| of.as_deref() == pool);
         found.map(|(_, image)| image.as_str())
@@ -69,8 +85,15 @@ impl ClusterActivity for ReadHostedPause {
                 pool.spec.release.image.clone(),
             )
         };
+        let of_cluster = foreign_pause(&hosted, hosted.spec.paused_until.as_deref());
+        let of_pools = pools.iter().filter_map(|pool| {
+            let until = foreign_pause(pool, pool.spec.paused_until.as_deref())?;
+            Some((Some(pool.name().to_owned()), until))
+        });
+        let foreign = of_pools.chain(of_cluster.map(|it| (None, it))).collect();
         let own = (None, hosted.spec.release.image);
         Ok(HostedPauses {
+            foreign,
             releases: pools.iter().map(release).chain([own]).collect(),
             cluster: hosted.spec.paused_until,
             pools: pools.into_iter().map(of_pool).collect(),
@@ -281,5 +304,27 @@ impl ClusterActivity for AwaitHostedPause {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         poll::until_met(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_suspension_owns_only_an_indefinite_pause_by_windlass() {
+        for (manager, until, is_foreign) in [
+            ("windlass", Some("true"), false),
+            ("windlass", Some("2999-01-01T00:00:00Z"), true),
+            ("kubectl-patch", Some("true"), true),
+            ("kubectl-patch", Some("false"), false),
+            ("kubectl-patch", None, false),
+        ] {
+            let entry = json!({"manager": manager, "fieldsV1": {"f:spec": {"f:pausedUntil": {}}}});
+            let pool = json!({"metadata": {"managedFields": [entry]}});
+            let pool: NodePool = serde_json::from_value(pool).unwrap();
+            let found = foreign_pause(&pool, until);
+            assert_eq!(found.is_some(), is_foreign, "{manager} {until:?}");
+        }
     }
 }

@@ -123,6 +123,10 @@ pub enum NodeUncordoned {
     Uncordoned,
     /// The run owns no cordon on the node, so it is left as is.
     NotOurs,
+    /// Someone has lifted the run's cordon and set another, which stays.
+    CordonedByOther {
+        by: String,
+    },
     /// The node no longer exists.
     Gone,
 }
@@ -147,6 +151,13 @@ impl ClusterActivity for UncordonNode {
         Some(NodeUncordoned::NotOurs)
     }
 
+    fn left_to_others(&self, output: &NodeUncordoned) -> Option<String> {
+        let NodeUncordoned::CordonedByOther { by } = output else {
+            return None;
+        };
+        Some(format!("node {} stays cordoned by {by}", self.node))
+    }
+
     fn node(&self) -> Option<&NodeName> {
         Some(&self.node)
     }
@@ -165,17 +176,44 @@ impl ClusterActivity for UncordonNode {
         if node.annotation(OWNER) != Some(owner.as_str()) {
             return Ok(NodeUncordoned::NotOurs);
         }
+        let other = other_owner(&node);
         let patch = Patch::Merge(json!({
             "metadata": {
                 "annotations": {OWNER: null},
                 "resourceVersion": node.metadata.resource_version,
             },
-            "spec": {"unschedulable": null},
+            "spec": {"unschedulable": other.is_some().then_some(true)},
         }));
         cx.world()
             .patch::<Node>(None, self.node.as_str(), &patch)
             .await
             .map_err(retry_on_conflict)?;
-        Ok(NodeUncordoned::Uncordoned)
+        Ok(other.map_or(NodeUncordoned::Uncordoned, |by| {
+            NodeUncordoned::CordonedByOther { by }
+        }))
+    }
+}
+
+/// The run's annotation outlasts an `oc adm uncordon`, so it does not show whose the cordon is.
+fn other_owner(node: &Node) -> Option<String> {
+    let field = "/f:spec/f:unschedulable";
+    let is_foreign = node.spec.unschedulable && undone::is_foreign(&node.metadata, field);
+    is_foreign.then(|| undone::by(&node.metadata, field))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cordon_belongs_to_the_client_that_has_set_it() {
+        for (manager, expect) in [("windlass", None), ("oc", Some("oc"))] {
+            let entry =
+                json!({"manager": manager, "fieldsV1": {"f:spec": {"f:unschedulable": {}}}});
+            let node =
+                json!({"metadata": {"managedFields": [entry]}, "spec": {"unschedulable": true}});
+            let node = serde_json::from_value(node).unwrap();
+            assert_eq!(other_owner(&node).as_deref(), expect);
+        }
     }
 }

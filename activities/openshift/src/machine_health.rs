@@ -257,6 +257,15 @@ impl ClusterActivity for ResumeHealthCheck {
         Some(HealthCheckResumed::Resumed)
     }
 
+    fn left_to_others(&self, output: &HealthCheckResumed) -> Option<String> {
+        matches!(output, HealthCheckResumed::PausedByOther { .. }).then(|| {
+            format!(
+                "machine health check {} stays paused by someone else",
+                self.name
+            )
+        })
+    }
+
     fn permissions() -> Vec<Permission> {
         EDIT_HEALTH_CHECK.to_vec()
     }

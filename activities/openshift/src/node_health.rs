@@ -242,6 +242,15 @@ impl ClusterActivity for ResumeNodeHealthCheck {
         Some(HealthCheckResumed::Resumed)
     }
 
+    fn left_to_others(&self, output: &HealthCheckResumed) -> Option<String> {
+        matches!(output, HealthCheckResumed::PausedByOther { .. }).then(|| {
+            format!(
+                "node health check {} stays paused by someone else",
+                self.name
+            )
+        })
+    }
+
     fn permissions() -> Vec<Permission> {
         vec![on("get", GROUP, CHECKS), on("patch", GROUP, CHECKS)]
     }

@@ -237,7 +237,7 @@ impl ClusterActivity for PausePool {
                 already: true,
             });
         }
-        let paused = pause(cx.world(), &pool).await?;
+        let paused = pause(&cx, &pool).await?;
         Ok(PoolPaused {
             pool: PoolState::of(&paused),
             already: false,

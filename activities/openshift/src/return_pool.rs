@@ -14,7 +14,7 @@ use windlass_engine::{ActivityContext, ActivityError};
 use crate::guard::urgent::rolls_by_hand;
 use crate::guard::{grants, marks};
 use crate::image_mode::ImageMode;
-use crate::pause::{pause, paused_line, unpause_patch};
+use crate::pause::{OwnPauses, pause, paused_line, unpause_patch};
 use crate::pending::pending_update;
 use crate::pool::target;
 use crate::rendering::{READ_RENDERED, outdated_target};
@@ -27,6 +27,9 @@ pub struct ReturnPool {
     /// Whether the run has the [guard](crate::guard), which then releases the pool.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_guarded: bool,
+    /// Without it, any pause counts as the run's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own: Option<OwnPauses>,
 }
 
 /// The result of reverting a pause.
@@ -42,6 +45,8 @@ pub enum PoolReturned {
         /// The effect of unpausing, and how to do it.
         why: String,
     },
+    /// Left as it is, since a person or a later run holds it now.
+    HeldByOther { by: String },
     /// The pool no longer exists.
     Gone,
 }
@@ -66,6 +71,13 @@ impl ClusterActivity for ReturnPool {
 
     fn assumed(&self) -> Option<PoolReturned> {
         Some(PoolReturned::Returned)
+    }
+
+    fn left_to_others(&self, output: &PoolReturned) -> Option<String> {
+        let PoolReturned::HeldByOther { by } = output else {
+            return None;
+        };
+        Some(format!("pool {} stays paused by {by}", self.pool))
     }
 
     fn permissions() -> Vec<Permission> {
@@ -94,9 +106,16 @@ impl ClusterActivity for ReturnPool {
         let outcome = outcome_of_unpause(cluster, &pool).await?;
         if outcome != PoolReturned::Returned {
             if !pool.spec.paused {
-                pause(cluster, &pool).await?;
+                pause(&cx, &pool).await?;
             }
             return Ok(outcome);
+        }
+        if let Some(own) = &self.own {
+            let run = cx.attempt().run;
+            let holder = marks::other_holder(&pool, run).filter(|_| is_held);
+            if let Some(by) = own.other_owner(&pool, run).or(holder) {
+                return Ok(PoolReturned::HeldByOther { by });
+            }
         }
         if pool.spec.paused {
             // It may have got another target since it was read.

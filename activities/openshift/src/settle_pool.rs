@@ -10,7 +10,7 @@ use windlass_common::wait::STALL;
 use windlass_engine::{ActivityContext, ActivityError};
 
 use crate::guard::urgent::rolls_by_hand;
-use crate::pause::{pause_again, paused_line, unpause_patch};
+use crate::pause::{OwnPauses, pause_again, paused_line, unpause_patch};
 use crate::pool::{PoolState, target};
 use crate::return_pool::{PoolReturned, ReturnPool, members, outcome_of_unpause};
 use crate::round::open_limit;
@@ -29,6 +29,9 @@ pub struct SettlePool {
     pub pool: PoolName,
     /// Whether the pause outlasts the run. A field changes its manager only with its value.
     pub is_kept: bool,
+    /// Without it, any pause counts as the run's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own: Option<OwnPauses>,
 }
 
 impl ClusterActivity for SettlePool {
@@ -77,7 +80,8 @@ impl ClusterActivity for SettlePool {
             let outcome = outcome_of_unpause(cluster, &pool).await?;
             let hands_over = self.is_kept && PoolState::of(&pool).is_paused_by_us();
             let is_due = hands_over || members(cluster, &pool).await?.iter().any(is_tainted);
-            if outcome != PoolReturned::Returned || !is_due {
+            let other = (self.own.as_ref()).and_then(|it| it.other_owner(&pool, cx.attempt().run));
+            if outcome != PoolReturned::Returned || !is_due || other.is_some() {
                 return Ok(outcome);
             }
             // It may have got another target since it was read.

@@ -58,7 +58,7 @@ impl ClusterActivity for PauseNewPools {
         let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
         let is_guarded = pools.iter().any(|pool| pool.annotation(GUARDED).is_some());
         for pool in pools.iter().filter(|pool| self.is_due(pool)) {
-            pause(cluster, pool).await?;
+            pause(&cx, pool).await?;
             if is_guarded {
                 mark_held(cluster, pool, cx.attempt().run).await?;
             }

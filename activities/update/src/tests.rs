@@ -187,6 +187,7 @@ async fn a_goal_that_is_reached_already_writes_nothing() {
     );
     assert!(gate().run(cx.clone()).await.unwrap().already);
     let returned = ReturnPool {
+        own: None,
         is_guarded: false,
         pool: "worker".into(),
     }
@@ -196,6 +197,7 @@ async fn a_goal_that_is_reached_already_writes_nothing() {
     assert_eq!(returned, PoolReturned::Returned);
     assert_eq!(
         ReturnPool {
+            own: None,
             is_guarded: false,
             pool: "worker".into()
         }

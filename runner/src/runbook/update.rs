@@ -217,6 +217,7 @@ fn unpause(pool: &PoolName) -> Option<String> {
     oc(&ReturnPool {
         pool: pool.clone(),
         is_guarded: false,
+        own: None,
     })
 }
 

@@ -210,7 +210,7 @@ impl<'a> Member<'a> {
         let run = self.run;
         let cluster = self.run.target();
         run.revert(Rank::HostedPause).await?;
-        let task = format!("end the pause of {cluster} when the requested update may start");
+        let task = format!("end the pause of {cluster} when any requested update may start");
         let found = run.step(ReadHostedPause { cluster }).await?;
         if found.cluster.is_none() {
             let cluster = run.target();

@@ -50,7 +50,8 @@ impl HostedRun {
             let release = found.release(pool.as_deref()).map(str::to_owned);
             let back = self.set_pause(pool.clone(), prior.as_deref());
             let change = Change::new(&key, text, Rank::HostedPause).with_prior(prior);
-            self.change(change, |run| unpause(run, back, release))?;
+            let held = key.clone();
+            self.change(change, |run| unpause(run, held, back, release))?;
             let pause = self.set_pause(pool, Some("true"));
             self.make_and_keep(key, pause).await?;
         }
@@ -234,8 +235,10 @@ fn is_api_server(workload: &PlaneWorkload) -> bool {
 }
 
 /// Ends a pause, unless someone has asked for another `release` since: that update would start now.
+/// A pause that someone else has set since stays too.
 async fn unpause(
     run: Run,
+    key: String,
     back: SetHostedPause,
     release: Option<String>,
 ) -> WorkflowResult<Reverted> {
@@ -243,6 +246,11 @@ async fn unpause(
         let cluster = back.cluster.clone();
         let now = match run.step(ReadHostedPause { cluster }).await {
             Err(WorkflowError::Activity { error, .. }) if error.code == "not-found" => None,
+            Ok(found) if found.forbids(&back) => {
+                run.settle(&key);
+                run.report_left(&format!("{} stays paused by someone else", back.subject()));
+                return Ok(Reverted::Left);
+            }
             read => read?.release(back.pool.as_deref()).map(str::to_owned),
         };
         if now.is_some() && now != release {

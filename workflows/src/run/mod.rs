@@ -26,14 +26,17 @@ pub(crate) mod window;
 mod withdrawn;
 mod yielding;
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::Serialize;
 use windlass_activities::check::AcceptedFindings;
+use windlass_activities::openshift::pool::PoolPause;
 use windlass_activities::overtaken::is_final;
 use windlass_activities::windows::Calendar;
+use windlass_cluster::PoolName;
 use windlass_engine::{
     ActivityError, Approval, Gate, WorkflowContext, WorkflowError, WorkflowResult,
 };
@@ -92,6 +95,7 @@ struct State {
     rests: u64,
     /// The ranks of changes that stay on record without being reverted.
     left: Vec<Rank>,
+    taken_pauses: BTreeMap<PoolName, PoolPause>,
     /// For the person who reads why the run ended early.
     notes: Vec<String>,
     /// For the person who reads its result.

@@ -5,9 +5,13 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use windlass_activities::card::ClusterActivity;
+use windlass_activities::openshift::pause::OwnPauses;
+use windlass_activities::openshift::pool::PoolPause;
+use windlass_cluster::PoolName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::{Boxed, Run};
+use crate::patch::Patch;
 
 /// The order of reverts. Histories depend on it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -176,8 +180,40 @@ impl Run {
         undo: impl ClusterActivity,
     ) -> WorkflowResult<()> {
         self.change(change, |run| async move {
-            run.step(undo).await.map(|_| Reverted::Done)
+            run.undo(undo).await.map(|_| Reverted::Done)
         })
+    }
+
+    /// Runs the step of a revert, and reports what that leaves to others.
+    pub(crate) async fn undo<A: ClusterActivity>(&self, step: A) -> WorkflowResult<A::Output> {
+        let output = self.step(step.clone()).await?;
+        if let Some(what) = step.left_to_others(&output) {
+            self.report_left(&what);
+        }
+        Ok(output)
+    }
+
+    /// Says once, however the run ends, that a change stays because it is not the run's own.
+    pub(crate) fn report_left(&self, what: &str) {
+        let line = format!("Not this run's to revert: {what}.");
+        let is_new = !self.state().notes.contains(&line);
+        // The error is the input of hooks.
+        if is_new && self.patched_onward(Patch::LaterPausesStay) {
+            self.note(&line);
+            self.notice(line);
+        }
+    }
+
+    /// From now on the run may lift this pause, although it has not made it.
+    pub(crate) fn take_over_pause(&self, pool: &PoolName, pause: Option<&PoolPause>) {
+        let taken = pause.map(|pause| (pool.clone(), pause.clone()));
+        self.state().taken_pauses.extend(taken);
+    }
+
+    pub(crate) fn own_pauses(&self, pool: &PoolName) -> Option<OwnPauses> {
+        let taken_over = self.state().taken_pauses.get(pool).cloned();
+        self.patched_onward(Patch::LaterPausesStay)
+            .then_some(OwnPauses { taken_over })
     }
 
     /// Makes a change that the run relies on. If another actor undoes it, the worker records that

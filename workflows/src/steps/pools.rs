@@ -26,11 +26,12 @@ pub(crate) fn return_pool(run: &Run, pool: &PoolName) -> ReturnPool {
     ReturnPool {
         pool: pool.clone(),
         is_guarded: is_guarded(run),
+        own: run.own_pauses(pool),
     }
 }
 
 /// Records that a pool is paused, or is about to be. On every ending it is unpaused, unless its
-/// nodes would reboot or it was `found_paused`.
+/// nodes would reboot, it was `found_paused`, or someone else has paused it since.
 pub(crate) fn hold_pool(
     run: &Run,
     pool: &PoolName,
@@ -47,10 +48,11 @@ pub(crate) fn hold_pool(
             ));
             return Ok(Reverted::Left);
         }
-        Ok(match run.step(return_pool(&run, &pool)).await? {
-            PoolReturned::Returned | PoolReturned::AlreadyReturned | PoolReturned::Gone => {
-                Reverted::Done
-            }
+        Ok(match run.undo(return_pool(&run, &pool)).await? {
+            PoolReturned::Returned
+            | PoolReturned::AlreadyReturned
+            | PoolReturned::HeldByOther { .. }
+            | PoolReturned::Gone => Reverted::Done,
             PoolReturned::Owed { .. } => Reverted::Left,
         })
     })
@@ -59,12 +61,17 @@ pub(crate) fn hold_pool(
 /// Pauses a pool for an update, and keeps it paused.
 pub(crate) async fn pause_pool(run: &Run, pool: &PoolState, is_ours: bool) -> WorkflowResult<()> {
     hold_pool(run, &pool.name, pool_text(pool), pool.paused && !is_ours)?;
+    run.take_over_pause(&pool.name, pool.pause.as_ref());
     if pool.is_resized {
         hold_size(run, &pool.name)?;
     }
     let found = run.step(pause(pool)).await?.pool;
     // Someone has paused it since it was listed, so the end of the run must leave it paused.
     let is_foreign = found.pause.as_ref().is_some_and(|pause| !pause.is_ours());
+    if !is_foreign {
+        // It may have kept the record of an earlier run.
+        run.take_over_pause(&pool.name, found.pause.as_ref());
+    }
     if is_foreign && !pool.paused && run.patched_onward(Patch::ForeignPausesHold) {
         run.settle(&pool_key(&pool.name));
         hold_pool(run, &pool.name, pool_text(&found), true)?;
@@ -76,6 +83,7 @@ pub(crate) async fn pause_pool(run: &Run, pool: &PoolState, is_ours: bool) -> Wo
 /// Takes over a paused pool, also one that a person paused. Does not change the cluster.
 pub(crate) fn adopt_pool(run: &Run, pool: &PoolState) -> WorkflowResult<()> {
     hold_pool(run, &pool.name, pool_text(pool), false)?;
+    run.take_over_pause(&pool.name, pool.pause.as_ref());
     keep_paused(run, pool);
     if pool.is_resized {
         hold_size(run, &pool.name)?;

@@ -12,8 +12,8 @@ use windlass_activities::openshift::pool::PoolState;
 use windlass_activities::update::canary::{
     AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered,
     CanarySpec, ChooseWaves, CordonNode, CreateWavePool, DeleteWavePool, DrainNode, EndedSoak,
-    FindWaveBaseline, LabelWave, NodeUncordoned, OnFailure, ReadWave, UncordonNode, UnlabelWave,
-    Wave, WaveBaseline, WaveHealthy, WaveState, operator_faults_in,
+    FindWaveBaseline, LabelWave, OnFailure, ReadWave, UncordonNode, UnlabelWave, Wave,
+    WaveBaseline, WaveHealthy, WaveState, operator_faults_in,
 };
 use windlass_activities::windows::Calendar;
 use windlass_cluster::{NodeName, PoolName};
@@ -312,11 +312,8 @@ async fn drain(
 async fn uncordon(run: &Run, cordoned: Vec<NodeName>) -> WorkflowResult<()> {
     for node in cordoned {
         run.stop_keeping(&cordon_key(&node));
-        match run.step(UncordonNode { node: node.clone() }).await? {
-            NodeUncordoned::Uncordoned | NodeUncordoned::NotOurs | NodeUncordoned::Gone => {
-                run.mark_reverted(cordon_key(&node));
-            }
-        }
+        run.undo(UncordonNode { node: node.clone() }).await?;
+        run.mark_reverted(cordon_key(&node));
     }
     Ok(())
 }

@@ -128,13 +128,15 @@ impl Changes {
             Ok(Reverted::Done)
         });
         for wave in waves {
-            let keep = SettlePool {
-                pool: wave.source.clone(),
-                is_kept: true,
-            };
+            let pool = wave.source.clone();
             // This key sorts after those of the waves.
             let key = format!("source/{}", wave.source);
             run.on_end(&key, Rank::Wave, |run| async move {
+                let keep = SettlePool {
+                    own: run.own_pauses(&pool),
+                    pool,
+                    is_kept: true,
+                };
                 run.step(keep).await.map(|_| Reverted::Done)
             });
         }
@@ -253,6 +255,7 @@ pub(super) async fn settle(
     let step = run.step(SettlePool {
         pool: pool.clone(),
         is_kept,
+        own: run.own_pauses(pool),
     });
     let step = step.lifts(key.clone());
     let returned = match gate {

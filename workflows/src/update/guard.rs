@@ -101,5 +101,5 @@ async fn lift_guard(run: &Run) -> WorkflowResult<()> {
     for pool in run.step(CloseHeldPools {}).await? {
         hold_pool(run, &pool.name, pool_text(&pool), false)?;
     }
-    run.step(LiftGuard {}).await
+    run.undo(LiftGuard {}).await.map(drop)
 }

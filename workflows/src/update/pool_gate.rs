@@ -401,6 +401,7 @@ impl<'a> PoolGate<'a> {
         let approval = Box::pin(run.ask_with_news(&gate, question, news)).await?;
         *self.approved.lock().unwrap_or_else(PoisonError::into_inner) = Some(hang);
         run.accept_findings(drains.listed_keys());
+        run.take_over_pause(&self.pool.name, drains.foreign_pause.as_ref());
         self.shown_pause().clone_from(&drains.foreign_pause);
         Ok(approval)
     }

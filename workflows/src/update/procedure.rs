@@ -2,6 +2,8 @@
 //! worker pools, update the control plane hop by hop, unpause the pools, verify. Source: the vendor's
 //! "Updating clusters", chapter 6; docs/reference/updates.md explains the deviations.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use windlass_activities::openshift::pool::{ListPools, PoolState};
 use windlass_activities::openshift::recheck::EndChecks;
 use windlass_activities::openshift::verify::{FinalVerification, Verified};
@@ -85,6 +87,7 @@ pub(crate) async fn update_along(
             settings,
             shown: &preflight.shown,
             planned_sizes: &preflight.sizes,
+            has_left_pause: AtomicBool::new(false),
             changes: route.changes,
             mirror,
             safeguards,
@@ -251,7 +254,8 @@ impl Procedure<'_> {
         loop {
             let last = FinalVerification {
                 release: release.clone(),
-                allows_paused: self.route.changes.is_some(),
+                allows_paused: self.route.changes.is_some()
+                    || self.workers.has_left_pause.load(Ordering::Relaxed),
                 ends_when_held,
                 accepted: run.accepted_findings(),
             };

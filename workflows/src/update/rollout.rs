@@ -1,7 +1,9 @@
 //! The rollout of a paused pool in an update, at once or in rounds.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::openshift::accounts::Opened;
 use windlass_activities::openshift::max_unavailable::SetMaxUnavailable;
 use windlass_activities::openshift::pool::{FindPools, PoolState, ReleasePool};
@@ -126,7 +128,12 @@ impl WorkerPools<'_> {
         }
         let key = pool_key(pool);
         run.stop_keeping(&key);
-        let returned = run.step(return_pool(run, pool)).or_ask(gate).await?;
+        let step = return_pool(run, pool);
+        let returned = run.step(step.clone()).or_ask(gate).await?;
+        if let Some(what) = step.left_to_others(&returned) {
+            run.report_left(&what);
+            self.has_left_pause.store(true, Ordering::Relaxed);
+        }
         if !matches!(returned, PoolReturned::Owed { .. }) {
             run.settle(&key);
         }

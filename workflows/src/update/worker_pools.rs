@@ -1,6 +1,7 @@
 //! What the gates and rollouts of all pools in an update share.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 
 use windlass_cluster::PoolName;
 
@@ -19,6 +20,8 @@ pub(crate) struct WorkerPools<'a> {
     pub(crate) shown: &'a str,
     /// The same for each pool's `maxUnavailable`.
     pub(crate) planned_sizes: &'a BTreeMap<PoolName, String>,
+    /// Whether a pool that is done stays paused, because that pause is someone else's.
+    pub(super) has_left_pause: AtomicBool,
     /// Set with `--to current`.
     pub(crate) changes: Option<&'a Changes>,
     pub(crate) mirror: &'a Mirror<'a>,

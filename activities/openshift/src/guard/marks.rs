@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::json;
 use windlass_cluster::views::{AdmissionPolicyBinding, MachineConfigPool, View as _};
 use windlass_cluster::{Cluster, Patch, PoolName, RenderedConfig};
-use windlass_engine::ActivityError;
+use windlass_engine::{ActivityError, RunId};
 
 use super::grants::Grants;
 use super::names::TICKETS;
@@ -28,6 +28,19 @@ pub fn left_policy(pools: &[MachineConfigPool]) -> Option<&'static str> {
     } else {
         None
     }
+}
+
+/// How [`HELD`] begins in every release. The run follows.
+pub(super) const HELD_BY_RUN: &str = "windlass run ";
+
+/// The run that holds the pool, unless it is this one. A run that takes the guard over marks all
+/// held pools as its own.
+pub(crate) fn other_holder(pool: &MachineConfigPool, run: RunId) -> Option<String> {
+    let (holder, _) = pool
+        .annotation(HELD)?
+        .strip_prefix(HELD_BY_RUN)?
+        .split_once(' ')?;
+    (holder != format!("{run:#}")).then(|| format!("run {holder}"))
 }
 
 /// What a pool's annotations say of the guard.

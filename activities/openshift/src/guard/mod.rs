@@ -29,15 +29,15 @@ use crate::pool::PoolState;
 use crate::return_pool::{PoolReturned, ReturnPool, outcome_of_unpause};
 pub use grants::Grants;
 pub use grants::{issue_ticket, release_line, ticket_lines, tickets_hold_for, withdraw_tickets};
-use marks::Marks;
 pub use marks::{GUARDED, HELD, holds, left_policy, refuses};
+use marks::{HELD_BY_RUN, Marks, other_holder};
 use policy::{TICKETS, VERSION, binding, lift_command, tickets_policy, version_policy};
 pub use presence::{FindGuardObstacle, WatchGuard, find_lifted};
 
 /// It stays true if someone deletes the policy while no runner is active.
 fn held_text(run: &str, pool: &str) -> String {
     format!(
-        "windlass run {run} keeps this pool paused. As long as admission policy {TICKETS} exists, \
+        "{HELD_BY_RUN}{run} keeps this pool paused. As long as admission policy {TICKETS} exists, \
          an unpause alone updates no node.\nPools that are done, and so unpaused, take an urgent \
          fix at once, and custom pools inherit from worker. To hold one, first run: oc patch \
          mcp/POOL --type=merge -p '{{\"spec\":{{\"paused\":true}}}}'\n\
@@ -177,7 +177,10 @@ impl ClusterActivity for GuardPools {
         let all: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
         let is_named = |name: &str| self.pools.iter().any(|it| it.as_str() == name);
         // The annotations come first: by them a later run finds the guard of a lost one.
-        for pool in all.iter().filter(|pool| is_named(pool.name())) {
+        for pool in all
+            .iter()
+            .filter(|it| is_named(it.name()) || it.annotation(HELD).is_some())
+        {
             mark_held(cluster, pool, cx.attempt().run).await?;
         }
         if !self.only_adds {
@@ -233,7 +236,7 @@ impl ClusterActivity for CloseHeldPools {
             if state.paused || state.required {
                 continue;
             }
-            if let PoolReturned::Owed { .. } = outcome_of_unpause(cluster, &pool).await? {
+            if let PoolReturned::Owed { .. } = outcome_of_unpause(&cx, &pool).await? {
                 pause(cluster, &pool).await?;
                 closed.push(state);
             }
@@ -242,14 +245,15 @@ impl ClusterActivity for CloseHeldPools {
     }
 }
 
-/// Deletes both policies, and the annotations. No pool is unpaused.
+/// Deletes both policies, and the annotations. No pool is unpaused. If another run has taken them
+/// over, it only names that.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LiftGuard {}
 
 impl ClusterActivity for LiftGuard {
     card!("lift-guard", Declare);
     const PLANNING: Planning<Self> = Planning::Assume;
-    type Output = ();
+    type Output = Option<String>;
 
     fn summary(&self) -> String {
         format!("delete admission policies {TICKETS} and {VERSION}")
@@ -261,24 +265,56 @@ impl ClusterActivity for LiftGuard {
         [VERSION, TICKETS].map(of_policy).concat()
     }
 
-    fn assumed(&self) -> Option<()> {
-        Some(())
+    fn assumed(&self) -> Option<Self::Output> {
+        Some(None)
+    }
+
+    fn left_to_others(&self, holder: &Self::Output) -> Option<String> {
+        Some(format!(
+            "admission policy {TICKETS} stays for {}",
+            holder.as_ref()?
+        ))
     }
 
     fn permissions() -> Vec<Permission> {
         [rights(&["get", "delete"]), vec![LIST_POOLS, PATCH_POOL]].concat()
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
         let cluster = cx.world();
+        let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
+        if let Some(holder) = pools
+            .iter()
+            .find_map(|it| other_holder(it, cx.attempt().run))
+        {
+            return Ok(Some(holder));
+        }
         for name in [VERSION, TICKETS] {
             delete_named::<AdmissionPolicyBinding>(cluster, name).await?;
             delete_named::<AdmissionPolicy>(cluster, name).await?;
         }
-        let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
         for pool in &pools {
             Marks::None.put_on(cluster, pool).await?;
         }
-        Ok(())
+        Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_held_pool_names_its_run_as_released() {
+        let run: RunId = serde_json::from_str(r#""00000000-0000-7000-8000-000000000001""#).unwrap();
+        let released = "windlass run 30684041 keeps this pool paused.".to_owned();
+        for (text, expect) in [
+            (held_text(&format!("{run:#}"), "worker"), None),
+            (released, Some("run 30684041")),
+        ] {
+            let mut pool = MachineConfigPool::default();
+            pool.metadata.annotations = Some([(HELD.to_owned(), text)].into());
+            assert_eq!(other_holder(&pool, run).as_deref(), expect);
+        }
     }
 }

@@ -41,7 +41,7 @@ impl Restore {
         let pause = if self.report.paused {
             format!("that {cluster} had before this run")
         } else if run.has_left(Rank::HostedPause) {
-            format!("of {cluster} when the requested update may start")
+            format!("of {cluster} when any requested update may start")
         } else {
             restart_control_plane(run, None).await?;
             await_healthy(run, AwaitEtcdHealthy::of(cluster)).await?;

@@ -249,6 +249,10 @@ patches! {
         RoundsRefillEarly = "rounds-refill-early",
         /// A revert leaves a pause that someone else has set since, and the run's result says so.
         LaterPausesStay = "later-pauses-stay",
+        /// `--to current` holds a wave's pool for its soak, even if no other pool rolls.
+        LoneWavesAreHeld = "lone-waves-are-held",
+        /// With `--keep-paused`, the guard releases no pool, and outlasts the return of the waves.
+        GuardOutlastsWaves = "guard-outlasts-waves",
     }
 }
 

@@ -91,6 +91,9 @@ impl ClusterActivity for SettlePool {
             let opened = cluster.patch::<MachineConfigPool>(None, name, &patch);
             opened.await.map_err(retry_on_conflict)?;
             self.await_untainted(&cx, &pool).await;
+        } else if outcome_of_unpause(cluster, &pool).await == Ok(PoolReturned::Returned) {
+            // A wave's nodes are tainted as they return. No failed read may keep the pool open.
+            self.await_untainted(&cx, &pool).await;
         }
         if self.is_kept {
             let patch = Patch::Merge(json!({"spec": {"paused": true}}));

@@ -22,10 +22,22 @@ pub(crate) fn is_guarded(run: &Run) -> bool {
     !run.pending(Rank::Guard).is_empty()
 }
 
+/// Starts the key of the step that pauses a wave's source again, with `--keep-paused`. It sorts
+/// after the keys of the waves.
+pub(crate) const KEPT_SOURCE: &str = "source/";
+
+/// Whether pools open only to let the nodes of waves return. The guard allows such a move, so it
+/// goes on holding them.
+pub(crate) fn guard_outlasts_waves(run: &Run) -> bool {
+    let keys = run.pending(Rank::Wave);
+    keys.iter().any(|key| key.starts_with(KEPT_SOURCE))
+        && run.patched_onward(Patch::GuardOutlastsWaves)
+}
+
 pub(crate) fn return_pool(run: &Run, pool: &PoolName) -> ReturnPool {
     ReturnPool {
         pool: pool.clone(),
-        is_guarded: is_guarded(run),
+        is_guarded: is_guarded(run) && !guard_outlasts_waves(run),
         own: run.own_pauses(pool),
     }
 }

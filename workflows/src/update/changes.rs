@@ -14,8 +14,9 @@ use windlass_engine::WorkflowResult;
 
 use super::canary;
 use super::settings::UpdateSettings;
+use crate::patch::Patch;
 use crate::run::{Rank, Reverted, Run};
-use crate::steps::pools::{paused_pool, pool_key};
+use crate::steps::pools::{KEPT_SOURCE, paused_pool, pool_key};
 
 const KEEP_PAUSED: &str = "keep-paused";
 
@@ -129,8 +130,7 @@ impl Changes {
         });
         for wave in waves {
             let pool = wave.source.clone();
-            // This key sorts after those of the waves.
-            let key = format!("source/{}", wave.source);
+            let key = format!("{KEPT_SOURCE}{pool}");
             run.on_end(&key, Rank::Wave, |run| async move {
                 let keep = SettlePool {
                     own: run.own_pauses(&pool),
@@ -142,11 +142,16 @@ impl Changes {
         }
     }
 
-    /// These are the pools that the run is about to roll.
-    pub(super) fn hold_until_all_are_done(&self, pools: &[PoolState]) {
-        if pools.len() > 1 {
+    /// These are the pools that the run is about to roll. A wave is done after its soak.
+    pub(super) fn hold_until_all_are_done(&self, run: &Run, pools: &[PoolState], waves: &[Wave]) {
+        let is_wave = |pool: &PoolState| waves.iter().any(|wave| wave.pool == pool.name);
+        if pools.len() > 1 || pools.iter().any(is_wave) && run.patched(Patch::LoneWavesAreHeld) {
             self.endings().held = pools.iter().map(|pool| pool.name.clone()).collect();
         }
+    }
+
+    pub(super) fn holds_lone_wave(&self) -> bool {
+        self.endings().held.len() == 1
     }
 
     pub(super) fn ending(&self, pool: &PoolName) -> PoolEnding {

@@ -9,7 +9,7 @@ use windlass_engine::WorkflowResult;
 
 use crate::run::{Change, Rank, Reverted, Run};
 use crate::steps::accounts::LIFTED_SIGNAL;
-use crate::steps::pools::{hold_pool, is_guarded, pool_text};
+use crate::steps::pools::{guard_outlasts_waves, hold_pool, is_guarded, pool_text};
 
 const GATE: &str = "enforce-pause";
 
@@ -97,6 +97,9 @@ pub(super) async fn guard_too(run: &Run, pool: &PoolName) -> WorkflowResult<()> 
 
 /// A pool that only the guard holds back is paused first, and goes on record.
 async fn lift_guard(run: &Run) -> WorkflowResult<()> {
+    if guard_outlasts_waves(run) {
+        run.revert(Rank::Wave).await?;
+    }
     run.stop_keeping(LIFTED_SIGNAL);
     for pool in run.step(CloseHeldPools {}).await? {
         hold_pool(run, &pool.name, pool_text(&pool), false)?;

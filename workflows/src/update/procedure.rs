@@ -15,7 +15,7 @@ use windlass_engine::WorkflowResult;
 
 use super::canary;
 use super::control_plane::ControlPlane;
-use super::gitops::{confirm_commit, keep_freeze_after_hops};
+use super::gitops::{confirm_commit, is_guard_a_freeze, keep_freeze_after_hops};
 use super::layered::await_layered_products;
 use super::mirror::Mirror;
 use super::operator_slots::{OperatorSlots, forecast_update};
@@ -35,7 +35,7 @@ use crate::steps::backup::back_up_etcd;
 use crate::steps::health_checks::{
     Reboots, pause_health_checks, resume_health_checks, resume_left_health_checks,
 };
-use crate::steps::pools::pools_to_pause;
+use crate::steps::pools::{guard_outlasts_waves, pools_to_pause};
 use crate::vsphere::ride::verify_hardware;
 
 /// Makes the checks that need the pinned releases, and then updates the cluster.
@@ -195,7 +195,7 @@ impl Procedure<'_> {
             .await?;
         let all = pools_to_pause(settings.resized(listed));
         if let Some(changes) = route.changes {
-            changes.hold_until_all_are_done(&pools);
+            changes.hold_until_all_are_done(run, &pools, &waves);
         }
 
         let while_paused = async {
@@ -240,9 +240,16 @@ impl Procedure<'_> {
         waves: &[Wave],
     ) -> WorkflowResult<UpdateReport> {
         let others = Box::pin(self.workers.unpause_other_pools(waves)).await?;
+        let lifts_guard = !is_guard_a_freeze(self.run, self.settings);
+        if lifts_guard && !guard_outlasts_waves(self.run) {
+            self.run.revert(Rank::Guard).await?;
+        }
         canary::dissolve(self.run, waves).await?;
         // With `--keep-paused`, this pauses the sources of the waves again.
         self.run.revert(Rank::Wave).await?;
+        if lifts_guard {
+            self.run.revert(Rank::Guard).await?;
+        }
         resume_health_checks(self.run).await?;
         let pools = [pools, &others].concat();
         self.verify(through, &pools, waves).await

@@ -13,9 +13,8 @@ use windlass_activities::update::canary::Wave;
 use windlass_cluster::PoolName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
-use super::changes::{PoolEnding, settle};
+use super::changes::{Changes, PoolEnding, settle};
 use super::enforce_pause::{allow_unpause, refuse_unpause};
-use super::gitops::is_guard_a_freeze;
 use super::pool_approval::Rollout;
 use super::pool_gate::TARGET_SIGNAL;
 use super::pool_size::size_refusal;
@@ -47,7 +46,7 @@ impl WorkerPools<'_> {
     }
 
     /// Ends the pauses of the unplanned pools. One whose nodes would reboot has its gate and its
-    /// rollout like any other. Returns those. No pool is held after that, so it lifts the guard.
+    /// rollout like any other. Returns those.
     pub(crate) async fn unpause_other_pools(
         &self,
         waves: &[Wave],
@@ -85,9 +84,6 @@ impl WorkerPools<'_> {
             rolled_out.push(pool);
         }
         run.revert(Rank::NewPools).await?;
-        if !is_guard_a_freeze(run, settings) {
-            run.revert(Rank::Guard).await?;
-        }
         Ok(rolled_out)
     }
 
@@ -123,6 +119,10 @@ impl WorkerPools<'_> {
         let run = self.run;
         let gate = format!("rollout-{pool}");
         let ending = self.changes.map(|changes| changes.ending(pool));
+        if ending == Some(PoolEnding::Hold) && self.changes.is_some_and(Changes::holds_lone_wave) {
+            // Its taints can wait for the unpause after its soak.
+            return Ok(PoolReturned::Returned);
+        }
         if let Some(ending) = ending.filter(|it| *it != PoolEnding::Unpause) {
             return settle(run, pool, ending, Some(gate)).await;
         }

@@ -16,10 +16,12 @@ use windlass_common::text::plural::count;
 use windlass_common::text::requests::{ASSUMED, patch_line};
 use windlass_common::wait::{WaitOptions, wait_for};
 use windlass_engine::{ActivityContext, ActivityError};
+use windlass_openshift::guard::HELD;
 use windlass_openshift::image_mode::ImageMode;
 use windlass_openshift::wave::{CanaryNode, OWNER, Wave, collection, owner_of};
 
 use super::form::{check_same, labelled, not_moved};
+use crate::waiting_change::content_of;
 
 /// Checks whether a wave can be dissolved without a reboot.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -411,6 +413,16 @@ impl ClusterActivity for AwaitWaveDissolved {
     }
 }
 
+/// Whether the guard keeps a node from returning, since the move has become an update.
+fn is_refused(snapshot: &Snapshot, wave: &Wave) -> bool {
+    let Some(source) = snapshot.pool(&wave.source) else {
+        return false;
+    };
+    let target = RenderedConfig::new(&source.spec.configuration.name);
+    let differs = |node: &CanaryNode| content_of(&node.rendered) != content_of(&target);
+    source.annotation(HELD).is_some() && wave.nodes.iter().any(differs)
+}
+
 fn dissolved(snapshot: &Snapshot, wave: &Wave) -> Verdict {
     let elsewhere = wave.nodes.iter().find_map(|chosen| {
         let node = snapshot.nodes.get(chosen.name.as_str())?;
@@ -419,6 +431,16 @@ fn dissolved(snapshot: &Snapshot, wave: &Wave) -> Verdict {
     if let Some(message) = elsewhere {
         return Verdict::Failed {
             code: "other-pool",
+            message,
+        };
+    }
+    if is_refused(snapshot, wave) {
+        let message = format!(
+            "pool {} has got another change while the nodes of wave {} returned",
+            wave.source, wave.name
+        );
+        return Verdict::Failed {
+            code: "would-reboot",
             message,
         };
     }

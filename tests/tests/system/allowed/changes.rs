@@ -249,6 +249,19 @@ fn assert_kept(cluster: &TestCluster) {
     assert_untainted(&cluster.sim);
 }
 
+/// No pool was exempt from the policy, which went after the last pause.
+fn assert_guarded_to_the_end(sim: &Sim) {
+    let records = sim.audit().records().into_iter();
+    let writes: Vec<String> = records
+        .map(|it| format!("{} {} {}", it.verb, it.path, it.body))
+        .collect();
+    let is_lift = |it: &String| it.starts_with("delete") && it.contains("windlass-tickets");
+    let paused = writes.iter().rposition(|it| it.contains(KEPT_BY));
+    assert!(paused.is_some() && paused < writes.iter().rposition(is_lift));
+    let is_release = |it: &&String| it.contains("/spec/variables/1") && it.contains(r#"\"worker"#);
+    assert_eq!(writes.iter().find(is_release), None);
+}
+
 #[test]
 fn a_canary_goes_first_and_its_source_stays_paused() {
     on_paused_time(async {
@@ -277,10 +290,12 @@ fn a_canary_goes_first_and_its_source_stays_paused() {
         assert_eq!(sorted_reboots(sim), ["worker-0", "worker-1", "worker-2"]);
         assert!(nodes_with(sim, "currentConfig", |it| it.contains("scout")).is_empty());
         assert_kept(&cluster);
+        assert_guarded_to_the_end(sim);
     });
 }
 
-/// Catches: the wave's pool is unpaused at the end, and takes the next change at once.
+/// Catches: the wave's pool is unpaused at the end, or for its soak on the way back, and takes the
+/// next change at once.
 #[test]
 fn a_wave_that_outlasts_a_cancel_stays_paused() {
     on_paused_time(async {
@@ -301,5 +316,16 @@ fn a_wave_that_outlasts_a_cancel_stays_paused() {
         delete(sim, "99-worker-audit").await;
         sim.clock().sleep(MINUTE * 30).await;
         assert_eq!(rebooted_workers(sim), ["worker-2"]);
+
+        input["terms"]["left_paused"] = json!(["worker"]);
+        let cluster = cluster.next_run("cluster-update");
+        let sim = &cluster.sim;
+        tokio::join!(cluster.run(&input, &gates), async {
+            until(sim, || sim.reboots().len() == 2).await;
+            sim.clock().sleep(MINUTE * 15).await;
+            apply(sim, "99-worker-corrected", argument("audit=0")).await;
+        });
+        cluster.assert_at_gate(&gates[0]);
+        assert_eq!(rebooted_workers(sim), ["worker-2"; 2]);
     });
 }

@@ -297,3 +297,19 @@ fn a_node_that_a_third_pool_selects_is_neither_moved_nor_waited_for() {
         }
     ));
 }
+
+#[test]
+fn a_return_that_the_guard_refuses_is_not_waited_for() {
+    for (target, is_held, expect) in [
+        ("r0", true, false),
+        ("r1", false, false),
+        ("r1", true, true),
+    ] {
+        let mut snapshot = windlass_cluster::testing::fixtures::healthy();
+        change_pool(&mut snapshot, "worker", |pool| {
+            pool.spec.configuration.name = format!("rendered-worker-{target}");
+            pool.metadata.annotations = is_held.then(|| [(HELD.to_owned(), String::new())].into());
+        });
+        assert_eq!(is_refused(&snapshot, &wave()), expect, "{target} {is_held}");
+    }
+}

@@ -5,10 +5,11 @@
 //! a pool with another image or none. Source: the machine-config operator's `getConfigAndBuild` and
 //! `CheckNodeCandidacyForUpdate`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use windlass_cluster::views::{MachineConfigPool, MachineOsConfig, Node, View as _};
-use windlass_cluster::{CallError, Cluster, PoolName, Query};
+use windlass_cluster::{CallError, Cluster, PoolName, Query, membership};
 use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{Concern, Reason, Verdict};
 use windlass_common::poll;
@@ -55,6 +56,23 @@ impl ImageMode {
         self.configs
             .iter()
             .find(|config| config.spec.machine_config_pool.name == pool)
+    }
+
+    /// The pools outside the control plane whose nodes have such an image, or are to get one.
+    pub fn pools<'a>(
+        &self,
+        pools: &'a [MachineConfigPool],
+        nodes: &[Node],
+    ) -> Vec<&'a MachineConfigPool> {
+        let with_image = nodes.iter().filter_map(|node| {
+            let pool = membership(node, pools.iter())?;
+            let has_image = node.desired_image().is_some() || self.of_pool(pool.name()).is_some();
+            (has_image && !pool.is_required_for_upgrade()).then_some((pool.name(), pool))
+        });
+        with_image
+            .collect::<BTreeMap<_, _>>()
+            .into_values()
+            .collect()
     }
 
     /// Whether the pool's controller waits for an image. It then chooses no node.
@@ -266,6 +284,19 @@ mod tests {
         ] {
             let build = images.build(&PoolName::new(pool), Duration::from_secs(minutes * 60));
             assert_eq!(build.map(|it| it.concern), concern, "{pool}");
+        }
+    }
+
+    #[test]
+    fn a_pool_has_an_image_if_its_config_or_a_node_says_so() {
+        let pools = [healthy().pool(&"worker".into()).unwrap().clone()];
+        for (configs, images, count) in [
+            (vec![built_for("infra")], [None; 2], 0),
+            (vec![built_for("worker")], [None; 2], 1),
+            (Vec::new(), [None, Some(IMAGE)], 1),
+        ] {
+            let found = ImageMode { configs }.pools(&pools, &workers(images));
+            assert_eq!(found.len(), count, "{images:?}");
         }
     }
 }

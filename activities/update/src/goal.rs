@@ -2,7 +2,7 @@
 
 use semver::Version;
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::{ClusterVersion, HistoryState, MachineConfigPool, View as _};
+use windlass_cluster::views::{ClusterVersion, HistoryState, MachineConfigPool, Node, View as _};
 use windlass_cluster::{Cluster, Query};
 use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::condition::pool_troubles;
@@ -12,6 +12,7 @@ use windlass_engine::{ActivityContext, ActivityError, FailureKind};
 use windlass_openshift::pending::is_rolling;
 
 use crate::target::{ResolveTarget, Wanted, is_unfinished};
+use crate::waiting_change::refuse_images;
 
 /// Says in a sentence that the goal is reached, by the control plane and by all pools. It is read
 /// for plans only, with the rights of an update.
@@ -57,6 +58,10 @@ impl ClusterActivity for FindReached {
             |pool: &MachineConfigPool| pool.spec.paused && !pool_troubles(pool).is_empty();
         if is_current && pools.iter().any(is_stuck) {
             return Ok(None);
+        }
+        if is_current {
+            let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
+            refuse_images(cx.world(), &pools, &nodes).await?;
         }
         if let Some(pool) = pools.iter().find(|pool| is_rolling(pool)) {
             let message = format!(

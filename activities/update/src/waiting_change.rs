@@ -13,6 +13,7 @@ use windlass_common::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
 use windlass_common::release::{Minor, Release, present};
 use windlass_common::text::list;
 use windlass_engine::{ActivityContext, ActivityError};
+use windlass_openshift::image_mode::ImageMode;
 use windlass_openshift::pool::{PoolState, target};
 use windlass_openshift::rendering::{READ_RENDERED, release_of};
 
@@ -94,7 +95,7 @@ impl WaitingChange {
         format!("{effect} (assuming {})", assumes.join(" and "))
     }
 
-    /// Those of the paused pools outside the control plane.
+    /// Those of the paused pools outside the control plane. Refuses one with its own image.
     pub(crate) async fn all(
         cluster: &Cluster,
         release: &Release,
@@ -102,6 +103,7 @@ impl WaitingChange {
         let mut pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
         pools.sort_by(|a, b| a.name().cmp(b.name()));
         let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
+        refuse_images(cluster, &pools, &nodes).await?;
         let mut all = Vec::new();
         for pool in &pools {
             let members = members(pool, &pools, &nodes);
@@ -214,6 +216,25 @@ impl WaitingChange {
         };
         changed.iter().map(|it| (it.clone(), how(it))).collect()
     }
+}
+
+/// A new image keeps the name of the configuration, and approvals know only that name.
+pub(crate) async fn refuse_images(
+    cluster: &Cluster,
+    pools: &[MachineConfigPool],
+    nodes: &[Node],
+) -> Result<(), ActivityError> {
+    let with_image = ImageMode::read(cluster).await?.pools(pools, nodes);
+    let Some(pool) = with_image.iter().find(|pool| pool.spec.paused) else {
+        return Ok(());
+    };
+    let message = format!(
+        "pool {} has its own image (MachineOSConfig), and --to current can't tell one build from \
+         the next, so nodes could get a change without an approval. Unpause that pool by hand when \
+         its nodes may reboot; to finish an update, name its release with --to",
+        pool.name()
+    );
+    Err(ActivityError::permanent("own-image", message))
 }
 
 fn count(nodes: &[&Node]) -> u32 {

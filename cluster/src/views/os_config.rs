@@ -42,7 +42,7 @@ pub struct MachineOsConfigStatus {
     /// The newest image, by digest; empty until the first build has ended.
     #[serde(deserialize_with = "super::nullable")]
     pub current_image_pull_spec: String,
-    /// The build that it comes from; absent on older releases.
+    /// The build that it comes from; absent before 4.21.
     #[serde(rename = "machineOSBuild")]
     pub build: Option<ObjectName>,
 }
@@ -51,7 +51,8 @@ pub struct MachineOsConfigStatus {
 const CURRENT_BUILD: &str = "machineconfiguration.openshift.io/current-machine-os-build";
 
 impl MachineOsConfig {
-    /// Whether another image is being built, or is about to be.
+    /// Whether another image is being built, or is about to be. Before 4.21, it misses a build for a
+    /// new rendered configuration.
     pub fn is_building(&self) -> bool {
         let built = self.status.build.as_ref().map(|build| build.name.as_str());
         let another = self

@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{ClusterVersion, Conditions as _, MachineConfigPool, Status};
 use windlass_cluster::{Channel, Cluster, Query};
 use windlass_common::card::{ClusterActivity, Planning, card};
-use windlass_common::rbac::{LIST_HEALTH_CHECKS, LIST_POOLS, Permission, READ_GRAPH};
+use windlass_common::rbac::{
+    LIST_HEALTH_CHECKS, LIST_OS_CONFIGS, LIST_POOLS, Permission, READ_GRAPH,
+};
 use windlass_common::release::{Release, present};
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::channel::refuse_unoffered;
@@ -178,7 +180,11 @@ impl ClusterActivity for ResolveTarget {
     }
 
     fn permissions() -> Vec<Permission> {
-        [READ_GRAPH, &[LIST_POOLS, LIST_HEALTH_CHECKS]].concat()
+        [
+            READ_GRAPH,
+            &[LIST_POOLS, LIST_HEALTH_CHECKS, LIST_OS_CONFIGS],
+        ]
+        .concat()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateTarget, ActivityError> {

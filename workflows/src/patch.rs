@@ -253,6 +253,8 @@ patches! {
         LoneWavesAreHeld = "lone-waves-are-held",
         /// With `--keep-paused`, the guard releases no pool, and outlasts the return of the waves.
         GuardOutlastsWaves = "guard-outlasts-waves",
+        /// The pause command in the error of a run names a field manager.
+        PauseAdviceHasManager = "pause-advice-has-manager",
     }
 }
 

@@ -11,6 +11,19 @@ use windlass_engine::{ActivityContext, ActivityError, RunId};
 
 use crate::guard::marks::HELD;
 
+/// For every command with which a person pauses a pool. Flux removes the fields of `oc`'s default
+/// manager. upstream: flux-undoes-kubectl
+pub const BY_HAND: &str = "--field-manager=admin";
+
+/// The command with which a person pauses a pool.
+pub fn pause_command(pool: &str) -> String {
+    let pool = windlass_cluster::shell::quote(pool);
+    format!(
+        "oc patch mcp/{pool} --type=merge -p '{}' {BY_HAND}",
+        paused(true)
+    )
+}
+
 /// The pauses that a run may lift: one that it has made, and the one that it has taken over.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OwnPauses {

@@ -264,8 +264,8 @@ fn pool_closed(pool: &str) -> String {
 fn pool_not_closed(pool: &str, cause: &str) -> String {
     format!(
         "warning: pool {pool} may be open and rolling, and could not be paused: {cause}. Pause it \
-         now: oc patch machineconfigpool {} --type merge -p '{{\"spec\":{{\"paused\":true}}}}'",
-        quote(pool)
+         now: {}",
+        windlass_activities::openshift::pause::pause_command(pool)
     )
 }
 

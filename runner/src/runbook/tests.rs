@@ -316,7 +316,7 @@ fn a_round_that_is_interrupted_pauses_its_pool() {
     let setup = sh!(r#"oc() { echo "$*"; }; waiting() { echo 2; }; pause() { kill $$; }"#);
     let (succeeds, output) = run(setup, vec![line("round worker new 2")]);
     assert!(
-        !succeeds && output.ends_with("{\"spec\":{\"paused\":true}}\n"),
+        !succeeds && output.ends_with("{\"spec\":{\"paused\":true}} --field-manager=admin\n"),
         "{output}"
     );
 }

@@ -12,6 +12,7 @@ use windlass_activities::openshift::enforce_pause::{
 };
 use windlass_activities::openshift::guard::{CloseHeldPools, GuardPools, LiftGuard};
 use windlass_activities::openshift::max_unavailable::{SetMaxUnavailable, as_written};
+use windlass_activities::openshift::pause::BY_HAND;
 use windlass_activities::openshift::pool::{AwaitPool, PausePool, ReleasePool};
 use windlass_activities::openshift::return_pool::ReturnPool;
 use windlass_activities::openshift::round::{AwaitRound, FindRollout, PoolProgress};
@@ -211,6 +212,7 @@ pub(super) fn pause(pool: &PoolName) -> Option<String> {
         pool: pool.clone(),
         even_required: false,
     })
+    .map(|command| format!("{command} {BY_HAND}"))
 }
 
 fn unpause(pool: &PoolName) -> Option<String> {

@@ -58,7 +58,7 @@ fn unless_closed(pool: &PoolName) -> String {
 }
 
 pub(crate) fn pause_command(pool: &PoolName) -> String {
-    format!("oc patch mcp/{pool} --type merge -p '{{\"spec\":{{\"paused\":true}}}}'")
+    windlass_activities::openshift::pause::pause_command(pool.as_str())
 }
 
 /// Other workflows let a rollout finish.

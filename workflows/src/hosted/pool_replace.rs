@@ -96,7 +96,7 @@ async fn hosted_pool_replace(
         "the deletion of node pool {}, which can't be undone",
         input.pool
     );
-    run.name_request_at_end("deletion", text);
+    run.name_request_at_end("deletion", |_| text);
     evidence.push(replacement.await_old_pool_gone().await?);
     run.settle_request("deletion");
     evidence.push(replacement.healthy("final-verification").await?);

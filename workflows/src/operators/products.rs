@@ -59,7 +59,7 @@ impl Operators<'_> {
         let run = self.run;
         let text =
             format!("the update of the VMs, which migrate at any hour; see `{LIST_OUTDATED}`");
-        run.name_request_at_end("migrations", text);
+        run.name_request_at_end("migrations", |_| text);
         match run
             .step(AwaitVmMigrations { expected })
             .fail_when_exhausted()

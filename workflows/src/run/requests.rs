@@ -35,9 +35,13 @@ impl Run {
     }
 
     /// Only the second, for one that the open run's step shows well enough.
-    pub(crate) fn name_request_at_end(&self, name: &str, text: String) {
+    pub(crate) fn name_request_at_end(
+        &self,
+        name: &str,
+        text: impl FnOnce(&Run) -> String + Clone + Send + Sync + 'static,
+    ) {
         self.on_end(&key(name), Rank::Advice, |run| async move {
-            Ok(run.note_request(&text))
+            Ok(run.note_request(&text(&run)))
         });
     }
 

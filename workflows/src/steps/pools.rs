@@ -1,6 +1,7 @@
 //! Pools are paused so that their nodes reboot only after an approval.
 
 use windlass_activities::openshift::max_unavailable::{CHANGED, SetMaxUnavailable};
+use windlass_activities::openshift::pause::BY_HAND;
 use windlass_activities::openshift::pool::{
     AwaitPool, PausePool, PoolPause, PoolState, rollout_limit,
 };
@@ -151,7 +152,13 @@ pub(crate) fn name_unpause(run: &Run, pools: &[&str]) {
         pools.join(", "),
         pools.join(" ")
     );
-    run.name_request_at_end(UNPAUSE, text);
+    run.name_request_at_end(UNPAUSE, |run| {
+        if run.patched_onward(Patch::PauseAdviceHasManager) {
+            format!("{text} {BY_HAND}")
+        } else {
+            text
+        }
+    });
 }
 
 /// Waits until every node of a pool is back, with another configuration than `was`.

@@ -296,9 +296,9 @@ fn pools_paused(picture: &MigrationSnapshot) -> Result<(), Vec<String>> {
     let running = picture.pools.iter().filter(|(pool, _)| !pool.paused).map(|(pool, _)| {
         format!(
             "pool {0} is not paused, and must not update its nodes until all have rebooted after \
-             the switch; pause it now with `oc patch mcp/{0} --type=merge -p \
-             '{{\"spec\":{{\"paused\":true}}}}'`, then adopt again",
-            pool.name
+             the switch; pause it now with `{1}`, then adopt again",
+            pool.name,
+            windlass_openshift::pause::pause_command(pool.name.as_str())
         )
     });
     let refusals: Vec<String> = running.collect();

@@ -24,7 +24,7 @@ use windlass_engine::{ActivityContext, ActivityError, RunId};
 use crate::enforce_pause::{
     BINDINGS, GROUP, HELD_BY, POLICIES, create_named, delete_named, delete_pause_policy,
 };
-use crate::pause::pause;
+use crate::pause::{pause, pause_command};
 use crate::pool::PoolState;
 use crate::return_pool::{PoolReturned, ReturnPool, outcome_of_unpause};
 pub use grants::Grants;
@@ -39,8 +39,7 @@ fn held_text(run: &str, pool: &str) -> String {
     format!(
         "{HELD_BY_RUN}{run} keeps this pool paused. As long as admission policy {TICKETS} exists, \
          an unpause alone updates no node.\nPools that are done, and so unpaused, take an urgent \
-         fix at once, and custom pools inherit from worker. To hold one, first run: oc patch \
-         mcp/POOL --type=merge -p '{{\"spec\":{{\"paused\":true}}}}'\n\
+         fix at once, and custom pools inherit from worker. To hold one, first run: {}\n\
          To roll an urgent fix now, let any update of the control \
          plane finish, apply the fix, and wait until the pool has rendered it. The nodes also get \
          the control plane's release. The run pauses no machine health check for this, so one \
@@ -48,6 +47,7 @@ fn held_text(run: &str, pool: &str) -> String {
          run:\n{}\nThe run lets the pool finish, pauses it \
          again, and goes on.\nTo lift the policy for all pools, pause those that must not reboot, \
          then run: {}",
+        pause_command("POOL"),
         urgent::urgent_commands(pool),
         lift_command(TICKETS)
     )
@@ -236,8 +236,8 @@ impl ClusterActivity for CloseHeldPools {
             if state.paused || state.required {
                 continue;
             }
-            if let PoolReturned::Owed { .. } = outcome_of_unpause(&cx, &pool).await? {
-                pause(cluster, &pool).await?;
+            if let PoolReturned::Owed { .. } = outcome_of_unpause(cluster, &pool).await? {
+                pause(&cx, &pool).await?;
                 closed.push(state);
             }
         }

@@ -22,6 +22,7 @@ use crate::guard::urgent::rolls_by_hand;
 use crate::guard::{HELD, left_policy};
 use crate::machine_health::{can_be_paused, described, is_ours, stays_active};
 use crate::node_health::{NodeHealthCheckState, version_among};
+use crate::pause::pause_command;
 use crate::pool::PoolState;
 use crate::rendering::{FailedSettings, WAITS_SINCE, obstacles};
 
@@ -124,8 +125,8 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             } else if pool.annotation(HELD).is_some() && !rolls_by_hand(pool) {
                 found.block([format!(
                     "pool {name} is not paused, and only an earlier run's admission policy \
-                     {TICKETS} holds its nodes; pause it: oc patch mcp/{name} --type=merge -p \
-                     '{{\"spec\":{{\"paused\":true}}}}'"
+                     {TICKETS} holds its nodes; pause it: {}",
+                    pause_command(name)
                 )]);
             } else if rolling.is_some_and(|it| it.bearing == Bearing::Holds) {
                 found.hold_on(key("rolling"), moving);
@@ -256,8 +257,8 @@ pub(super) fn rendered_configs(facts: &Facts, plan: &Preflight) -> CheckOutcome 
         "a repair can reboot a pool at once; pause it first, then correct or delete the cause"
     } else if needs_repair {
         "a repair can reboot the pool at once; to choose the time, pause it first (`oc patch \
-         mcp/POOL --type=merge -p '{\"spec\":{\"paused\":true}}'`), then correct or delete the \
-         cause, and update with --accept-check pools"
+         mcp/POOL --type=merge -p '{\"spec\":{\"paused\":true}}' --field-manager=admin`), then \
+         correct or delete the cause, and update with --accept-check pools"
     } else if facts.unrendered.seen().is_none_or(BTreeSet::is_empty) {
         "move nodes between these pools only when they may reboot"
     } else {

@@ -9,6 +9,7 @@ use windlass_cluster::views::{
 use windlass_cluster::{PoolName, Snapshot};
 use windlass_engine::Timestamp;
 use windlass_openshift::deadline::{Deadline, PausedPool, pause_limit};
+use windlass_openshift::pause::BY_HAND;
 
 use super::policy::PolicyState;
 use super::stage::{goal_beyond, hop_completed_at};
@@ -141,5 +142,5 @@ fn near_deadline(stage: &Stage, pool: &MachineConfigPool, now: Timestamp) -> Opt
 
 pub(super) fn set_paused(pool: &MachineConfigPool, paused: bool) -> String {
     let name = quote(pool.name());
-    format!(r#"oc patch mcp {name} --type merge -p '{{"spec":{{"paused":{paused}}}}}'"#)
+    format!(r#"oc patch mcp {name} --type merge -p '{{"spec":{{"paused":{paused}}}}}' {BY_HAND}"#)
 }

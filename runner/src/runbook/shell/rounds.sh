@@ -12,7 +12,7 @@ pool_at_rest() {
 end_round() {
   within $((WAIT_MINUTES * 60)) close_pool "$1" && return 0
   trap - EXIT
-  stop "pool $1 may be OPEN, and roll at any hour. Pause it: oc patch mcp/$1 --type merge -p '{\"spec\":{\"paused\":true}}'"
+  stop "pool $1 may be OPEN, and roll at any hour. Pause it: oc patch mcp/$1 --type merge -p '{\"spec\":{\"paused\":true}}' --field-manager=admin"
 }
 
 # round POOL TARGET WAITING: opens the pool until nodes are chosen. Those update under the pause.

@@ -147,7 +147,7 @@ pools_open() {
 pause_date() { get "machineconfigpools/$1" | query '.metadata.annotations["windlass.dev/paused-since"] // empty'; }
 forget_pause() { holds pause_date "$1" || oc annotate "machineconfigpools/$1" windlass.dev/paused-since-; }
 
-close_pool() { oc patch "machineconfigpools/$1" --type merge -p '{"spec":{"paused":true}}' >&2; }
+close_pool() { oc patch "machineconfigpools/$1" --type merge -p '{"spec":{"paused":true}}' --field-manager=admin >&2; }
 
 no_policy() {
   get machineconfigpools | query 'pools.metadata

@@ -176,7 +176,7 @@ async fn resume(run: Run, step: impl ClusterActivity) -> WorkflowResult<Reverted
     if may_roll && run.patched_onward(Patch::HealthChecksOutlastReboots) {
         return Ok(Reverted::Left);
     }
-    run.step(step).await.map(|_| Reverted::Done)
+    run.undo(step).await.map(|_| Reverted::Done)
 }
 
 /// Something goes on whatever becomes of the run. If that ends now, the health checks stay paused.

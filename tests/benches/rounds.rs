@@ -70,7 +70,8 @@ fn main() -> Result<()> {
         for seed in 1..=case.seeds.into() {
             let ours = on_paused_time(case.in_rounds(seed))?;
             if case.has_windows {
-                let (nights, late) = (ours.nights(), ours.late_nodes());
+                let nights = ours.nights();
+                let late = ours.late_nodes();
                 println!("{name}, seed {seed}: {nights} nights, {late} nodes end after a close");
                 continue;
             }

@@ -156,9 +156,21 @@ pub fn misses_a_node(snapshot: &Snapshot, operator: &str) -> bool {
     let degraded = found.and_then(|it| it.holds("Degraded"));
     degraded.is_some_and(|it| match (operator, it.reason.as_str()) {
         ("machine-config", "MachineConfigDaemonFailed") => true,
-        ("network", "RolloutHung") => !it.message.contains("CrashLoopBackOff"),
+        ("network", "RolloutHung") => {
+            !it.message.contains("CrashLoopBackOff")
+                && found.and_then(|it| awaited_nodes(it)).unwrap_or(0)
+                    <= snapshot.restless_nodes().count()
+        }
         _ => false,
     })
+}
+
+/// The most nodes on which one of the network operator's DaemonSets lacks its pod.
+fn awaited_nodes(network: &ClusterOperator) -> Option<usize> {
+    let counts = network.holds("Progressing")?.message.split("(awaiting ");
+    counts
+        .filter_map(|it| it.split_once(" nodes)")?.0.parse().ok())
+        .max()
 }
 
 /// The key under which a worker that is down is accepted.

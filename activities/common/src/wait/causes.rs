@@ -214,7 +214,20 @@ mod tests {
             ("machine-config", DAEMON, "", "Working", Slow),
             ("machine-config", DAEMON, "", "Done", Broken),
             ("machine-config", "Other", "", "Working", Broken),
-            ("network", "RolloutHung", "last change", "Working", Slow),
+            (
+                "network",
+                "RolloutHung",
+                "(awaiting 1 nodes)",
+                "Working",
+                Slow,
+            ),
+            (
+                "network",
+                "RolloutHung",
+                "(awaiting 9 nodes)",
+                "Working",
+                Broken,
+            ),
             (
                 "network",
                 "RolloutHung",
@@ -226,6 +239,7 @@ mod tests {
             let mut snapshot = healthy();
             let mut degraded = snapshot.operators["machine-config"].as_ref().clone();
             degraded.metadata.name = Some(name.to_owned());
+            degraded.status.conditions[1] = condition("Progressing", Status::True, message);
             degraded.status.conditions[2] = condition("Degraded", Status::True, message);
             degraded.status.conditions[2].reason = cause.to_owned();
             snapshot.operators = by_name([degraded]);

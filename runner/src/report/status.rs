@@ -232,6 +232,10 @@ impl RunDetails<'_> {
                 .iter()
                 .map(|line| ("", self.run.hints.complete(line))),
         );
+        if let Some((names, at)) = gate_facts::critical_alerts(self.run) {
+            let at = local_time::moment(at);
+            rows.push(("critical", format!("firing at {at}: {names}")));
+        }
         if !in_full {
             rows.extend(self.folded(width));
         }

@@ -126,8 +126,8 @@ fn the_first_prompt_is_short_says_what_begins_and_takes_no_earlier_answer() {
 
     let (_, screen) = decline(&["--window", "daily 22:00-02:00 Europe/Berlin"]);
     let (before, _) = screen.split_once("Start this run?").unwrap();
-    let (_, plan) = before.split_once("plan: ").unwrap();
-    assert!(plan.lines().count() <= 35, "{screen}");
+    let (_, short) = before.split_once("plan: ").unwrap();
+    assert!(short.lines().count() <= 35, "{screen}");
 
     let day = (chrono::Utc::now() + chrono::Days::new(4)).format("%a");
     let window = format!("{day} 00:00-24:00 UTC");

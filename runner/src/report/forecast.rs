@@ -294,7 +294,7 @@ impl<'a> Forecast<'a> {
         let options = options_of(&state.workflow, &state.input)?;
         Some(PoolRounds::of_step(
             &options,
-            planned,
+            planned.p50_seconds,
             self.need_after(planned),
         ))
     }

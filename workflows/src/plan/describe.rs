@@ -507,7 +507,13 @@ fn placements(sources: &PlanSources<'_>) -> Vec<PlacedStep> {
     }
     for nights in &sources.draft.nights {
         placed.retain(|known| known.step != format!("unpause pool {}", nights.pool.name));
-        placed.extend(nights.steps());
+        placed.extend(nights.windows.iter().map(|(placement, nodes)| PlacedStep {
+            step: format!(
+                "update {nodes} of the {} nodes of pool {}",
+                nights.pool.nodes, nights.pool.name
+            ),
+            placement: *placement,
+        }));
     }
     placed.sort_by_key(|placed| placed.placement.begin_at);
     placed

@@ -7,7 +7,6 @@ use windlass_activities::openshift::pool::PoolState;
 use windlass_activities::windows::{Calendar, CalendarError, Placement};
 use windlass_engine::Timestamp;
 
-use super::{PlacedStep, PlannedStep};
 use crate::Options;
 use crate::run::ROUND_CHECKS;
 use crate::update::settings::UpdateSettings;
@@ -36,11 +35,11 @@ struct PlacedRounds {
 }
 
 impl PoolRounds {
-    /// The rounds that a step of the plan stands for.
-    pub fn of_step(options: &Options, step: &PlannedStep, needs: Duration) -> Self {
+    /// The rounds that a planned step of this median time stands for.
+    pub fn of_step(options: &Options, p50_seconds: u64, needs: Duration) -> Self {
         let node = options.settings.estimates().node.p50_seconds.max(1);
         Self {
-            count: u32::try_from(step.p50_seconds.div_ceil(node)).unwrap_or(u32::MAX),
+            count: u32::try_from(p50_seconds.div_ceil(node)).unwrap_or(u32::MAX),
             node: Duration::from_secs(node),
             needs,
         }
@@ -141,16 +140,6 @@ impl Nights {
             windows,
             refusal: placed.refusal,
         }
-    }
-
-    pub(super) fn steps(&self) -> impl Iterator<Item = PlacedStep> {
-        self.windows.iter().map(|(placement, nodes)| PlacedStep {
-            step: format!(
-                "update {nodes} of the {} nodes of pool {}",
-                self.pool.nodes, self.pool.name
-            ),
-            placement: *placement,
-        })
     }
 }
 

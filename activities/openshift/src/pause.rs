@@ -107,7 +107,8 @@ mod tests {
             serde_json::from_value(json!(format!("00000000-0000-7000-8000-00000000000{last}")))
                 .unwrap()
         };
-        let (own, other) = (id(1), id(2));
+        let own = id(1);
+        let other = id(2);
         // Each pause is from minute 10.
         for (manager, recorded, taken_over, is_own) in [
             ("windlass", Some(own), None, true),

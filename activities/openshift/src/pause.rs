@@ -61,7 +61,9 @@ pub async fn pause(
     let mut patch = paused(true);
     if !is_waiting || pool.recorded_pause().is_none() {
         patch["metadata"]["annotations"][MachineConfigPool::PAUSED_SINCE] =
-            pool.pause_record(cluster.time(), cx.attempt().run).into();
+            pool.pause_record(cluster.time()).into();
+        patch["metadata"]["annotations"][MachineConfigPool::PAUSING_RUN] =
+            cx.attempt().run.to_string().into();
     }
     Ok(cluster
         .patch(None, pool.name(), &Patch::Merge(patch))
@@ -82,6 +84,7 @@ pub(crate) fn unpause_patch(pool: &MachineConfigPool) -> Value {
     let mut patch = paused(false);
     if pool.annotation(MachineConfigPool::PAUSED_SINCE).is_some() {
         patch["metadata"]["annotations"][MachineConfigPool::PAUSED_SINCE] = Value::Null;
+        patch["metadata"]["annotations"][MachineConfigPool::PAUSING_RUN] = Value::Null;
     }
     patch
 }
@@ -129,9 +132,12 @@ mod tests {
             });
             let pool = json!({"metadata": {"managedFields": [entry]}, "spec": {"paused": true}});
             let mut pool: MachineConfigPool = serde_json::from_value(pool).unwrap();
-            let key = MachineConfigPool::PAUSED_SINCE.to_owned();
-            pool.metadata.annotations =
-                recorded.map(|run| [(key, pool.pause_record(at(10), run))].into());
+            let record = (
+                MachineConfigPool::PAUSED_SINCE.to_owned(),
+                pool.pause_record(at(10)),
+            );
+            let key = MachineConfigPool::PAUSING_RUN.to_owned();
+            pool.metadata.annotations = recorded.map(|run| [record, (key, run.to_string())].into());
             let taken_over = taken_over.map(|(by, minute)| PoolPause {
                 by: by.to_owned(),
                 since: at(minute),

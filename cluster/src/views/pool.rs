@@ -2,7 +2,7 @@ use chrono::{DateTime, Utc};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::{Deserialize, Serialize};
-use windlass_engine::{RunId, Timestamp};
+use windlass_engine::Timestamp;
 
 use super::{Condition, Conditions as _, LabelSelector, Node, ObjectName, Status, View as _, view};
 use crate::ids::FIELD_MANAGER;
@@ -101,27 +101,30 @@ pub struct CertificateExpiry {
 const REQUIRED: &str = "operator.machineconfiguration.openshift.io/required-for-upgrade";
 
 impl MachineConfigPool {
-    /// The annotation with the time of windlass's first pause, the configuration that the pool's
-    /// nodes had then, and from 0.6 the run.
+    /// The annotation with the time of windlass's first pause, and the configuration that the pool's
+    /// nodes had then.
     pub const PAUSED_SINCE: &'static str = "windlass.dev/paused-since";
 
+    /// The annotation with the run that has written [`Self::PAUSED_SINCE`].
+    pub const PAUSING_RUN: &'static str = "windlass.dev/pausing-run";
+
     /// The value of [`Self::PAUSED_SINCE`] for a pause that begins at this time.
-    pub fn pause_record(&self, at: Timestamp, run: RunId) -> String {
+    pub fn pause_record(&self, at: Timestamp) -> String {
         let at = at.to_datetime().format("%Y-%m-%dT%H:%M:%SZ");
-        format!("{at} {} {run}", self.status.configuration.name)
+        format!("{at} {}", self.status.configuration.name)
     }
 
     /// `None` once the pool has completed a rollout since.
     pub fn recorded_pause(&self) -> Option<Timestamp> {
-        let mut words = self.annotation(Self::PAUSED_SINCE)?.split(' ');
-        let at: DateTime<Utc> = words.next()?.parse().ok()?;
-        (words.next()? == self.status.configuration.name).then(|| at.into())
+        let (at, config) = self.annotation(Self::PAUSED_SINCE)?.split_once(' ')?;
+        let at: DateTime<Utc> = at.parse().ok()?;
+        (config == self.status.configuration.name).then(|| at.into())
     }
 
     /// The run that has made the [recorded pause](Self::recorded_pause).
     pub fn pausing_run(&self) -> Option<&str> {
         self.recorded_pause()?;
-        self.annotation(Self::PAUSED_SINCE)?.split(' ').nth(2)
+        self.annotation(Self::PAUSING_RUN)
     }
 
     /// The field manager that paused the pool, and since when at the latest. Rounds and later runs

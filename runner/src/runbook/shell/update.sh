@@ -145,7 +145,7 @@ pools_open() {
 
 # A run notes on a pool since when it is paused.
 pause_date() { get "machineconfigpools/$1" | query '.metadata.annotations["windlass.dev/paused-since"] // empty'; }
-forget_pause() { holds pause_date "$1" || oc annotate "machineconfigpools/$1" windlass.dev/paused-since-; }
+forget_pause() { holds pause_date "$1" || oc annotate "machineconfigpools/$1" windlass.dev/paused-since- windlass.dev/pausing-run-; }
 
 close_pool() { oc patch "machineconfigpools/$1" --type merge -p '{"spec":{"paused":true}}' --field-manager=admin >&2; }
 

@@ -255,6 +255,8 @@ patches! {
         GuardOutlastsWaves = "guard-outlasts-waves",
         /// The pause command in the error of a run names a field manager.
         PauseAdviceHasManager = "pause-advice-has-manager",
+        /// An update in rounds unpauses a wave's pool only after its soak.
+        WavesSoakPaused = "waves-soak-paused",
     }
 }
 

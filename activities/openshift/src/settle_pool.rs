@@ -37,15 +37,12 @@ pub struct SettlePool {
 impl ClusterActivity for SettlePool {
     card!("settle-pool", Declare);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const RELEASED_SUMMARY: Option<fn(&Self) -> String> =
+        Some(|step| step.describe("until the other pools are done"));
     type Output = PoolReturned;
 
     fn summary(&self) -> String {
-        let until = if self.is_kept {
-            "for the next change"
-        } else {
-            "until the other pools are done"
-        };
-        format!("leave pool {} paused {until}", self.pool)
+        self.describe("for now")
     }
 
     fn requests(&self) -> Vec<String> {
@@ -106,6 +103,15 @@ impl ClusterActivity for SettlePool {
 }
 
 impl SettlePool {
+    fn describe(&self, if_held: &str) -> String {
+        let until = if self.is_kept {
+            "for the next change"
+        } else {
+            if_held
+        };
+        format!("leave pool {} paused {until}", self.pool)
+    }
+
     /// Also returns at a new target, or at the limit: a taint that stays only steers pods.
     async fn await_untainted(&self, cx: &ActivityContext<Cluster>, before: &MachineConfigPool) {
         let is_over = |snapshot: &Snapshot| {

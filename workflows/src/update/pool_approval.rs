@@ -28,6 +28,8 @@ pub(crate) struct Rollout<'a> {
     pub(super) was: &'a RenderedConfig,
     /// What was approved, if it rolls in rounds.
     pub(super) approved: Option<PoolProgress>,
+    /// Whether its last round leaves it paused, for a soak.
+    pub(super) soaks_paused: bool,
 }
 
 impl<'a> Rollout<'a> {
@@ -114,6 +116,7 @@ impl<'a> Rollout<'a> {
             gate,
             was,
             approved,
+            soaks_paused: false,
         })
     }
 }

@@ -156,9 +156,7 @@ impl Procedure<'_> {
             // The other nodes drain and reboot once, pool by pool, each pool in a window.
             for pool in &pools {
                 let rollout = Rollout::approve(workers, pool, &pool.target, &waves).await?;
-                let baseline = canary::find_baseline(run, &pool.name, &waves).await?;
-                rollout.run().await?;
-                soak_if_canary(run, settings, &pool.name, &waves, baseline).await?;
+                rollout.run_and_soak(&waves).await?;
             }
             self.clean_up_and_verify(releases, &pools, &waves).await
         };
@@ -222,9 +220,7 @@ impl Procedure<'_> {
                     }
                     canary::take_over(run, &left_waves).await?;
                 }
-                let baseline = canary::find_baseline(run, &pool.name, &waves).await?;
-                rollout.run().await?;
-                soak_if_canary(run, settings, &pool.name, &waves, baseline).await?;
+                rollout.run_and_soak(&waves).await?;
             }
             Box::pin(workers.unpause_held_pools(&pools, &waves)).await?;
             self.clean_up_and_verify(Vec::new(), &pools, &waves).await

@@ -13,12 +13,14 @@ use windlass_activities::update::canary::Wave;
 use windlass_cluster::PoolName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
+use super::canary::find_baseline;
 use super::changes::{Changes, PoolEnding, settle};
 use super::enforce_pause::{allow_unpause, refuse_unpause};
 use super::pool_approval::Rollout;
 use super::pool_gate::TARGET_SIGNAL;
 use super::pool_size::size_refusal;
 use super::rounds;
+use super::steps::soak_if_canary;
 use super::worker_pools::WorkerPools;
 use crate::patch::Patch;
 use crate::run::{Rank, Reverted, Run};
@@ -115,7 +117,7 @@ impl WorkerPools<'_> {
     }
 
     /// For a pool whose nodes have its target. It is `Owed` if they would reboot all the same.
-    pub(super) async fn end_pause(&self, pool: &PoolName) -> WorkflowResult<PoolReturned> {
+    async fn end_pause(&self, pool: &PoolName) -> WorkflowResult<PoolReturned> {
         let run = self.run;
         let gate = format!("rollout-{pool}");
         let ending = self.changes.map(|changes| changes.ending(pool));
@@ -155,6 +157,37 @@ impl WorkerPools<'_> {
 }
 
 impl Rollout<'_> {
+    /// Also soaks the pool, if it is a wave. A change that arrives in that time has its gate.
+    pub(super) async fn run_and_soak(mut self, waves: &[Wave]) -> WorkflowResult<()> {
+        let Self {
+            workers, pool, was, ..
+        } = self;
+        let WorkerPools { run, settings, .. } = *workers;
+        let baseline = find_baseline(run, &pool.name, waves).await?;
+        // `--to current` holds it even longer.
+        let soaks_paused = settings.rounds
+            && workers.changes.is_none()
+            && waves.iter().any(|wave| wave.pool == pool.name)
+            && run.patched_onward(Patch::WavesSoakPaused);
+        self.soaks_paused = soaks_paused;
+        Box::pin(self.run()).await?;
+        soak_if_canary(run, settings, &pool.name, waves, baseline).await?;
+        if soaks_paused && !workers.unpause_if_idle(pool).await? {
+            let again = Rollout::approve(workers, pool, was, waves).await?;
+            Box::pin(again.run()).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn end_rounds(&self) -> WorkflowResult<PoolReturned> {
+        let pool = &self.pool.name;
+        if !self.soaks_paused {
+            return self.workers.end_pause(pool).await;
+        }
+        let gate = Some(format!("rollout-{pool}"));
+        settle(self.workers.run, pool, PoolEnding::Hold, gate).await
+    }
+
     /// Returns when every node is back, and the pool is as it was found.
     pub(crate) async fn run(mut self) -> WorkflowResult<()> {
         let workers = self.workers;

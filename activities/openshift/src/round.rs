@@ -14,7 +14,7 @@ use windlass_common::card::{
 use windlass_common::check::AcceptedFindings;
 use windlass_common::condition::health::{HealthFinding, NextStep, findings, misses_a_node};
 use windlass_common::condition::recorded::SubjectKind;
-use windlass_common::condition::{DrainHold, Reason, Refill, Round, Verdict, moves, not_ready};
+use windlass_common::condition::{DrainHold, Reason, Refill, Round, Verdict, moves};
 use windlass_common::rbac::{LIST_OS_CONFIGS, PATCH_POOL, Permission, READ_POOL, WAIT};
 use windlass_common::text::requests::patch_line;
 use windlass_common::wait::{STALL, WaitOptions, blocked_now, drain_moves, wait_despite};
@@ -644,8 +644,7 @@ impl AwaitRound {
             let node = SubjectKind::Node.name_in(&reason.subject);
             node.is_some_and(|name| round.is_under_way(name))
         };
-        let expects_echoes = self.refill(snapshot) != Refill::Closing
-            && round.under_way.iter().any(|it| not_ready(it).is_some());
+        let expects_echoes = self.refill(snapshot) != Refill::Closing && round.awaits_reboots();
         let is_echo = |it: &HealthFinding| {
             let operator = SubjectKind::Operator.name_in(&it.key.object);
             it.may_echo_dead_node() && operator.is_some_and(|name| misses_a_node(snapshot, name))
@@ -694,28 +693,36 @@ impl AwaitRound {
 
 #[cfg(test)]
 mod tests {
-    use windlass_cluster::testing::fixtures::{at, healthy, node, operator};
+    use windlass_cluster::testing::fixtures::{at, healthy, node, operator, pool};
     use windlass_cluster::views::Status;
 
     use super::*;
 
     /// Catches: one reboot of over ten minutes degrades an operator, and so stops all rounds.
     #[test]
-    fn the_echo_of_its_own_slow_node_holds_a_round_only_near_the_close() {
+    fn the_echo_of_its_own_slow_node_passes_within_limits() {
         const DAEMON: &str = "MachineConfigDaemonFailed";
-        for (cause, ready, minutes_left, holds) in [
-            (DAEMON, Status::Unknown, 90, false),
-            (DAEMON, Status::Unknown, 30, true),
-            (DAEMON, Status::True, 90, true),
-            ("RenderConfigFailed", Status::Unknown, 90, true),
+        for (cause, ready, minutes_down, slots, minutes_left, holds) in [
+            (DAEMON, Status::Unknown, 29, 2, 90, false),
+            (DAEMON, Status::Unknown, 30, 2, 90, true),
+            (DAEMON, Status::Unknown, 59, 3, 90, false),
+            (DAEMON, Status::Unknown, 60, 3, 90, true),
+            (DAEMON, Status::Unknown, 15, 3, 30, true),
+            (DAEMON, Status::True, 15, 3, 90, true),
+            ("RenderConfigFailed", Status::Unknown, 15, 3, 90, true),
         ] {
             let mut snapshot = healthy();
+            pool(&mut snapshot, "worker", |it| {
+                it.spec.max_unavailable = serde_json::from_value(json!(slots)).unwrap();
+            });
             operator(&mut snapshot, "machine-config", |it| {
                 it.status.conditions[2].status = Status::True;
                 it.status.conditions[2].reason = cause.to_owned();
             });
             node(&mut snapshot, "worker-0", |it| {
                 it.status.conditions[0].status = ready;
+                it.status.conditions[0].last_transition_time =
+                    Some(at(-minutes_down).to_datetime());
                 let key = "machineconfiguration.openshift.io/state".to_owned();
                 let notes = it.metadata.annotations.get_or_insert_default();
                 notes.insert(key, "Working".to_owned());
@@ -733,7 +740,7 @@ mod tests {
             let is_named = found
                 .iter()
                 .any(|it| it.subject == "operator machine-config");
-            assert_eq!(is_named, holds, "{cause} {minutes_left}: {found:?}");
+            assert_eq!(is_named, holds, "{minutes_down} {minutes_left}: {found:?}");
         }
     }
 }

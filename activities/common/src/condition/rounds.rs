@@ -18,6 +18,10 @@ use super::{Concern, Reason, drains_blocked};
 /// A slow node that begins this long before a window's last round may outlast the window.
 const CLOSING: Duration = Duration::from_secs(60 * 60);
 
+/// A node that has been down this long may not come back.
+const OVERDUE: Duration = Duration::from_secs(30 * 60);
+const LOST: Duration = Duration::from_secs(60 * 60);
+
 /// How readily a pool is opened beside the nodes under way.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refill {
@@ -108,6 +112,14 @@ impl<'a> Round<'a> {
             || refill != Refill::Closing
                 && !holds.contains(&DrainHold::Lasting)
                 && holds.len() * 2 < self.usable_slots()
+    }
+
+    /// Whether its nodes are down, and merely slow. A change that kills nodes must not get every slot.
+    pub fn awaits_reboots(&self) -> bool {
+        let since = self.under_way.iter().filter_map(|it| not_ready(it)?.since);
+        let down: Vec<Duration> = since.map(|at| self.snapshot.now.since(at)).collect();
+        let overdue = down.iter().filter(|it| **it >= OVERDUE).count();
+        down.iter().max().is_some_and(|it| *it < LOST) && overdue * 2 < self.usable_slots()
     }
 
     /// Whether every node has the pool's target. The status follows the last one by some seconds.

@@ -20,6 +20,9 @@ use crate::update::settings::UpdateSettings;
 /// `--expect-hop` is advised in quarters of an hour.
 const HOP_STEP_SECONDS: u64 = 15 * 60;
 
+const SLOTS_RISK: &str = "leaves less spare capacity";
+const HOP_RISK: &str = "a slower hop may overrun its window";
+
 /// A higher `maxUnavailable`, by pool.
 type RaisedPools<'a> = BTreeMap<&'a str, u32>;
 
@@ -117,14 +120,49 @@ impl<'a> RunTimeline<'a> {
     }
 
     fn advice(&self, found: &PlanFindings) -> Vec<String> {
-        let Some(planned) = self.windows(&RaisedPools::new(), None).filter(|it| *it > 1) else {
+        let unraised = RaisedPools::new();
+        let Some(planned) = self.windows(&unraised, None).filter(|it| *it > 1) else {
             return Vec::new();
         };
-        let slots = self.more_slots(planned, found);
-        slots.into_iter().chain(self.shorter_hop(planned)).collect()
+        let allowed = self.allowed(found);
+        let is_vital = |pool: &&str| found.vital_pools.iter().any(|it| it == pool);
+        let mut safe = allowed.clone();
+        safe.retain(|pool, _| !is_vital(pool));
+        let slots = self.lowest(planned, &safe, None);
+        let hop = self.shorter_hop(planned, &unraised);
+        if slots.is_none()
+            && hop.is_none()
+            && let Some((_, minutes)) = self.shorter_hop(planned, &safe)
+            && let Some((saved, raised)) = self.lowest(planned, &safe, Some(minutes * 60))
+        {
+            return vec![
+                format!("{} {SLOTS_RISK}; together with it,", option(&raised)),
+                format!(
+                    "--expect-hop {minutes}m saves {saved} of {planned} windows, but {HOP_RISK}"
+                ),
+            ];
+        }
+        let mut lines = Vec::new();
+        if let Some((saved, raised)) = slots {
+            let option = option(&raised);
+            lines.push(format!(
+                "{option} saves {saved} of {planned} windows, but {SLOTS_RISK}"
+            ));
+        } else if let Some((_, raised)) = self.lowest(planned, &allowed, None) {
+            let vital: Vec<&str> = raised.into_keys().filter(is_vital).collect();
+            let pools = vital.join(" and ");
+            lines.push(format!(
+                "--max-unavailable is not advised: routers or storage run in pool {pools}"
+            ));
+        }
+        lines.extend(hop.map(|(saved, minutes)| {
+            format!("--expect-hop {minutes}m saves {saved} of {planned} windows, but {HOP_RISK}")
+        }));
+        lines
     }
 
-    fn more_slots(&self, planned: usize, found: &PlanFindings) -> Option<String> {
+    /// What capacity and PDBs allow, where that is more than a pool has.
+    fn allowed(&self, found: &PlanFindings) -> RaisedPools<'_> {
         let mut allowed = RaisedPools::new();
         for part in &self.parts {
             if let TimelinePart::Rounds(Nights { pool, .. }) = part
@@ -134,23 +172,7 @@ impl<'a> RunTimeline<'a> {
                 allowed.insert(pool.name.as_str(), most);
             }
         }
-        let is_vital = |pool: &&str| found.vital_pools.iter().any(|it| it == pool);
-        let mut safe = allowed.clone();
-        safe.retain(|pool, _| !is_vital(pool));
-        if let Some((saved, raised)) = self.lowest(planned, &safe) {
-            let values = raised.iter().map(|(pool, slots)| format!("{pool}={slots}"));
-            return Some(format!(
-                "--max-unavailable {} saves {saved} of {planned} windows, but leaves less spare \
-                 capacity",
-                values.collect::<Vec<_>>().join(",")
-            ));
-        }
-        let (_, raised) = self.lowest(planned, &allowed)?;
-        let vital: Vec<&str> = raised.into_keys().filter(is_vital).collect();
-        Some(format!(
-            "--max-unavailable can't safely save a window: routers or storage run in pool {}",
-            vital.join(" and ")
-        ))
+        allowed
     }
 
     /// How many windows the `allowed` values save, if any, and the lowest values that save as many.
@@ -158,10 +180,15 @@ impl<'a> RunTimeline<'a> {
         &self,
         planned: usize,
         allowed: &RaisedPools<'p>,
+        hop_seconds: Option<u64>,
     ) -> Option<(usize, RaisedPools<'p>)> {
-        let fewest = self.windows(allowed, None).filter(|it| *it < planned)?;
-        let is_enough =
-            |raised: &RaisedPools<'_>| self.windows(raised, None).is_some_and(|it| it <= fewest);
+        let fewest = self
+            .windows(allowed, hop_seconds)
+            .filter(|it| *it < planned)?;
+        let is_enough = |raised: &RaisedPools<'_>| {
+            self.windows(raised, hop_seconds)
+                .is_some_and(|it| it <= fewest)
+        };
         let mut raised = allowed.clone();
         for (&pool, &most) in allowed {
             raised.remove(pool);
@@ -175,8 +202,8 @@ impl<'a> RunTimeline<'a> {
         Some((planned - fewest, raised))
     }
 
-    /// The longest time that saves the most windows. It stays a third above the median.
-    fn shorter_hop(&self, planned: usize) -> Option<String> {
+    /// The most windows saved, and the most minutes that do so. Those stay a third above the median.
+    fn shorter_hop(&self, planned: usize, raised: &RaisedPools<'_>) -> Option<(usize, u64)> {
         let estimates = self.settings.estimates();
         if Estimated::Hop.is_given_in(&estimates.source.join("\n")) {
             return None;
@@ -185,15 +212,16 @@ impl<'a> RunTimeline<'a> {
         let steps = least..estimates.hop.p90_seconds.div_ceil(HOP_STEP_SECONDS);
         let tried = steps.filter_map(|step| {
             let seconds = step * HOP_STEP_SECONDS;
-            let windows = self.windows(&RaisedPools::new(), Some(seconds))?;
+            let windows = self.windows(raised, Some(seconds))?;
             Some((planned.saturating_sub(windows), seconds / 60))
         });
-        let (saved, minutes) = tried.max().filter(|(saved, _)| *saved > 0)?;
-        Some(format!(
-            "--expect-hop {minutes}m saves {saved} of {planned} windows, but a slower hop may \
-             overrun its window"
-        ))
+        tried.max().filter(|(saved, _)| *saved > 0)
     }
+}
+
+fn option(raised: &RaisedPools<'_>) -> String {
+    let values = raised.iter().map(|(pool, slots)| format!("{pool}={slots}"));
+    format!("--max-unavailable {}", values.collect::<Vec<_>>().join(","))
 }
 
 #[cfg(test)]
@@ -223,7 +251,7 @@ mod tests {
                 .collect(),
         };
         timeline.advice(&PlanFindings {
-            at_once: ["a", "b"].map(|name| (name.to_owned(), nodes / 2)).into(),
+            at_once: ["a", "b"].map(|name| (name.to_owned(), 3)).into(),
             vital_pools: vital.iter().map(ToString::to_string).collect(),
             ..PlanFindings::default()
         })
@@ -237,9 +265,17 @@ mod tests {
         assert_eq!(advise(0, 4, &[]), [""; 0]);
         check(advise(0, 7, &[]), "--max-unavailable b=2 saves 1 of 2");
         check(advise(0, 7, &["b"]), "--max-unavailable a=2 saves 1 of 2");
-        check(advise(0, 7, &["a", "b"]), "--max-unavailable can't safely");
+        check(
+            advise(0, 7, &["a", "b"]),
+            "--max-unavailable is not advised",
+        );
         check(advise(2, 1, &[]), "--expect-hop 150m saves 1 of 2");
         // The nodes need the second night anyway.
-        assert_eq!(advise(2, 3, &[]), [""; 0]);
+        assert_eq!(advise(2, 3, &["a", "b"]), [""; 0]);
+        let both = advise(2, 3, &[]).join(" ");
+        assert!(
+            both.contains("a=2,b=3 ") && both.contains("with it, --expect-hop 150m saves 1"),
+            "{both}"
+        );
     }
 }

@@ -67,21 +67,25 @@ pub(super) fn allowed_at_once(facts: &Facts, plan: &Preflight) -> BTreeMap<Strin
     allowed.collect()
 }
 
-/// Goes by names: of the pods of routers and Ceph, and of a node's labels, such as its role.
+/// Goes by names: of pods and their namespaces, of pools, and of a node's labels, such as its role.
 pub(super) fn vital_pools(facts: &Facts, plan: &Preflight) -> Vec<String> {
     let is_vital = |pod: &&Pod| {
-        pod.namespace_name() == "openshift-ingress"
-            || ["rook-ceph-osd-", "rook-ceph-mon-"]
-                .iter()
-                .any(|it| pod.name().starts_with(it))
+        let mut starts = ["rook-ceph-osd-", "rook-ceph-mon-", "portworx-", "longhorn-"].iter();
+        pod.namespace_name() == "openshift-ingress" || starts.any(|it| pod.name().starts_with(it))
     };
-    let pods = facts.pods.iter().filter(is_vital);
+    let pods = facts
+        .pods
+        .iter()
+        .filter(is_vital)
+        .filter(|it| !it.has_ended());
     let hosts: BTreeSet<&str> = pods.filter_map(|it| it.spec.node_name.as_deref()).collect();
     let pools = facts.pools.iter().filter(|pool| {
         plan.window_seconds.is_some()
             && facts.members(pool).iter().any(|node| {
                 let mut labels = node.metadata.labels.iter().flatten();
-                hosts.contains(node.name()) || labels.any(|(key, _)| key.ends_with("storage"))
+                hosts.contains(node.name())
+                    || pool.name().contains("storage")
+                    || labels.any(|(key, _)| key.ends_with("storage"))
             })
     });
     pools.map(|pool| pool.name().to_owned()).collect()

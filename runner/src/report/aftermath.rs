@@ -1,6 +1,6 @@
 //! What a cancel, a rejection or a pause leaves on the cluster.
 
-use windlass_activities::update::control_plane::AwaitControlPlane;
+use windlass_activities::update::control_plane::{AwaitControlPlane, RequestUpdate};
 use windlass_workflows::fate::Fate;
 use windlass_workflows::{UPDATE_REQUEST, is_guard, is_health_check_pause, paused_pool};
 
@@ -77,8 +77,12 @@ fn warning(run: &RunModel, one: Unfinished<'_>, stop: Stop) -> Option<String> {
 pub fn what_goes_on(run: &RunModel) -> &'static str {
     if !is_update(run) || !run.is_driven {
         "what the cluster has begun goes on"
-    } else if run.view.current().any(steps::is::<AwaitControlPlane>) {
-        "the control plane's update goes on"
+    } else if run
+        .view
+        .current()
+        .any(|it| steps::is::<RequestUpdate>(it) || steps::is::<AwaitControlPlane>(it))
+    {
+        "an accepted update of the control plane goes on"
     } else {
         "nodes that have started will finish"
     }

@@ -75,6 +75,7 @@ fn follows_round(view: &RunView, round: &StepView) -> bool {
 pub fn node_lines(run: &RunModel) -> Vec<String> {
     let line = |(node, what): &(String, NodeMove)| match what {
         NodeMove::Drains => format!("{node} drains"),
+        NodeMove::Down => format!("{node} is down"),
         NodeMove::Back { took, is_updated } => {
             let tally = if *is_updated { tally(run, node) } else { None };
             let tally = tally.unwrap_or_default();

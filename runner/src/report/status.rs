@@ -24,7 +24,7 @@ use crate::report::suggestion::Suggestion;
 use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
 use crate::report::{backups, change, gate_facts, logbook, options, parked, replica, rollout};
-use crate::run::recorded::{PauseCause, is_renewed};
+use crate::run::recorded::{PauseCause, after_cancelled, is_renewed};
 use crate::run::state::RunState;
 
 pub use object::Object;
@@ -222,7 +222,14 @@ impl RunDetails<'_> {
                 RunEnd::Completed(output) => {
                     rows.extend(result(output).map(|result| ("result", result)));
                 }
-                RunEnd::Failed(error) | RunEnd::Cancelled(error) => {
+                RunEnd::Cancelled(error) => {
+                    let notes = self.run.hints.complete(&after_cancelled(error));
+                    rows.push((
+                        "notes",
+                        notes.trim_start_matches([':', ' ', '\n']).to_owned(),
+                    ));
+                }
+                RunEnd::Failed(error) => {
                     rows.push(("error", self.run.hints.complete(error)));
                 }
             }

@@ -31,6 +31,8 @@ struct Absence {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum NodeMove {
     Drains,
+    /// Without a drain.
+    Down,
     Back {
         took: Duration,
         is_updated: bool,
@@ -114,7 +116,11 @@ impl RecordedNode {
                 return None;
             }
             absence.since = Some(next.cordoned_at.unwrap_or(now));
-            return (next.stage != NodeStage::Down).then_some(NodeMove::Drains);
+            return Some(if next.stage == NodeStage::Down {
+                NodeMove::Down
+            } else {
+                NodeMove::Drains
+            });
         }
         let Absence {
             since,
@@ -165,7 +171,10 @@ mod tests {
                 ],
                 vec![drains, back],
             ),
-            (vec![(1, Down), (9, Settled), (20, Settled)], vec![back]),
+            (
+                vec![(1, Down), (9, Settled), (20, Settled)],
+                vec![NodeMove::Down, back],
+            ),
             (vec![(1, Draining), (90, Settled)], vec![drains, unseen]),
             (
                 vec![(8, Drained), (9, Settled)],

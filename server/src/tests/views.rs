@@ -374,6 +374,13 @@ fn a_paused_pool_is_not_promised_to_every_ending() {
 }
 
 #[test]
+fn the_notes_of_a_cancel_are_no_error() {
+    let end = json!({"RunCancelled": {"error": "Alerts: new"}});
+    let status = status(&scenes::working(&[end]));
+    assert!(status.contains("\nnotes        Alerts: new"), "{status}");
+}
+
+#[test]
 fn a_wrapped_row_of_status_keeps_its_column() {
     let failed = json!({"RunFailed": {"error": "word ".repeat(30)}});
     let run = scenes::working(&[failed]);

@@ -25,6 +25,7 @@ use serde_json::Value;
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, CommandId, Event};
 use windlass_judge::{judge, watch_and_judge};
+use windlass_runner::report::step::traced_history;
 use windlass_sim::faults::ApiFault;
 use windlass_sim::{ClusterShape, Scenario};
 
@@ -366,6 +367,10 @@ pub fn repeat_every_activity(proof: &Proof) {
         proof
             .assert_like(&baseline, &cluster, "every activity made twice")
             .await;
+        // Catches: `history --nodes` does not know a step that reboots.
+        for node in traced_history(&cluster.history()).nodes {
+            assert!(node.step.is_some() || !node.has_rebooted, "{node:?}");
+        }
     });
 }
 

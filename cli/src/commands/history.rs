@@ -408,7 +408,7 @@ impl Printer {
     fn print_failures(&mut self, ui: &Ui, search: &mut FailureSearch) -> Result<(), Failure> {
         let records = &search.records;
         let mut setbacks = Setback::all(records, &ClusterHistory::of(records));
-        let key = |it: &Setback| (it.at, it.name.clone());
+        let key = |it: &Setback| (it.at, format!("{} {}", it.name, it.what));
         setbacks.retain(|it| !search.shown.contains(&key(it)));
         search.shown.extend(setbacks.iter().map(key));
         let mut unread = records[search.done..].iter().peekable();

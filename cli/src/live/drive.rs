@@ -16,7 +16,7 @@ use windlass_runner::report::{change, logbook};
 use windlass_runner::run::kind::RunKind;
 use windlass_runner::run::model::RunModel;
 use windlass_runner::run::recorded::{
-    START_HOLD, after_cancelled, split_continuation, starts_held,
+    START_HOLD, after_cancelled, fleet_of, split_continuation, starts_held,
 };
 use windlass_runner::run::unfinished::Unfinished;
 use windlass_runner::{
@@ -469,8 +469,9 @@ fn conclusion(app: &App, run: &OpenRun, ending: WatchEnd) -> (String, Vec<String
                 Some(RunEnd::Completed(_)) | None => String::new(),
             };
             let (error, again) = split_continuation(&error);
-            let again =
-                again.map(|_| suggest(Suggestion::StartRest) + "    # finishes the paused pools");
+            let again = again
+                .filter(|_| fleet_of(&run.by).is_none())
+                .map(|_| suggest(Suggestion::StartRest) + "    # finishes the paused pools");
             let error = local_time::local_times(&error);
             let error = if matches!(status, RunStatus::Cancelled) {
                 after_cancelled(&error)

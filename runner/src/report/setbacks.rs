@@ -18,6 +18,7 @@ use crate::report::cluster_history::{ClusterHistory, NodeUpdate};
 use crate::report::key_steps::{LONG, activity_of};
 use crate::report::waits::Waits;
 use crate::run::calendar::calendar_in;
+use crate::run::recheck::blocked_for;
 use crate::steer::reschedule::calendar_standing;
 
 pub struct Setback {
@@ -47,6 +48,7 @@ impl Setback {
         let mut all = long_waits(records, &view, calendar_at);
         all.extend(view.steps.iter().filter_map(|step| in_step(step, &held)));
         all.extend(held);
+        all.extend(standstills(records, &view, calendar_at));
         for node in &history.nodes {
             all.extend(late_reboot(node, view.state.started_at, calendar_at));
         }
@@ -61,6 +63,17 @@ impl Setback {
         changes.is_some_and(|it| !it.holds.is_empty())
             || matches!(event, Event::ActivityScheduled { activity, .. }
                 if activity == MissedWindow::NAME.as_str())
+    }
+
+    fn of_run(record: &Record, what: String, until: Option<Timestamp>) -> Self {
+        Self {
+            at: record.at,
+            until,
+            kind: "run",
+            name: format!("{:#}", record.run),
+            what,
+            took: None,
+        }
     }
 
     fn of_step(step: &StepView, what: String, took: Option<Duration>) -> Self {
@@ -140,18 +153,20 @@ fn long_waits(
             planned.extend(plan.gates());
         }
         let is_news = matches!(event, Event::GateOpened { gate, .. } if !planned.remove(gate));
+        let step = event.asked().and_then(|it| view.step(it));
+        if let Some(step) = step.filter(|it| is_news && !it.state.is_over())
+            && let Event::GateOpened { gate, .. } = event
+        {
+            let what = format!("still waits for an answer at gate {gate}");
+            all.push(Setback::of_step(step, what, None));
+            continue;
+        }
         let Some(waited) = waits.at(record) else {
             continue;
         };
-        let Some(step) = event.asked().and_then(|it| view.step(it)) else {
-            all.push(Setback {
-                at: record.at,
-                until: Some(record.at),
-                kind: "run",
-                name: format!("{:#}", record.run),
-                what: format!("had no runner for up to {}", rough(waited)),
-                took: None,
-            });
+        let Some(step) = step else {
+            let what = format!("had no runner for up to {}", rough(waited));
+            all.push(Setback::of_run(record, what, Some(record.at)));
             continue;
         };
         let what = if let Event::GateOpened { gate, .. } = event {
@@ -164,10 +179,8 @@ fn long_waits(
             continue;
         };
         let end = step.ended_at.unwrap_or(view.state.last_at);
-        let calendar = calendar_at(record.at).filter(|it| !it.has_only_blackouts());
-        let lost = calendar.map(|it| time_in_windows(&it, record.at, end).min(waited));
-        if let Some(lost) = lost.filter(|lost| *lost >= LONG) {
-            let what = format!("{what}, which cost {} of its windows", rough(lost));
+        if let Some(cost) = cost(calendar_at(record.at), record.at, end, waited) {
+            let what = what + &cost;
             all.push(Setback::of_step(step, what, Some(waited)));
         } else if is_news {
             all.push(Setback::of_step(step, what, Some(waited)));
@@ -176,13 +189,64 @@ fn long_waits(
     all
 }
 
-fn time_in_windows(calendar: &Calendar, from: Timestamp, until: Timestamp) -> Duration {
+/// The pauses, and the waits for a preflight to pass, that cost a window.
+fn standstills(
+    records: &[Record],
+    view: &RunView,
+    calendar_at: impl Fn(Timestamp) -> Option<Calendar>,
+) -> Vec<Setback> {
+    let mut all: Vec<Setback> = Vec::new();
+    for (index, record) in records.iter().enumerate() {
+        let (what, until) = if let Event::RunPaused { by, reason } = &record.event {
+            let mut later = records[index..].iter();
+            let end = later.find(|it| matches!(it.event, Event::RunUnpaused { .. }));
+            (
+                format!("was paused by {by} ({reason})"),
+                end.map(|it| it.at),
+            )
+        } else if let Some(findings) = blocked_for(record, Duration::ZERO) {
+            let step = record.event.asked().and_then(|it| view.step(it));
+            (
+                format!("was blocked ({findings})"),
+                step.and_then(|it| it.ended_at),
+            )
+        } else {
+            continue;
+        };
+        let goes_on = |last: &&mut Setback| {
+            last.what == what && last.until.is_none_or(|end| record.at.since(end) < LONG)
+        };
+        match all.last_mut().filter(goes_on) {
+            Some(last) => last.until = until,
+            None => all.push(Setback::of_run(record, what, until)),
+        }
+    }
+    let with_cost = |mut one: Setback| {
+        let end = one.until.unwrap_or(view.state.last_at);
+        one.what += &cost(calendar_at(one.at), one.at, end, Duration::MAX)?;
+        one.took = one.until.map(|end| end.since(one.at));
+        Some(one)
+    };
+    all.into_iter().filter_map(with_cost).collect()
+}
+
+/// `, which cost 2 h of its windows`, unless that is little. The run was idle for `at_most` so long.
+fn cost(
+    calendar: Option<Calendar>,
+    from: Timestamp,
+    until: Timestamp,
+    at_most: Duration,
+) -> Option<String> {
+    let calendar = calendar.filter(|it| !it.has_only_blackouts())?;
     let windows = calendar
         .windows_from(from)
         .take_while(|it| it.begins < until);
-    windows
-        .map(|it| it.ends.min(until).since(it.begins.max(from)))
-        .sum()
+    let lost = at_most.min(
+        windows
+            .map(|it| it.ends.min(until).since(it.begins.max(from)))
+            .sum(),
+    );
+    (lost >= LONG).then(|| format!(", which cost {} of its windows", rough(lost)))
 }
 
 fn late_reboot(
@@ -190,8 +254,11 @@ fn late_reboot(
     run_started_at: Timestamp,
     calendar_at: impl Fn(Timestamp) -> Option<Calendar>,
 ) -> Option<Setback> {
-    let moment = node.down.or(node.back.filter(|it| !it.is_seen));
-    let at = moment.filter(|_| node.has_rebooted || !node.is_done)?.at;
+    let back = node.back.filter(|it| !it.is_seen && node.has_rebooted);
+    let at = back
+        .or(node.down)
+        .filter(|_| node.has_rebooted || !node.is_done)?
+        .at;
     let calendar = calendar_at(at)?;
     let begun = calendar
         .windows_from(run_started_at)
@@ -201,8 +268,8 @@ fn late_reboot(
         Some(window) => format!("{} after the window closed", rough(at.since(window.ends))),
         None => "outside the windows".to_owned(),
     };
-    let verb = if node.has_rebooted {
-        "rebooted"
+    let verb = if back.is_some() {
+        "ended its reboot"
     } else {
         "went down"
     };
@@ -259,6 +326,18 @@ mod tests {
     }
 
     #[test]
+    fn a_pause_in_a_window_and_an_open_gate_are_setbacks() {
+        let pause = || json!({"RunPaused": {"by": "ben", "reason": "sale"}});
+        let unpause = || json!({"RunUnpaused": {"by": "ben"}});
+        let events = [pause(), unpause(), gate(0, "a"), pause(), unpause()];
+        let expected = [
+            "step #0 still waits for an answer at gate a",
+            "run 01010101 (10 min) was paused by ben (sale), which cost 10 min of its windows",
+        ];
+        assert_eq!(lines(&events, Vec::new()), expected);
+    }
+
+    #[test]
     fn a_held_node_and_its_late_reboot_are_setbacks() {
         let at = |number| {
             Some(Moment {
@@ -277,12 +356,12 @@ mod tests {
             ..NodeUpdate::default()
         };
         let nodes = vec![
-            node("a", 59, Vec::new()),
+            node("a", 58, Vec::new()),
             node("b", 90, vec!["does not drain".to_owned()]),
         ];
         let expected = [
             "node b (50 min) does not drain",
-            "node b rebooted 30 min after the window closed",
+            "node b ended its reboot 31 min after the window closed",
         ];
         assert_eq!(lines(&[], nodes), expected);
     }

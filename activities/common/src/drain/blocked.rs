@@ -121,7 +121,7 @@ pub async fn explain_blocked_drain(
     } else {
         return Ok(drain.to_string());
     };
-    let cause = find_awaited(cluster, &pod, &pods, &budgets).await?;
+    let cause = find_awaited(cluster, &pod, &pods, &budgets).await;
     let cause = cause.map(|it| format!("; {it}")).unwrap_or_default();
     Ok(format!("{drain}{cause}; see `{look}`"))
 }

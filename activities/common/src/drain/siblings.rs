@@ -1,7 +1,7 @@
 //! Why a held pod can't leave. The cause is usually a pod on another node.
 
 use windlass_cluster::views::{Budget, Pod, View as _};
-use windlass_cluster::{CallError, Cluster, Query};
+use windlass_cluster::{Cluster, Query};
 
 use super::budgets::{BudgetIndex, full_name, machine_of};
 use super::operators::BudgetOperator;
@@ -16,11 +16,9 @@ pub async fn find_awaited(
     name: &str,
     pods: &[Pod],
     budgets: &[Budget],
-) -> Result<Option<String>, CallError> {
+) -> Option<String> {
     let is_named = |pod: &&Pod| full_name(*pod) == name && !pod.skips_budgets();
-    let Some(held) = pods.iter().find(is_named) else {
-        return Ok(None);
-    };
+    let held = pods.iter().find(is_named)?;
     let may_wait = |budget: &&Budget| {
         BudgetOperator::of(budget).is_some()
             || budget.status.current_healthy < budget.status.expected_pods
@@ -28,18 +26,21 @@ pub async fn find_awaited(
     let covering = BudgetIndex::new(budgets, pods).on(held);
     let budget = covering.into_iter().find(may_wait);
     if budget.is_none() && machine_of(held).is_none() {
-        return Ok(None);
+        return None;
     }
     let query = Query {
         namespace: Some(held.namespace_name().to_owned()),
         ..Query::default()
     };
-    let mut beside: Vec<Pod> = cluster.list(&query).await?;
+    let mut beside: Vec<Pod> = match cluster.list(&query).await {
+        Ok(pods) => pods,
+        Err(error) => return Some(format!("its other pods can't be read: {error}")),
+    };
     beside.retain(|pod| !pod.has_ended());
-    Ok(match budget {
+    match budget {
         Some(budget) => missing_sibling(held, budget, &beside),
         None => Some(migration(held, &beside)),
-    })
+    }
 }
 
 fn migration(held: &Pod, beside: &[Pod]) -> String {

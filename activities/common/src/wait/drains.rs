@@ -221,7 +221,7 @@ async fn explain(
     let mut found = inspect_drain(node, since, &pods, &budgets, now);
     if now.since(since) >= USUAL_HOLD
         && let (Some(pod), Some(reason)) = (found.blockers.first(), found.reasons.first_mut())
-        && let Some(cause) = find_awaited(cluster, pod, &pods, &budgets).await?
+        && let Some(cause) = find_awaited(cluster, pod, &pods, &budgets).await
     {
         reason.what = format!("{}; {cause}", reason.what);
         if let Some(held) = &mut found.held {

@@ -78,9 +78,8 @@ pub(crate) async fn explain_drain(
     }
     if let Some(held) = drain.held.iter().find(|held| held.for_ever || is_late) {
         let what = match find_awaited(&guest.api, &held.pods[0], &pods, &budgets).await {
-            Ok(None) => drain.to_string(),
-            Ok(Some(cause)) => format!("{drain}; {cause}"),
-            Err(error) => format!("{drain}; its other pods can't be read: {error}"),
+            None => drain.to_string(),
+            Some(cause) => format!("{drain}; {cause}"),
         };
         return guest
             .about_node(node, Symptom::NoDrain.because(what))

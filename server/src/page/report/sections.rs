@@ -282,7 +282,7 @@ impl Sections<'_> {
                 section {
                     h2 { "What held it up" }
                     dl.card.facts.holds {
-                        @for one in self.setbacks.iter().take(MOST_ROWS) {
+                        @for one in self.setbacks {
                             dt { (took(one.took)) }
                             dd {
                                 (one.kind) " " b { (text::shown(&one.name)) }

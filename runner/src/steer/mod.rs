@@ -1,6 +1,7 @@
 //! What people ask of an open run.
 
 pub(crate) mod abandon;
+mod dropped_gate;
 pub(crate) mod lost_reply;
 mod replicate;
 pub(crate) mod request;

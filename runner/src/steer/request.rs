@@ -176,6 +176,13 @@ impl Runner {
         if let Some(hold) = self.missing_hold(&request)? {
             self.record_request(hold, clock).await?;
         }
+        // If the history can't be read, the request itself says what is wrong.
+        if let Action::Reject { gate } = &request.what
+            && let Ok(history) = self.history(request.run)
+            && let Some(refusal) = super::dropped_gate::refusal(history, &offline_registry(), gate)
+        {
+            return Err(refusal);
+        }
         self.admit(request).await
     }
 

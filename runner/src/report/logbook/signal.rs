@@ -33,6 +33,9 @@ pub(super) fn signal_line(
             None => "the runner has a new login, with no known end in the next days".to_owned(),
         };
         (Tone::Plain, line)
+    } else if signal == "engine/keep-outcome-checks" {
+        let line = "the cancel gives up only the step that has parked the run";
+        (Tone::Plain, line.to_owned())
     } else if signal == BLOCKED_SIGNAL
         && let Ok(OverduePod { pod, .. }) = payload.to()
     {

@@ -44,6 +44,9 @@ pub enum PoolReturned {
     Owed {
         /// The effect of unpausing, and how to do it.
         why: String,
+        /// Who holds it, if not the run. It stays on record all the same, for a continuation.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        by: Option<String>,
     },
     /// Left as it is, since a person or a later run holds it now.
     HeldByOther { by: String },
@@ -74,7 +77,8 @@ impl ClusterActivity for ReturnPool {
     }
 
     fn left_to_others(&self, output: &PoolReturned) -> Option<String> {
-        let PoolReturned::HeldByOther { by } = output else {
+        let (PoolReturned::HeldByOther { by } | PoolReturned::Owed { by: Some(by), .. }) = output
+        else {
             return None;
         };
         Some(format!("pool {} stays paused by {by}", self.pool))
@@ -104,18 +108,19 @@ impl ClusterActivity for ReturnPool {
             return Ok(PoolReturned::AlreadyReturned);
         }
         let outcome = outcome_of_unpause(cluster, &pool).await?;
-        if outcome != PoolReturned::Returned {
+        let by = self.own.as_ref().and_then(|own| {
+            let run = cx.attempt().run;
+            let holder = marks::other_holder(&pool, run).filter(|_| is_held);
+            own.other_owner(&pool, run).or(holder)
+        });
+        if let PoolReturned::Owed { why, .. } = outcome {
             if !pool.spec.paused {
                 pause(&cx, &pool).await?;
             }
-            return Ok(outcome);
+            return Ok(PoolReturned::Owed { why, by });
         }
-        if let Some(own) = &self.own {
-            let run = cx.attempt().run;
-            let holder = marks::other_holder(&pool, run).filter(|_| is_held);
-            if let Some(by) = own.other_owner(&pool, run).or(holder) {
-                return Ok(PoolReturned::HeldByOther { by });
-            }
+        if let Some(by) = by {
+            return Ok(PoolReturned::HeldByOther { by });
         }
         if pool.spec.paused {
             // It may have got another target since it was read.
@@ -142,7 +147,7 @@ pub async fn outcome_of_unpause(
     // A pool gets its new target only near the end of an update, and looks idle until then. An
     // empty one may get a node before that.
     if let Some(why) = pending_update(&version) {
-        return Ok(PoolReturned::Owed { why });
+        return Ok(PoolReturned::Owed { why, by: None });
     }
     if rolls_by_hand(pool) {
         return Ok(PoolReturned::Returned);
@@ -153,7 +158,7 @@ pub async fn outcome_of_unpause(
     }
     if let Some(outdated) = outdated_target(cluster, &version, pool).await? {
         let why = format!("{outdated}; unpaused, its nodes would reboot whenever it gets one");
-        return Ok(PoolReturned::Owed { why });
+        return Ok(PoolReturned::Owed { why, by: None });
     }
     let image = ImageMode::read(cluster)
         .await?
@@ -198,7 +203,7 @@ fn returnable(pool: &MachineConfigPool, pending: Option<String>) -> PoolReturned
          mcp/{name} --type=merge -p '{{\"spec\":{{\"paused\":false}}}}'`",
         pool.status.machine_count
     );
-    PoolReturned::Owed { why }
+    PoolReturned::Owed { why, by: None }
 }
 
 #[cfg(test)]
@@ -224,7 +229,7 @@ mod tests {
                 "unpausing pool worker reboots its 2 nodes to {moves}; when that is fine, run \
                  `oc patch mcp/worker --type=merge -p '{{\"spec\":{{\"paused\":false}}}}'`"
             );
-            PoolReturned::Owed { why }
+            PoolReturned::Owed { why, by: None }
         };
         check(&|_| {}, None, PoolReturned::Returned);
         check(
@@ -238,5 +243,19 @@ mod tests {
             None,
             moved,
         );
+    }
+
+    #[test]
+    fn the_pause_of_another_is_named_whether_or_not_a_change_waits() {
+        let step: ReturnPool = serde_json::from_value(json!({"pool": "worker"})).unwrap();
+        let named = Some("pool worker stays paused by admin");
+        for (output, expect) in [
+            (json!({"held_by_other": {"by": "admin"}}), named),
+            (json!({"owed": {"why": "", "by": "admin"}}), named),
+            (json!({"owed": {"why": ""}}), None),
+        ] {
+            let output = serde_json::from_value(output).unwrap();
+            assert_eq!(step.left_to_others(&output).as_deref(), expect);
+        }
     }
 }

@@ -5,11 +5,11 @@ use windlass_activities::openshift::guard::{
     CloseHeldPools, FindGuardObstacle, GUARDED, GuardPools, HELD, LiftGuard, WatchGuard,
 };
 use windlass_cluster::PoolName;
-use windlass_engine::WorkflowResult;
+use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::run::{Change, Rank, Reverted, Run};
 use crate::steps::accounts::LIFTED_SIGNAL;
-use crate::steps::pools::{guard_outlasts_waves, hold_pool, is_guarded, pool_text};
+use crate::steps::pools::{KEPT_SOURCE, guard_outlasts_waves, hold_pool, is_guarded, pool_text};
 
 const GATE: &str = "enforce-pause";
 
@@ -98,7 +98,14 @@ pub(super) async fn guard_too(run: &Run, pool: &PoolName) -> WorkflowResult<()> 
 /// A pool that only the guard holds back is paused first, and goes on record.
 async fn lift_guard(run: &Run) -> WorkflowResult<()> {
     if guard_outlasts_waves(run) {
-        run.revert(Rank::Wave).await?;
+        for key in run.pending(Rank::Wave) {
+            match run.revert_one(&key).await {
+                // The run's end tries that wave again, and reports it. Only an open source needs
+                // the guard.
+                Err(WorkflowError::Activity { .. }) if !key.starts_with(KEPT_SOURCE) => {}
+                outcome => outcome?,
+            }
+        }
     }
     run.stop_keeping(LIFTED_SIGNAL);
     for pool in run.step(CloseHeldPools {}).await? {

@@ -132,13 +132,14 @@ impl WorkerPools<'_> {
         run.stop_keeping(&key);
         let step = return_pool(run, pool);
         let returned = run.step(step.clone()).or_ask(gate).await?;
+        if matches!(returned, PoolReturned::Owed { .. }) {
+            return Ok(returned);
+        }
         if let Some(what) = step.left_to_others(&returned) {
             run.report_left(&what);
             self.has_left_pause.store(true, Ordering::Relaxed);
         }
-        if !matches!(returned, PoolReturned::Owed { .. }) {
-            run.settle(&key);
-        }
+        run.settle(&key);
         Ok(returned)
     }
 

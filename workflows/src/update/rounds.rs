@@ -276,7 +276,7 @@ impl Rounds<'_> {
     /// Only an open pool takes its taints off the nodes. False if it has got another target.
     async fn unpause_for_good(&mut self) -> WorkflowResult<bool> {
         let returned = self.rollout.end_rounds().await?;
-        let PoolReturned::Owed { why } = returned else {
+        let PoolReturned::Owed { why, .. } = returned else {
             return Ok(true);
         };
         keep_paused(self.run, self.rollout.pool);

@@ -167,12 +167,12 @@ impl Runner {
         let run = copy.run;
         let look = match Box::pin(self.look_at_copy(run)).await.transpose() {
             Err(failure)
-                if failure.kind == FailureClass::Unavailable
+                if (copy.ended.is_none() || failure.kind == FailureClass::Unavailable)
                     && failure.cause != FailureCause::PermissionMissing =>
             {
                 return Err(failure);
             }
-            // A login that can't read the lease can start no run.
+            // A login that can't read the lease can start no run. A closed copy is refused below.
             look => look.unwrap_or_default(),
         };
         let end = look.as_ref().and_then(|it| it.standing.ended_elsewhere());

@@ -57,8 +57,7 @@ impl Runner {
         }
         let state = self.view()?.run(run)?.view.state;
         let replica = ReplicaStatus::read(&self.view()?, state.cluster.as_deref())?;
-        let goes_on = state.ended.is_none() && !state.awaits_recovery();
-        let Some(replica) = replica.filter(|it| it.behind > 0 && goes_on) else {
+        let Some(replica) = replica.filter(|it| it.behind > 0 && state.ended.is_none()) else {
             return Ok(None);
         };
         // The run's start has warned that it has none.

@@ -208,22 +208,20 @@ impl Runner {
     ) -> RunnerFuture<'a, Delivery> {
         Box::pin(async move {
             let run = request.run;
+            // The hold of a restored run is about this journal's copy.
+            let is_hold = matches!(request.what, Action::Pause) && is_restore_check(&request.by);
             let undriven = match self.hand_in(request, clock).await? {
-                Recorder::Command => {
-                    self.note_unreplicated(run);
-                    return Ok(Delivery::Offline);
-                }
+                Recorder::Command => [(run, None)].into(),
                 Recorder::Worker(mut worker) => worker.undriven().await.unwrap_or_default(),
                 Recorder::Etcd => self.undriven().await,
             };
-            Ok(if undriven.get(&run) == Some(&None) {
-                if !self.is_shared() {
-                    self.note_unreplicated(run);
-                }
-                Delivery::Offline
-            } else {
-                Delivery::Worker
-            })
+            if undriven.get(&run) != Some(&None) {
+                return Ok(Delivery::Worker);
+            }
+            if !is_hold && !self.is_shared() {
+                self.note_unreplicated(run);
+            }
+            Ok(Delivery::Offline)
         })
     }
 

@@ -185,7 +185,7 @@ impl<'a> Attention<'a> {
             return self.lasting.push(key);
         }
         let text = "the replica is full, so only this machine has the run's latest events; \
-                    restart its runner with --replica DIR";
+                    restart its runner with another --replica";
         self.add(key, NotifyEvent::ReplicaFull, text);
     }
 

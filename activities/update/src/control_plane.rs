@@ -150,8 +150,7 @@ impl ClusterActivity for RequestUpdate {
     }
 
     fn lasting_writes(&self) -> Vec<LastingWrite> {
-        let advice = "remove that field from Git, and don't commit the new release until the run \
-             has installed it: a sync would start the update";
+        let advice = "remove it from Git, and don't commit the new release before the run";
         LastingWrite::advising(&self.requests(), advice)
     }
 

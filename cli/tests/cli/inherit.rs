@@ -29,7 +29,12 @@ fn the_suggested_command_keeps_windows_probes_and_waves() {
     );
     let run = both.runs("").remove(0);
     let reject = both.paste(&suggested(&both.paste("windlass explain"), "reject"));
-    let start = suggested(&both.paste(&suggested(&reject, "resume")), "start");
+    let rest = suggested(&both.paste(&suggested(&reject, "resume")), "start");
+    let continued = both.paste(&rest);
+    for text in ["Europe/Berlin", "/bin/true", "workerpool-canary"] {
+        expect(&continued, 3, text);
+    }
+    let start = rest.replace(&format!("--rest-of {run}"), "cluster-update --to 4.16.25");
     let with = |options: &str| both.paste(&format!("{start} {options}"));
 
     let plan = with("");
@@ -65,7 +70,7 @@ fn the_suggested_command_keeps_windows_probes_and_waves() {
     expect(&asked, 3, "the list above needs your permission");
     assert_eq!(both.runs("").len(), 1);
     expect(
-        &both.paste(&suggested(&asked, "--allow-local")),
+        &both.paste(&(suggested(&asked, "--allow-local") + " -v")),
         0,
         "run the health probes",
     );

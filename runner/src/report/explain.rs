@@ -522,7 +522,7 @@ fn ended(details: &RunDetails<'_>) -> Reasons {
         Some(RunEnd::Cancelled(_)) => {
             let more = after_cancelled(&error);
             let (cause, notes) = more.split_once('\n').unwrap_or((&more, ""));
-            evidence.extend(notes.lines().map(str::to_owned));
+            evidence.extend((!notes.is_empty()).then(|| format!("note: {notes}")));
             format!("Cancelled at {at}{cause}.")
         }
     };

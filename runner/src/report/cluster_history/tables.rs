@@ -189,7 +189,7 @@ fn node_table(nodes: &[&NodeUpdate]) -> String {
             clock(update.down, first),
             clock(update.back, first),
             length(update.drain()),
-            length(update.reboot()),
+            update.reboot().map_or_else(|| "-".to_owned(), rough),
             total,
             update.step.map(|it| it.to_string()).unwrap_or_default(),
             update.approved_by.join(", "),

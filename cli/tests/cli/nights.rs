@@ -65,7 +65,9 @@ fn assert_log_names_each_node(cli: &CliHarness, log: &str) {
             "{name}: {log}"
         );
     }
-    assert!(!log.contains("list the machine config pools"), "{log}");
+    // On this clock a read can take minutes, and then its end is logged.
+    let mut starts = log.lines().filter(|line| line.contains("started: "));
+    assert!(!starts.any(|line| line.contains(" list the ")), "{log}");
 }
 
 /// Catches: a person pauses the run when nodes reboot, and `resume` then leaves the pool open.

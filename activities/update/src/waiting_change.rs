@@ -230,8 +230,8 @@ pub(crate) async fn refuse_images(
     };
     let message = format!(
         "pool {} has its own image (MachineOSConfig), and --to current can't tell one build from \
-         the next, so nodes could get a change without an approval. Unpause that pool by hand when \
-         its nodes may reboot; to finish an update, name its release with --to",
+         the next, so nodes could get a change without an approval; unpause that pool by hand when \
+         its nodes may reboot, or name the release of an unfinished update with --to",
         pool.name()
     );
     Err(ActivityError::permanent("own-image", message))

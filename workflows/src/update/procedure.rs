@@ -305,7 +305,9 @@ impl Procedure<'_> {
         let mut pools: Vec<PoolName> = pools.iter().map(|pool| pool.name.clone()).collect();
         pools.retain(|name| waves.iter().all(|wave| wave.pool != *name));
         let (summary, next) = route.changes.map(|it| it.report(&pools)).unzip();
-        follow_up.extend(next.flatten());
+        if !self.workers.has_left_pause.load(Ordering::Relaxed) {
+            follow_up.extend(next.flatten());
+        }
         Ok(UpdateReport {
             summary,
             from: route.from.clone(),

@@ -52,12 +52,16 @@ impl LiveView<'_> {
         let step = self
             .view(progress.run)
             .and_then(|it| it.step(progress.command));
-        let is_due = match self.printed.get(&key) {
+        let known = self.printed.get(&key);
+        let is_due = match known {
             Some(known) => new.is_news_after(known),
             None => !new.is_routine || step.is_some_and(|it| now.since(it.started_at) >= QUICK),
         };
         if is_due && !new.lines.is_empty() {
             for line in &new.lines {
+                if !self.ui.verbose() && known.is_some_and(|it| it.lines.contains(line)) {
+                    continue;
+                }
                 self.ui
                     .info(&format!("{}              … {line}", local_time::clock(now)));
             }

@@ -65,14 +65,15 @@ fn a_copy_catches_up_or_closes_and_never_stands_for_the_next_run() {
     let place = ["--journal", &journal, "--kubeconfig", &kubeconfig];
     let serve = [&place[..], &["serve", "--listen", "127.0.0.1:0"]].concat();
     let (_server, _) = Running::serving(&mut cli.command(&serve));
-    let blackout = "reschedule latest --blackout 2099-01-01 --reason CHG-2";
-    expect(&person("ben", blackout), 0, "");
+    let day = (chrono::Utc::now() + chrono::Days::new(90)).date_naive();
+    let blackout = format!("reschedule latest --blackout {day} --reason CHG-2");
+    expect(&person("ben", &blackout), 0, "");
     expect(&person("ben", "cancel --reason later"), 0, "");
     expect(&person("ben", "resume"), 1, "cancelled");
     // Neither an open copy nor a closed one that has forked has the blackout in its own history.
     expect(&person("forked", "resume"), 0, "its copy is closed");
     for name in ["restored", "forked"] {
-        expect(&person(name, "plan sdn-to-ovn -o json"), 0, "2099-01-01");
+        expect(&person(name, "plan sdn-to-ovn"), 0, &day.to_string());
     }
     try_seldom("the server to close its copy", || {
         let state = json("server", "list -o json")[0]["state"].clone();

@@ -247,12 +247,16 @@ const FIRST_LOOK: Duration = Duration::from_secs(30);
 
 impl ClusterActivity for OpenRound {
     card!("open-round", Irreversible);
+    const RELEASED_SUMMARY: Option<fn(&Self) -> String> = Some(|step| {
+        let pool = &step.seen.pool;
+        format!("open pool {pool} for a round: its next nodes drain and reboot")
+    });
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = PoolProgress;
 
     fn summary(&self) -> String {
         let pool = &self.seen.pool;
-        format!("open pool {pool} for a round: its next nodes drain and reboot")
+        format!("open pool {pool} for a round: its next nodes update, and reboot if needed")
     }
 
     fn requests(&self) -> Vec<String> {

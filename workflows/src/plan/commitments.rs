@@ -42,7 +42,7 @@ pub(super) fn commitments(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> V
                 continue;
             }
             let mut requests = predicted(&sources.draft.dry_run).map(|(asked, _)| asked);
-            let asked = requests.find(|asked| step.stands_for(asked));
+            let asked = requests.find(|asked| asked.summary == step.summary);
             match asked.and_then(|asked| well_known(asked, &changes)) {
                 Some(does) if found.iter().any(|known| known.does == does) => {}
                 Some(does) => found.push(Commitment { first_step, does }),

@@ -17,7 +17,7 @@ use windlass_activities::windows::{FindWindow, Placement};
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, WorkflowError};
 
-use super::changes::{self, ChangeOutline};
+use super::changes;
 use super::hooks::never_run;
 use super::predicted::{is, is_unknown_until_hop, predicted, results};
 use super::reworded::reworded_from;
@@ -32,15 +32,7 @@ use crate::update::PREPARATION;
 
 /// Builds a plan. Pure.
 pub fn plan(sources: &PlanSources<'_>) -> Plan {
-    let (mut steps, listed) = steps(sources);
-    let changes = ChangeOutline::of(sources);
-    for &(index, asked) in &listed {
-        if let Some(pool) = changes.spared_by(asked) {
-            let step = &mut steps[index];
-            step.reworded_from = Some(step.released_summary().to_owned());
-            step.summary = format!("open pool {pool} for a round: its next nodes get the change");
-        }
-    }
+    let (steps, listed) = steps(sources);
     let mut plan = Plan {
         workflow: sources.workflow.to_owned(),
         cluster: sources.cluster.to_owned(),

@@ -32,7 +32,6 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::hooks::hook_in_summary;
 use windlass_activities::operators::ForecastRow;
 use windlass_activities::windows::{Calendar, Placement};
-use windlass_engine::dry_run::ActivityRequest;
 use windlass_engine::{Effect, Timestamp};
 
 pub use admission::DRY_RUN_CHECK;
@@ -257,10 +256,6 @@ impl PlannedStep {
     /// The words that identify the step in digests and stored plans. They never change.
     pub fn released_summary(&self) -> &str {
         self.reworded_from.as_deref().unwrap_or(&self.summary)
-    }
-
-    fn stands_for(&self, asked: &ActivityRequest) -> bool {
-        asked.summary == self.summary || asked.summary == self.released_summary()
     }
 
     pub fn is_of_hook(&self) -> bool {

@@ -189,7 +189,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
 fn activity_names(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<String> {
     let name = |step: &PlannedStep| {
         let mut all = predicted(&sources.draft.dry_run).map(|(asked, _)| asked);
-        let asked = all.find(|asked| step.stands_for(asked));
+        let asked = all.find(|asked| asked.summary == step.summary);
         asked.map(|it| it.activity.clone()).unwrap_or_default()
     };
     steps.iter().map(name).collect()
@@ -402,7 +402,7 @@ fn of_pool(pool: &PoolState) -> String {
 fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
     let asked = |step: &PlannedStep| {
         let mut all = predicted(&sources.draft.dry_run).map(|(asked, _)| asked);
-        all.find(|asked| step.stands_for(asked))
+        all.find(|asked| asked.summary == step.summary)
     };
     let steps: Vec<(&PlannedStep, Option<&ActivityRequest>)> =
         steps.iter().map(|step| (step, asked(step))).collect();

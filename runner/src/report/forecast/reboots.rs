@@ -5,6 +5,7 @@ use std::time::Duration;
 use windlass_activities::windows::Window;
 use windlass_engine::Timestamp;
 use windlass_workflows::plan::PoolRounds;
+use windlass_workflows::update::ClusterUpdate;
 
 use super::Forecast;
 use crate::report::format::count;
@@ -17,11 +18,17 @@ pub struct ExpectedReboots {
     pub takes: Duration,
     /// The pool, and how many of its nodes. `None` for the control plane.
     pub nodes: Option<(String, usize)>,
+    /// Whether the plan expects some of them to get their change without a reboot.
+    is_spared: bool,
 }
 
 impl ExpectedReboots {
     pub fn summary(&self) -> String {
         match &self.nodes {
+            Some((pool, nodes)) if self.is_spared => format!(
+                "the change reaches {} of pool {pool}",
+                count(*nodes, "node")
+            ),
             Some((pool, 1)) => format!("1 node of pool {pool} drains and reboots"),
             Some((pool, nodes)) => format!("{nodes} nodes of pool {pool} drain and reboot"),
             None => "the control plane updates, and its nodes reboot".to_owned(),
@@ -44,6 +51,7 @@ impl Forecast<'_> {
             at,
             takes,
             nodes: Some((pool.to_owned(), nodes(pool))),
+            is_spared: false,
         };
         let mut all = Vec::new();
         let current = self.run.planned[..self.next].last();
@@ -65,11 +73,22 @@ impl Forecast<'_> {
                     at,
                     takes: Duration::from_secs(step.planned.p50_seconds),
                     nodes: None,
+                    is_spared: false,
                 }),
                 (None, _) => {}
             }
         }
         all.retain(|it| it.nodes.as_ref().is_none_or(|(_, nodes)| *nodes > 0));
+        let update = state.input.to::<ClusterUpdate>().ok();
+        let changes = update
+            .and_then(|it| it.planned?.changes)
+            .unwrap_or_default();
+        for one in &mut all {
+            let pool = one.nodes.as_ref().map(|(pool, _)| pool.as_str());
+            one.is_spared = changes
+                .iter()
+                .any(|it| Some(it.pool.as_str()) == pool && it.reboots < it.waiting);
+        }
         all
     }
 
@@ -93,6 +112,7 @@ impl Forecast<'_> {
                 at,
                 takes: rounds.node * count,
                 nodes: Some((pool.to_owned(), nodes)),
+                is_spared: false,
             }
         };
         nights.into_iter().map(night).collect()
@@ -130,6 +150,9 @@ impl Forecast<'_> {
         }
         match inside().filter_map(|it| Some(it.nodes.as_ref()?.1)).sum() {
             0 => {}
+            nodes if inside().all(|it| it.is_spared) => {
+                work.push(format!("the change reaches about {}", count(nodes, "node")));
+            }
             1 => work.push("1 node reboots".to_owned()),
             nodes => work.push(format!("about {} reboot", count(nodes, "node"))),
         }

@@ -126,6 +126,17 @@ fn the_nodes_that_are_left_are_spread_over_the_windows() {
     assert_eq!(nights, [night(22, 360), night(46, 140)]);
     let (_, text) = forecast.next_window(&run, &progress).unwrap();
     assert!(text.ends_with(": about 360 nodes reboot"), "{text}");
+
+    let release = json!({"version": "4.16.25", "image": "r"});
+    let keys = json!({"pool": "worker", "target": "r", "nodes": 500, "waiting": 500, "reboots": 0,
+        "may_drain": false, "sources": [], "what": [], "is_unread": false});
+    let input = json!({"wanted": "newest", "pause_days": 14, "planned": {
+        "from": release, "release": release, "source": "", "notes": [], "risks": [],
+        "disconnected": false, "changes": [keys]}});
+    let mut spared = after_hop(&[]);
+    spared.view.state.input = windlass_engine::Json::of(&input).unwrap();
+    let (_, text) = forecast.next_window(&spared, &progress).unwrap();
+    assert!(text.ends_with("change reaches about 360 nodes"), "{text}");
 }
 
 #[test]

@@ -55,8 +55,9 @@ impl<'a> BudgetIndex<'a> {
             let namespace = together[0].namespace_name();
             all.budgets.entry(namespace).or_default().extend(together);
         }
-        for pod in pods {
-            all.pods.entry(pod.namespace_name()).or_default().push(pod);
+        for together in pods.chunk_by(|a, b| a.namespace_name() == b.namespace_name()) {
+            let namespace = together[0].namespace_name();
+            all.pods.entry(namespace).or_default().extend(together);
         }
         all
     }

@@ -574,10 +574,8 @@ impl Logbook {
                     format!("{kind}: {}{key}", change::describe(&held)),
                 )
             }
-            Event::ChangeGivenBack { key, .. } if is_request(key) => {
-                (Tone::Plain, format!("off the record: {key}"))
-            }
-            Event::ChangeGivenBack { key, .. } => (Tone::Good, format!("reverted: {key}")),
+            // It may stay in the cluster, as a pause that is kept or is someone else's.
+            Event::ChangeGivenBack { key, .. } => (Tone::Plain, format!("off the record: {key}")),
             Event::SignalAwaited {
                 command, signal, ..
             } if signal == WINDOW_SIGNAL => {

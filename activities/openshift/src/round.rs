@@ -119,7 +119,7 @@ impl PoolProgress {
     async fn when(
         &self,
         cx: &ActivityContext<Cluster>,
-        judge: impl FnMut(&Round<'_>, &Snapshot) -> Result<Vec<Reason>, Verdict> + Send,
+        judge: impl FnMut(&MachineConfigPool, &Snapshot) -> Result<Vec<Reason>, Verdict> + Send,
     ) -> Result<Self, ActivityError> {
         self.when_despite(cx, &AcceptedFindings::new(), judge).await
     }
@@ -128,10 +128,10 @@ impl PoolProgress {
         &self,
         cx: &ActivityContext<Cluster>,
         accepted: &AcceptedFindings,
-        mut judge: impl FnMut(&Round<'_>, &Snapshot) -> Result<Vec<Reason>, Verdict> + Send,
+        mut judge: impl FnMut(&MachineConfigPool, &Snapshot) -> Result<Vec<Reason>, Verdict> + Send,
     ) -> Result<Self, ActivityError> {
         let seen = wait_despite(cx, WaitOptions::default(), accepted, |snapshot| {
-            let Some(round) = round_of(snapshot, &self.pool) else {
+            let Some(pool) = snapshot.pool(&self.pool) else {
                 return Verdict::Failed {
                     code: "not-found",
                     message: format!(
@@ -140,7 +140,7 @@ impl PoolProgress {
                     ),
                 };
             };
-            judge(&round, snapshot)
+            judge(pool, snapshot)
                 .map_or_else(|end| end, |it| Verdict::from_reasons(it, String::new))
         });
         self.next(&seen.await?.snapshot)
@@ -149,7 +149,7 @@ impl PoolProgress {
     /// A pass of the controller that began before the pause may still choose nodes. It is over once
     /// the status shows the pause's generation.
     async fn when_closed(&self, cx: &ActivityContext<Cluster>) -> Result<Self, ActivityError> {
-        self.when(cx, |Round { pool, .. }, _| {
+        self.when(cx, |pool, _| {
             let subject = || SubjectKind::Pool.named(&self.pool);
             if pool.spec.paused || rolls_by_hand(pool) {
                 Ok(Vec::from_iter(
@@ -206,7 +206,7 @@ impl ClusterActivity for FindRollout {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolProgress, ActivityError> {
         let began = cx.now();
         let unseen = PoolProgress::unseen(&self.pool);
-        let rendered = unseen.when(&cx, |Round { pool, .. }, _| {
+        let rendered = unseen.when(&cx, |pool, _| {
             let is_due = pool.spec.configuration.name == self.was.as_str()
                 && cx.now().since(began) < RENDER_LIMIT;
             let what = format!("still targets {}", self.was);
@@ -597,7 +597,7 @@ impl AwaitRound {
         let mut hold = HoldTimer::default();
         let seen = self
             .seen
-            .when_despite(cx, &self.accepted, |round, snapshot| {
+            .when_despite(cx, &self.accepted, |pool, snapshot| {
                 rhel_node = stalled(snapshot, &self.seen.pool, self.stall_seconds);
                 let is_behind = |node: &&Node| {
                     let watched = snapshot.nodes.get(node.name());
@@ -613,7 +613,8 @@ impl AwaitRound {
                 } else if self.is_over(cx) || rhel_node.is_some() {
                     Vec::new()
                 } else {
-                    let objections = self.objections(round, snapshot, blocked);
+                    let round = Round::of(snapshot, pool);
+                    let objections = self.objections(&round, snapshot, blocked);
                     let stands_still = self.goal == RoundGoal::Room
                         && !objections.is_empty()
                         && round.under_way.is_empty()

@@ -153,15 +153,13 @@ pub(super) fn unfinished(pool: &MachineConfigPool) -> Option<Reason> {
 
 /// Idle nodes not yet on the pool's config. Counted rather than listed, as there may be many.
 pub(super) fn waiting_for_their_turn(nodes: &[&Node], target: &str) -> Option<Reason> {
-    let settled = |node: &&&Node| not_ready(node).is_none() && configuring(node).is_none();
-    let waiting: Vec<&&Node> = nodes
-        .iter()
-        .filter(settled)
-        .filter(|node| node.desired_config() != target)
-        .collect();
-    let first = waiting.first()?;
+    let mut waiting = nodes.iter().filter(|node| {
+        node.desired_config() != target
+            && (node.is_at_rest() || not_ready(node).is_none() && configuring(node).is_none())
+    });
+    let first = waiting.next()?;
     let at = first.desired_config();
-    Some(match waiting.len() {
+    Some(match 1 + waiting.count() {
         1 => Reason::waiting(
             SubjectKind::Node.named(first.name()),
             format!("waits for its turn, at {at}"),

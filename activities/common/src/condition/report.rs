@@ -238,12 +238,15 @@ fn rollout(snapshot: &Snapshot, pool: &MachineConfigPool, reasons: &[Reason]) ->
     // described.
     let mut first: Vec<(_, &Node)> = Vec::with_capacity(NODES + 1);
     for node in snapshot.nodes_of(pool) {
-        let name = node.name();
         let (phase, _) = phase_of(snapshot, node, target);
-        let is_fine = !troubled.contains(&name);
+        let is_fine = troubled.is_empty() || !troubled.contains(&node.name());
         total += 1;
         updated += usize::from(is_fine && phase == NodePhase::Updated);
         waiting += usize::from(is_fine && phase == NodePhase::Waiting);
+        if is_fine && phase == NodePhase::Updated && waiting >= NODES {
+            continue;
+        }
+        let name = node.name();
         // By length first, so that worker-10 comes after worker-9.
         let rank = (is_fine, phase, name.len(), name);
         if first.get(NODES - 1).is_none_or(|(last, _)| rank < *last) {

@@ -81,6 +81,15 @@ impl<'a> BudgetIndex<'a> {
         doubtful
     }
 
+    /// The pods of those namespaces.
+    pub fn pods_in_doubt(&self) -> impl Iterator<Item = &'a Pod> {
+        let namespaces = self.doubtful_namespaces().into_iter();
+        namespaces
+            .filter_map(|it| self.pods.get(it))
+            .flatten()
+            .copied()
+    }
+
     /// The PDBs that apply to a pod's eviction. A VM is migrated instead, regardless of its PDBs.
     pub fn on(&self, pod: &Pod) -> Vec<&'a Budget> {
         if is_of_machine(pod) {

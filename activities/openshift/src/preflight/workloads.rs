@@ -88,7 +88,7 @@ impl CheckFindings {
                 self.only_under(&held);
             }
         }
-        let evicted = facts.pods.iter().filter(|pod| pod.must_be_evicted());
+        let evicted = budgets.pods_in_doubt().filter(|pod| pod.must_be_evicted());
         let mut overlaps: BTreeMap<FindingKey, Vec<&Pod>> = BTreeMap::new();
         for pod in evicted.filter(|pod| !deletions.covers(&full_name(*pod))) {
             if let Some(hold) = budgets.hold(pod)

@@ -49,18 +49,25 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
     let page = PageCursor::parse(request)?;
     let selector = selector(request)?;
     refuse_the_future(store, page.at_least)?;
-    let (revision, objects) = match (page.at, selector.narrows(r, target.ns())) {
-        (None, Some(which)) => store.among(r, which),
-        (at, _) => store.snapshot(r, target.ns(), at)?,
+    // One more than the limit shows whether there is another page.
+    let wanted = page
+        .limit
+        .map_or(usize::MAX, |limit| limit.saturating_add(1));
+    let is_whole = selector.is_empty() && target.ns().is_none();
+    let next = is_whole.then(|| store.page(r, page.at, page.after.as_ref(), wanted));
+    let (revision, objects, left_out) = if let Some(next) = next.flatten() {
+        next
+    } else {
+        let (revision, objects) = match (page.at, selector.narrows(r, target.ns())) {
+            (None, Some(which)) => store.among(r, which),
+            (at, _) => store.snapshot(r, target.ns(), at)?,
+        };
+        (revision, objects, 0)
     };
     let rest = match &page.after {
         Some((ns, name)) => &objects[objects.partition_point(|o| position(o) <= (ns, name))..],
         None => objects.as_slice(),
     };
-    // One more than the limit shows whether there is another page.
-    let wanted = page
-        .limit
-        .map_or(usize::MAX, |limit| limit.saturating_add(1));
     let mut selected: Vec<&Arc<Value>> = rest
         .iter()
         .filter(|o| selector.matches(o))
@@ -69,7 +76,7 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
     let mut meta = json!({ "resourceVersion": revision.to_string() });
     if let Some(limit) = page.limit.filter(|limit| selected.len() > *limit) {
         if selector.is_empty() {
-            meta["remainingItemCount"] = json!(rest.len() - limit);
+            meta["remainingItemCount"] = json!(rest.len() + left_out - limit);
         }
         selected.truncate(limit);
         if let Some(last) = selected.last() {

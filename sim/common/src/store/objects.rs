@@ -1,6 +1,7 @@
 //! Object storage and its single write path.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use chrono::{DateTime, Utc};
@@ -274,6 +275,28 @@ impl Store {
         };
         inner.read += found.len() as u64;
         (inner.log.revision(), found)
+    }
+
+    /// Up to `count` objects of all namespaces that follow a key, with the resourceVersion and the
+    /// number of those left out. `None` if the store has changed since `at`.
+    pub(crate) fn page(
+        &self,
+        r: &ResourceType,
+        at: Option<u64>,
+        after: Option<&(String, String)>,
+        count: usize,
+    ) -> Option<(u64, Vec<Arc<Value>>, usize)> {
+        let mut inner = self.lock();
+        let revision = inner.log.revision();
+        if at.is_some_and(|at| at < revision) {
+            return None;
+        }
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut rest = inner.table(r)?.range::<Key, _>((start, Bound::Unbounded));
+        let found: Vec<_> = rest.by_ref().take(count).map(|it| it.1.clone()).collect();
+        let left_out = rest.count();
+        inner.read += found.len() as u64;
+        Some((revision, found, left_out))
     }
 
     /// Objects returned to readers so far: a machine-independent measure of simulation cost.

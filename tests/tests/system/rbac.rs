@@ -353,8 +353,13 @@ async fn the_roles_for_backups_and_pulls_match_usage() {
         "release-pool-infra",
         "release-pool-worker",
     ];
-    let shape = lean().with_version("4.20.8");
-    let used = used(shape, "eus-update", eus, &gates).await;
+    let shape = ClusterShape {
+        timing: short_timing(),
+        ..lean().with_version("4.20.8")
+    };
+    let cluster = TestCluster::new("eus-update", shape, Scenario::calm());
+    crate::update::prepull::run_release_image_on_worker(&cluster);
+    let used = used_on(&cluster, &eus, &gates).await;
     compare("eus-update --with etcd-backup,prepull,secrets", &used);
 }
 

@@ -8,7 +8,7 @@ mod etcd_backup;
 mod eus;
 mod explained;
 mod hazards;
-mod prepull;
+pub(crate) mod prepull;
 mod probes;
 mod rhel;
 mod service;

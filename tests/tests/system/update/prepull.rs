@@ -67,27 +67,32 @@ fn image(release: &str, component: &str) -> String {
     images.find(|(name, _)| *name == component).unwrap().1
 }
 
+/// Simulated workers run no image of the release, and so would get no set.
+pub(crate) fn run_release_image_on_worker(cluster: &TestCluster) {
+    let store = cluster.sim.store();
+    let dns = image(releases(cluster).last().unwrap(), "coredns");
+    let is_daemon = |pod: &Value| {
+        pod["spec"]["nodeName"] == "worker-0"
+            && pod["metadata"]["labels"]["app"] == "machine-config-daemon"
+    };
+    let pod = store
+        .list(&PODS)
+        .into_iter()
+        .find(|pod| is_daemon(pod))
+        .unwrap();
+    let [namespace, name] = ["namespace", "name"].map(|key| pod["metadata"][key].as_str());
+    let run_dns = |pod: &mut Value| pod["spec"]["initContainers"] = json!([{"image": dns}]);
+    store
+        .modify(&PODS, namespace, name.unwrap(), run_dns)
+        .unwrap();
+}
+
 /// upstream: pinned-images-set, pinned-images-progress, pinned-images-no-reboot, release-image-references
 #[test]
 fn nodes_pull_what_they_need_ahead_of_each_window() {
     on_paused_time(async {
         let cluster = TestCluster::new("eus-update", shape(), Scenario::default());
-        let store = cluster.sim.store();
-        let dns = image(releases(&cluster).last().unwrap(), "coredns");
-        let is_daemon = |pod: &Value| {
-            pod["spec"]["nodeName"] == "worker-0"
-                && pod["metadata"]["labels"]["app"] == "machine-config-daemon"
-        };
-        let pod = store
-            .list(&PODS)
-            .into_iter()
-            .find(|pod| is_daemon(pod))
-            .unwrap();
-        let [namespace, name] = ["namespace", "name"].map(|key| pod["metadata"][key].as_str());
-        let run_dns = |pod: &mut Value| pod["spec"]["initContainers"] = json!([{"image": dns}]);
-        store
-            .modify(&PODS, namespace, name.unwrap(), run_dns)
-            .unwrap();
+        run_release_image_on_worker(&cluster);
 
         let settings = &patch_update(nights("04:00"))["terms"];
         let input =

@@ -54,8 +54,8 @@ impl DriveOutcome {
             run.ended.is_none() && run.held.keys().any(|key| key.ends_with("/paused"))
         };
         if runs.iter().any(is_exposed) {
-            let text = "until a runner drives the run again, nothing restores a pause that another \
-                 actor undoes; run `windlass serve` to keep the pools paused";
+            let text = "what the run has paused stays paused; but without a runner, such as \
+                 `windlass serve`, nothing restores a pause that someone else lifts";
             app.ui.notice(text);
         }
         for run in runs.iter().filter(|run| run.ended.is_none()) {

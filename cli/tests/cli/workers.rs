@@ -144,6 +144,7 @@ fn an_open_run_comes_before_every_check() {
         first.pid()
     )));
     let (_, said) = terminate(first);
+    assert!(said.contains("stays paused; but"), "{said}");
     assert!(said.contains("nothing restores a pause"), "{said}");
     let output = update("start", &["--yes"]);
     assert_eq!(

@@ -66,6 +66,7 @@ pub(crate) async fn timed_backup(
         Ok((line, run.now().since(began)))
     });
     let (line, took) = Box::pin(line).await?;
+    run.status(format!("etcd was backed up {occasion}"));
     run.note(line.clone());
     run.notice(line);
     Ok(took)

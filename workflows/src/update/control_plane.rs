@@ -148,9 +148,12 @@ impl ControlPlane<'_> {
     ) -> WorkflowResult<Release> {
         let run = self.run;
         let accounts = &self.safeguards.accounts;
-        run.status(format!("control plane to {}", hop.minor));
+        let status = format!("control plane to {}", hop.minor);
+        run.status(&status);
         let hop = self.prepare_hop(number, hop, first).await?;
         let clearance = self.await_window_and_checks(&hop).await?;
+        // A backup, a hook or a wait has set its own.
+        run.status(status);
 
         self.pause_health_checks_for_hop().await?;
         accounts.open(Opened::ControlPlane);

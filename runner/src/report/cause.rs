@@ -421,7 +421,7 @@ pub fn released_summary(step: &StepView) -> String {
 const NEAR: usize = 6;
 
 /// A later hop's acknowledgements are only known after the previous hop.
-const ACKNOWLEDGE: &str = "acknowledge ";
+pub(super) const ACKNOWLEDGE: &str = "acknowledge ";
 
 /// Whether a planned step matches a run's step. The workflow makes its own plan, so the summaries
 /// are equal, but for what only the run knows. `started` is the released summary.

@@ -186,7 +186,12 @@ fn by_calendar(run: &RunModel, now: Timestamp) -> String {
     };
     let situation = run.at(now);
     let first = situation.ahead().iter().find(|step| {
-        step.is_gate() || step.class != Effect::Observe || step.awaits_window_to().is_some()
+        // An admin-ack only prepares the hop that its gate is about.
+        let is_work = step.class != Effect::Observe
+            && !step
+                .released_summary()
+                .starts_with(super::cause::ACKNOWLEDGE);
+        step.is_gate() || is_work || step.awaits_window_to().is_some()
     });
     let is_planned = |step: &StepView| {
         let gate = matches!(step.kind, StepKind::Gate { .. });

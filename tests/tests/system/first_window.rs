@@ -140,7 +140,7 @@ fn gates_open_before_the_window_and_the_plan_shows_the_wait() {
         let paused = plan
             .warnings
             .iter()
-            .find(|line| line.starts_with("pools stay paused for up to"));
+            .find(|line| line.starts_with("pools stay paused until about"));
         assert!(paused.is_some(), "{:?}", plan.warnings);
         test_cluster.run(&input, &[]).await;
         test_cluster.assert_at_gate("credentials-hop-1");

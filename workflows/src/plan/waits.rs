@@ -8,7 +8,6 @@ use windlass_engine::dry_run::{ActivityRequest, DryRunStep, TimedStep};
 use windlass_engine::{Effect, Json, Timestamp};
 
 use super::PlannedStep;
-use crate::duration::format_duration;
 use crate::hosted::pool_replace::DELETE_POOL;
 use crate::paused_pool;
 use crate::recorded::{IRREVERSIBLE, window_step};
@@ -59,7 +58,7 @@ pub(super) fn long_pause(
     in_rounds: bool,
     has_release: bool,
 ) -> Option<String> {
-    let length = pause(steps).map(|pause| pause.end.since(pause.start))?;
+    let Range { start, end } = pause(steps)?;
     let checks = if in_rounds {
         ""
     } else {
@@ -70,11 +69,8 @@ pub(super) fn long_pause(
     } else {
         ""
     };
-    (length >= LONG).then(|| {
-        format!(
-            "pools stay paused for up to {},{why} and get no new configuration until then{checks}",
-            format_duration(length)
-        )
+    (end.since(start) >= LONG).then(|| {
+        format!("pools stay paused until about {end},{why} and get no new configuration{checks}")
     })
 }
 
@@ -129,7 +125,7 @@ mod tests {
         check(60, None);
         check(
             50 + 14 * 24 + 3,
-            Some("pools stay paused for up to 14 d 3 h"),
+            Some(format!("pools stay paused until about {}", at(50 + 14 * 24 + 3)).as_str()),
         );
     }
 }

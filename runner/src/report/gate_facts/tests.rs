@@ -133,6 +133,10 @@ fn the_work_begins_in_the_first_window_that_has_room() {
     check(&run, 60, &format!("opens {}, in 9 h", shown(600)));
     check(&run, 630, &format!("latest safe start is {}", shown(660)));
     check(&run, 670, &format!("opens {}", shown(24 * 60 + 600)));
+    let mut ack = planned("acknowledge ack-4.17-apis", 0);
+    ack.class = Effect::Declare;
+    run.planned.insert(1, ack);
+    check(&run, 670, &format!("opens {}", shown(24 * 60 + 600)));
     run.is_driven = false;
     check(&run, 60, "not until the run is resumed");
     let unplanned = with_windows(&steps[1..], &[gate("retry")]);

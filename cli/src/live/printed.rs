@@ -1,9 +1,10 @@
 //! Line-by-line wait progress, for output that can't be redrawn.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use windlass_activities::condition::Severity;
-use windlass_engine::{Progress, Timestamp};
+use windlass_engine::{Progress, RunId, Timestamp};
 use windlass_runner::report::cause;
 
 /// Minimum interval between prints of a wait whose text keeps changing.
@@ -11,6 +12,21 @@ const AGAIN: Duration = Duration::from_secs(60);
 
 /// The same while all goes well, without `-v`.
 const ROUTINE_AGAIN: Duration = Duration::from_secs(10 * 60);
+
+/// A finding that is still there on the next night is worth a line again.
+const NIGHT: Duration = Duration::from_secs(12 * 3600);
+
+/// What any step of a run has reported, and when.
+#[derive(Default)]
+pub(super) struct RecentLines(BTreeMap<(RunId, String), Timestamp>);
+
+impl RecentLines {
+    /// Returns whether the line is new.
+    pub(super) fn insert(&mut self, run: RunId, line: &str, now: Timestamp) -> bool {
+        self.0.retain(|_, at| now.since(*at) < NIGHT);
+        self.0.insert((run, line.to_owned()), now).is_none()
+    }
+}
 
 /// The last output for a wait, and its time.
 pub(super) struct Printed {
@@ -85,9 +101,19 @@ fn is_alike(one: &str, other: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use windlass_engine::{CommandId, RunId};
+    use windlass_engine::CommandId;
 
     use super::*;
+
+    #[test]
+    fn a_line_is_printed_once_a_night() {
+        let mut recent = RecentLines::default();
+        let is_new = [0, 1, 24].map(|hour| {
+            let now = Timestamp::from_micros(hour * 3_600_000_000);
+            recent.insert(RunId::from_bytes([1; 16]), "node a is cordoned", now)
+        });
+        assert_eq!(is_new, [true, false, true]);
+    }
 
     #[test]
     fn a_problem_is_printed_at_once_and_in_full_and_numbers_seldom() {

@@ -22,7 +22,7 @@ use windlass_runner::{ActiveWorker, Failure, JournalView, Runner, local_time};
 use crate::live::feed::{Feed, RequestSink, stop};
 use crate::live::frame;
 use crate::live::notify::Notifier;
-use crate::live::printed::Printed;
+use crate::live::printed::{Printed, RecentLines};
 use crate::live::prompt::GatePrompt;
 use crate::live::screen::Screen;
 use crate::live::signals::{ProcessSignal, Signals};
@@ -62,6 +62,7 @@ pub(crate) struct LiveView<'a> {
     screen: Option<Screen>,
     logbooks: BTreeMap<RunId, Logbook>,
     printed: BTreeMap<(RunId, CommandId), Printed>,
+    recent: RecentLines,
     /// Why each run needs attention, and when that was last reported.
     called: BTreeMap<RunId, (String, Timestamp)>,
     /// Progress reported before the watch started.
@@ -99,6 +100,7 @@ impl<'a> LiveView<'a> {
             screen: ui.draws.then(Screen::new),
             logbooks: BTreeMap::new(),
             printed: BTreeMap::new(),
+            recent: RecentLines::default(),
             called: BTreeMap::new(),
             earlier: Vec::new(),
             prompt: GatePrompt::default(),

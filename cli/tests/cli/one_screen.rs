@@ -117,6 +117,7 @@ fn assert_status_fits_between_nights(cli: &CliHarness) {
                 .text(style)
                 .to_string();
             assert!(status.lines().count() <= 20, "{status}");
+            assert!(!status.contains("now, to resume it"), "{status}");
             assert!(status.contains("\nnext window "), "{status}");
         }
     }

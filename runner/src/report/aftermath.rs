@@ -76,7 +76,7 @@ fn warning(run: &RunModel, one: Unfinished<'_>, stop: Stop) -> Option<String> {
 /// What the cluster still does after a pause or a cancel. Only an update's runner can stop a pool.
 pub fn what_goes_on(run: &RunModel) -> &'static str {
     if !is_update(run) || !run.is_driven {
-        "what the cluster has begun goes on"
+        "what the cluster has started goes on"
     } else if run
         .view
         .current()

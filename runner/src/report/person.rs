@@ -65,7 +65,8 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
                 .unwrap_or_else(|| "now".to_owned())
         };
         return Some(match (need, then) {
-            (Need::Runner, Some(then)) => format!("now, to resume it; then {then}"),
+            (Need::Runner, Some(then)) => format!("{}, to resume it; then {then}", before_window()),
+            (Need::Runner, None) => format!("{}, to resume it", before_window()),
             (Need::Blocked, _) if run.obstacle.is_none() && !run.blockers().is_empty() => {
                 format!("{}, to fix what the preflight has found", before_window())
             }

@@ -71,6 +71,16 @@ fn follows_round(view: &RunView, round: &StepView) -> bool {
     last.and_then(pool_before).map(|it| it.pool) == pool_before(round).map(|it| it.pool)
 }
 
+/// What stands for the question of a gate that had its approval when it opened.
+pub fn passed_gate(view: &RunView, record: &Record) -> Option<String> {
+    let Event::GateOpened { gate, .. } = &record.event else {
+        return None;
+    };
+    let known = view.gates.iter().find(|it| it.name == *gate)?;
+    let by = &known.decision.as_ref().filter(|it| it.approved)?.by;
+    Some(format!("gate {gate}: approved in advance by {by}"))
+}
+
 /// A line for each node that has gone or come back in the run's latest record.
 pub fn node_lines(run: &RunModel) -> Vec<String> {
     let line = |(node, what): &(String, NodeMove)| match what {
@@ -108,13 +118,22 @@ mod tests {
 
     use super::*;
     use crate::report::scene::{done, model, records, step};
-    use crate::report::test_events::{gate, retry, timer};
+    use crate::report::test_events::{approved, gate, retry, timer};
 
     fn round(command: u32, pool: &str) -> Value {
         let seen = json!({"pool": pool, "target": "t", "nodes": 4, "waiting": 4});
         let mut event = step(command, "open-round", &seen);
         event["ActivityScheduled"]["class"] = json!(Effect::Irreversible);
         event
+    }
+
+    #[test]
+    fn a_gate_asks_only_if_it_waits() {
+        let events = [approved("go"), gate(0, "go"), gate(1, "go")];
+        let all = records("w", &json!({}), &events);
+        let line = |last: usize| passed_gate(&RunView::fold(&all[..=last]).unwrap(), &all[last]);
+        assert_eq!(line(2).unwrap(), "gate go: approved in advance by ben");
+        assert_eq!(line(3), None);
     }
 
     #[test]

@@ -3,6 +3,8 @@
 mod lead;
 mod object;
 
+use std::time::Duration;
+
 use console::Style;
 use windlass_engine::view::{Decision, GateView, StepKind, StepState, StepView};
 use windlass_engine::{Pause, RunEnd};
@@ -31,6 +33,9 @@ pub use object::Object;
 
 /// The column where header values start.
 const HEAD: usize = 13;
+
+/// A replica that works catches up within this time.
+const USUAL_LAG: Duration = Duration::from_secs(5 * 60);
 
 /// The plan lists all.
 const GATES_TO_COME: usize = 5;
@@ -213,7 +218,11 @@ impl RunDetails<'_> {
             );
         }
         if let Some(status) = self.replica
-            && (in_full || status.since.is_some() || status.state.error.is_some())
+            && (in_full
+                || status
+                    .since
+                    .is_some_and(|at| self.now.since(at) > USUAL_LAG)
+                || status.state.error.is_some())
         {
             rows.push(("replica", replica::text(status, self.now)));
         }

@@ -313,7 +313,7 @@ fn a_wait_for_a_window_has_countdowns_and_the_steps_to_come() {
     assert_says(
         &now,
         &[
-            "control plane pending 4.16.21",
+            "control plane pending at 4.16.21",
             "nodes of pool worker drain and reboot",
         ],
     );

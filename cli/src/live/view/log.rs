@@ -3,7 +3,7 @@
 use windlass_engine::{Progress, Record};
 use windlass_runner::local_time;
 use windlass_runner::report::logbook::Tone;
-use windlass_runner::report::run_log::{QUICK, is_routine, node_lines};
+use windlass_runner::report::run_log::{QUICK, is_routine, node_lines, passed_gate};
 
 use super::LiveView;
 use crate::live::printed::Printed;
@@ -24,6 +24,9 @@ impl LiveView<'_> {
         }
         if !self.ui.verbose() {
             texts.retain(|(_, text)| !is_routine(&board.view, record, text));
+            if let Some(line) = passed_gate(&board.view, record) {
+                texts = vec![(Tone::Person, line)];
+            }
         }
         texts.extend(node_lines(board).into_iter().map(|it| (Tone::Plain, it)));
         for (tone, text) in texts {
@@ -52,14 +55,13 @@ impl LiveView<'_> {
         let step = self
             .view(progress.run)
             .and_then(|it| it.step(progress.command));
-        let known = self.printed.get(&key);
-        let is_due = match known {
+        let is_due = match self.printed.get(&key) {
             Some(known) => new.is_news_after(known),
             None => !new.is_routine || step.is_some_and(|it| now.since(it.started_at) >= QUICK),
         };
         if is_due && !new.lines.is_empty() {
             for line in &new.lines {
-                if !self.ui.verbose() && known.is_some_and(|it| it.lines.contains(line)) {
+                if !self.ui.verbose() && !self.recent.insert(progress.run, line, now) {
                     continue;
                 }
                 self.ui

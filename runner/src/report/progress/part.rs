@@ -119,6 +119,11 @@ impl PartProgress {
             "node"
         };
         match &self.value {
+            Some(release)
+                if self.part == Part::ControlPlane && self.state == PartState::Pending =>
+            {
+                format!("at {release}")
+            }
             Some(value) => value.clone(),
             None if self.total == 0 => String::new(),
             None => format!("{} of {}", self.updated, format::count(self.total, thing)),

@@ -1,8 +1,8 @@
 //! The preflight of an open update, for its next hop and the pools that are still behind.
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::ClusterVersion;
-use windlass_cluster::{Channel, Cluster, PoolName};
+use windlass_cluster::views::{ClusterVersion, MachineConfigPool, Node, View as _};
+use windlass_cluster::{Channel, Cluster, PoolName, membership};
 use windlass_common::card::ClusterActivity as _;
 use windlass_common::check::{AcceptedFindings, FindingKey};
 use windlass_common::condition::health::NextStep;
@@ -114,6 +114,16 @@ impl UpdateChecks {
         }
     }
 
+    fn cordoned(&self, pools: &[MachineConfigPool], nodes: &[Node]) -> Vec<String> {
+        let remains = |name: &str| self.pools.iter().any(|it| it.as_str() == name);
+        let cordoned = nodes.iter().filter(|node| {
+            node.spec.unschedulable
+                && !node.is_drained_by_operator()
+                && membership(node, pools.iter()).is_some_and(|pool| remains(pool.name()))
+        });
+        cordoned.map(|node| node.name().to_owned()).collect()
+    }
+
     /// The pauses, and what the next step writes.
     fn lasting_writes(&self) -> Vec<LastingWrite> {
         let mut writes = self.preflight.lasting_writes();
@@ -165,7 +175,9 @@ impl RecheckSubject for UpdateChecks {
         let facts = self.preflight.read(cx, activities, true).await?;
         let version = facts.version.clone();
         let steps = self.named_steps();
+        let cordoned = self.cordoned(&facts.pools, &facts.nodes);
         let mut found = self.preflight.judge_steps(facts, &steps, accepted);
+        found.cordoned = cordoned;
         self.judge_offer(&version, &mut found);
         if let Some((next, _)) = steps.first()
             && !self.preflight.accepts(RECONCILERS.id)
@@ -205,6 +217,17 @@ mod tests {
             pools: vec!["worker".into()],
             has_paused_pools: false,
         }
+    }
+
+    #[test]
+    fn a_cordon_is_named_only_in_a_remaining_pool() {
+        let snapshot = healthy();
+        let pools: Vec<_> = snapshot.pools.values().map(|it| (**it).clone()).collect();
+        let mut nodes: Vec<Node> = snapshot.nodes.values().map(|it| (**it).clone()).collect();
+        for node in &mut nodes {
+            node.spec.unschedulable = ["master-0", "worker-1"].contains(&node.name());
+        }
+        assert_eq!(checks().cordoned(&pools, &nodes), ["worker-1"]);
     }
 
     #[test]

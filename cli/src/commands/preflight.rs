@@ -107,12 +107,18 @@ async fn check_open_run(app: &App, args: &Args) -> Outcome {
         }
         Format::Json | Format::Yaml => app.ui.value(&recheck::object(&report))?,
     }
+    for node in &report.found.cordoned {
+        app.ui.info(&format!(
+            "warning: node {node} is cordoned; until that ends, it takes a slot of its pool, and is \
+             not updated"
+        ));
+    }
     located.print_origin();
     if blockers.is_empty() {
         return Ok(Exit::Done);
     }
     let next = "fix it, then run preflight again; a runner asks about what can be accepted";
-    Err(Failure::new(FailureClass::Failed, verdict, next))
+    Err(Failure::new(FailureClass::Failed, "a check failed", next))
 }
 
 /// The failed checks, by the names that `--accept-check` takes.

@@ -54,6 +54,9 @@ pub struct RecheckFindings {
     /// The IDs of the checks that could not read all that they need. They stop nothing new.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub unread: BTreeSet<String>,
+    /// The nodes of the remaining pools that someone has cordoned. This is only a warning.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cordoned: Vec<String>,
 }
 
 impl RecheckFindings {
@@ -120,6 +123,7 @@ mod tests {
         let mut found = RecheckFindings {
             obstacles: vec![operators.clone(), obstacle("pool-a", "operators", false)],
             unread: ["storage".to_owned(), "budgets".to_owned()].into(),
+            ..RecheckFindings::default()
         };
         found.settle(
             &[storage.clone(), webhooks],
@@ -133,7 +137,11 @@ mod tests {
         let [mut first, mut second] =
             [vec![obstacle("hop-1", "etcd", true)], Vec::new()].map(|obstacles| {
                 let unread = ["etcd".to_owned()].into();
-                RecheckFindings { obstacles, unread }
+                RecheckFindings {
+                    obstacles,
+                    unread,
+                    ..RecheckFindings::default()
+                }
             });
         first.settle(&[], &AcceptedFindings::new());
         second.settle(&first.obstacles, &AcceptedFindings::new());

@@ -179,9 +179,17 @@ fn all_views_agree_on_whether_a_person_is_needed() {
         let is_call = |(event, text): &(NotifyEvent, String)| {
             *event != NotifyEvent::Ended || !text.starts_with(&run.view.state.workflow)
         };
+        let when = if name == "window, no runner" {
+            "before"
+        } else {
+            "now,"
+        };
         for (view, says) in [
             ("list", !list::needs(&[entry(&run)]).is_empty()),
-            ("status", status(&run).contains("\nneeds you    now, ")),
+            (
+                "status",
+                status(&run).contains(&format!("\nneeds you    {when} ")),
+            ),
             ("live view", person::call(&run, now()).is_some()),
             ("page", tracked(&run).need().is_some()),
             ("notification", notices(&run, now()).iter().any(is_call)),

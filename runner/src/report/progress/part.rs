@@ -120,7 +120,8 @@ impl PartProgress {
         };
         match &self.value {
             Some(release)
-                if self.part == Part::ControlPlane && self.state == PartState::Pending =>
+                if matches!(self.part, Part::ControlPlane | Part::Pool(_))
+                    && self.state == PartState::Pending =>
             {
                 format!("at {release}")
             }

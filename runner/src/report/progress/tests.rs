@@ -210,7 +210,7 @@ fn a_hosted_update_has_the_release_of_each_part() {
     for (command, (name, input, output)) in (0..).zip(&history) {
         events.extend([step(command, name.as_str(), input), done(command, output)]);
     }
-    let before = "pending 4.16.21";
+    let before = "pending at 4.16.21";
     let during = "updating 4.16.21 to 4.17.12";
     let after = "updated 4.17.12";
     for (count, control_plane, pool) in [

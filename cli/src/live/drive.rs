@@ -470,7 +470,7 @@ fn conclusion(app: &App, run: &OpenRun, ending: WatchEnd) -> (String, Vec<String
             };
             let (error, again) = split_continuation(&error);
             let again = again
-                .filter(|_| fleet_of(&run.by).is_none())
+                .filter(|_| !is_in_fleet(app, run))
                 .map(|_| suggest(Suggestion::StartRest) + "    # finishes the paused pools");
             let error = local_time::local_times(&error);
             let error = if matches!(status, RunStatus::Cancelled) {
@@ -519,6 +519,12 @@ fn conclusion(app: &App, run: &OpenRun, ending: WatchEnd) -> (String, Vec<String
         }
         RunStatus::Running | RunStatus::Waiting => awaiting_approval(run),
     }
+}
+
+/// Its fleet continues such a run. If the journal can't tell, `--rest-of` says so itself.
+fn is_in_fleet(app: &App, run: &OpenRun) -> bool {
+    let read = app.runner.view().and_then(|journal| journal.run(run.run));
+    read.is_ok_and(|read| fleet_of(&read.view.by).is_some())
 }
 
 fn awaiting_approval(run: &OpenRun) -> (String, Vec<String>, Exit) {

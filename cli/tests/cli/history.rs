@@ -41,7 +41,7 @@ fn an_update_over_several_nights_answers_each_question() {
         let row = table.lines().find(|line| line.starts_with(&name)).unwrap();
         assert!(row.contains(time("started_at")), "{row}");
         assert!(row.contains(&format!(" #{} ", node["step"])), "{row}");
-        assert!(row.ends_with(" rehearsal"), "{row}");
+        assert!(row.ends_with(" rehearsal") && row.len() <= 100, "{row}");
         assert!(row.contains(time("down_at")) && row.contains(time("back_at")));
         assert_eq!(node["seen"], json!(["drained_at", "uncordoned_at"]));
     }

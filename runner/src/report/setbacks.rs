@@ -230,7 +230,7 @@ fn standstills(
     all.into_iter().filter_map(with_cost).collect()
 }
 
-/// `, which cost 2 h of its windows`, unless that is little. The run was idle for `at_most` so long.
+/// `, with a window open for 2 h`, unless that is little. The run was idle for `at_most` so long.
 fn cost(
     calendar: Option<Calendar>,
     from: Timestamp,
@@ -246,7 +246,7 @@ fn cost(
             .map(|it| it.ends.min(until).since(it.begins.max(from)))
             .sum(),
     );
-    (lost >= LONG).then(|| format!(", which cost {} of its windows", rough(lost)))
+    (lost >= LONG).then(|| format!(", with a window open for {}", rough(lost)))
 }
 
 fn late_reboot(
@@ -318,7 +318,7 @@ mod tests {
         }
         events.push(step(3, "find-window-missed", &json!({})));
         let expected = [
-            "step #1 (10 min) wait for an answer at gate b, which cost 10 min of its windows",
+            "step #1 (10 min) wait for an answer at gate b, with a window open for 10 min",
             "step #2 (10 min) wait for an answer at gate a",
             "step #3 find-window-missed",
         ];
@@ -332,7 +332,7 @@ mod tests {
         let events = [pause(), unpause(), gate(0, "a"), pause(), unpause()];
         let expected = [
             "step #0 still waits for an answer at gate a",
-            "run 01010101 (10 min) was paused by ben (sale), which cost 10 min of its windows",
+            "run 01010101 (10 min) was paused by ben (sale), with a window open for 10 min",
         ];
         assert_eq!(lines(&events, Vec::new()), expected);
     }

@@ -178,13 +178,14 @@ fn node_table(nodes: &[&NodeUpdate]) -> String {
         let first = update.moments().next().map(|first| first.at);
         let first = first.unwrap_or_default();
         let total = if update.is_done {
-            length(update.took())
+            update.took().map_or_else(|| "-".to_owned(), rough)
         } else {
             "not finished".to_owned()
         };
         [
             update.node.clone(),
-            local_time::day(first),
+            // The heading has the year.
+            local_time::day(first).split_off("2026-".len()),
             clock(update.started, first),
             clock(update.down, first),
             clock(update.back, first),

@@ -1,5 +1,6 @@
 //! When a run needs a person, and for what.
 
+use windlass_activities::condition::Severity;
 use windlass_engine::Timestamp;
 
 use crate::report::adviser::Adviser;
@@ -91,6 +92,14 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
         (RunState::Paused(_), _) => when_paused(run),
         (RunState::Cancelling, _) => "only if a revert fails".to_owned(),
         (_, _) if !lift.is_empty() => format!("when it should go on: {lift}"),
+        (_, _)
+            if run
+                .at(now)
+                .cause()
+                .is_some_and(|it| it.severity == Severity::Problem) =>
+        {
+            "soon, if it stays stuck".to_owned()
+        }
         (_, Some(then)) => format!("{then}; sooner if something goes wrong"),
         (_, None) if run.fleet.is_some() => "when one of its clusters needs one".to_owned(),
         (_, None) if Forecast::of(run.at(now)).ends().is_none() => {

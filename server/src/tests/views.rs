@@ -389,6 +389,16 @@ fn the_notes_of_a_cancel_are_no_error() {
 }
 
 #[test]
+fn a_problem_is_no_all_clear_before_it_calls_a_person() {
+    let (_, run) = scenes::all()
+        .into_iter()
+        .find(|it| it.0 == "stuck")
+        .unwrap();
+    let needed = person::next_needed(&run, run.progress[0].at);
+    assert_eq!(needed.unwrap(), "soon, if it stays stuck");
+}
+
+#[test]
 fn a_wrapped_row_of_status_keeps_its_column() {
     let failed = json!({"RunFailed": {"error": "word ".repeat(30)}});
     let run = scenes::working(&[failed]);

@@ -89,6 +89,20 @@ fn a_pool_in_rounds_is_counted_from_the_history() {
 }
 
 #[test]
+fn a_node_counts_as_updated_before_its_step_ends() {
+    let seen = round(198, &json!({"a": 0, "b": 0}));
+    let run = after_hop(&[
+        step(3, "open-round", &seen),
+        node("a", "settled", seen["target"].as_str().unwrap(), None),
+        node("b", "settled", "old", None),
+    ]);
+    assert_eq!(
+        rows(&run)[1],
+        "pool worker updating 301 of 500 nodes 1 under way"
+    );
+}
+
+#[test]
 fn a_request_that_was_withdrawn_leaves_the_control_plane_at_its_release() {
     let mut request = release("4.17.11");
     request["seen"] = json!({"generation": 1});

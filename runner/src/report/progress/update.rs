@@ -193,6 +193,21 @@ fn pools(run: &RunModel, now: Timestamp) -> Vec<PartProgress> {
     with_nodes.map(|pool| of_pool(pool, run, now)).collect()
 }
 
+/// How many of the nodes that were under way when the open step began have the target now.
+fn back_since_last_look(run: &RunModel, pool: &str) -> usize {
+    let mut rounds = run.view.current().filter_map(pool_before);
+    let Some(seen) = rounds.find(|it| it.pool.as_str() == pool) else {
+        return 0;
+    };
+    let nodes = seen
+        .under_way
+        .keys()
+        .filter_map(|it| run.nodes.get(it.as_str()));
+    nodes
+        .filter(|it| it.is_settled() && it.state.config == seen.target.as_str())
+        .count()
+}
+
 fn of_pool(pool: &PoolCourse, run: &RunModel, now: Timestamp) -> PartProgress {
     let name = pool.name.as_str();
     let is_rolling = pool.has_open_step && run.view.state.ended.is_none();
@@ -211,7 +226,10 @@ fn of_pool(pool: &PoolCourse, run: &RunModel, now: Timestamp) -> PartProgress {
             let (updated, under_way) = run.nodes.rollout(Some(name), since);
             part.count((updated.max(pool.counts.0), under_way));
         }
-        (None, _) => part.count(pool.counts),
+        (None, _) => {
+            let back = back_since_last_look(run, name).min(pool.counts.1);
+            part.count((pool.counts.0 + back, pool.counts.1 - back));
+        }
     }
     let mut held = run.view.state.held.keys();
     if part.updated == part.total {

@@ -1,6 +1,8 @@
 //! What happens to the machines.
 
 use chrono::TimeDelta;
+use windlass_sim::api::Verb;
+use windlass_sim::faults::{ApiFault, FaultEffect, FaultScript, FaultTrigger, Match};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::SECRETS;
 
@@ -56,6 +58,7 @@ impl Play {
             }
             Mishap::Restore => {}
             Mishap::LostReplica => self.lose_replica(),
+            Mishap::StuckReplica => self.block_replica(),
             Mishap::BlindToStops => desk.change(|state| state.is_blind_to_stops = true),
         }
     }
@@ -101,6 +104,24 @@ impl Play {
             self.step(limit).await;
         }
         self.kill().await;
+    }
+
+    fn block_replica(&mut self) {
+        self.write("# the replica takes no more writes");
+        for cluster in &self.clusters {
+            for secret in cluster.sim.store().list_in(&SECRETS, "windlass") {
+                let fault = ApiFault {
+                    on: Match {
+                        verbs: vec![Verb::Patch],
+                        name: secret["metadata"]["name"].as_str().map(str::to_owned),
+                        ..Match::default()
+                    },
+                    when: FaultTrigger::default(),
+                    effect: FaultEffect::ResetBefore,
+                };
+                cluster.sim.faults().add(FaultScript { api: vec![fault] });
+            }
+        }
     }
 
     fn lose_replica(&mut self) {

@@ -155,8 +155,8 @@ fn a_blackout_that_the_replica_lacks_is_named_when_a_paused_run_is_adopted() {
             ..served_update()
         },
         &[
-            // After an orderly stop, these commands would update the replica.
             (Cue::WaitForWindow, Deed::Machine(Mishap::Kill)),
+            (AT_ONCE, Deed::Machine(Mishap::StuckReplica)),
             (AT_ONCE, Deed::Say(Verb::Pause, 0)),
             (AT_ONCE, Deed::Say(Verb::Blackout, 0)),
             (AT_ONCE, Deed::Machine(Mishap::Loss)),

@@ -152,6 +152,8 @@ pub(super) enum Mishap {
     Backup,
     Restore,
     LostReplica,
+    /// The replicas that the clusters have now take no more writes. It is never drawn.
+    StuckReplica,
     /// Breaks the runner on purpose, and so is never drawn.
     BlindToStops,
 }

@@ -108,7 +108,7 @@ async fn check_open_run(app: &App, args: &Args) -> Outcome {
         Format::Json | Format::Yaml => app.ui.value(&recheck::object(&report))?,
     }
     for node in &report.found.cordoned {
-        app.ui.info(&format!(
+        app.ui.notice(&format!(
             "warning: node {node} is cordoned; until that ends, it takes a slot of its pool, and is \
              not updated"
         ));

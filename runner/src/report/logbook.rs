@@ -575,7 +575,9 @@ impl Logbook {
                 )
             }
             // It may stay in the cluster, as a pause that is kept or is someone else's.
-            Event::ChangeGivenBack { key, .. } => (Tone::Plain, format!("off the record: {key}")),
+            Event::ChangeGivenBack { key, .. } => {
+                (Tone::Plain, format!("no longer on record: {key}"))
+            }
             Event::SignalAwaited {
                 command, signal, ..
             } if signal == WINDOW_SIGNAL => {

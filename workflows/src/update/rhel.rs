@@ -76,7 +76,7 @@ impl RhelNodes {
         }
     }
 
-    fn expected_in(&self, pool: &PoolName) -> Vec<RhelNode> {
+    pub(super) fn expected_in(&self, pool: &PoolName) -> Vec<RhelNode> {
         let progress = self.progress();
         let is_left = |it: &&RhelNode| it.pool == *pool && !progress.done.contains(&it.name);
         progress.planned.iter().filter(is_left).cloned().collect()

@@ -165,10 +165,11 @@ impl Rollout<'_> {
         } = self;
         let WorkerPools { run, settings, .. } = *workers;
         let baseline = find_baseline(run, &pool.name, waves).await?;
-        // `--to current` holds it even longer.
+        // `--to current` holds it even longer. The playbook starts on no node of a paused pool.
         let soaks_paused = settings.rounds
             && workers.changes.is_none()
             && waves.iter().any(|wave| wave.pool == pool.name)
+            && workers.playbooks.nodes.expected_in(&pool.name).is_empty()
             && run.patched_onward(Patch::WavesSoakPaused);
         self.soaks_paused = soaks_paused;
         Box::pin(self.run()).await?;

@@ -68,7 +68,8 @@ fn step(number: u32) -> [Event; 2] {
     ]
 }
 
-/// Peak memory of `history` near its end, and how much it printed.
+/// Memory of `history` near its end, and how much it printed. The binary's mapped pages are left
+/// out, since they vary by megabytes with the page cache.
 fn history_of(dir: &Path, steps: u32) -> (u64, usize) {
     let cli = CliHarness::new();
     let mut child = cli
@@ -82,14 +83,14 @@ fn history_of(dir: &Path, steps: u32) -> (u64, usize) {
     let most = steps as usize * 2 - 700;
     let read = lines.by_ref().take(most).map(Result::unwrap).count();
     let status = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
-    let peak = status
+    let memory = status
         .lines()
-        .find(|line| line.starts_with("VmHWM:"))
+        .find(|line| line.starts_with("RssAnon:"))
         .unwrap();
-    let peak = peak.split_whitespace().nth(1).unwrap().parse().unwrap();
+    let memory = memory.split_whitespace().nth(1).unwrap().parse().unwrap();
     let rest = lines.map(Result::unwrap).count();
     assert!(child.wait().unwrap().success());
-    (peak, read + rest)
+    (memory, read + rest)
 }
 
 // Catches: records are collected before printing.
@@ -100,9 +101,9 @@ fn a_long_history_takes_no_more_memory_than_a_short_one() {
     let [short, long] = [5_000, 50_000].map(|steps| {
         let journal = dir.path().join(steps.to_string());
         journal_of(&journal, steps);
-        let (peak, lines) = history_of(&journal, steps);
+        let (memory, lines) = history_of(&journal, steps);
         assert_eq!(lines, steps as usize * 2 + 1);
-        peak
+        memory
     });
     assert!(
         long < short + SLACK_KIB,

@@ -329,3 +329,24 @@ fn a_wave_that_outlasts_a_cancel_stays_paused() {
         assert_eq!(rebooted_workers(sim), ["worker-2"; 2]);
     });
 }
+
+/// Catches: an update unpauses a wave's pool for its soak, so a new change reboots it at once.
+#[test]
+fn a_change_during_the_soak_of_an_update_has_its_gate() {
+    on_paused_time(async {
+        let cluster = update(Scenario::calm());
+        let sim = &cluster.sim;
+        let spec = windlass_activities::update::canary::CanarySpec::from_flag("scout=worker-1");
+        let settings = json!({"canary": spec.unwrap(), "rounds": true});
+        let gate = "release-pool-workerpool-scout";
+        drive(&cluster, settings, &[&GATES[..], &[gate]].concat(), async {
+            until(sim, || !rebooted_workers(sim).is_empty()).await;
+            sim.clock().sleep(MINUTE * 15).await;
+            apply(sim, "99-worker-audit", argument("audit=1")).await;
+        })
+        .await;
+        cluster.assert_at_gate(gate);
+        assert!(paused_pools(sim.store())["workerpool-scout"]);
+        assert_eq!(rebooted_workers(sim), ["worker-1"]);
+    });
+}

@@ -184,6 +184,11 @@ fn each_release_of_an_eus_update_is_backed_up_in_the_window_of_its_hop() {
             assert!(backup.to_datetime().hour() == 0 && hop.since(*backup).as_secs() < 900);
             assert!(checks.iter().any(|check| (*backup..=hop).contains(check)));
         }
+        // The backup must not stay the headline of its hop.
+        let mut headlines = run.cluster.headlines();
+        headlines.retain(|it| it.contains("etcd") || it.starts_with("control plane to"));
+        let hops = ["control plane to 4.17", "control plane to 4.18"];
+        assert!(headlines.windows(2).any(|it| it == hops), "{headlines:?}");
     });
 }
 

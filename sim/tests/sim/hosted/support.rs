@@ -98,12 +98,12 @@ pub async fn request(sim: &Sim, what: &str, version: &str) {
 }
 
 pub async fn pass(sim: &Sim, minutes: u64) {
-    sim.clock().sleep(Duration::from_mins(minutes)).await;
+    sim.clock().sleep(Duration::from_secs(minutes * 60)).await;
 }
 
 /// Waits up to three hours, looking every second.
 pub async fn until(sim: &Sim, what: &str, mut holds: impl FnMut() -> bool) {
-    let limit = sim.clock().elapsed() + Duration::from_hours(3);
+    let limit = sim.clock().elapsed() + Duration::from_secs(3 * 3600);
     while !holds() {
         assert!(sim.clock().elapsed() < limit, "waited in vain until {what}");
         sim.clock().sleep(Duration::from_secs(1)).await;

@@ -337,11 +337,14 @@ fn a_change_during_the_soak_of_an_update_has_its_gate() {
         let cluster = update(Scenario::calm());
         let sim = &cluster.sim;
         let spec = windlass_activities::update::canary::CanarySpec::from_flag("scout=worker-1");
-        let settings = json!({"canary": spec.unwrap(), "rounds": true});
+        let mut windows = input(true)["terms"]["windows"].take();
+        windows["slots"][0]["until"] = json!("23:00");
+        let settings = json!({"canary": spec.unwrap(), "windows": windows});
         let gate = "release-pool-workerpool-scout";
         drive(&cluster, settings, &[&GATES[..], &[gate]].concat(), async {
             until(sim, || !rebooted_workers(sim).is_empty()).await;
             sim.clock().sleep(MINUTE * 15).await;
+            assert!(paused_pools(sim.store())["workerpool-scout"]);
             apply(sim, "99-worker-audit", argument("audit=1")).await;
         })
         .await;

@@ -103,6 +103,8 @@ pub struct Informer {
     configs: BTreeSet<Arc<str>>,
     /// The control-plane nodes.
     pub masters: BTreeSet<String>,
+    /// The names of the nodes that are not ready.
+    unready: BTreeSet<String>,
     pods: BTreeMap<PodKey, CachedPod>,
     by_node: BTreeMap<String, BTreeSet<PodKey>>,
     /// Has an entry for each node, and for each other name that a pod is bound to.
@@ -143,9 +145,9 @@ impl Informer {
 
     /// The nodes that are not ready, among those that run the platform's DaemonSets.
     pub fn unready_nodes(&self) -> impl Iterator<Item = &Arc<Value>> {
-        let unready = self.facts.values().filter(|node| !node.ready);
-        unready
-            .filter_map(|node| self.nodes.get(&node.name))
+        self.unready
+            .iter()
+            .filter_map(|name| self.nodes.get(name))
             .filter(|node| !is_windows(node))
     }
 
@@ -227,6 +229,7 @@ impl Informer {
                 self.nodes.remove(&node);
                 self.facts.remove(&node);
                 self.masters.remove(&node);
+                self.unready.remove(&node);
             } else {
                 self.put_node(change.object.clone());
             }
@@ -246,6 +249,11 @@ impl Informer {
             self.masters.insert(name.clone());
         } else {
             self.masters.remove(&name);
+        }
+        if facts.ready {
+            self.unready.remove(&name);
+        } else {
+            self.unready.insert(name.clone());
         }
         self.loads.entry(name.clone()).or_default();
         self.facts.insert(name.clone(), Arc::new(facts));

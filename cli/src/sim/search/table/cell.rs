@@ -308,8 +308,6 @@ impl Cell {
             }
             No::BlackoutOfEarlierRun => Right::Moot("the earlier run has ended"),
             No::NewBlackout | No::ShorterWindow if !ana_has_run => Right::StopFails,
-            // The backup lacks a decision, so the run does not go on.
-            No::NewBlackout | No::ShorterWindow if way == Way::Recover => Right::Ends,
             _ if no.is_in_calendar() && !self.is_started_by_ana() => {
                 Right::Moot("options and the config file count only where a run starts")
             }

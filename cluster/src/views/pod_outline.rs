@@ -59,8 +59,16 @@ struct PodHealth {
 #[serde(default)]
 struct BareCondition {
     #[serde(rename = "type")]
-    kind: String,
+    kind: ConditionKind,
     status: Status,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize)]
+enum ConditionKind {
+    Ready,
+    #[default]
+    #[serde(other)]
+    Other,
 }
 
 impl From<PodOutline> for Pod {
@@ -80,9 +88,9 @@ impl From<PodOutline> for Pod {
             ..Container::default()
         });
         let volumes = (spec.volumes.into_iter()).filter(|one| *one != Volume::default());
-        let ready = (status.conditions.into_iter()).filter(|one| one.kind == "Ready");
+        let ready = (status.conditions.into_iter()).filter(|one| one.kind == ConditionKind::Ready);
         let ready = ready.map(|one| Condition {
-            kind: one.kind,
+            kind: "Ready".to_owned(),
             status: one.status,
             ..Condition::default()
         });

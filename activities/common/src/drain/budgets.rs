@@ -1,6 +1,7 @@
 //! Evaluates PDBs as the eviction API does. Checks, forecasts and waits all ask here.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 use windlass_cluster::shell::quote;
 use windlass_cluster::views::{Budget, Pod, View};
@@ -13,7 +14,7 @@ pub struct BudgetIndex<'a> {
     budgets: BTreeMap<&'a str, Vec<&'a Budget>>,
     pods: BTreeMap<&'a str, Vec<&'a Pod>>,
     /// Whether Strimzi is told of evictions, and so restarts its pods itself.
-    has_drain_cleaner: bool,
+    has_drain_cleaner: OnceLock<bool>,
 }
 
 /// Whether a pod's PDBs allow its eviction.
@@ -44,12 +45,10 @@ const ROLES: [&str; 2] = ["cnpg.io/instanceRole", "role"];
 
 impl<'a> BudgetIndex<'a> {
     pub fn new(budgets: &'a [Budget], pods: &'a [Pod]) -> Self {
-        let is_cleaner =
-            |pod: &Pod| pod.label("app") == Some("strimzi-drain-cleaner") && pod.is_ready();
         let mut all = Self {
             budgets: BTreeMap::new(),
             pods: BTreeMap::new(),
-            has_drain_cleaner: pods.iter().any(is_cleaner),
+            has_drain_cleaner: OnceLock::new(),
         };
         for together in budgets.chunk_by(|a, b| a.namespace_name() == b.namespace_name()) {
             let namespace = together[0].namespace_name();
@@ -138,11 +137,18 @@ impl<'a> BudgetIndex<'a> {
         match (self.operator(budget), self.by_status(budget)) {
             (Some(KubeVirt | Longhorn), _) => Allowance::Allowed,
             (Some(CloudNativePg), _) if self.is_handed_over(budget) => Allowance::Allowed,
-            (Some(Strimzi), Allowance::Never) if self.has_drain_cleaner => Allowance::Allowed,
+            (Some(Strimzi), Allowance::Never) if self.has_drain_cleaner() => Allowance::Allowed,
             _ if self.is_not_met(budget) => Allowance::Allowed,
             (Some(Rook | Zalando), Allowance::Never) => Allowance::NotNow,
             (_, allowance) => allowance,
         }
+    }
+
+    fn has_drain_cleaner(&self) -> bool {
+        let is_cleaner =
+            |pod: &&Pod| pod.label("app") == Some("strimzi-drain-cleaner") && pod.is_ready();
+        let search = || self.pods.values().flatten().any(is_cleaner);
+        *self.has_drain_cleaner.get_or_init(search)
     }
 
     fn by_status(&self, budget: &'a Budget) -> Allowance<'a> {

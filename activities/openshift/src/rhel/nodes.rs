@@ -56,6 +56,9 @@ pub struct RhelNode {
 impl RhelNode {
     /// Those of a cluster that are in a pool.
     pub fn all(pools: &[MachineConfigPool], nodes: &[Node]) -> Vec<Self> {
+        if !nodes.iter().any(is_rhel) {
+            return Vec::new();
+        }
         let wanted = wanted_kubelet(nodes);
         let of = |node| Self::of(node, membership(node, pools.iter())?, wanted.as_ref());
         let mut all: Vec<Self> = nodes.iter().filter_map(of).collect();

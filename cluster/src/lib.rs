@@ -50,6 +50,7 @@ mod ids;
 pub mod lease;
 mod limiter;
 mod name;
+mod node_index;
 pub mod openstack;
 pub mod outside;
 pub mod own_secrets;
@@ -91,6 +92,7 @@ pub use ids::{
     Channel, ClusterId, HealthCheckName, HostedName, NodeName, PoolName, RenderedConfig, ServerId,
 };
 pub use name::cluster_name;
+pub use node_index::{NodeGroup, NodeIndex, PoolNodes};
 pub use plain_http::PlainHttp;
 pub use progress::CallEvent;
 pub use read_once::{RereadingClock, read_once};

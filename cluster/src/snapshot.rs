@@ -6,6 +6,7 @@ use std::sync::Arc;
 use windlass_engine::Timestamp;
 
 use crate::ids::PoolName;
+use crate::node_index::{NodeIndex, PoolNodes};
 use crate::views::{
     ClusterOperator, ClusterVersion, HistoryState, MachineConfigPool, Node, View as _,
 };
@@ -23,11 +24,8 @@ pub struct Snapshot {
     pub operators: Objects<ClusterOperator>,
     pub pools: Objects<MachineConfigPool>,
     pub nodes: Objects<Node>,
-    /// The position of each node's pool in `pools`, in the order of `nodes`; `None` if no watch
-    /// maintains the snapshot.
-    pub homes: Option<Arc<[Option<usize>]>>,
-    /// What [`Snapshot::restless_nodes`] returns; `None` if no watch maintains the snapshot.
-    pub restless: Option<Arc<[Arc<Node>]>>,
+    /// `None` if no watch maintains the snapshot.
+    pub index: Option<Arc<NodeIndex>>,
     /// The start time of each node's drain.
     pub draining_since: Arc<BTreeMap<String, Timestamp>>,
     pub watches: Watches,
@@ -201,20 +199,32 @@ impl Snapshot {
 
     /// The nodes that are not [at rest](Node::is_at_rest), by name. A large cluster has few.
     pub fn restless_nodes(&self) -> impl Iterator<Item = &Node> {
-        let known = self.restless.as_deref();
-        let all = known.is_none().then(|| self.nodes.values());
-        (known.into_iter().flatten())
-            .chain(all.into_iter().flatten())
-            .map(Arc::as_ref)
-            .filter(|node| !node.is_at_rest())
+        self.ungrouped_nodes().filter(|node| !node.is_at_rest())
+    }
+
+    fn ungrouped_nodes(&self) -> impl Iterator<Item = &Node> {
+        let index = self.index.as_deref();
+        let nodes = index.map_or(&*self.nodes, NodeIndex::ungrouped);
+        nodes.values().map(Arc::as_ref)
+    }
+
+    /// The same nodes as [`Snapshot::nodes_of`], without a visit to those that are alike.
+    pub fn pool_nodes(&self, pool: &MachineConfigPool) -> PoolNodes<'_> {
+        let indexed = self.index.as_deref().zip(self.position_of(pool));
+        let is_inside = |node: &&Node| self.home(node).is_some_and(|it| it.name() == pool.name());
+        PoolNodes {
+            groups: indexed.map_or_else(Vec::new, |(index, position)| index.groups_of(position)),
+            ungrouped: self.ungrouped_nodes().filter(is_inside).collect(),
+        }
     }
 
     /// The nodes of a pool, by the machine-config operator's own rule: a control-plane node is in
     /// `master` whatever else selects it, a custom pool wins over `worker`.
     pub fn nodes_of<'a>(&'a self, pool: &'a MachineConfigPool) -> impl Iterator<Item = &'a Node> {
         let homes = self
-            .homes
+            .index
             .as_deref()
+            .map(NodeIndex::homes)
             .filter(|homes| homes.len() == self.nodes.len());
         let position = self.position_of(pool);
         let is_inside = move |(number, node): &(usize, &Node)| match homes {
@@ -234,11 +244,21 @@ impl Snapshot {
     /// Recomputes pool membership. Needed when labels or selectors change, or nodes or pools come
     /// or go; doing it on every node change would be quadratic.
     pub fn sort_nodes(&mut self) {
-        let homes = self
-            .nodes
-            .values()
-            .map(|node| self.position_of(self.home(node)?));
-        self.homes = Some(homes.collect());
+        let nodes = self.nodes.values();
+        let placed = nodes.map(|node| (node, self.position_of_home(node)));
+        self.index = Some(Arc::new(NodeIndex::of(placed)));
+    }
+
+    /// Follows a change of one node that needs no [`Snapshot::sort_nodes`].
+    pub(crate) fn reindex_node(&mut self, before: &Node, after: &Arc<Node>) {
+        let home = self.position_of_home(after);
+        if let Some(index) = &mut self.index {
+            Arc::make_mut(index).replace(before, after, home);
+        }
+    }
+
+    fn position_of_home(&self, node: &Node) -> Option<usize> {
+        self.position_of(self.home(node)?)
     }
 
     fn position_of(&self, pool: &MachineConfigPool) -> Option<usize> {

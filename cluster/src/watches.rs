@@ -184,6 +184,11 @@ trait Watched: View + kube::Resource<Scope = kube::core::ClusterResourceScope> {
         true
     }
 
+    /// Follows a replacement that [sorts like](Self::sorts_like) the object before it.
+    fn reindex(snapshot: &mut Snapshot, before: &Self, after: &Arc<Self>) {
+        let _ = (snapshot, before, after);
+    }
+
     /// Updates derived state after the objects change.
     fn derive(snapshot: &mut Snapshot, now: Timestamp) {
         let _ = (snapshot, now);
@@ -242,11 +247,13 @@ impl Watched for Node {
         self.metadata.labels == other.metadata.labels
     }
 
+    fn reindex(snapshot: &mut Snapshot, before: &Self, after: &Arc<Self>) {
+        snapshot.reindex_node(before, after);
+    }
+
     /// A drain's start time is recorded only in the cordon taint, and not always there.
     fn derive(snapshot: &mut Snapshot, now: Timestamp) {
         let before = snapshot.draining_since.clone();
-        let restless = snapshot.nodes.values().filter(|node| !node.is_at_rest());
-        snapshot.restless = Some(restless.cloned().collect());
         let draining = snapshot.restless_nodes().filter(|node| node.is_draining());
         let since = draining.map(|node| {
             let first_seen = before.get(node.name()).copied();
@@ -297,9 +304,6 @@ async fn follow<K: Watched>(transport: Arc<ApiTransport>, board: Arc<watch::Send
     }
 }
 
-/// A change to a snapshot's objects; returns whether pool membership may have changed.
-type Change<'a, K> = dyn FnMut(&mut BTreeMap<String, Arc<K>>) -> bool + 'a;
-
 fn take<K: Watched>(
     transport: &ApiTransport,
     board: &watch::Sender<Snapshot>,
@@ -312,12 +316,10 @@ fn take<K: Watched>(
         object.settle(names);
         (object.name().to_owned(), Arc::new(object))
     };
-    let publish = |change: &mut Change<K>| {
+    let publish = |change: &mut dyn FnMut(&mut Snapshot)| {
         let now = transport.time.at(transport.clock.now());
         board.send_modify(|snapshot| {
-            if change(Arc::make_mut(K::objects(snapshot))) {
-                snapshot.sort_nodes();
-            }
+            change(snapshot);
             *K::state(snapshot) = WatchState {
                 as_of: Some(now),
                 trouble: None,
@@ -332,21 +334,27 @@ fn take<K: Watched>(
             transport
                 .refusals
                 .note_granted(&call_on::<K>("list", None, None));
-            publish(&mut |objects| {
-                *objects = std::mem::take(listed);
-                true
+            publish(&mut |snapshot| {
+                *K::objects(snapshot) = Arc::new(std::mem::take(listed));
+                snapshot.sort_nodes();
             });
         }
         watcher::Event::Apply(object) => {
             let (name, object) = keep(object);
-            publish(&mut |objects| {
-                objects
-                    .insert(name.clone(), object.clone())
-                    .is_none_or(|before| !before.sorts_like(&object))
+            publish(&mut |snapshot| match Arc::make_mut(K::objects(snapshot))
+                .insert(name.clone(), object.clone())
+            {
+                Some(before) if before.sorts_like(&object) => {
+                    K::reindex(snapshot, &before, &object);
+                }
+                _ => snapshot.sort_nodes(),
             });
         }
         watcher::Event::Delete(object) => {
-            publish(&mut |objects| objects.remove(object.name()).is_some());
+            publish(&mut |snapshot| {
+                Arc::make_mut(K::objects(snapshot)).remove(object.name());
+                snapshot.sort_nodes();
+            });
         }
     }
 }

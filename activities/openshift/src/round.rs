@@ -92,7 +92,7 @@ impl PoolProgress {
         Ok(Self {
             pool: self.pool.clone(),
             target: RenderedConfig::new(&round.pool.spec.configuration.name),
-            nodes: u32::try_from(round.nodes.len()).unwrap_or(u32::MAX),
+            nodes: u32::try_from(round.nodes.count()).unwrap_or(u32::MAX),
             waiting: u32::try_from(round.waiting).unwrap_or(u32::MAX),
             took_seconds: took.collect(),
             stalled: None,

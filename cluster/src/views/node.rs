@@ -134,6 +134,17 @@ impl Node {
         self.at_rest.is_some()
     }
 
+    /// The condition for which its pool counts it as unavailable. A node at rest can have one.
+    /// upstream: unavailable-nodes-use-up-slots
+    pub fn unfitness(&self) -> Option<&Condition> {
+        let unready = self
+            .condition("Ready")
+            .filter(|it| it.status != Status::True);
+        unready
+            .or_else(|| self.holds("DiskPressure"))
+            .or_else(|| self.holds("NetworkUnavailable"))
+    }
+
     /// The rendered configuration that the node has.
     pub fn current_config(&self) -> &str {
         self.at_rest

@@ -17,6 +17,8 @@ pub mod recorded;
 mod refusal;
 mod report;
 mod rounds;
+#[cfg(test)]
+mod tests;
 mod updates;
 mod verdict;
 

@@ -40,7 +40,7 @@ pub fn pool_rolled_out(
     }
     let mut reasons = pool_troubles(pool);
     let round = Round::of(snapshot, pool);
-    let nodes = &round.nodes;
+    let nodes = &round.nodes.ungrouped;
     if !round.is_done() || !is_status_frozen(pool) {
         reasons.extend(unfinished(pool));
     }
@@ -49,12 +49,12 @@ pub fn pool_rolled_out(
             .iter()
             .filter_map(|node| not_ready(node).or_else(|| configuring(node))),
     );
-    reasons.extend(waiting_for_their_turn(nodes, target(pool)));
+    reasons.extend(waiting_for_their_turn(snapshot, &round));
     reasons.extend(round.standstill());
     reasons.extend(super::drains_blocked(snapshot).into_iter().filter(|blocked| {
         nodes.iter().any(|node| matches!(&blocked.concern, Concern::BlockedDrain(name) if name.as_str() == node.name()))
     }));
-    if pool.status.machine_count == 0 && nodes.is_empty() {
+    if pool.status.machine_count == 0 && round.nodes.count() == 0 {
         return Verdict::from_reasons(reasons, || format!("pool {name} has no nodes"));
     }
     Verdict::from_reasons(reasons, || {
@@ -152,14 +152,19 @@ pub(super) fn unfinished(pool: &MachineConfigPool) -> Option<Reason> {
 }
 
 /// Idle nodes not yet on the pool's config. Counted rather than listed, as there may be many.
-pub(super) fn waiting_for_their_turn(nodes: &[&Node], target: &str) -> Option<Reason> {
-    let mut waiting = nodes.iter().filter(|node| {
-        node.desired_config() != target
-            && (node.is_at_rest() || not_ready(node).is_none() && configuring(node).is_none())
-    });
-    let first = waiting.next()?;
+pub(super) fn waiting_for_their_turn(snapshot: &Snapshot, round: &Round<'_>) -> Option<Reason> {
+    let target = target(round.pool);
+    let waits = |node: &Node| {
+        node.desired_config() != target && not_ready(node).is_none() && configuring(node).is_none()
+    };
+    let ungrouped = round.nodes.ungrouped.iter().filter(|node| waits(node));
+    let count = round.nodes.grouped_without(target) + ungrouped.count();
+    if count == 0 {
+        return None;
+    }
+    let first = snapshot.nodes_of(round.pool).find(|node| waits(node))?;
     let at = first.desired_config();
-    Some(match 1 + waiting.count() {
+    Some(match count {
         1 => Reason::waiting(
             SubjectKind::Node.named(first.name()),
             format!("waits for its turn, at {at}"),

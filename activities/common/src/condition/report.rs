@@ -1,6 +1,8 @@
 //! A wait's structured progress for display: individual findings, and the nodes of pools that are
 //! rolling out.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use windlass_cluster::shell::quote;
 use windlass_cluster::views::{MachineConfigPool, Node, View as _};
@@ -226,39 +228,43 @@ fn is_rolling(pool: &MachineConfigPool) -> bool {
 fn rollout(snapshot: &Snapshot, pool: &MachineConfigPool, reasons: &[Reason]) -> PoolRollout {
     let target = &pool.spec.configuration.name;
     let is_trouble = |reason: &&Reason| reason.concern < Concern::Odd;
-    let troubled: Vec<&str> = reasons
+    let troubled: BTreeSet<&str> = reasons
         .iter()
         .filter(is_trouble)
         .filter_map(|reason| SubjectKind::Node.name_in(&reason.subject))
         .collect();
-    let mut total = 0;
+    let nodes = snapshot.pool_nodes(pool);
+    let total = nodes.count();
     let mut updated = 0;
     let mut waiting = 0;
-    // This runs for every change of every node, so only the few that are shown are kept and
-    // described.
-    let mut first: Vec<(_, &Node)> = Vec::with_capacity(NODES + 1);
-    for node in snapshot.nodes_of(pool) {
-        let (phase, _) = phase_of(snapshot, node, target);
-        let is_fine = troubled.is_empty() || !troubled.contains(&node.name());
-        total += 1;
-        updated += usize::from(is_fine && phase == NodePhase::Updated);
-        waiting += usize::from(is_fine && phase == NodePhase::Waiting);
-        if is_fine && phase == NodePhase::Updated && waiting >= NODES {
-            continue;
-        }
-        let name = node.name();
-        // By length first, so that worker-10 comes after worker-9.
-        let rank = (is_fine, phase, name.len(), name);
-        if first.get(NODES - 1).is_none_or(|(last, _)| rank < *last) {
-            first.insert(
-                first.partition_point(|(other, _)| *other < rank),
-                (rank, node),
-            );
-            first.truncate(NODES);
+    // This runs for every change of every node, so most nodes of a group are only counted.
+    let mut candidates = nodes.ungrouped;
+    for (config, group) in nodes.groups {
+        let before = candidates.len();
+        candidates.extend(troubled.iter().filter_map(|name| group.get(name)));
+        let fine = group.nodes().filter(|node| !troubled.contains(node.name()));
+        candidates.extend(fine.take(NODES));
+        let rest = group.count() - (candidates.len() - before);
+        if config == target {
+            updated += rest;
+        } else {
+            waiting += rest;
         }
     }
-    let nodes = first
+    let mut ranked = Vec::with_capacity(candidates.len());
+    for node in candidates {
+        let (phase, _) = phase_of(snapshot, node, target);
+        let name = node.name();
+        let is_fine = !troubled.contains(name);
+        updated += usize::from(is_fine && phase == NodePhase::Updated);
+        waiting += usize::from(is_fine && phase == NodePhase::Waiting);
+        // By length first, so that worker-10 comes after worker-9.
+        ranked.push(((is_fine, phase, name.len(), name), node));
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    let nodes = ranked
         .into_iter()
+        .take(NODES)
         .map(|(_, node)| of_node(snapshot, node, target, reasons))
         .collect();
     PoolRollout {

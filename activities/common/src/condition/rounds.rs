@@ -3,11 +3,9 @@
 
 use std::time::Duration;
 
-use windlass_cluster::Snapshot;
 use windlass_cluster::shell::quote;
-use windlass_cluster::views::{
-    Condition, Conditions as _, MachineConfigPool, Node, Status, View as _,
-};
+use windlass_cluster::views::{Condition, MachineConfigPool, Node, View as _};
+use windlass_cluster::{PoolNodes, Snapshot};
 use windlass_engine::Timestamp;
 
 use super::health::is_new;
@@ -58,7 +56,7 @@ pub enum DrainHold {
 pub struct Round<'a> {
     snapshot: &'a Snapshot,
     pub pool: &'a MachineConfigPool,
-    pub nodes: Vec<&'a Node>,
+    pub nodes: PoolNodes<'a>,
     /// Chosen, and not back yet.
     pub under_way: Vec<&'a Node>,
     /// Cordoned or unfit, though not under way. Each takes a slot, and is never chosen.
@@ -69,32 +67,27 @@ pub struct Round<'a> {
 
 impl<'a> Round<'a> {
     pub fn of(snapshot: &'a Snapshot, pool: &'a MachineConfigPool) -> Self {
-        let mut round = Self {
-            snapshot,
-            pool,
-            nodes: Vec::with_capacity(snapshot.nodes.len()),
-            under_way: Vec::new(),
-            out_of_service: Vec::new(),
-            waiting: 0,
-        };
-        for node in snapshot.nodes_of(pool) {
-            round.nodes.push(node);
-            round.waiting += usize::from(node.desired_config() != pool.spec.configuration.name);
+        let target = &pool.spec.configuration.name;
+        let nodes = snapshot.pool_nodes(pool);
+        let mut waiting = nodes.grouped_without(target);
+        let mut under_way = Vec::new();
+        let mut out_of_service = Vec::new();
+        for &node in &nodes.ungrouped {
+            waiting += usize::from(node.desired_config() != target);
             if moves(node) {
-                round.under_way.push(node);
-            } else if !node.is_at_rest() && is_out_of_service(node) {
-                round.out_of_service.push(node);
+                under_way.push(node);
+            } else if is_out_of_service(node) {
+                out_of_service.push(node);
             }
         }
-        // A node at rest can be unfit too. Only the pool's count makes that worth a search.
-        let unavailable = usize::try_from(pool.status.unavailable_machine_count).unwrap_or(0);
-        if unavailable > round.under_way.len() + round.out_of_service.len() {
-            let resting = round.nodes.iter().filter(|node| node.is_at_rest());
-            round
-                .out_of_service
-                .extend(resting.filter(|node| unfitness(node).is_some()));
+        Self {
+            snapshot,
+            pool,
+            nodes,
+            under_way,
+            out_of_service,
+            waiting,
         }
-        round
     }
 
     /// Whether enough of the usable slots are free, or all that are still needed.
@@ -143,7 +136,7 @@ impl<'a> Round<'a> {
     }
 
     fn usable_slots(&self) -> usize {
-        let slots = self.pool.at_once(self.nodes.len());
+        let slots = self.pool.at_once(self.nodes.count());
         slots.saturating_sub(self.out_of_service.len())
     }
 
@@ -189,7 +182,7 @@ impl<'a> Round<'a> {
                 "find out why, then `oc adm uncordon {name}`; {other_ways}"
             ));
         }
-        let cause = unfitness(node);
+        let cause = node.unfitness();
         let what = match cause {
             Some(it) => format!("has {}={:?} ({})", it.kind, it.status, it.explanation()),
             None => "has no configuration".to_owned(),
@@ -206,12 +199,11 @@ impl<'a> Round<'a> {
             let reason = not_ready(node).or_else(|| configuring(node));
             reason.unwrap_or_else(|| Reason::waiting(subject(node), "is not uncordoned yet"))
         };
-        let target = &self.pool.spec.configuration.name;
         (unfinished(self.pool).into_iter())
             .chain(self.under_way.iter().map(of_node))
             .chain(self.blocked_drains())
             .chain(self.standstill())
-            .chain(waiting_for_their_turn(&self.nodes, target))
+            .chain(waiting_for_their_turn(self.snapshot, self))
             .collect()
     }
 
@@ -239,17 +231,7 @@ pub fn moves(node: &Node) -> bool {
 }
 
 fn is_out_of_service(node: &Node) -> bool {
-    node.spec.unschedulable || node.is_joining() || unfitness(node).is_some()
-}
-
-/// upstream: unavailable-nodes-use-up-slots
-fn unfitness(node: &Node) -> Option<&Condition> {
-    let unready = node
-        .condition("Ready")
-        .filter(|it| it.status != Status::True);
-    unready
-        .or_else(|| node.holds("DiskPressure"))
-        .or_else(|| node.holds("NetworkUnavailable"))
+    node.spec.unschedulable || node.is_joining() || node.unfitness().is_some()
 }
 
 #[cfg(test)]
@@ -271,7 +253,10 @@ mod tests {
         question(&Round {
             snapshot: &snapshot,
             pool: &pool,
-            nodes: vec![node; 500],
+            nodes: PoolNodes {
+                groups: Vec::new(),
+                ungrouped: vec![node; 500],
+            },
             under_way: vec![node; under_way],
             out_of_service: vec![node; out_of_service],
             waiting,

@@ -413,7 +413,7 @@ async fn the_watch_keeps_the_nodes_that_are_not_at_rest() {
         });
         tokio::time::sleep(Duration::from_secs(1)).await;
         let snapshot = snapshots.borrow().clone();
-        assert!(snapshot.restless.is_some());
+        assert!(snapshot.index.is_some());
         let restless: Vec<&str> = snapshot.restless_nodes().map(View::name).collect();
         assert_eq!(restless, expected);
     }

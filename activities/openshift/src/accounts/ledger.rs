@@ -110,13 +110,13 @@ impl NodeLedger {
     /// Whether the pools have exactly the marked nodes, each as marked or where it was sent. Then
     /// nothing is [unasked](Self::unasked), and this usual case needs no survey.
     pub(super) fn is_as_expected(&self, snapshot: &Snapshot, fitting: &mut FittingNodes) -> bool {
-        let Some(homes) = &snapshot.homes else {
+        let Some(index) = &snapshot.index else {
             return false;
         };
         fitting.0.resize(self.marks.len(), None);
         let mut marks = self.marks.iter().zip(&mut fitting.0);
         // Both are in the order of the nodes' names.
-        for (node, home) in snapshot.nodes.values().zip(homes.iter()) {
+        for (node, home) in snapshot.nodes.values().zip(index.homes()) {
             if home.is_none() {
                 continue;
             }

@@ -116,7 +116,12 @@ fn slot(slot: &RecurringWindow) -> String {
             only,
         } => {
             let days: Vec<String> = days.iter().map(|day| day.0.to_string()).collect();
-            format!("{} {from} to {until}", only.describe(&days.join(", ")))
+            let days = if days.len() == 7 {
+                "daily".to_owned()
+            } else {
+                days.join(", ")
+            };
+            format!("{} {from} to {until}", only.describe(&days))
         }
         RecurringWindow::Cron { cron, length } => {
             format!("cron {} for {}", cron.as_str(), format::duration(*length))
@@ -251,6 +256,7 @@ mod tests {
         };
         let windows = texts(&[
             "Sat,Sun 22:00-06:00 Europe/Berlin",
+            "daily 12:00-13:00",
             "2026-12-22 18:00..2026-12-24 18:00",
         ]);
         let blackouts = texts(&["2026-12-24..2027-01-02 year end", "2026-12-13"]);
@@ -259,6 +265,7 @@ mod tests {
             .expect("there are windows");
         let expect = [
             ("window", "Sat, Sun 22:00 to 06:00 Europe/Berlin"),
+            ("window", "daily 12:00 to 13:00 Europe/Berlin"),
             (
                 "window",
                 "Tue 2026-12-22 18:00 to Thu 2026-12-24 18:00 Europe/Berlin",

@@ -491,6 +491,7 @@ mod tests {
             ("sow", "so", Some(Progress), true),
             ("swr", "sw", Some(Progress), true),
             ("soc", "so", Some(Progress), true),
+            ("sok", "so", Some(Progress), true),
             ("s", "", Some(Progress), true),
             // The journal has grown past the position, or has the run a second time.
             ("sow", "soNNN", Some(Progress), true),

@@ -76,9 +76,15 @@ impl<'a> Round<'a> {
             waiting += usize::from(node.desired_config() != target);
             if moves(node) {
                 under_way.push(node);
-            } else if is_out_of_service(node) {
+            } else if !node.is_at_rest() && is_out_of_service(node) {
                 out_of_service.push(node);
             }
+        }
+        // A node at rest can be unfit too. It takes a slot once the pool's controller counts it.
+        let unavailable = usize::try_from(pool.status.unavailable_machine_count).unwrap_or(0);
+        if unavailable > under_way.len() + out_of_service.len() {
+            let resting = nodes.ungrouped.iter().filter(|node| node.is_at_rest());
+            out_of_service.extend(resting.filter(|node| node.unfitness().is_some()));
         }
         Self {
             snapshot,

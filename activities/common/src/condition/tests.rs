@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use windlass_cluster::Snapshot;
 use windlass_cluster::testing::fixtures::healthy;
 use windlass_cluster::testing::{FakeApiServer, NODES, POOLS};
+use windlass_cluster::{Snapshot, Snapshots};
 
 use super::{Concern, Reason, Round, pool_rolled_out, rollouts};
 
@@ -14,15 +14,19 @@ const NEW: &str = "rendered-worker-r1";
 /// A pool of 30 that has just got a new target.
 fn server() -> FakeApiServer {
     let server = FakeApiServer::healthy();
-    let mut node = healthy().nodes["worker-0"].as_ref().clone();
     for number in 2..30 {
-        node.metadata.name = Some(format!("worker-{number}"));
-        server.put(&node);
+        add_worker(&server, number);
     }
     server.edit(POOLS, "worker", |pool| {
         pool["spec"]["configuration"]["name"] = json!(NEW);
     });
     server
+}
+
+fn add_worker(server: &FakeApiServer, number: usize) {
+    let mut node = healthy().nodes["worker-0"].as_ref().clone();
+    node.metadata.name = Some(format!("worker-{number}"));
+    server.put(&node);
 }
 
 fn daemon_says(state: &str, config: &str) -> Value {
@@ -47,44 +51,64 @@ fn account(snapshot: &Snapshot) -> String {
     format!("{progress:#?}\n{verdict:#?}\n{table:#?}")
 }
 
+/// Expects so many nodes in all, waiting, under way and out of service.
+async fn check(snapshots: &Snapshots, expected: [usize; 4]) {
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let watched = snapshots.borrow().clone();
+    let round = Round::of(&watched, &watched.pools["worker"]);
+    let found = [
+        round.nodes.count(),
+        round.waiting,
+        round.under_way.len(),
+        usize::from(round.has_nodes_out_of_service()),
+    ];
+    assert_eq!(found, expected);
+    assert!(round.nodes.ungrouped.len() <= 1, "{expected:?}");
+
+    let mut other = watched.clone();
+    other.sort_nodes();
+    assert!(watched.index == other.index, "{expected:?}");
+    other.index = None;
+    assert_eq!(account(&watched), account(&other));
+}
+
 /// Catches: a node is counted twice or not at all, so that a pool opens without a free slot, or
-/// counts as done.
+/// seems to have no node left.
 #[tokio::test(start_paused = true)]
 async fn groups_say_the_same_as_a_visit_to_every_node() {
     let server = server();
     let cluster = server.cluster().await;
     let snapshots = cluster.snapshots();
-    let cordon = |is_set: bool| json!({"spec": {"unschedulable": is_set}});
-    let master = json!({"metadata": {"labels": {"node-role.kubernetes.io/master": ""}}});
-    let chosen = daemon_says("Working", "desiredConfig");
-    let done = daemon_says("Done", "currentConfig");
-    // Then the nodes in all, waiting and under way, and whether one is out of service.
-    for (name, patch, counts, has_unfit) in [
-        ("worker-0", json!({}), [30, 30, 0], false),
-        ("worker-0", chosen.clone(), [30, 29, 1], false),
-        ("worker-0", done.clone(), [30, 29, 0], false),
-        ("worker-17", chosen, [30, 28, 1], false),
-        ("worker-5", cordon(true), [30, 28, 1], true),
-        ("worker-5", cordon(false), [30, 28, 1], false),
-        ("worker-17", done, [30, 28, 0], false),
-        ("worker-8", disk_pressure("True"), [30, 28, 0], true),
-        ("worker-8", disk_pressure("False"), [30, 28, 0], false),
-        ("worker-9", master, [29, 27, 0], false),
-        ("worker-9", cordon(true), [29, 27, 0], false),
-    ] {
+    let patch = |name: &str, patch: Value| {
         server.edit(NODES, name, |node| json_patch::merge(node, &patch));
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        let watched = snapshots.borrow().clone();
-        let round = Round::of(&watched, &watched.pools["worker"]);
-        let found = [round.nodes.count(), round.waiting, round.under_way.len()];
-        assert_eq!(found, counts, "{name} {patch}");
-        assert_eq!(round.has_nodes_out_of_service(), has_unfit, "{patch}");
-        assert!(round.nodes.ungrouped.len() <= 2, "{name} {patch}");
+    };
+    check(&snapshots, [30, 30, 0, 0]).await;
 
-        let mut other = watched.clone();
-        other.sort_nodes();
-        assert!(watched.index == other.index, "{name} {patch}");
-        other.index = None;
-        assert_eq!(account(&watched), account(&other), "{name} {patch}");
+    for is_cordoned in [true, false] {
+        patch("worker-5", json!({"spec": {"unschedulable": is_cordoned}}));
+        check(&snapshots, [30, 30, 0, usize::from(is_cordoned)]).await;
+    }
+
+    patch("worker-8", disk_pressure("True"));
+    check(&snapshots, [30, 30, 0, 0]).await;
+    server.edit(POOLS, "worker", |pool| {
+        pool["status"]["unavailableMachineCount"] = json!(1);
+    });
+    check(&snapshots, [30, 30, 0, 1]).await;
+    patch("worker-8", disk_pressure("False"));
+    check(&snapshots, [30, 30, 0, 0]).await;
+
+    add_worker(&server, 30);
+    check(&snapshots, [31, 31, 0, 0]).await;
+    let labels = json!({"node-role.kubernetes.io/master": ""});
+    patch("worker-30", json!({"metadata": {"labels": labels}}));
+    check(&snapshots, [30, 30, 0, 0]).await;
+
+    for number in 0..30 {
+        let name = format!("worker-{number}");
+        patch(&name, daemon_says("Working", "desiredConfig"));
+        check(&snapshots, [30, 29 - number, 1, 0]).await;
+        patch(&name, daemon_says("Done", "currentConfig"));
+        check(&snapshots, [30, 29 - number, 0, 0]).await;
     }
 }

@@ -8,6 +8,7 @@ use windlass_activities::condition::{Finding, PoolRollout, Severity, WaitReport}
 use windlass_activities::hooks::is_hook_activity;
 use windlass_activities::openshift::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::openshift::deadline::ReadDeadlines;
+use windlass_activities::openshift::round::AwaitRound;
 use windlass_activities::openshift::{machine_health, node_health, pending};
 use windlass_activities::update::watch::FollowUpdate;
 use windlass_cluster::lease::Stop;
@@ -270,11 +271,12 @@ impl<'a> Situation<'a> {
         let elapsed = rough(self.now.since(step.started_at));
         match (self.overdue(step), self.expected(step)) {
             (Some(late), _) => format!("{elapsed}, overdue by {}", rough(late)),
-            (None, Some(planned)) => format!(
+            // In a plan, one round stands for all of its pool.
+            (None, Some(planned)) if !is_round(step) => format!(
                 "{elapsed} of about {}",
                 rough(Duration::from_secs(planned.p50_seconds))
             ),
-            (None, None) => elapsed,
+            (None, _) => elapsed,
         }
     }
 
@@ -390,6 +392,10 @@ pub fn is_watch(step: &StepView) -> bool {
 
 pub fn is_hook(step: &StepView) -> bool {
     matches!(&step.kind, StepKind::Activity { name, .. } if is_hook_activity(name))
+}
+
+fn is_round(step: &StepView) -> bool {
+    matches!(&step.kind, StepKind::Activity { name, .. } if name == AwaitRound::NAME.as_str())
 }
 
 /// A run resumes them wherever it comes to rest, so such a step does not tell how far it is.
@@ -537,6 +543,26 @@ mod tests {
         assert_eq!(left_after(&[resume]), 4);
         assert_eq!(left_after(&["hop", resume]), 3);
         assert_eq!(left_after(&["hop", resume, "pool", resume]), 1);
+    }
+
+    #[test]
+    fn a_round_is_not_measured_against_its_whole_pool() {
+        let name = AwaitRound::NAME;
+        let input = serde_json::json!({});
+        for (activity, has_estimate) in [("await-hop", true), (name.as_str(), false)] {
+            let events = [scene::step(0, activity, &input)];
+            let view = RunView::fold(&scene::records("eus-update", &input, &events)).unwrap();
+            let situation = Situation {
+                view: &view,
+                progress: &[],
+                planned: &[scene::planned(activity, 120)],
+                placements: &[],
+                stops: &[],
+                now: scene::minute(30),
+            };
+            let pace = situation.pace(&view.steps[0]);
+            assert_eq!(pace.contains(" of about 2 h"), has_estimate, "{pace}");
+        }
     }
 
     fn progress(text: &str, details: Option<&WaitReport>) -> Progress {

@@ -100,7 +100,8 @@ async fn check_open_run(app: &App, args: &Args) -> Outcome {
                 .into_iter()
                 .map(|it| format!("advice: {it}"));
             let mut lines = wrap(&verdict, width, 2);
-            for line in recheck::findings(&report).into_iter().chain(remedies) {
+            let findings = recheck::findings(&report).into_iter();
+            for line in findings.chain(remedies).chain(recheck::accepted(&report)) {
                 lines.extend(wrap(&format!("  {}", hints.complete(&line)), width, 2));
             }
             app.ui.data(&(lines.join("\n") + "\n"))?;
@@ -117,7 +118,12 @@ async fn check_open_run(app: &App, args: &Args) -> Outcome {
     if blockers.is_empty() {
         return Ok(Exit::Done);
     }
-    let next = "fix it, then run preflight again; a runner asks about what can be accepted";
+    let next = if blockers.iter().all(|it| it.is_firm) {
+        "fix it, then run preflight again"
+    } else {
+        "fix it, then run preflight again; to accept it, keep `windlass resume` running until its \
+         gate opens"
+    };
     Err(Failure::new(FailureClass::Failed, "a check failed", next))
 }
 

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use serde::Deserialize;
 use serde_json::{Value, json};
+use windlass_activities::check::AcceptedFindings;
 use windlass_activities::openshift::recheck::{Obstacle, RecheckReport};
 use windlass_engine::Timestamp;
 use windlass_workflows::has_rechecks;
@@ -35,6 +37,25 @@ fn distinct(obstacles: &[Obstacle]) -> Vec<&Obstacle> {
 pub fn not_checked(report: &RecheckReport) -> Option<String> {
     let unread: Vec<&str> = report.found.unread.iter().map(String::as_str).collect();
     (!unread.is_empty()).then(|| format!("not checked: {}", unread.join(", ")))
+}
+
+/// Names the findings that it would have passed over, because a person has accepted them.
+pub fn accepted(report: &RecheckReport) -> Option<String> {
+    #[derive(Deserialize)]
+    struct RecheckInput {
+        accepted: AcceptedFindings,
+    }
+    // The field is absent if nothing is accepted.
+    let input: RecheckInput = report.input.to().ok()?;
+    let mut names = Vec::new();
+    for key in input.accepted {
+        names.push(if key.object.is_empty() {
+            format!("check {}", key.check)
+        } else {
+            format!("{} ({})", key.object, key.symptom)
+        });
+    }
+    (!names.is_empty()).then(|| format!("accepted for this run: {}", names.join(", ")))
 }
 
 /// What was not checked, and a line for each finding.
@@ -198,6 +219,21 @@ mod tests {
             "to fix: web",
         ];
         assert_eq!(lines(&run, minute(40)), expected);
+    }
+
+    #[test]
+    fn accepted_findings_are_named() {
+        let keys = json!([
+            {"check": "volumes", "object": "", "symptom": ""},
+            {"check": "operators", "object": "operator insights", "symptom": "degraded"},
+        ]);
+        let named = "accepted for this run: check volumes, operator insights (degraded)";
+        for (input, expected) in [(json!({}), None), (json!({"accepted": keys}), Some(named))] {
+            let mut report = report(&[]);
+            report["input"] = input;
+            let report = serde_json::from_str(&report.to_string()).unwrap();
+            assert_eq!(accepted(&report).as_deref(), expected);
+        }
     }
 
     #[test]

@@ -227,7 +227,7 @@ mod tests {
             {"check": "volumes", "object": "", "symptom": ""},
             {"check": "operators", "object": "operator insights", "symptom": "degraded"},
         ]);
-        let named = "accepted for this run: check volumes, operator insights (degraded)";
+        let named = "accepted for this run: operator insights (degraded), check volumes";
         for (input, expected) in [(json!({}), None), (json!({"accepted": keys}), Some(named))] {
             let mut report = report(&[]);
             report["input"] = input;

@@ -1,5 +1,6 @@
 //! `windlass preflight`
 
+use windlass_activities::openshift::recheck::{Obstacle, questions};
 use windlass_activities::preflight::{Check, PreflightReport, why_firm};
 use windlass_runner::report::wrap::wrap;
 use windlass_runner::report::{format, recheck};
@@ -118,13 +119,16 @@ async fn check_open_run(app: &App, args: &Args) -> Outcome {
     if blockers.is_empty() {
         return Ok(Exit::Done);
     }
-    let next = if blockers.iter().all(|it| it.is_firm) {
+    let next = way_past(blockers);
+    Err(Failure::new(FailureClass::Failed, "a check failed", next))
+}
+
+fn way_past(blockers: &[Obstacle]) -> &'static str {
+    if questions(blockers).is_empty() {
         "fix it, then run preflight again"
     } else {
-        "fix it, then run preflight again; to accept it, keep `windlass resume` running until its \
-         gate opens"
-    };
-    Err(Failure::new(FailureClass::Failed, "a check failed", next))
+        "fix it, then run preflight again; or accept it at the gate that `windlass resume` opens"
+    }
 }
 
 /// The failed checks, by the names that `--accept-check` takes.
@@ -144,4 +148,26 @@ fn blocked(report: &PreflightReport) -> Option<Failure> {
         "follow the advice under each, then run preflight again"
     };
     (!ids.is_empty()).then(|| Failure::new(FailureClass::Failed, message, next))
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_activities::check::FindingKey;
+
+    use super::*;
+
+    #[test]
+    fn acceptance_is_offered_only_if_a_gate_will_ask() {
+        let degraded = |step: &str, is_firm| Obstacle {
+            step: step.to_owned(),
+            key: FindingKey::new("operators", "operator insights", "degraded"),
+            text: String::new(),
+            remedy: None,
+            is_firm,
+            is_of_partial_read: false,
+        };
+        let blockers = [degraded("hop-2", true), degraded("pool-worker", false)];
+        assert!(!way_past(&blockers).contains("accept"));
+        assert!(way_past(&blockers[1..]).contains("accept"));
+    }
 }

@@ -50,8 +50,11 @@ fn main() -> Result<()> {
         );
     }
     if is_wanted("rehearsal") {
-        let few = rehearsal("3+50")?;
+        // A shared core changes its speed within seconds, so both sizes run for about as long.
+        let five_small = || (0..5).map(|_| rehearsal("3+50")).sum::<Result<f64>>();
+        let before = five_small()?;
         let many = rehearsal("3+500")?;
+        let few = (before + five_small()?) / 10.0;
         report("rehearsal", "500 workers", many, "s", 30.0);
         report("rehearsal", "500 workers against 50", many / few, "x", 12.0);
     }

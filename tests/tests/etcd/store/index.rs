@@ -41,6 +41,8 @@ fn the_open_runs_are_found_with_any_index_and_with_none() {
     assert_eq!(etcd.revision(), revision, "nothing was new");
 
     let mut watch = connect(&etcd.journal("p")).watch().unwrap();
+    // Its first read is in the background, and would deliver later events as part of the present.
+    assert_eq!(changes(&mut watch, 1), ["synced"]);
     let later = [ending(run(2), 2), started(run(4))];
     journal.append(&later).unwrap();
     assert_finds(&store, &[3, 4], &[1, 2, 3, 4]);
@@ -49,14 +51,8 @@ fn the_open_runs_are_found_with_any_index_and_with_none() {
     assert_finds(&store, &[3, 4], &[2, 3, 4]);
     store.import(&first).unwrap();
     assert_finds(&store, &[3, 4, 1], &[2, 3, 4, 1]);
-    let expected = [
-        "synced",
-        "02020202 2",
-        "04040404 1",
-        "01010101 removed",
-        "01010101 1",
-    ];
-    assert_eq!(changes(&mut watch, 5), expected);
+    let expected = ["02020202 2", "04040404 1", "01010101 removed", "01010101 1"];
+    assert_eq!(changes(&mut watch, 4), expected);
 
     let good: Value =
         serde_json::from_str(&etcd.etcdctl(&["get", "--print-value-only", "/p/index"])).unwrap();

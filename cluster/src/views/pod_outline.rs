@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kube::core::ObjectMeta;
 use serde::Deserialize;
 
-use super::pod::MIRROR;
+use super::metadata::OutlineMetadata;
 use super::{
     Affinity, Condition, Container, Pod, PodSpec, PodStatus, Resources, Status, Toleration, Volume,
     nullable, view,
@@ -14,7 +14,7 @@ use super::{
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct PodOutline {
-    #[serde(deserialize_with = "super::plain_metadata")]
+    #[serde(with = "OutlineMetadata")]
     metadata: ObjectMeta,
     #[serde(deserialize_with = "nullable")]
     spec: Placement,
@@ -78,17 +78,13 @@ impl From<PodOutline> for Pod {
             spec,
             status,
         } = outline;
-        let mirror = (metadata.annotations).and_then(|mut all| all.remove_entry(MIRROR));
-        metadata.annotations = mirror.map(|mirror| [mirror].into());
         metadata.owner_references = metadata.owner_references.map(tight);
-        metadata.generate_name = None;
-        metadata.resource_version = None;
         let containers = spec.containers.into_iter().map(|one| Container {
             resources: one.resources,
             ..Container::default()
         });
         let volumes = (spec.volumes.into_iter()).filter(|one| *one != Volume::default());
-        let ready = (status.conditions.into_iter()).filter(|one| one.kind == ConditionKind::Ready);
+        let ready = (status.conditions.into_iter()).find(|one| one.kind == ConditionKind::Ready);
         let ready = ready.map(|one| Condition {
             kind: "Ready".to_owned(),
             status: one.status,
@@ -118,6 +114,9 @@ impl From<PodOutline> for Pod {
 /// A list without spare room. One that has grown has room for at least four items.
 fn tight<T>(items: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut items = Vec::from_iter(items);
+    if items.len() == items.capacity() {
+        return items;
+    }
     let mut exact = Vec::with_capacity(items.len());
     exact.append(&mut items);
     exact

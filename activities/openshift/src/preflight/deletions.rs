@@ -8,7 +8,7 @@ use windlass_common::drain::{
 };
 use windlass_common::text::duration::span;
 
-use super::drains::predict;
+use super::drains::{predict, predict_doubtful};
 use super::facts::Facts;
 use super::input::Preflight;
 
@@ -81,8 +81,13 @@ impl<'a> Deletions<'a> {
         Some(format!("pod {name} is not deleted, since it {why}"))
     }
 
+    /// A recheck reports no warnings, so it needs only the drains that `evictable` may block on.
     pub(super) fn predict(&self) -> Vec<PredictedDrain> {
-        let mut drains = predict(self.facts);
+        let mut drains = if self.facts.is_recheck {
+            predict_doubtful(self.facts)
+        } else {
+            predict(self.facts)
+        };
         for blocker in drains.iter_mut().flat_map(|drain| &mut drain.blockers) {
             let pod = format!("{}/{}", blocker.namespace, blocker.pod);
             if blocker.for_ever && blocker.budget.is_some() && self.covers(&pod) {

@@ -1,10 +1,11 @@
 //! Predicts which nodes will not drain, before the first reboot, and names the pod and PDB.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use windlass_cluster::NodeName;
-use windlass_cluster::views::{Node, Pod, View as _};
+use windlass_cluster::views::{Budget, Node, Pod, View as _};
 use windlass_common::drain::budgets::{Allowance, BudgetIndex, is_of_machine};
 use windlass_common::drain::capacity::{ClusterCapacity, SchedulingFailure};
 use windlass_common::drain::{BlockCause, Blocker, PredictedDrain};
@@ -34,10 +35,17 @@ pub fn predict(facts: &Facts) -> Vec<PredictedDrain> {
 
 /// The same for clusters that drain even their only node.
 pub fn predict_every_node(facts: &Facts) -> Vec<PredictedDrain> {
+    DrainPredictor::at(facts).drains(facts.nodes.iter())
+}
+
+/// The drains that may never end for another cause than a PDB's own status. The others need no
+/// search for a place for each pod.
+pub(super) fn predict_doubtful(facts: &Facts) -> Vec<PredictedDrain> {
+    if !facts.are_drained() {
+        return Vec::new();
+    }
     let look = DrainPredictor::at(facts);
-    let mut nodes: Vec<&Node> = facts.nodes.iter().collect();
-    nodes.sort_by(|a, b| a.name().cmp(b.name()));
-    nodes.into_iter().map(|node| look.drain(node)).collect()
+    look.drains(facts.nodes.iter().filter(|node| look.is_doubtful(node)))
 }
 
 fn load(pods: &[&Pod]) -> i128 {
@@ -46,13 +54,13 @@ fn load(pods: &[&Pod]) -> i128 {
 
 /// Cluster state indexed for per-node queries.
 pub(super) struct DrainPredictor<'a> {
-    now: Timestamp,
+    facts: &'a Facts,
     /// The pods that a drain must evict.
     by_node: BTreeMap<&'a str, Vec<&'a Pod>>,
     budgets: BudgetIndex<'a>,
     /// Non-migratable VMs, by namespace and name.
     fixed: BTreeSet<(&'a str, &'a str)>,
-    places: ClusterCapacity<'a>,
+    places: OnceCell<ClusterCapacity<'a>>,
 }
 
 impl<'a> DrainPredictor<'a> {
@@ -71,14 +79,19 @@ impl<'a> DrainPredictor<'a> {
             .filter(|vm| vm.blocks_drain())
             .map(|vm| (vm.namespace_name(), vm.name()))
             .collect();
-        let places = ClusterCapacity::new(&facts.nodes, &facts.pods, facts.volumes.all());
         Self {
-            now: facts.now,
+            facts,
             by_node,
             budgets,
             fixed,
-            places,
+            places: OnceCell::new(),
         }
+    }
+
+    fn places(&self) -> &ClusterCapacity<'a> {
+        let facts = self.facts;
+        self.places
+            .get_or_init(|| ClusterCapacity::new(&facts.nodes, &facts.pods, facts.volumes.all()))
     }
 
     /// Pods that are unschedulable when this many of a pool's largest nodes are down.
@@ -101,7 +114,7 @@ impl<'a> DrainPredictor<'a> {
             .iter()
             .flat_map(|name| self.by_node.get(name).into_iter().flatten().copied())
             .collect();
-        self.places.lacking(&gone, &pods)
+        self.places().lacking(&gone, &pods)
     }
 
     fn on(&self, node: &Node) -> &[&'a Pod] {
@@ -111,9 +124,22 @@ impl<'a> DrainPredictor<'a> {
             .unwrap_or_default()
     }
 
+    fn is_doubtful(&self, node: &Node) -> bool {
+        let pods = self.on(node);
+        let may_stay = |pod: &&Pod| pod.metadata.deletion_timestamp.is_some() || is_of_machine(pod);
+        pods.iter().any(may_stay) || !self.exceeded_budgets(pods.iter().copied()).is_empty()
+    }
+
+    /// In name order.
+    fn drains<'n>(&self, nodes: impl Iterator<Item = &'n Node>) -> Vec<PredictedDrain> {
+        let mut nodes: Vec<&Node> = nodes.collect();
+        nodes.sort_by(|a, b| a.name().cmp(b.name()));
+        nodes.into_iter().map(|node| self.drain(node)).collect()
+    }
+
     fn drain(&self, node: &Node) -> PredictedDrain {
         let pods = self.on(node);
-        let lacking = self.places.lacking(&BTreeSet::from([node.name()]), pods);
+        let lacking = self.places().lacking(&BTreeSet::from([node.name()]), pods);
         let mut found: Vec<Blocker> = pods.iter().filter_map(|pod| self.held(pod)).collect();
         found.extend(self.without_place(&lacking));
         let stays = |pod: &Pod| self.budgets.hold(pod).is_some_and(|hold| hold.is_lasting());
@@ -153,6 +179,7 @@ impl<'a> DrainPredictor<'a> {
         if let Some(told) = &pod.metadata.deletion_timestamp {
             // The timestamp marks the end of the grace period.
             let lasts = self
+                .facts
                 .now
                 .since(Timestamp::from_micros(told.0.as_microsecond()))
                 > STUCK;
@@ -180,31 +207,42 @@ impl<'a> DrainPredictor<'a> {
         })
     }
 
-    /// Unschedulable pods. A PDB that allows fewer disruptions blocks the last one indefinitely.
-    fn without_place(&self, lacking: &[(&Pod, SchedulingFailure)]) -> Vec<Blocker> {
-        let mut under: BTreeMap<(&str, &str), i32> = BTreeMap::new();
-        let one_budget = |pod: &Pod| match self.budgets.on(pod).as_slice() {
+    /// The PDB from whose allowed disruptions a pod's eviction takes one.
+    fn charged_budget(&self, pod: &Pod) -> Option<&'a Budget> {
+        match self.budgets.on(pod).as_slice() {
             [one] if pod.skips_budgets() || one.lets_go_unready(pod) => None,
             [one] if self.budgets.yields_whole_node(one) => None,
             [one] if one.status.disruptions_allowed > 0 => Some(*one),
             _ => None,
-        };
-        for budget in lacking.iter().filter_map(|(pod, _)| one_budget(pod)) {
-            *under
-                .entry((budget.namespace_name(), budget.name()))
-                .or_default() += 1;
         }
+    }
+
+    /// The PDBs that allow fewer disruptions than these pods need, by namespace and name.
+    fn exceeded_budgets<'p>(
+        &self,
+        pods: impl Iterator<Item = &'p Pod>,
+    ) -> BTreeSet<(&'a str, &'a str)> {
+        let mut left = BTreeMap::new();
+        for budget in pods.filter_map(|pod| self.charged_budget(pod)) {
+            let key = (budget.namespace_name(), budget.name());
+            *left.entry(key).or_insert(budget.status.disruptions_allowed) -= 1;
+        }
+        let exceeded = left.into_iter().filter(|(_, left)| *left < 0);
+        exceeded.map(|(key, _)| key).collect()
+    }
+
+    /// Unschedulable pods. A PDB that allows fewer disruptions blocks the last one indefinitely.
+    fn without_place(&self, lacking: &[(&Pod, SchedulingFailure)]) -> Vec<Blocker> {
+        let exceeded = self.exceeded_budgets(lacking.iter().map(|(pod, _)| *pod));
         let describe = |(pod, lack): &(&Pod, SchedulingFailure)| {
             let cause = match lack {
                 SchedulingFailure::Volume => BlockCause::LocalVolume,
                 SchedulingFailure::Node => BlockCause::Pinned,
                 SchedulingFailure::Room => BlockCause::NoRoom,
             };
-            let holding = one_budget(pod).filter(|budget| {
-                under
-                    .get(&(budget.namespace_name(), budget.name()))
-                    .is_some_and(|count| *count > budget.status.disruptions_allowed)
-            });
+            let holding = self
+                .charged_budget(pod)
+                .filter(|budget| exceeded.contains(&(budget.namespace_name(), budget.name())));
             match holding {
                 Some(budget) => Blocker {
                     budget: Some(budget.name().to_owned()),

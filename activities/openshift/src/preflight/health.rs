@@ -1,11 +1,10 @@
 //! A start judges the cluster's health as its run will, so that no option passes a plan that the run
 //! then refuses.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use windlass_cluster::Snapshot;
 use windlass_cluster::views::View;
+use windlass_cluster::{Objects, Snapshot};
 use windlass_common::check::AcceptedFindings;
 use windlass_common::condition::health::{
     Bearing, HealthFinding, NextStep, dead_node_key, findings,
@@ -17,7 +16,7 @@ use super::{CheckFindings, Facts, Preflight};
 impl Facts {
     pub(super) fn snapshot(&self) -> Snapshot {
         Snapshot {
-            nodes: by_name(&self.nodes),
+            nodes: by_name(self.nodes.iter().cloned()),
             ..self.snapshot_without_nodes()
         }
     }
@@ -25,17 +24,17 @@ impl Facts {
     pub(super) fn snapshot_without_nodes(&self) -> Snapshot {
         Snapshot {
             now: self.now,
-            versions: by_name(std::slice::from_ref(&self.version)),
-            operators: by_name(&self.operators),
-            pools: by_name(&self.pools),
+            versions: by_name([self.version.clone()]),
+            operators: by_name(self.operators.iter().cloned()),
+            pools: by_name(self.pools.iter().cloned()),
             ..Snapshot::default()
         }
     }
 }
 
-fn by_name<K: View + Clone>(objects: &[K]) -> Arc<BTreeMap<String, Arc<K>>> {
-    let entry = |object: &K| (object.name().to_owned(), Arc::new(object.clone()));
-    Arc::new(objects.iter().map(entry).collect())
+pub(super) fn by_name<K: View>(objects: impl IntoIterator<Item = K>) -> Objects<K> {
+    let entry = |object: K| (object.name().to_owned(), Arc::new(object));
+    Arc::new(objects.into_iter().map(entry).collect())
 }
 
 impl Preflight {

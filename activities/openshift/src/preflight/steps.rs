@@ -7,6 +7,7 @@ use windlass_cluster::views::{MachineConfigPool, Node, View};
 use windlass_common::check::{AcceptedFindings, BlockingFinding, FindingKey};
 use windlass_common::condition::health::{NextStep, findings};
 
+use super::health::by_name;
 use super::{CHECKS, Check, CheckRow, CheckVerdict, Fact, Facts, Preflight, Repetition, why_firm};
 use crate::recheck::{Obstacle, RecheckFindings};
 use crate::rhel::nodes::RhelNode;
@@ -112,23 +113,27 @@ impl Preflight {
         accepted: &AcceptedFindings,
     ) -> RecheckFindings {
         // The wait for health sees the pools as they are, and what holds it must be found here.
-        let snapshot = facts.snapshot();
+        let mut snapshot = facts.snapshot_without_nodes();
         self.resize_pools(&mut facts);
         let has_hop = steps.iter().any(|(_, next)| is_hop(next));
-        let mut found = RecheckFindings::default();
+        let mut judged = Vec::new();
         let mut scopes = Vec::new();
         for (name, next) in steps {
             let scope = StepScope::of(name, next, &facts, has_hop);
             if scopes.is_empty() || !scope.drained.is_empty() {
-                let health = findings(&snapshot, facts.storage.all(), next, accepted).into_iter();
-                found
-                    .obstacles
-                    .extend(health.filter_map(|it| Obstacle::of_health(name, it)));
+                judged.push((name, next));
                 scopes.push(scope);
             }
         }
         let plan = self.clone().rest_of(&facts);
+        let mut found = RecheckFindings::default();
         recheck_rows(&mut found, CHECKS.iter(), &facts, &plan, &scopes);
+        snapshot.nodes = by_name(facts.nodes);
+        let health = judged.into_iter().flat_map(|(name, next)| {
+            let health = findings(&snapshot, facts.storage.all(), next, accepted).into_iter();
+            health.filter_map(|it| Obstacle::of_health(name, it))
+        });
+        found.obstacles.splice(..0, health);
         found.obstacles.retain(|it| {
             let is_plain = it.key.object.is_empty();
             let is_accepted = accepted.contains(&it.key) || is_plain && self.accepts(&it.key.check);

@@ -1,9 +1,11 @@
 use serde_json::{Value, json};
 use windlass_cluster::testing::fixtures::{at, healthy};
-use windlass_cluster::views::Budget;
+use windlass_common::check::BlockingFinding;
+use windlass_common::release::Minor;
 
 use super::*;
-use crate::preflight::OptionalRead;
+use crate::preflight::capacity::evictable;
+use crate::preflight::{OptionalRead, Preflight};
 
 fn node(name: &str, cores: &str) -> Node {
     let mut node = (*healthy().nodes["worker-0"]).clone();
@@ -61,6 +63,14 @@ fn facts(pods: Vec<Pod>, budgets: Vec<Budget>) -> Facts {
     }
 }
 
+fn evictable_blocks_on(facts: &Facts, is_recheck: bool) -> Vec<BlockingFinding> {
+    let facts = Facts {
+        is_recheck,
+        ..facts.clone()
+    };
+    evictable(&facts, &Preflight::new(Minor::new(4, 18), 0)).blocks_on
+}
+
 /// Checks the prediction for worker-0.
 fn check(facts: &Facts, expect: &[&str]) -> PredictedDrain {
     let drains = predict(facts);
@@ -70,6 +80,11 @@ fn check(facts: &Facts, expect: &[&str]) -> PredictedDrain {
             .map(|drain| drain.node.as_str())
             .collect::<Vec<_>>(),
         ["worker-0", "worker-1"]
+    );
+    assert_eq!(
+        evictable_blocks_on(facts, true),
+        evictable_blocks_on(facts, false),
+        "a recheck has left out a drain that never ends"
     );
     let first = drains.into_iter().next().unwrap();
     let line = |blocker: &Blocker| {
@@ -407,4 +422,20 @@ fn the_pod_of_a_catalog_is_not_lost() {
         &json!({"metadata": {"ownerReferences": [owner]}}),
     );
     check(&facts(vec![catalog], vec![]), &[]);
+}
+
+#[test]
+fn a_recheck_predicts_only_a_node_with_more_pods_than_their_pdb_lets_go() {
+    let elsewhere = json!({"spec": {"nodeName": "worker-1"}});
+    let pods = vec![
+        pod("cart-1", &json!({})),
+        pod("cart-2", &json!({})),
+        pod("cart-3", &elsewhere),
+    ];
+    for (allowed, expected) in [(1, vec!["worker-0"]), (2, vec![])] {
+        let budget = budget("cart", allowed, 3, 3 - allowed, 3);
+        let drains = predict_doubtful(&facts(pods.clone(), vec![budget]));
+        let nodes: Vec<&str> = drains.iter().map(|it| it.node.as_str()).collect();
+        assert_eq!(nodes, expected, "{allowed} allowed");
+    }
 }

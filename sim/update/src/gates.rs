@@ -252,11 +252,13 @@ fn supported_skew(major: u64, minor: u64) -> u64 {
 fn kubelets(cx: &ReconcileContext<'_>, version: &Version) -> Option<ConditionValue> {
     let api = kubernetes(ordinal(version));
     let behind = |limit: u64| -> Vec<&str> {
-        let old = cx.informer.facts.values().filter(|node| {
-            node.kubelet
-                .is_some_and(|kubelet| api.saturating_sub(kubelet) > limit)
-        });
-        old.map(|node| node.name.as_str()).collect()
+        let old = cx.informer.kubelets.range(..api.saturating_sub(limit));
+        let mut old: Vec<&str> = old.flat_map(|it| it.1).map(String::as_str).collect();
+        // More are only counted.
+        if old.len() <= FEW {
+            old.sort_unstable();
+        }
+        old
     };
     let unsupported = behind(supported_skew(version.major, version.minor));
     let at_the_limit = behind(supported_skew(version.major, version.minor + 1) - 1);

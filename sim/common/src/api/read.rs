@@ -55,14 +55,15 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
         .map_or(usize::MAX, |limit| limit.saturating_add(1));
     let is_whole = selector.is_empty() && target.ns().is_none();
     let next = is_whole.then(|| store.page(r, page.at, page.after.as_ref(), wanted));
-    let (revision, objects, left_out) = if let Some(next) = next.flatten() {
+    let (revision, objects, total) = if let Some(next) = next.flatten() {
         next
     } else {
         let (revision, objects) = match (page.at, selector.narrows(r, target.ns())) {
             (None, Some(which)) => store.among(r, which),
             (at, _) => store.snapshot(r, target.ns(), at)?,
         };
-        (revision, objects, 0)
+        let total = objects.len();
+        (revision, objects, total)
     };
     let rest = match &page.after {
         Some((ns, name)) => &objects[objects.partition_point(|o| position(o) <= (ns, name))..],
@@ -75,13 +76,14 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
         .collect();
     let mut meta = json!({ "resourceVersion": revision.to_string() });
     if let Some(limit) = page.limit.filter(|limit| selected.len() > *limit) {
+        let listed = page.listed.saturating_add(limit);
         if selector.is_empty() {
-            meta["remainingItemCount"] = json!(rest.len() + left_out - limit);
+            meta["remainingItemCount"] = json!(total.saturating_sub(listed));
         }
         selected.truncate(limit);
         if let Some(last) = selected.last() {
             let (ns, name) = position(last);
-            meta["continue"] = json!(format!("{revision}~{ns}~{name}"));
+            meta["continue"] = json!(format!("{revision}~{listed}~{ns}~{name}"));
         }
     }
     let now = store.clock().now();
@@ -155,6 +157,8 @@ struct PageCursor {
     at: Option<u64>,
     at_least: Option<u64>,
     after: Option<(String, String)>,
+    /// The number of objects on earlier pages.
+    listed: usize,
 }
 
 impl PageCursor {
@@ -165,10 +169,13 @@ impl PageCursor {
             .filter(|n| *n > 0)
             .map(|n| usize::try_from(n).unwrap_or(usize::MAX));
         if let Some(token) = query.get("continue") {
-            let mut parts = token.splitn(3, '~');
-            let (Some(Ok(at)), Some(ns), Some(name)) =
-                (parts.next().map(str::parse), parts.next(), parts.next())
-            else {
+            let mut parts = token.splitn(4, '~');
+            let (Some(Ok(at)), Some(Ok(listed)), Some(ns), Some(name)) = (
+                parts.next().map(str::parse),
+                parts.next().map(str::parse),
+                parts.next(),
+                parts.next(),
+            ) else {
                 return Err(ApiError::bad_request("continue key is not valid"));
             };
             return Ok(Self {
@@ -176,6 +183,7 @@ impl PageCursor {
                 at: Some(at),
                 at_least: None,
                 after: Some((ns.to_owned(), name.to_owned())),
+                listed,
             });
         }
         let version = revision(request)?;
@@ -185,6 +193,7 @@ impl PageCursor {
             at: version.filter(|_| exact),
             at_least: version,
             after: None,
+            listed: 0,
         })
     }
 }

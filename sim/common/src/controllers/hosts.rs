@@ -185,7 +185,7 @@ impl WorldState {
 
     fn silence(&mut self, node: &str, outage: KubeletOutage) {
         // If the only node is down, nothing is left to detect it.
-        let alone = self.hosts.len() == 1;
+        let alone = self.hosts.count() == 1;
         let outage = KubeletOutage {
             shown: alone,
             evicted: alone,
@@ -509,14 +509,7 @@ impl Controller for Kubelets {
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         cx.shared
             .reboot_by_units(cx.now, cx.informer, &mut self.rng);
-        let busy: Vec<(String, Host)> = cx
-            .shared
-            .hosts
-            .iter()
-            .filter(|(_, h)| !matches!(h, Host::Up))
-            .map(|(n, h)| (n.clone(), h.clone()))
-            .collect();
-        for (node, host) in busy {
+        for (node, host) in cx.shared.hosts.not_up().clone() {
             let next = self.step(cx, &node, host);
             cx.shared.hosts.insert(node, next);
         }
@@ -524,7 +517,7 @@ impl Controller for Kubelets {
             if !cx.informer.nodes.contains_key(node) {
                 cx.shared.hosts.remove(node);
                 collect_pods(cx, node);
-            } else if !cx.shared.hosts.contains_key(node) {
+            } else if cx.shared.hosts.get(node).is_none() {
                 cx.shared.hosts.insert(node.clone(), Host::Up);
             }
         }
@@ -532,6 +525,7 @@ impl Controller for Kubelets {
         cx.shared.units.note_off(
             cx.shared
                 .hosts
+                .not_up()
                 .iter()
                 .filter(|(_, h)| is_off(h))
                 .map(|(node, _)| node.clone())
@@ -541,14 +535,14 @@ impl Controller for Kubelets {
         let failover = |outage: &KubeletOutage| {
             Some(outage.since + FAILOVER).filter(|at| self.api_away && *at > cx.now)
         };
-        cx.shared
-            .hosts
-            .values()
-            .fold(cx.shared.units.next_due(), |next, host| match host {
+        cx.shared.hosts.not_up().values().fold(
+            cx.shared.units.next_due(),
+            |next, host| match host {
                 Host::Up | Host::Stranded => next,
                 Host::Down(outage) => earlier(next, earlier(outage.due(), failover(outage))),
                 Host::Starting { ready_at } => earlier(next, Some(*ready_at)),
-            })
+            },
+        )
     }
 }
 

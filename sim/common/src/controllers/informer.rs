@@ -104,7 +104,11 @@ pub struct Informer {
     /// The control-plane nodes.
     pub masters: BTreeSet<String>,
     /// The names of the nodes that are not ready.
-    unready: BTreeSet<String>,
+    pub unready: BTreeSet<String>,
+    /// The names of the RHEL nodes.
+    pub rhel: BTreeSet<String>,
+    /// The names of the nodes, by the minor version of their kubelet. No set is empty.
+    pub kubelets: BTreeMap<u64, BTreeSet<String>>,
     pods: BTreeMap<PodKey, CachedPod>,
     by_node: BTreeMap<String, BTreeSet<PodKey>>,
     /// Has an entry for each node, and for each other name that a pod is bound to.
@@ -227,9 +231,7 @@ impl Informer {
             change_set.nodes.insert(node.clone());
             if gone {
                 self.nodes.remove(&node);
-                self.facts.remove(&node);
-                self.masters.remove(&node);
-                self.unready.remove(&node);
+                self.drop_facts(&node);
             } else {
                 self.put_node(change.object.clone());
             }
@@ -245,19 +247,31 @@ impl Informer {
         let mut facts = NodeFacts::read(&object);
         facts.share_configs(&mut self.configs);
         let name = facts.name.clone();
-        if facts.is_master {
-            self.masters.insert(name.clone());
-        } else {
-            self.masters.remove(&name);
-        }
-        if facts.ready {
-            self.unready.remove(&name);
-        } else {
-            self.unready.insert(name.clone());
+        self.drop_facts(&name);
+        let kubelet = facts.kubelet.map(|it| self.kubelets.entry(it).or_default());
+        let sets = [
+            facts.is_master.then_some(&mut self.masters),
+            (!facts.ready).then_some(&mut self.unready),
+            facts.is_rhel.then_some(&mut self.rhel),
+            kubelet,
+        ];
+        for set in sets.into_iter().flatten() {
+            set.insert(name.clone());
         }
         self.loads.entry(name.clone()).or_default();
         self.facts.insert(name.clone(), Arc::new(facts));
         self.nodes.insert(name, object);
+    }
+
+    fn drop_facts(&mut self, node: &str) {
+        self.facts.remove(node);
+        self.masters.remove(node);
+        self.unready.remove(node);
+        self.rhel.remove(node);
+        self.kubelets.retain(|_, nodes| {
+            nodes.remove(node);
+            !nodes.is_empty()
+        });
     }
 
     fn put_pod(&mut self, object: &Arc<Value>, change_set: &mut ChangeSet) {

@@ -104,9 +104,9 @@ impl MachineController {
             .filter(|check| !has_annotation(check, HEALTH_CHECK_PAUSED));
         // Machines with healthy nodes need no check.
         let any_unwell = |check: &Value| {
-            let unready = cx.informer.facts.values().filter(|node| !node.ready);
+            let unready = cx.informer.unready.iter();
             unready
-                .filter_map(|node| cx.informer.nodes.get(&node.name))
+                .filter_map(|name| cx.informer.nodes.get(name))
                 .any(|node| deadline(check, node).is_some())
         };
         for check in active.filter(|check| any_unwell(check)) {

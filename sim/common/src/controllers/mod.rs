@@ -15,6 +15,7 @@ pub mod disruptions;
 pub mod drains;
 pub mod fault_schedule;
 pub mod guards;
+pub mod host_states;
 pub mod hosts;
 mod incidents;
 pub mod informer;
@@ -53,7 +54,7 @@ use crate::world::network::{Network, is_connected};
 use crate::world::shape::{ClusterShape, NetworkPlugin};
 use crate::world::signers::ClientCa;
 use fault_schedule::FaultSchedule;
-use hosts::Host;
+use host_states::HostStates;
 use informer::{ChangeSet, Informer};
 use ledger::Ledger;
 
@@ -94,7 +95,7 @@ pub struct WorldState {
     pub faults: FaultSchedule,
     /// The kubelets' client CA bundle.
     pub client_ca: ClientCa,
-    pub hosts: BTreeMap<String, Host>,
+    pub hosts: HostStates,
     /// The plugin that each node's pods have used since its last boot.
     pub plugins: BTreeMap<String, NetworkPlugin>,
     /// Whether OpenShift SDN and OVN-Kubernetes are both deployed and connected, as in a live
@@ -292,11 +293,7 @@ impl Controllers {
             .clone();
         let started = store.clock().now();
         let informer = Informer::new(&store);
-        let hosts = informer
-            .nodes
-            .keys()
-            .map(|name| (name.clone(), Host::default()))
-            .collect();
+        let hosts = HostStates::all_up(informer.nodes.keys().cloned());
         let plugins = informer
             .nodes
             .keys()

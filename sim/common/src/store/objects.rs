@@ -278,7 +278,7 @@ impl Store {
     }
 
     /// Up to `count` objects of all namespaces that follow a key, with the resourceVersion and the
-    /// number of those left out. `None` if the store has changed since `at`.
+    /// number of all objects. `None` if the store has changed since `at`.
     pub(crate) fn page(
         &self,
         r: &ResourceType,
@@ -292,11 +292,12 @@ impl Store {
             return None;
         }
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut rest = inner.table(r)?.range::<Key, _>((start, Bound::Unbounded));
-        let found: Vec<_> = rest.by_ref().take(count).map(|it| it.1.clone()).collect();
-        let left_out = rest.count();
+        let table = inner.table(r)?;
+        let rest = table.range::<Key, _>((start, Bound::Unbounded));
+        let found: Vec<_> = rest.take(count).map(|it| it.1.clone()).collect();
+        let total = table.len();
         inner.read += found.len() as u64;
-        Some((revision, found, left_out))
+        Some((revision, found, total))
     }
 
     /// Objects returned to readers so far: a machine-independent measure of simulation cost.

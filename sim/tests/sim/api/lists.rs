@@ -93,6 +93,7 @@ async fn pages_are_consistent_until_compaction() -> Result<()> {
         "{second}"
     );
     ensure!(second["metadata"]["resourceVersion"] == first["metadata"]["resourceVersion"]);
+    ensure!(second["metadata"]["remainingItemCount"] == 1, "{second}");
     let token = second["metadata"]["continue"]
         .as_str()
         .context("a token")?

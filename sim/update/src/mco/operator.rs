@@ -291,13 +291,7 @@ fn upgradeable(cx: &ReconcileContext<'_>, pools: &[&Value], running: u64) -> Con
         return ConditionValue::new("True", "AsExpected", "");
     }
     let control_plane = kubernetes(running);
-    let oldest = cx
-        .informer
-        .facts
-        .values()
-        .filter_map(|node| node.kubelet)
-        .min()
-        .unwrap_or(control_plane);
+    let oldest = *cx.informer.kubelets.keys().next().unwrap_or(&control_plane);
     match control_plane.saturating_sub(oldest) {
         0 => ConditionValue::new("True", "AsExpected", ""),
         skew if skew <= SUPPORTED_SKEW => ConditionValue::new(
@@ -319,11 +313,10 @@ fn upgradeable(cx: &ReconcileContext<'_>, pools: &[&Value], running: u64) -> Con
 
 /// The operator goes by the label, not by the image.
 fn rhel_refusal(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
-    let mut nodes = cx.informer.facts.values().filter(|node| node.is_rhel);
-    let first = cx.informer.nodes.get(&nodes.next()?.name)?;
+    let first = cx.informer.nodes.get(cx.informer.rhel.first()?)?;
     let message = format!(
         "{} RHEL nodes, including {} ({}), but OpenShift 4.19 requires RHCOS",
-        1 + nodes.count(),
+        cx.informer.rhel.len(),
         name(first),
         text(first, "/status/nodeInfo/osImage")
     );

@@ -35,44 +35,6 @@ pub(crate) fn plain_metadata<'de, D: Deserializer<'de>>(from: D) -> Result<Objec
     PlainMetadata::deserialize(from)
 }
 
-#[derive(Deserialize)]
-#[serde(remote = "ObjectMeta", rename_all = "camelCase")]
-pub(super) struct OutlineMetadata {
-    #[serde(default, deserialize_with = "only_mirror")]
-    annotations: Option<BTreeMap<String, String>>,
-    creation_timestamp: Option<Time>,
-    deletion_grace_period_seconds: Option<i64>,
-    deletion_timestamp: Option<Time>,
-    finalizers: Option<Vec<String>>,
-    #[serde(skip)]
-    generate_name: Option<String>,
-    generation: Option<i64>,
-    labels: Option<BTreeMap<String, String>>,
-    #[serde(skip)]
-    managed_fields: Option<Vec<ManagedFieldsEntry>>,
-    name: Option<String>,
-    namespace: Option<String>,
-    owner_references: Option<Vec<OwnerReference>>,
-    #[serde(skip)]
-    resource_version: Option<String>,
-    #[serde(skip)]
-    self_link: Option<String>,
-    uid: Option<String>,
-}
-
-/// Skips a pod's other annotations. Those of its networks hold escaped JSON.
-fn only_mirror<'de, D: Deserializer<'de>>(
-    from: D,
-) -> Result<Option<BTreeMap<String, String>>, D::Error> {
-    #[derive(Default, Deserialize)]
-    struct PodAnnotations {
-        #[serde(rename = "kubernetes.io/config.mirror")]
-        mirror: Option<String>,
-    }
-    let PodAnnotations { mirror } = super::nullable(from)?;
-    Ok(mirror.map(|hash| [(super::pod::MIRROR.to_owned(), hash)].into()))
-}
-
 /// Keeps the field managers, but of their fields only those in `spec`.
 pub(super) fn with_spec_owners<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMeta, D::Error> {
     let mut metadata = ObjectMeta::deserialize(from)?;

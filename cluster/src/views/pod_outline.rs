@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, OwnerReference, Time};
 use kube::core::ObjectMeta;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 
-use super::metadata::OutlineMetadata;
+use super::pod::MIRROR;
 use super::{
     Affinity, Condition, Container, Pod, PodSpec, PodStatus, Resources, Status, Toleration, Volume,
     nullable, view,
@@ -22,6 +23,44 @@ pub(crate) struct PodOutline {
     status: PodHealth,
 }
 view! { PodOutline: "v1", "pods", Namespaced, kind = "Pod"; numerous }
+
+#[derive(Deserialize)]
+#[serde(remote = "ObjectMeta", rename_all = "camelCase")]
+struct OutlineMetadata {
+    #[serde(default, deserialize_with = "only_mirror")]
+    annotations: Option<BTreeMap<String, String>>,
+    creation_timestamp: Option<Time>,
+    deletion_grace_period_seconds: Option<i64>,
+    deletion_timestamp: Option<Time>,
+    finalizers: Option<Vec<String>>,
+    #[serde(skip)]
+    generate_name: Option<String>,
+    generation: Option<i64>,
+    labels: Option<BTreeMap<String, String>>,
+    #[serde(skip)]
+    managed_fields: Option<Vec<ManagedFieldsEntry>>,
+    name: Option<String>,
+    namespace: Option<String>,
+    owner_references: Option<Vec<OwnerReference>>,
+    #[serde(skip)]
+    resource_version: Option<String>,
+    #[serde(skip)]
+    self_link: Option<String>,
+    uid: Option<String>,
+}
+
+/// Skips a pod's other annotations. Those of its networks hold escaped JSON.
+fn only_mirror<'de, D: Deserializer<'de>>(
+    from: D,
+) -> Result<Option<BTreeMap<String, String>>, D::Error> {
+    #[derive(Default, Deserialize)]
+    struct PodAnnotations {
+        #[serde(rename = "kubernetes.io/config.mirror")]
+        mirror: Option<String>,
+    }
+    let PodAnnotations { mirror } = nullable(from)?;
+    Ok(mirror.map(|hash| [(MIRROR.to_owned(), hash)].into()))
+}
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

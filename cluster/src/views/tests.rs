@@ -340,6 +340,11 @@ fn a_pod_keeps_only_what_a_drain_depends_on() {
         (pod.requested_cpu(), pod.requested_memory()),
         (2000, 1_000_000)
     );
+    for annotations in [json!(null), json!({"a": "b"})] {
+        whole["metadata"]["annotations"] = annotations;
+        let pod = Pod::from(PodOutline::from_json(&whole.to_string()).unwrap());
+        assert_eq!(pod.metadata.annotations, None);
+    }
 }
 
 #[test]

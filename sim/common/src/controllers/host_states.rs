@@ -1,9 +1,81 @@
-//! The state of each node's hardware. Most hosts are simply up, and need no visit.
+//! The state of each node's hardware.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::hosts::Host;
+use chrono::{DateTime, Utc};
 
+use crate::world::graph::Release;
+
+/// The state of one node's hardware.
+#[derive(Clone, Debug, Default)]
+pub enum Host {
+    /// The kubelet is reporting.
+    #[default]
+    Up,
+    /// The kubelet is unresponsive.
+    Down(KubeletOutage),
+    /// The kubelet is up, but its host is not prepared for any deployed pod network. Only a reboot
+    /// or another plugin fixes this.
+    Stranded,
+    /// The kubelet is up and waiting for the pod network.
+    Starting {
+        /// When it is ready.
+        ready_at: DateTime<Utc>,
+    },
+}
+
+/// Cause and end of a kubelet outage.
+#[derive(Clone, Debug)]
+pub struct KubeletOutage {
+    pub(super) since: DateTime<Utc>,
+    pub(super) back_at: Option<DateTime<Utc>>,
+    pub(super) cause: OutageCause,
+    /// Whether the scenario caused the reboot.
+    pub(super) scripted: bool,
+    pub(super) shown: bool,
+    pub(super) evicted: bool,
+}
+
+/// Why a kubelet is unresponsive.
+#[derive(Clone, Debug)]
+pub(super) enum OutageCause {
+    /// Unknown cause; the node's processes are frozen.
+    Silence,
+    /// Its node boots into this release.
+    Reboot(Release),
+    /// Its node has no power.
+    NoPower,
+}
+
+impl KubeletOutage {
+    pub(super) fn new(since: DateTime<Utc>, back_at: Option<DateTime<Utc>>) -> Self {
+        Self {
+            since,
+            back_at,
+            cause: OutageCause::Silence,
+            scripted: false,
+            shown: false,
+            evicted: false,
+        }
+    }
+
+    /// Whether the node's processes have stopped, rather than frozen.
+    pub fn is_off(&self) -> bool {
+        !matches!(self.cause, OutageCause::Silence)
+    }
+
+    /// Whether the node lost power, with no graceful shutdown.
+    pub fn is_unpowered(&self) -> bool {
+        matches!(self.cause, OutageCause::NoPower)
+    }
+
+    /// `None` unless the outage ends with a new boot.
+    pub fn reboot_began(&self) -> Option<DateTime<Utc>> {
+        matches!(self.cause, OutageCause::Reboot(_)).then_some(self.since)
+    }
+}
+
+/// Most hosts are simply up, and need no visit.
 #[derive(Debug)]
 pub struct HostStates {
     names: BTreeSet<String>,

@@ -4,6 +4,8 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
 use super::fault_schedule::{ScriptedReboot, differ_by_script};
+pub use super::host_states::Host;
+use super::host_states::{KubeletOutage, OutageCause};
 use super::informer::{ChangeSet, Informer};
 use super::ledger::{ApiOutage, Reboot};
 use super::rhel_boot::rhel_boot;
@@ -36,74 +38,7 @@ const SHUTDOWN: TimeDelta = TimeDelta::seconds(30);
 /// The spread of reboot times.
 const SIGMA: f64 = 0.3;
 
-/// The state of one node's hardware.
-#[derive(Clone, Debug, Default)]
-pub enum Host {
-    /// The kubelet is reporting.
-    #[default]
-    Up,
-    /// The kubelet is unresponsive.
-    Down(KubeletOutage),
-    /// The kubelet is up, but its host is not prepared for any deployed pod network. Only a reboot
-    /// or another plugin fixes this.
-    Stranded,
-    /// The kubelet is up and waiting for the pod network.
-    Starting {
-        /// When it is ready.
-        ready_at: DateTime<Utc>,
-    },
-}
-
-/// Cause and end of a kubelet outage.
-#[derive(Clone, Debug)]
-pub struct KubeletOutage {
-    since: DateTime<Utc>,
-    back_at: Option<DateTime<Utc>>,
-    cause: OutageCause,
-    /// Whether the scenario caused the reboot.
-    scripted: bool,
-    shown: bool,
-    evicted: bool,
-}
-
-/// Why a kubelet is unresponsive.
-#[derive(Clone, Debug)]
-enum OutageCause {
-    /// Unknown cause; the node's processes are frozen.
-    Silence,
-    /// Its node boots into this release.
-    Reboot(Release),
-    /// Its node has no power.
-    NoPower,
-}
-
 impl KubeletOutage {
-    fn new(since: DateTime<Utc>, back_at: Option<DateTime<Utc>>) -> Self {
-        Self {
-            since,
-            back_at,
-            cause: OutageCause::Silence,
-            scripted: false,
-            shown: false,
-            evicted: false,
-        }
-    }
-
-    /// Whether the node's processes have stopped, rather than frozen.
-    pub fn is_off(&self) -> bool {
-        !matches!(self.cause, OutageCause::Silence)
-    }
-
-    /// Whether the node lost power, with no graceful shutdown.
-    pub fn is_unpowered(&self) -> bool {
-        matches!(self.cause, OutageCause::NoPower)
-    }
-
-    /// `None` unless the outage ends with a new boot.
-    pub fn reboot_began(&self) -> Option<DateTime<Utc>> {
-        matches!(self.cause, OutageCause::Reboot(_)).then_some(self.since)
-    }
-
     fn due(&self) -> Option<DateTime<Utc>> {
         let shows = (!self.shown).then(|| self.since + GRACE);
         let evicts = (!self.evicted).then(|| self.since + GRACE + TOLERATION);

@@ -49,6 +49,26 @@ pub struct NodeLedger {
 #[derive(Default)]
 pub(super) struct FittingNodes(Vec<Option<Arc<Node>>>);
 
+/// The same from one round to the next, with the ledger that the nodes have fitted.
+#[derive(Default)]
+pub(super) struct LastFitting {
+    ledger: NodeLedger,
+    nodes: FittingNodes,
+}
+
+impl LastFitting {
+    /// The nodes still fit if the ledger has only sent more of them since.
+    pub(super) fn for_ledger(&mut self, now: &NodeLedger) -> &mut FittingNodes {
+        let mut sent = now.sent.iter();
+        let is_still_sent = |earlier| sent.any(|it| it == earlier);
+        if self.ledger.marks != now.marks || !self.ledger.sent.iter().all(is_still_sent) {
+            self.nodes = FittingNodes::default();
+        }
+        self.ledger.clone_from(now);
+        &mut self.nodes
+    }
+}
+
 /// What nodes have done although the run had not opened for it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Unasked {
@@ -445,6 +465,38 @@ mod tests {
             earlier.start_from(NodeSurvey::of(&without).unwrap());
             assert!(!earlier.is_as_expected(&after(name, |_| {}), &mut FittingNodes::default()));
         }
+    }
+
+    /// Catches: a node that fitted the ledger of one round hides in that of the next.
+    #[test]
+    fn a_node_is_compared_again_once_its_mark_or_its_destination_changes() {
+        let mut snapshot = healthy();
+        node(&mut snapshot, "worker-0", |node| {
+            let key = "machineconfiguration.openshift.io/desiredConfig".to_owned();
+            let annotations = node.metadata.annotations.get_or_insert_default();
+            annotations.insert(key, "new".to_owned());
+        });
+        snapshot.sort_nodes();
+        let mut first = NodeLedger::default();
+        first.start_from(NodeSurvey::of(&healthy()).unwrap());
+        first.note_sent(&"worker-0".into(), &"new".into());
+        let is_expected_after = |change: fn(&mut NodeLedger)| {
+            let mut last = LastFitting::default();
+            assert!(first.is_as_expected(&snapshot, last.for_ledger(&first)));
+            let mut next = first.clone();
+            change(&mut next);
+            next.is_as_expected(&snapshot, last.for_ledger(&next))
+        };
+        assert!(is_expected_after(
+            |it| it.note_sent(&"worker-1".into(), &"new".into())
+        ));
+        assert!(!is_expected_after(
+            |it| it.note_sent(&"worker-0".into(), &"other".into())
+        ));
+        assert!(!is_expected_after(|it| it.sent.clear()));
+        assert!(!is_expected_after(|it| {
+            it.marks.values_mut().next().unwrap().boot = Some("earlier".to_owned());
+        }));
     }
 
     /// Catches: a node that a watch has found at rest is not compared in full.

@@ -46,7 +46,7 @@ impl DerefMut for NodeMarks {
 
 impl PartialEq for NodeMarks {
     fn eq(&self, other: &Self) -> bool {
-        **self == **other
+        Arc::ptr_eq(&self.0, &other.0) || **self == **other
     }
 }
 

@@ -7,14 +7,14 @@ mod survey;
 
 use std::time::Duration;
 
-use ledger::FittingNodes;
+use ledger::{FittingNodes, LastFitting};
 pub use ledger::{NodeLedger, Opened, Unasked};
 use serde::{Deserialize, Serialize};
 pub use survey::NodeSurvey;
 use windlass_cluster::{Cluster, Snapshot};
 use windlass_common::card::{ClusterActivity, PlanState, Planning, Spread, card, minutes};
 use windlass_common::rbac::{LIST_MACHINES, LIST_POOLS, Permission, WAIT, on};
-use windlass_engine::{ActivityContext, ActivityError, Upkeep};
+use windlass_engine::{ActivityContext, ActivityError, Observer, Upkeep};
 
 /// The nodes of one pass of the controller are reported together.
 const GATHERING: Duration = Duration::from_secs(10);
@@ -71,8 +71,15 @@ impl ClusterActivity for WatchNodes {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
-        let fitting = &mut FittingNodes::default();
-        if self.is_accounted_for(&cx.world().snapshots_in_background().borrow(), fitting) {
+        let check = |last: &mut LastFitting| {
+            let snapshots = cx.world().snapshots_in_background();
+            self.is_accounted_for(&snapshots.borrow(), last.for_ledger(&self.0))
+        };
+        let is_accounted_for = match Observer::current() {
+            Some(observer) => observer.with_memory(check),
+            None => check(&mut LastFitting::default()),
+        };
+        if is_accounted_for {
             return Ok(None);
         }
         // The watches may be older than the ledger, and have no field managers.

@@ -125,9 +125,13 @@ impl<'a> DrainPredictor<'a> {
     }
 
     fn is_doubtful(&self, node: &Node) -> bool {
-        let pods = self.on(node);
         let may_stay = |pod: &&Pod| pod.metadata.deletion_timestamp.is_some() || is_of_machine(pod);
-        pods.iter().any(may_stay) || !self.exceeded_budgets(pods.iter().copied()).is_empty()
+        // A PDB covers one namespace, and one pod alone exceeds none.
+        let mut pods = self.on(node).to_vec();
+        pods.sort_by_key(|pod| pod.namespace_name());
+        let namespaces = pods.chunk_by(|a, b| a.namespace_name() == b.namespace_name());
+        let together = namespaces.filter(|pods| pods.len() > 1).flatten();
+        pods.iter().any(may_stay) || !self.exceeded_budgets(together.copied()).is_empty()
     }
 
     /// In name order.

@@ -429,6 +429,7 @@ fn a_recheck_predicts_only_a_node_with_more_pods_than_their_pdb_lets_go() {
     let elsewhere = json!({"spec": {"nodeName": "worker-1"}});
     let pods = vec![
         pod("cart-1", &json!({})),
+        pod("mail", &json!({"metadata": {"namespace": "post"}})),
         pod("cart-2", &json!({})),
         pod("cart-3", &elsewhere),
     ];

@@ -30,16 +30,39 @@ pub(crate) fn keep_no_free_pages() -> Result<(), Error> {
     decay()?.write(0)
 }
 
+/// A simulated cluster's pods are read and dropped by the thousand, again and again.
+#[expect(unsafe_code, reason = "only jemalloc's manual gives a setting's type")]
+pub(crate) fn cache_freely() -> Result<(), Error> {
+    largest_cached()?.write(32 << 10)?;
+    // SAFETY: this setting takes a C string, in the form of the option `tcache_ncached_max`.
+    let counts: Name<'_, &'static str> =
+        unsafe { Name::from_c_str(c"thread.tcache.ncached_max.write") }?;
+    counts.write("1-1024:4000\0")?;
+    decay()?.write(10_000)
+}
+
+/// The size of the largest allocation that this thread caches, in bytes.
+#[expect(unsafe_code, reason = "only jemalloc's manual gives a setting's type")]
+fn largest_cached() -> Result<Name<'static, usize>, Error> {
+    // SAFETY: the manual gives `size_t` for `thread.tcache.max`.
+    unsafe { Name::from_c_str(c"thread.tcache.max") }
+}
+
 #[cfg(test)]
 mod tests {
     use std::process::Command;
 
     use super::*;
 
+    /// One test for both, since the arena belongs to the whole process.
     #[test]
-    fn the_arena_stops_keeping_free_pages() {
+    fn the_arena_keeps_more_free_pages_or_none() {
         let decay = decay().unwrap();
         assert_eq!(decay.read(), Ok(1000));
+        assert_eq!(largest_cached().unwrap().read(), Ok(1024));
+        cache_freely().unwrap();
+        assert_eq!(decay.read(), Ok(10_000));
+        assert_eq!(largest_cached().unwrap().read(), Ok(32 << 10));
         keep_no_free_pages().unwrap();
         assert_eq!(decay.read(), Ok(0));
     }

@@ -17,6 +17,18 @@ pub fn keep_no_free_pages() -> io::Result<()> {
     Ok(())
 }
 
+/// Has jemalloc keep more freed memory for reuse, above all on this thread. That suits a process
+/// that computes and then ends. The system's allocator is left as it is.
+///
+/// # Errors
+///
+/// If jemalloc no longer has one of the settings.
+pub fn cache_freely() -> io::Result<()> {
+    #[cfg(feature = "jemalloc")]
+    jemalloc::cache_freely().map_err(|error| io::Error::other(error.to_string()))?;
+    Ok(())
+}
+
 /// Whether the process ignores SIGHUP, as it does under `nohup`.
 #[must_use]
 #[expect(unsafe_code, reason = "no safe call only reads a signal's action")]

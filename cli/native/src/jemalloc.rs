@@ -3,6 +3,10 @@
 //! Each allocation passes through the crate that declares the allocator. The tests' build optimises
 //! this one, and not the binaries.
 
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+use std::{env, io};
+
 use tikv_jemalloc_ctl::{Access as _, Error, Name};
 
 /// Is fast with the millions of small JSON values in a simulated cluster, and gives memory back.
@@ -19,6 +23,25 @@ const SETTINGS: &std::ffi::CStr =
 #[unsafe(export_name = "_rjem_malloc_conf")]
 static SETTINGS_SYMBOL: &u8 = &SETTINGS.to_bytes_with_nul()[0];
 
+/// A rehearsal computes on one thread and then ends. It reads and drops pods by the thousand, so it
+/// gains from huge pages that stay whole, and from deep caches.
+const REHEARSAL_SETTINGS: &str = "thp:always,metadata_thp:always,dirty_decay_ms:-1,\
+     tcache_max:32768,tcache_ncached_max:1-1024:4000";
+
+const SETTINGS_VARIABLE: &str = "_RJEM_MALLOC_CONF";
+
+/// jemalloc takes `thp` only at its start. Other systems lack huge pages, or have far larger ones.
+pub(crate) fn restart_for_rehearsal() -> io::Result<()> {
+    let has_huge_pages = cfg!(all(target_os = "linux", target_arch = "x86_64"));
+    if !has_huge_pages || env::var_os(SETTINGS_VARIABLE).is_some() {
+        return Ok(());
+    }
+    let mut words = env::args_os();
+    let mut this = Command::new(env::current_exe()?);
+    this.arg0(words.next().unwrap_or_default()).args(words);
+    Err(this.env(SETTINGS_VARIABLE, REHEARSAL_SETTINGS).exec())
+}
+
 /// How long the one arena keeps a free page, in milliseconds.
 #[expect(unsafe_code, reason = "only jemalloc's manual gives a setting's type")]
 fn decay() -> Result<Name<'static, isize>, Error> {
@@ -30,39 +53,14 @@ pub(crate) fn keep_no_free_pages() -> Result<(), Error> {
     decay()?.write(0)
 }
 
-/// A simulated cluster's pods are read and dropped by the thousand, again and again.
-#[expect(unsafe_code, reason = "only jemalloc's manual gives a setting's type")]
-pub(crate) fn cache_freely() -> Result<(), Error> {
-    largest_cached()?.write(32 << 10)?;
-    // SAFETY: this setting takes a C string, in the form of the option `tcache_ncached_max`.
-    let counts: Name<'_, &'static str> =
-        unsafe { Name::from_c_str(c"thread.tcache.ncached_max.write") }?;
-    counts.write("1-1024:4000\0")?;
-    decay()?.write(10_000)
-}
-
-/// The size of the largest allocation that this thread caches, in bytes.
-#[expect(unsafe_code, reason = "only jemalloc's manual gives a setting's type")]
-fn largest_cached() -> Result<Name<'static, usize>, Error> {
-    // SAFETY: the manual gives `size_t` for `thread.tcache.max`.
-    unsafe { Name::from_c_str(c"thread.tcache.max") }
-}
-
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
     use super::*;
 
-    /// One test for both, since the arena belongs to the whole process.
     #[test]
-    fn the_arena_keeps_more_free_pages_or_none() {
+    fn the_arena_stops_keeping_free_pages() {
         let decay = decay().unwrap();
         assert_eq!(decay.read(), Ok(1000));
-        assert_eq!(largest_cached().unwrap().read(), Ok(1024));
-        cache_freely().unwrap();
-        assert_eq!(decay.read(), Ok(10_000));
-        assert_eq!(largest_cached().unwrap().read(), Ok(32 << 10));
         keep_no_free_pages().unwrap();
         assert_eq!(decay.read(), Ok(0));
     }
@@ -70,11 +68,13 @@ mod tests {
     /// Catches: the symbol is not linked, or another version of jemalloc has dropped a setting.
     #[test]
     fn jemalloc_takes_every_setting() {
-        let mut this = Command::new(std::env::current_exe().unwrap());
-        let this = this.arg("--list");
-        let output = this.env("_RJEM_MALLOC_CONF", "confirm_conf:true").output();
+        let mut this = Command::new(env::current_exe().unwrap());
+        let added = format!("confirm_conf:true,{REHEARSAL_SETTINGS}");
+        let output = this.arg("--list").env(SETTINGS_VARIABLE, added).output();
         let told = String::from_utf8(output.unwrap().stderr).unwrap();
-        for setting in SETTINGS.to_str().unwrap().split(',') {
+        let rehearsal = REHEARSAL_SETTINGS.split(',');
+        let rehearsal = rehearsal.filter(|_| cfg!(target_os = "linux"));
+        for setting in SETTINGS.to_str().unwrap().split(',').chain(rehearsal) {
             let line = format!("Set conf value: {setting}\n");
             assert!(told.contains(&line), "{setting} is not in:\n{told}");
         }

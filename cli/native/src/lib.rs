@@ -17,15 +17,16 @@ pub fn keep_no_free_pages() -> io::Result<()> {
     Ok(())
 }
 
-/// Has jemalloc keep more freed memory for reuse, above all on this thread. That suits a process
-/// that computes and then ends. The system's allocator is left as it is.
+/// Replaces the process by the same command, with the settings of jemalloc that suit a rehearsal.
+/// So call it before anything is read or printed. It returns if the environment has settings
+/// already, or if there are none for this system or allocator.
 ///
 /// # Errors
 ///
-/// If jemalloc no longer has one of the settings.
-pub fn cache_freely() -> io::Result<()> {
+/// If the program's file can't be found or started.
+pub fn restart_for_rehearsal() -> io::Result<()> {
     #[cfg(feature = "jemalloc")]
-    jemalloc::cache_freely().map_err(|error| io::Error::other(error.to_string()))?;
+    jemalloc::restart_for_rehearsal()?;
     Ok(())
 }
 

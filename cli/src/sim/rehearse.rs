@@ -91,9 +91,6 @@ fn subject(args: &Args) -> Result<CommandTarget<FleetRehearsalArgs>, Failure> {
 }
 
 async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outcome {
-    if let Err(error) = windlass_native::cache_freely() {
-        tracing::warn!(%error, "the allocator keeps a server's small caches");
-    }
     // These workflows have an option of the same name, and clap hands the value to both.
     match workflow.name() {
         HOSTED_CONFIG | HOSTED_UPDATE => args.shape.pools = None,

@@ -64,14 +64,17 @@ fn measure(cluster: &HeavyCluster, command: &str) -> Result<Usage> {
 
 /// It is measured once it has read the cluster.
 fn watch(cluster: &HeavyCluster) -> Result<()> {
+    cluster.link().responses.clear();
     let mut watch = Daemon::spawn(
         cluster.served.command(&["watch"]),
         &cluster.served.path("watch"),
     );
     std::thread::sleep(IDLE / 4);
     let before = usage::processor_seconds(watch.pid())?;
+    ensure!(has_listed_nodes(cluster), "{}", watch.log());
     std::thread::sleep(IDLE);
     ensure!(!watch.has_ended(), "{}", watch.log());
+    ensure!(!has_listed_nodes(cluster), "an idle watch listed the nodes");
     let share = (usage::processor_seconds(watch.pid())? - before) / IDLE.as_secs_f64();
     let peak = usage::peak_mebibytes(watch.pid()).context("the watch has ended")?;
     report("watch", "peak memory", peak, "MiB", 250.0);
@@ -83,4 +86,10 @@ fn watch(cluster: &HeavyCluster) -> Result<()> {
         1.0,
     );
     Ok(())
+}
+
+/// Since the last call.
+fn has_listed_nodes(cluster: &HeavyCluster) -> bool {
+    let responses = std::mem::take(&mut cluster.link().responses);
+    (responses.iter()).any(|it| it.uri.starts_with("/api/v1/nodes?"))
 }

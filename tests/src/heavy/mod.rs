@@ -34,6 +34,8 @@ const COMPRESSED_ABOVE: usize = 128 << 10;
 
 const PODS: &str = "/api/v1/pods";
 
+const NODES: &str = "/api/v1/nodes";
+
 /// The command's `sim` with this server in front. Commands of `served` go through it.
 pub struct HeavyCluster {
     pub served: Served,
@@ -114,7 +116,7 @@ impl Front {
         config.proxy_url = None;
         let simulator = kube::Client::try_from(config)?;
         let workers = "/api/v1/nodes?labelSelector=!node-role.kubernetes.io/master";
-        let workers = items(&simulator, workers).await?;
+        let workers = read_list(&simulator, workers).await?.items;
         let name = |node: &Value| Some(node["metadata"]["name"].as_str()?.to_owned());
         let front = Arc::new(Self {
             simulator,
@@ -190,7 +192,10 @@ impl Front {
             encoder.write_all(&payload.body)?;
             payload.plain_bytes = Some(payload.body.len());
             payload.body = encoder.finish()?.into();
-            lock(&self.pages).insert(uri, payload.clone());
+            // A watch needs a recent `resourceVersion`.
+            if !uri.starts_with(NODES) {
+                lock(&self.pages).insert(uri, payload.clone());
+            }
         }
         Ok(payload)
     }
@@ -229,31 +234,37 @@ impl Front {
             "/apis/operators.coreos.com/v1alpha1/clusterserviceversions" => {
                 (1, |_, n| objects::copied_csv(n).to_string())
             }
-            "/api/v1/nodes" => {
-                let nodes = items(&self.simulator, uri.path()).await?;
-                let page = nodes.iter().skip(begin).take(limit).cloned();
+            NODES => {
+                let nodes = read_list(&self.simulator, uri.path()).await?;
+                let page = nodes.items.iter().skip(begin).take(limit).cloned();
                 let page: Vec<_> = page
                     .map(|it| objects::weighty_node(it).to_string())
                     .collect();
                 let end = begin + page.len();
-                return Ok(Some(list(&page, end, nodes.len() - end)));
+                let remaining = nodes.items.len() - end;
+                return Ok(Some(list(&page, &nodes.version, end, remaining)));
             }
             _ => return Ok(None),
         };
         let mut page = Vec::new();
         if begin == 0 {
-            let own = items(&self.simulator, uri.path()).await?;
-            page.extend(own.iter().map(Value::to_string));
+            let own = read_list(&self.simulator, uri.path()).await?;
+            page.extend(own.items.iter().map(Value::to_string));
         }
         let end = self.applications.min(begin + limit / each);
         page.extend((begin..end).map(|application| added(self, application)));
-        Ok(Some(list(&page, end, (self.applications - end) * each)))
+        // Nothing watches these lists.
+        Ok(Some(list(
+            &page,
+            "0",
+            end,
+            (self.applications - end) * each,
+        )))
     }
 }
 
-fn list(items: &[String], next: usize, remaining: usize) -> String {
-    // A watch from version 0 begins with the present state.
-    let mut metadata = json!({"resourceVersion": "0"});
+fn list(items: &[String], version: &str, next: usize, remaining: usize) -> String {
+    let mut metadata = json!({"resourceVersion": version});
     if remaining > 0 {
         metadata["continue"] = json!(next.to_string());
         metadata["remainingItemCount"] = json!(remaining);
@@ -261,11 +272,20 @@ fn list(items: &[String], next: usize, remaining: usize) -> String {
     format!(r#"{{"metadata":{metadata},"items":[{}]}}"#, items.join(","))
 }
 
-async fn items(simulator: &kube::Client, uri: &str) -> Result<Vec<Value>> {
+struct SimulatorList {
+    items: Vec<Value>,
+    /// A watch from this `resourceVersion` repeats none of the items.
+    version: String,
+}
+
+async fn read_list(simulator: &kube::Client, uri: &str) -> Result<SimulatorList> {
     let request = Request::get(uri).body(Vec::new())?;
     let mut list: Value = simulator.request(request).await?;
     let items = list["items"].as_array_mut().context("it is a list")?;
-    Ok(std::mem::take(items))
+    let items = std::mem::take(items);
+    let version = list["metadata"]["resourceVersion"].as_str();
+    let version = version.context("a list has a resourceVersion")?.to_owned();
+    Ok(SimulatorList { items, version })
 }
 
 /// The body in pieces, each after the time that it takes on the link.

@@ -518,6 +518,24 @@ impl ReplayState {
         self.kept.insert(key, kept);
     }
 
+    /// The changes to keep in force now. A step may have ended one while the workflow awaits
+    /// another branch, and so has not stopped keeping it yet.
+    pub(crate) fn still_kept(&self) -> BTreeMap<String, Kept> {
+        let mut kept = self.kept.clone();
+        if kept.is_empty() {
+            return kept;
+        }
+        for slot in self.slots.values() {
+            if let (SlotWait::Activity(policy), Some(CommandOutcome::Completed(_))) =
+                (&slot.wait, &slot.answer)
+                && let Some(ended) = policy.ends
+            {
+                kept.retain(|_, it| it.generation != ended);
+            }
+        }
+        kept
+    }
+
     /// Accepts the marker of a change if the history has it here.
     pub(crate) fn deprecate_patch(&mut self, name: &str, site: &'static Location<'static>) {
         if self

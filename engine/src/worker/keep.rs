@@ -118,7 +118,7 @@ impl Worker {
             Upkeep::Always => true,
             Upkeep::WhileSuspended => is_at_rest && held.contains_key(key),
         };
-        let mut wanted = machine.shared.lock().kept.clone();
+        let mut wanted = machine.shared.lock().still_kept();
         wanted.retain(|key, kept| is_due(key, kept.upkeep));
         if wanted.is_empty() && driven.keepers.is_empty() {
             return;

@@ -6,7 +6,7 @@ use super::case::Act::{Approve, ApproveAhead, Cancel, Kill, Pause, Reject, Signa
 use super::case::Kind::{
     All, Ask, Await, Beside, Child, Cleanup, Join, Sequence, Twice, UntilNews,
 };
-use super::case::{Act, Case, Fate, Kind, Limit, NEWS, Node};
+use super::case::{Act, Case, Fate, Flag, Kind, Limit, NEWS, Node};
 use super::judge::judge;
 use super::world::Ledger;
 
@@ -69,4 +69,18 @@ fn a_cancel_keeps_the_outcome_check_beside_the_parked_step() {
     assert_holds(both.clone(), &[WaitMillis(5000), Cancel]);
     assert_holds(both.clone(), &[WaitMillis(5000), Kill, Cancel]);
     assert_holds(Child.of([both]), &[WaitMillis(5000), Cancel]);
+}
+
+/// The revert ends under a pause, while the workflow awaits a timer in another branch.
+#[test]
+fn a_reverted_change_is_not_restored_before_the_workflow_reads_the_outcome() {
+    let held = Kind::Held(Fate::Takes(10)).of([Kind::Nothing.of([])]);
+    let tree = Kind::OnPause.of([held, Kind::Sleep(900).of([])]);
+    let paused = [WaitMillis(5000), Pause, WaitMillis(9000)];
+    for then in [&[][..], &[Kill, Act::Start]] {
+        let script = [&paused, then].concat();
+        let case = Case::new(tree.clone(), &script, &[Flag::HeedsPauses]);
+        let ledger = judge(&case);
+        assert!(ledger.broken.is_empty(), "{case:?}\n{ledger}");
+    }
 }

@@ -15,6 +15,7 @@ use super::look::RunLook;
 use super::standing::{RunStanding, continues};
 use crate::connect::access::ClusterAccess;
 use crate::connect::in_turns::in_turns;
+use crate::drive::ownership::refuse_if_held;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::{JournalView, open_for_writing};
@@ -197,8 +198,20 @@ impl Runner {
         &self,
         replica: &ReplicaOptions,
     ) -> Result<(), Failure> {
-        let lost = self.lost_in_directory(replica).await?;
-        self.copy_in(lost).await
+        let mut watched = Vec::new();
+        // During a watch, a runner may write more, and go on to another cluster.
+        loop {
+            let lost = self.lost_in_directory(replica).await?;
+            let mut held = self.held_clusters(&lost).await;
+            held.retain(|cluster| !watched.contains(cluster.id()));
+            if held.is_empty() {
+                return self.copy_in(lost).await;
+            }
+            watched.extend(held.iter().map(|cluster| cluster.id().clone()));
+            if self.has_live_runner(held).await {
+                return Ok(());
+            }
+        }
     }
 
     /// What catching up would make of a fleet, if its replica continues this journal's history.
@@ -211,6 +224,10 @@ impl Runner {
             tracing::debug!(%failure, "the fleet is not compared with its replica");
             Vec::new()
         });
+        // A view does not wait to see whether a lease is renewed.
+        if !self.held_clusters(&lost).await.is_empty() {
+            return None;
+        }
         let is_its = |it: &LongerHistory| it.first().is_some_and(|first| first.run == state.run);
         lost.into_iter().find(is_its)
     }
@@ -229,7 +246,6 @@ impl Runner {
         let runner = self.clone();
         let read = unblocked(move || runner.lost_events_in(&replicas.join(id.to_string())));
         match unless_hanging(read).await {
-            Ok(lost) if self.has_live_runner(&lost).await => Ok(Vec::new()),
             Ok(lost) => Ok(lost),
             // Attaching that replica reports it.
             Err(failure) => {
@@ -252,17 +268,31 @@ impl Runner {
         }
     }
 
-    /// Whether the lease of one of these runs shows a runner, which may be a copy of this journal.
-    async fn has_live_runner(&self, histories: &[LongerHistory]) -> bool {
+    /// The clusters of these runs whose lease shows a runner, which may be a copy of this journal.
+    async fn held_clusters(&self, histories: &[LongerHistory]) -> Vec<Arc<Cluster>> {
         let states = histories.iter().filter_map(OpenRun::fold);
         let open = states.filter(|run| run.ended.is_none());
         let clusters = open.filter_map(|run| Some(self.lease_cluster(&run)?.to_owned()));
         let ask = |id: String| {
             let runner = self.clone();
-            async move { runner.read_lease(&*runner.look_at(&id).await?).await }
+            async move {
+                let cluster = runner.look_at(&id).await.ok()?;
+                let lease = runner.read_lease(&cluster).await.ok()?;
+                lease.driver.is_some().then_some(cluster)
+            }
         };
-        let leases = in_turns(clusters.map(ask).collect()).await;
-        leases.iter().flatten().any(|lease| lease.driver.is_some())
+        let answers = in_turns(clusters.map(ask).collect()).await;
+        answers.into_iter().flatten().collect()
+    }
+
+    /// Watches these leases for a renewal. That of a runner that was just killed still looks fresh.
+    async fn has_live_runner(&self, held: Vec<Arc<Cluster>>) -> bool {
+        let watch = |cluster: Arc<Cluster>| {
+            let runner = self.clone();
+            async move { refuse_if_held(&runner, &cluster).await }
+        };
+        let answers = in_turns(held.into_iter().map(watch).collect()).await;
+        answers.iter().any(Result::is_err)
     }
 
     fn lost_events_in(&self, place: &Path) -> Result<Vec<LongerHistory>, Failure> {

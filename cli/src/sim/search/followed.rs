@@ -2,7 +2,7 @@
 
 use super::Telling;
 use super::regressions::{AT_ONCE, served_update, tell};
-use super::setting::{Launch, Setting};
+use super::setting::{Launch, Replica, Setting};
 use super::story::{Cue, Deed, Mishap, Objection, Seat, Story, Terminal, Verb, Visit};
 
 const KILL: Deed = Deed::Machine(Mishap::Kill);
@@ -108,6 +108,35 @@ fn the_advice_for_a_restored_fleet_knows_its_replica() {
     assert!(telling.findings.is_empty(), "{:#?}", telling.script);
     telling.assert_says("cp -r backup journal");
     telling.assert_says("$ windlass resume");
+}
+
+/// Catches: the lease of the killed runner looks held, so the journal does not catch up, and its
+/// replica refuses it.
+#[test]
+fn a_journal_that_is_restored_right_after_a_kill_catches_up_from_its_directory() {
+    for is_required in [false, true] {
+        let setting = Setting {
+            replica: Replica::InDirectory { is_required },
+            approves_all: true,
+            ..gated_update()
+        };
+        let events = [
+            (Cue::OpenPool, Deed::Machine(Mishap::Restore)),
+            (AT_ONCE, follow(Seat::Desk)),
+        ];
+        let telling = tell(setting, &events);
+        telling.assert_says("cp -r backup journal");
+        let lines = telling.script.iter();
+        let mut after = lines.skip_while(|it| !it.contains("cp -r backup journal"));
+        let is_detour = |it: &String| {
+            ["error:", "windlass adopt", "windlass recover"]
+                .iter()
+                .any(|word| it.contains(word))
+        };
+        assert!(!after.any(is_detour), "{:#?}", telling.script);
+        telling.assert_says("$ windlass resume");
+        telling.assert_says("is completed");
+    }
 }
 
 /// `recover` ends the run, and an adoption brings it back without its pause of the health check.

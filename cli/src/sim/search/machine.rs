@@ -151,6 +151,10 @@ impl Machine {
         copy(&self.dir.join("backup"), &self.journal());
     }
 
+    pub(super) fn restore_journal_of(&self, other: &Self) {
+        copy(&other.dir.join("backup"), &self.journal());
+    }
+
     /// No request goes to these servers: `Process` answers for them.
     fn write_kubeconfig(&self) {
         let names = (0..self.sims.len()).map(context);

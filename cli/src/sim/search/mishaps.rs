@@ -57,6 +57,13 @@ impl Play {
                 self.repeat_lost_decisions().await;
             }
             Mishap::Restore => {}
+            Mishap::RestoreElsewhere => {
+                let other = 1 - self.desk;
+                self.write(&format!("# the backup of {name} is restored elsewhere"));
+                self.machines[other].restore_journal_of(&desk);
+                let reply = self.command_on(other, &["resume"], TimeDelta::zero()).await;
+                self.write(&format!("# {}", reply.stderr));
+            }
             Mishap::LostReplica => self.lose_replica(),
             Mishap::StuckReplica => self.block_replica(),
             Mishap::BlindToStops => desk.change(|state| state.is_blind_to_stops = true),

@@ -189,6 +189,22 @@ fn a_second_machine_with_the_same_replica_directory_starts_no_second_run() {
     assert!(telling.script.iter().any(refuses), "{:#?}", telling.script);
 }
 
+#[test]
+fn a_copy_of_a_journal_does_not_catch_up_while_the_runner_of_the_original_lives() {
+    let setting = Setting {
+        replica: Replica::InDirectory { is_required: true },
+        ..served_update()
+    };
+    let telling = tell(
+        setting,
+        &[(Cue::OpenPool, Deed::Machine(Mishap::RestoreElsewhere))],
+    );
+    telling.assert_says("is driven by");
+    let has_caught_up = telling.script.iter().any(|it| it.contains("has caught up"));
+    assert!(!has_caught_up, "{:#?}", telling.script);
+    telling.assert_says("is completed");
+}
+
 /// Catches: only a single run looks for those of other machines.
 #[test]
 fn a_second_machine_starts_no_fleet_beside_the_run_of_the_first() {

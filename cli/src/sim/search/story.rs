@@ -151,6 +151,8 @@ pub(super) enum Mishap {
     Loss,
     Backup,
     Restore,
+    /// The backup is restored on the other machine, and resumed there. It is never drawn.
+    RestoreElsewhere,
     LostReplica,
     /// The replicas that the clusters have now take no more writes. It is never drawn.
     StuckReplica,

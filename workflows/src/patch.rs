@@ -257,6 +257,10 @@ patches! {
         PauseAdviceHasManager = "pause-advice-has-manager",
         /// An update in rounds unpauses a wave's pool only after its soak.
         WavesSoakPaused = "waves-soak-paused",
+        /// An etcd member's volume is deleted only in a window, even after the member was added again.
+        EtcdVolumeGoesInWindow = "etcd-volume-goes-in-window",
+        /// An etcd member that is repaired while its replacement waits for a window is left alone.
+        RepairedEtcdMembersStay = "repaired-etcd-members-stay",
     }
 }
 

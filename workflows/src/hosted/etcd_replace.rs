@@ -10,15 +10,16 @@ use windlass_activities::hosted::etcd::replace::{
 use windlass_activities::hosted::etcd::{AwaitEtcdHealthy, EtcdSnapshot, EtcdStatus, claim_name};
 use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::pause::{AwaitHostedPause, ReadHostedPause};
-use windlass_engine::{Approval, WorkflowResult};
+use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
 use super::etcd_snapshot::{SNAPSHOT_ACTIVITIES, take_snapshot};
 use super::etcd_steps::{self, await_healthy, await_repair, failed_repair_task, local_copy_task};
 use super::settings::HostedSettings;
-use super::steps::HostedRun;
+use super::steps::{HostedRun, Latest};
 use super::suspension;
 use crate::activities::{Activities, cards};
 use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::patch::Patch;
 use crate::run::{Basis, Clearance, Rank, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -74,11 +75,6 @@ async fn hosted_etcd_replace(
     let run = HostedRun::new(run, &input.settings);
     let name = &input.member;
     let member = Member::new(&run, name);
-    let disruption = run
-        .disruption("etcd-replace", &format!("replace {name}"), REPLACE_P90)
-        .checking(|_| async { member.check().await.map(drop) })
-        .relying_on(&[Rank::HostedPause], || member.pause_operator());
-
     let first = member.check().await?;
     if is_half_replaced(&first, name) {
         run.finish_earlier_work();
@@ -92,6 +88,10 @@ async fn hosted_etcd_replace(
         return member.leave_alone(None).await;
     }
     let approval = member.approve(&shown).await?;
+    let disruption = run
+        .disruption("etcd-replace", &format!("replace {name}"), REPLACE_P90)
+        .checking(|_| async { member.check().await.map(drop) })
+        .relying_on(&[Rank::HostedPause], || member.pause_after_wait(&shown));
     let basis = match run.settings.windows {
         Some(_) => Basis::Nothing,
         // The checks follow, after the snapshot.
@@ -104,14 +104,18 @@ async fn hosted_etcd_replace(
     let (found, checked) = run.checks(member.check()).await?;
     let checked = Basis::Checks(clearance.opening(), checked);
     clearance.renew(checked).await?;
-    // The approval is for the volume that the gate showed.
-    let is_other = shown.claim_uid(name) != found.claim_uid(name);
-    let mut result = if is_other || found.has_repaired(name, &shown) {
+    let mut result = if member.is_repaired(&found, &shown) {
         member.leave_alone(Some(snapshot)).await?
     } else {
-        member
-            .replace(&found, &approval, &clearance, snapshot)
-            .await?
+        let replace = member.replace(&found, &approval, &clearance, snapshot.clone());
+        match replace.await {
+            Err(_) if member.was_repaired_in_wait.get() => {
+                let result = member.leave_alone(Some(snapshot)).await?;
+                run.mark_reverted(member.unfinished_key());
+                result
+            }
+            outcome => outcome?,
+        }
     };
     result.follow_up.extend(member.resume_operator().await?);
     result.follow_up.push(copy);
@@ -126,6 +130,7 @@ pub(crate) fn is_half_replaced(status: &EtcdStatus, member: &str) -> bool {
 struct Member<'a> {
     run: &'a HostedRun,
     id: MemberRef,
+    was_repaired_in_wait: Latest<bool>,
 }
 
 impl<'a> Member<'a> {
@@ -133,7 +138,11 @@ impl<'a> Member<'a> {
         let cluster = run.target();
         let name = name.to_owned();
         let id = MemberRef { cluster, name };
-        Self { run, id }
+        Self {
+            run,
+            id,
+            was_repaired_in_wait: Latest::new(false),
+        }
     }
 
     async fn check(&self) -> WorkflowResult<EtcdStatus> {
@@ -167,7 +176,30 @@ impl<'a> Member<'a> {
         await_repair(self.run).await.map(drop)
     }
 
-    /// Only the first write starts the disruption: after it, etcd has no redundancy.
+    /// The approval is for the volume that the gate has `shown`.
+    fn is_repaired(&self, now: &EtcdStatus, shown: &EtcdStatus) -> bool {
+        let name = &self.id.name;
+        shown.claim_uid(name) != now.claim_uid(name) || now.has_repaired(name, shown)
+    }
+
+    /// The operator was free while a step waited for its clearance. If the member is repaired by
+    /// now, this fails, so that the step does not start.
+    async fn pause_after_wait(&self, shown: &EtcdStatus) -> WorkflowResult<()> {
+        self.pause_operator().await?;
+        if self.run.patched_onward(Patch::RepairedEtcdMembersStay)
+            && self.is_repaired(&self.check().await?, shown)
+        {
+            self.was_repaired_in_wait.set(true);
+            return Err(WorkflowError::Failed(format!(
+                "{} is repaired",
+                self.id.name
+            )));
+        }
+        Ok(())
+    }
+
+    /// The deletion of the claim needs the clearance even after `member add`: two members of three
+    /// can lose no other, but neither could two of two. What follows that deletion must be finished.
     async fn replace(
         &self,
         found: &EtcdStatus,
@@ -178,12 +210,13 @@ impl<'a> Member<'a> {
         let run = self.run;
         let member = || self.id.clone();
         let MemberRef { cluster, name } = &self.id;
-        let key = format!("unfinished/etcd-member/{cluster}/{name}");
+        let key = self.unfinished_key();
         run.hold(&key, self.unfinished(), &None::<String>)?;
         let mut clearance = Some(clearance);
         if !found.lists(name) {
             let add = run.step(AddEtcdMember { member: member() });
-            add.starts_if(clearance.take()).or_ask("add-member").await?;
+            add.starts_if(clearance).or_ask("add-member").await?;
+            clearance = clearance.filter(|_| run.patched(Patch::EtcdVolumeGoesInWindow));
         }
         let uid = found.claim_uid(name).unwrap_or_default().to_owned();
         let member = self.id.clone();
@@ -231,6 +264,11 @@ impl<'a> Member<'a> {
         );
         let gate = format!("delete-member-{name}");
         self.run.ask(gate, question).await
+    }
+
+    fn unfinished_key(&self) -> String {
+        let MemberRef { cluster, name } = &self.id;
+        format!("unfinished/etcd-member/{cluster}/{name}")
     }
 
     fn unfinished(&self) -> String {

@@ -1,19 +1,22 @@
 //! `hosted-etcd-replace`.
 
+use serde_json::json;
 use windlass_engine::Before;
 use windlass_engine::control::Action;
 use windlass_runner::report::aftermath::Stop;
 use windlass_sim::check::HostedBaseline;
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::hosted::etcd::EtcdState;
+use windlass_sim::store::Preconditions;
+use windlass_sim::store::resources::{PERSISTENTVOLUMECLAIMS, PODS};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{TestCluster, failing};
+use windlass_tests::{TestCluster, assert_rule, failing};
 use windlass_workflows::fate::Harm;
 
 use super::super::roles::assert_within_roles;
 use super::support::{
-    MEMBERS, REPLACE, REPLACE_GATES, assert_everywhere, assert_healthy, assert_reverted,
-    assert_says, blockers, claim_uid, cluster, etcd, names, paused_until, question, reject,
+    MEMBERS, PLANE, REPLACE, REPLACE_GATES, assert_everywhere, assert_healthy, assert_reverted,
+    assert_says, blockers, claim_uid, cluster, etcd, names, pass, paused_until, question, reject,
     replace_input, result, shape, start, start_with, unattended,
 };
 use crate::unfinished::{model, remaining, warns, way_out};
@@ -142,6 +145,57 @@ async fn a_member_that_fails_right_before_a_deletion_stops_it() {
             .filter(|it| it.starts_with("delete"));
         assert_eq!(deletions.count(), earlier);
         assert!(paused_until(&cluster.sim).is_null());
+    }
+}
+
+fn weekday(cluster: &TestCluster) -> String {
+    cluster.sim.clock().now().format("%a").to_string()
+}
+
+/// A run whose deletion of the claim has failed on Monday. Its next window is on Wednesday.
+async fn at_retry_gate_on_tuesday(state: EtcdState) -> TestCluster {
+    let cluster = cluster(REPLACE, unattended(state));
+    let mut input = replace_input("etcd-2");
+    input["terms"]["windows"] = json!({
+        "zone": "UTC",
+        "slots": [{"days": ["mon", "wed"], "from": "00:00", "until": "24:00"}],
+    });
+    let refusal = failing("delete-etcd-claim");
+    cluster
+        .run_with(&input, &names(&REPLACE_GATES), refusal)
+        .await;
+    assert_eq!(etcd(&cluster.sim).members()[0].listed.len(), 3);
+    pass(&cluster, 24 * 3600).await;
+    assert_eq!(weekday(&cluster), "Tue");
+    cluster
+}
+
+/// Catches: `member add` uses up the clearance, so the volume is deleted at any time.
+#[tokio::test(start_paused = true)]
+async fn the_volume_of_a_member_that_was_added_again_is_deleted_only_in_a_window() {
+    let cluster = at_retry_gate_on_tuesday(EtcdState::MemberMissing).await;
+    cluster.approve("retry-delete-claim").await.unwrap();
+    assert_eq!(result(&cluster)["replaced"], true);
+    assert_eq!(weekday(&cluster), "Wed");
+    assert_healthy(&cluster.sim);
+    assert_reverted(&cluster);
+    assert_rule(&cluster, "a retry on Tuesday").await;
+}
+
+/// Catches: the run acts on what it found on Monday, and reports the repair as its own.
+#[tokio::test(start_paused = true)]
+async fn a_member_that_people_repair_between_two_windows_is_left_alone() {
+    for state in [EtcdState::MemberMissing, EtcdState::MemberBroken] {
+        let cluster = at_retry_gate_on_tuesday(state).await;
+        let store = cluster.sim.store();
+        for (kind, name) in [(&PERSISTENTVOLUMECLAIMS, "data-etcd-2"), (&PODS, "etcd-2")] {
+            let any = Preconditions::default();
+            store.delete(kind, Some(PLANE), name, &any).unwrap();
+        }
+        cluster.approve("retry-delete-claim").await.unwrap();
+        assert_eq!(result(&cluster)["replaced"], false, "{state:?}");
+        assert_healthy(&cluster.sim);
+        assert_reverted(&cluster);
     }
 }
 

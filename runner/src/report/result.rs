@@ -4,6 +4,7 @@ use serde_json::Value;
 use windlass_cluster::shell;
 use windlass_engine::{Json, OpenRun, RunEnd};
 use windlass_workflows::fleet::{FLEET, FleetReport};
+use windlass_workflows::hosted::etcd_replace::EtcdMemberReplaced;
 
 use super::repeat;
 
@@ -16,6 +17,10 @@ pub fn result(output: &Json) -> Option<String> {
     }
     if let Ok(FleetReport { done, skipped, .. }) = output.to() {
         return Some(format!("{done} of {} clusters done", done + skipped.len()));
+    }
+    if let Ok(EtcdMemberReplaced { replaced, .. }) = output.to() {
+        let untouched = "the member was repaired or recovered, so this run deleted nothing";
+        return (!replaced).then(|| untouched.to_owned());
     }
     let from = name(report.get("from")?)?;
     Some(format!("{from} to {}", last_release(&report)?))
@@ -129,6 +134,11 @@ mod tests {
             Some("10.0.0.1, 10.0.0.2 to 10.0.0.1"),
         );
         check(json!("4.18.5"), Some("4.18.5"));
+        check(
+            json!({"replaced": false, "evidence": []}),
+            Some("the member was repaired or recovered, so this run deleted nothing"),
+        );
+        check(json!({"replaced": true, "evidence": []}), None);
         check(json!({"waves": []}), None);
         check(json!(null), None);
     }

@@ -180,3 +180,41 @@ fn a_run_without_a_replica_keeps_what_an_earlier_one_has_left() {
         "nothing was stopped",
     );
 }
+
+/// Catches: the server counts as the run's runner, although it holds no lease for a paused run.
+#[test]
+fn commands_beside_a_server_know_that_its_paused_run_was_adopted() {
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &["--network", "OpenShiftSDN", "--pools", "worker=2"]);
+    let ana = |line: &str| as_person(&cli, &sim, "ana", line);
+    let ben = |line: &str| as_person(&cli, &sim, "ben", line);
+    let plan: Value = serde_json::from_str(&ana("plan sdn-to-ovn -o json").out).unwrap();
+    let digest = plan["digest"].as_str().unwrap();
+    let start = format!("start sdn-to-ovn --digest {digest}");
+    expect(&ana(&start), 3, "etcd-backup");
+    expect(&ana("pause --reason INC-1"), 0, "paused");
+    let journal = cli.path("ana").display().to_string();
+    let kubeconfig = sim.kubeconfig();
+    let place = ["--journal", &journal, "--kubeconfig", &kubeconfig];
+    let serve = [&place[..], &["serve", "--listen", "127.0.0.1:0"]].concat();
+    let (_server, _) = Running::serving(&mut cli.command(&serve));
+    expect(&ana("status"), 0, " unpause ");
+    ben("adopt --no-drive");
+    expect(&ben("unpause"), 0, "no longer paused");
+
+    let history = || windlass_tests::command::records(&cli.path("ana"));
+    let before = history();
+    for (line, code, words) in [
+        ("status", 0, "This is its replica"),
+        ("explain", 0, "This is its replica"),
+        ("list", 0, "was adopted by ben"),
+        ("approve etcd-backup", 5, "was adopted by ben"),
+        ("note latest fork", 5, "was adopted by ben"),
+        ("unpause", 5, "was adopted by ben"),
+        ("cancel --reason INC-2", 0, "on the cluster"),
+    ] {
+        expect(&ana(line), code, words);
+    }
+    assert_eq!(history(), before);
+    expect(&ben("status"), 0, "INC-2");
+}

@@ -146,6 +146,7 @@ impl Resumption<'_> {
         if open.is_empty() && has_foreign {
             return Ok(Resumed::AdoptedElsewhere);
         }
+        let was_paused = open.first().is_some_and(|run| run.paused.is_some());
         self.runner.obey_listed_cancels(&mut open).await?;
         let Some(first) = open.first() else {
             let last = self.journal.runs().runs.pop();
@@ -203,6 +204,8 @@ impl Resumption<'_> {
                     .send(request, &self.access.settings.clock)
                     .await?,
             }),
+            // The server has the run's cancel now, which has lifted the pause.
+            None if is_driven && was_paused => Ok(Resumed::HandedOver(first.run)),
             None if is_driven && first.parked.is_none() => {
                 Err(JournalError::Locked { owner }.into())
             }

@@ -68,7 +68,7 @@ impl Runner {
         // A runner keeps the history in step with the cluster's list, and holds the lease.
         let mut are_stops_unknown = false;
         let look = match model.view.state.ended {
-            None if model.is_driven && model.obstacle.is_none() => None,
+            None if model.is_claimed() => None,
             None | Some(_) => Box::pin(self.look_at_copy(run)).await,
         };
         let is_out_of_reach = matches!(look, Some(Err(_)));
@@ -188,7 +188,8 @@ impl RunModels {
             let now = runner.clock_of_run(run).now();
             model.is_driven = self.workers.of(run).is_some() && !is_left_alone;
             model.on_obstacle(obstacle, now);
-            if let Some(standing) = model.standing.take().filter(|_| !model.is_driven) {
+            let may_stay_old = !model.is_driven || model.view.state.is_suspended();
+            if let Some(standing) = model.standing.take().filter(|_| may_stay_old) {
                 model.on_standing(standing, now);
             }
             model.progress.clear();
@@ -210,9 +211,7 @@ impl RunModels {
     /// Compares the open runs that no runner drives with their clusters' leases. What has not
     /// answered within `limit` is not checked.
     pub async fn check_owners(&mut self, runner: &Runner, journal: &JournalView, limit: Duration) {
-        let is_idle = |model: &&RunModel| {
-            model.view.state.ended.is_none() && (!model.is_driven || model.obstacle.is_some())
-        };
+        let is_idle = |model: &&RunModel| model.view.state.ended.is_none() && !model.is_claimed();
         let idle = self.models.values().filter(is_idle);
         let on_cluster = |model: &RunModel| {
             let state = &model.view.state;

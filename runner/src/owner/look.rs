@@ -114,8 +114,8 @@ impl Runner {
         })
     }
 
-    /// Whether the run can have another owner. A runner that drives it holds the lease, and a run
-    /// that has finished here has ended everywhere.
+    /// Whether the run can have another owner. A runner that drives it holds the lease, but a server
+    /// may hold none for a paused or parked run. A run that has finished here has ended everywhere.
     pub async fn may_be_old_copy(&self, run: RunId) -> bool {
         let state = self.view().ok().and_then(|journal| journal.state(run));
         let Some(state) = state.filter(|state| self.lease_cluster(state).is_some()) else {
@@ -123,6 +123,7 @@ impl Runner {
         };
         let is_adoption = |record: &Record| matches!(record.event, Event::RunAdopted { .. });
         match EndCause::of(&state) {
+            None if state.is_suspended() && !self.is_shared() => true,
             None => {
                 self.driver_of(&state).await.is_none() || self.undriven().await.contains_key(&run)
             }

@@ -145,7 +145,8 @@ impl<'a> Adviser<'a> {
                 S::UnpauseAndResume
             }),
             S::Unpause | S::UnpauseAndResume | S::Resume => {
-                (!self.is_driven || self.state.parked.is_some()).then_some(S::Resume)
+                // Of a paused run, only a listed cancel leads here. A server may not read the list.
+                (!self.is_driven || self.state.is_suspended()).then_some(S::Resume)
             }
             // A cancel closes every gate and wait.
             _ if self.has_listed_cancel => self.fit(S::Resume),

@@ -190,6 +190,11 @@ impl RunModel {
         self.standing = Some(standing);
     }
 
+    /// Whether a runner is sure to hold its lease. A server may hold none for a paused or parked run.
+    pub(crate) fn is_claimed(&self) -> bool {
+        self.is_driven && self.obstacle.is_none() && !self.view.state.is_suspended()
+    }
+
     /// Whether the run has another owner, or has ended without this journal.
     pub fn is_old_copy(&self) -> bool {
         let is_old = |it: &RunStanding| it.is_taken_over() || it.ended_elsewhere().is_some();

@@ -1,7 +1,7 @@
 //! Written stories in which a person follows the advice of `status` and `explain`.
 
 use super::Telling;
-use super::regressions::{AT_ONCE, served_update, tell};
+use super::regressions::{AT_ONCE, served_update, tell, workflow};
 use super::setting::{Launch, Replica, Setting};
 use super::story::{Cue, Deed, Mishap, Objection, Seat, Story, Terminal, Verb, Visit};
 
@@ -163,4 +163,43 @@ fn a_lost_run_goes_into_an_empty_journal_if_the_other_copy_differs() {
     assert!(telling.findings.is_empty(), "{:#?}", telling.script);
     telling.assert_says("adopt into an empty one");
     telling.assert_says("is completed");
+}
+
+/// At its gate it has nothing to guard, so a server gives up the lease when it is paused.
+fn served_restore() -> Setting {
+    Setting {
+        workflow: workflow("hosted-restore"),
+        is_served: true,
+        ..gated_update()
+    }
+}
+
+/// Catches: a server holds no lease for the paused run, but `status` beside it trusts its copy.
+#[test]
+fn the_advice_beside_a_server_knows_that_its_paused_run_was_adopted() {
+    let events = [
+        (Cue::Gate(1), Deed::Say(Verb::Pause, 0)),
+        (LATER, follow(Seat::OtherLaptop)),
+        (AT_ONCE, follow(Seat::OtherLaptop)),
+    ];
+    let telling = tell(served_restore(), &events);
+    telling.assert_says("laptop-2$ windlass adopt");
+    telling.assert_says("laptop-1$ windlass status");
+    telling.assert_says("is completed");
+}
+
+/// Catches: `unpause` is offered, and finds that the run has ended. Or nothing is offered.
+#[test]
+fn one_resume_beside_a_server_ends_a_paused_run_that_is_cancelled_from_elsewhere() {
+    let cancel = Deed::Colleague(Objection::Cancel(Terminal::Bastion), 0);
+    let events = [
+        (Cue::Gate(1), Deed::Say(Verb::Pause, 0)),
+        (LATER, cancel),
+        (LATER, follow(Seat::Desk)),
+    ];
+    let telling = tell(served_restore(), &events);
+    telling.assert_says("laptop-1$ windlass resume");
+    telling.assert_says("is cancelled");
+    let has_error = telling.script.iter().any(|it| it.contains("error:"));
+    assert!(!has_error, "{:#?}", telling.script);
 }

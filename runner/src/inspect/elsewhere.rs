@@ -15,7 +15,7 @@ use crate::plan::{BlockingRun, Planner, WorkflowInput};
 use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource};
 use crate::report::adviser::Adviser;
 use crate::report::suggestion::Suggestion;
-use crate::restore::{end_in, position_time};
+use crate::restore::{cluster_run_time, end_in};
 use crate::run::kind::RunKind;
 use crate::run::recorded::EndCause;
 use crate::runner::{Runner, RunnerFuture};
@@ -221,7 +221,9 @@ impl Runner {
         let runs = self.runs_in(&cluster, lease, &copies).await;
         // A run that was lost stays open on the lease, so only the last one counts.
         let positions = lease.record.iter().flat_map(LeaseRecord::positions);
-        let last = positions.filter_map(|(_, text)| position_time(text)).max();
+        let last = positions
+            .filter_map(|(_, text)| cluster_run_time(text))
+            .max();
         let mut foreign = self.foreign_positions(lease)?.into_iter();
         let newest = foreign.find(|(_, at, _)| Some(*at) == last);
         let unreplicated = newest
@@ -274,7 +276,7 @@ impl Runner {
         let foreign = positions.filter(|(run, _)| !is_ours(run));
         let described = |(run, text): (&RunId, &String)| {
             // Release 0.4 does not say whether a cancelled run has ended, and most have.
-            Some((*run, position_time(text)?, end_in(text, true).is_none()))
+            Some((*run, cluster_run_time(text)?, end_in(text, true).is_none()))
         };
         Ok(foreign.filter_map(described).collect())
     }

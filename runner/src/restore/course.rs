@@ -17,6 +17,10 @@ use crate::run::recorded::{
 
 /// As it is stored on a lease. The time comes first, so that older ones sort first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they are fields on the lease"
+)]
 pub(super) struct RunPosition {
     #[serde(flatten)]
     event: EventMark,
@@ -42,6 +46,9 @@ pub(super) struct RunPosition {
     /// Its history is complete. `what` shows a cancel from the request on. Release 0.4 lacks this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     ended: bool,
+    /// It is a fleet's, whose end no lease shows. Release 0.5 lacks this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    fleet: bool,
 }
 
 /// The time tells an event from the one that takes its place after a restore.
@@ -84,7 +91,6 @@ pub(super) struct RunCourse {
     /// The pause that the run has, or had when it was held.
     pub(super) pause: Option<Pause>,
     pub(super) has_steps: bool,
-    is_fleet: bool,
     was_rejected: bool,
     writing: BTreeSet<CommandId>,
     hold: Option<EventMark>,
@@ -238,9 +244,11 @@ pub(crate) fn position_of(history: &[Record]) -> String {
     RunCourse::of(history, None).position.text()
 }
 
-/// The time of the last event that a position shows.
-pub(crate) fn position_time(on_lease: &str) -> Option<Timestamp> {
-    RunPosition::parse(on_lease).map(|position| position.at())
+/// The time of the last event that a position shows. `None` for that of a fleet, which would look
+/// like a run that stays open on the cluster for ever.
+pub(crate) fn cluster_run_time(on_lease: &str) -> Option<Timestamp> {
+    let position = RunPosition::parse(on_lease)?;
+    (!position.fleet).then(|| position.at())
 }
 
 /// Whether the run was paused after the end of this history.
@@ -319,7 +327,7 @@ impl RunCourse {
         self.missing_calendar.take_if(|missing| *missing == mark);
         match event {
             Event::RunStarted { workflow, .. } => {
-                self.is_fleet = RunKind::of_workflow(workflow) == RunKind::Fleet;
+                self.position.fleet = RunKind::of_workflow(workflow) == RunKind::Fleet;
             }
             Event::GateRejected { gate, .. } if !gate.starts_with(DESPITE_GATE) => {
                 self.was_rejected = true;
@@ -340,7 +348,7 @@ impl RunCourse {
             Event::ActivityScheduled { command, class, .. } => {
                 self.has_steps = true;
                 // A fleet's steps show in the positions of its clusters' runs.
-                if *class != Effect::Observe && !self.is_fleet {
+                if *class != Effect::Observe && !self.position.fleet {
                     self.writing.insert(*command);
                 }
             }
@@ -372,9 +380,9 @@ impl RunCourse {
                 RunMilestone::Wrote
             }
             Event::RunCancelled { .. } => RunMilestone::Cancelled,
-            Event::RunCompleted { .. } if !self.is_fleet => RunMilestone::Completed,
+            Event::RunCompleted { .. } if !self.position.fleet => RunMilestone::Completed,
             Event::RunFailed { .. } if self.was_rejected => RunMilestone::Rejected,
-            Event::RunFailed { .. } if !self.is_fleet => RunMilestone::Failed,
+            Event::RunFailed { .. } if !self.position.fleet => RunMilestone::Failed,
             _ => return self.milestone_of(&Decision::of(event)?.kind),
         })
     }
@@ -389,7 +397,7 @@ impl RunCourse {
             DecisionKind::Reschedule => Some(RunMilestone::Rescheduled),
             DecisionKind::OverrideStep => Some(RunMilestone::Overridden),
             DecisionKind::SkipCluster(_) | DecisionKind::RetryCluster => {
-                self.is_fleet.then_some(RunMilestone::Overridden)
+                self.position.fleet.then_some(RunMilestone::Overridden)
             }
         }
     }

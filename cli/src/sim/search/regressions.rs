@@ -614,3 +614,26 @@ fn a_pool_without_tickets_rolls_on_after_a_cancel_until_a_runner_closes_it() {
         telling.script
     );
 }
+
+/// Catches: the skip of a pruned fleet looks like an open run of another machine, and hides leftovers.
+#[test]
+fn a_pruned_fleet_hides_no_leftovers() {
+    let setting = Setting {
+        workflow: workflow("sdn-to-ovn"),
+        launch: Launch::Fleet(2),
+        is_served: false,
+        windows: None,
+        ..served_update()
+    };
+    let events = [
+        (Cue::Later { minutes: 8 }, Deed::Say(Verb::Cancel, 0)),
+        (
+            Cue::Unattended { seconds: 60 },
+            Deed::Say(Verb::SkipCluster, 1),
+        ),
+        (Cue::End, Deed::Say(Verb::Prune, 0)),
+    ];
+    let telling = tell(setting, &events);
+    telling.assert_says("windlass skip");
+    telling.assert_says("windlass journal prune");
+}

@@ -52,6 +52,8 @@ pub enum FailureCause {
     RunEnded,
     /// The journal has imported events that it had lost, so what was read of it is out of date.
     CaughtUp,
+    /// The runner of a journal in a directory takes no more runs, and is about to exit.
+    RunnerStopping,
     /// Only a person needs to know more than the kind.
     Other,
 }

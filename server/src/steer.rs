@@ -247,12 +247,7 @@ pub(crate) async fn send(
                 steering.check_rights(&RunRights::of(tracker, &child), &child)?;
             }
         }
-        if matches!(
-            action,
-            Action::Pause | Action::Cancel | Action::Reject { .. }
-        ) {
-            tracker.runner().refuse_old_copy(run).await?;
-        }
+        tracker.runner().refuse_old_copy(run).await?;
         let table = tracker.fleet_table(&current);
         let withdrawn = table.map_or_else(Vec::new, |fleet| fleet.withdrawn_by(&action));
         if !with_children || current.state().paused.is_some() != pauses {

@@ -74,6 +74,12 @@ impl Runner {
                 Err(failure) if failure.cause == FailureCause::CaughtUp => {
                     self.try_to_resume(access, options).await
                 }
+                Err(failure) if failure.cause == FailureCause::RunnerStopping => {
+                    if !self.outwait_stopping_worker().await {
+                        return Err(failure);
+                    }
+                    self.try_to_resume(access, options).await
+                }
                 outcome => outcome,
             }
         })
@@ -146,8 +152,7 @@ impl Resumption<'_> {
         if open.is_empty() && has_foreign {
             return Ok(Resumed::AdoptedElsewhere);
         }
-        let was_paused = open.first().is_some_and(|run| run.paused.is_some());
-        self.runner.obey_listed_cancels(&mut open).await?;
+        let cancelled = self.runner.obey_listed_cancels(&mut open).await?;
         let Some(first) = open.first() else {
             let last = self.journal.runs().runs.pop();
             let unreverted = last
@@ -192,10 +197,14 @@ impl Resumption<'_> {
             let open = self.runner.leave_claimed(open).await;
             return self.claim(&open, request).await;
         };
+        let is_driven = !self.runner.undriven().await.contains_key(&first.run);
+        // That runner has been sent the cancels, and nothing else was left to do.
+        if is_driven && cancelled == open.len() {
+            return Ok(Resumed::HandedOver(first.run));
+        }
         if self.only.is_none() || self.options.replica.changes_anything() {
             return Err(JournalError::Locked { owner }.into());
         }
-        let is_driven = !self.runner.undriven().await.contains_key(&first.run);
         match request {
             Some(request) if is_driven => Ok(Resumed::Forwarded {
                 run: first.run,
@@ -204,8 +213,6 @@ impl Resumption<'_> {
                     .send(request, &self.access.settings.clock)
                     .await?,
             }),
-            // The server has the run's cancel now, which has lifted the pause.
-            None if is_driven && was_paused => Ok(Resumed::HandedOver(first.run)),
             None if is_driven && first.parked.is_none() => {
                 Err(JournalError::Locked { owner }.into())
             }

@@ -14,7 +14,7 @@ use windlass_engine::remote::{Remote, RemoteError, Watch};
 use windlass_engine::{OpenRun, Progress, Registry, RunId, WorkerHandle};
 
 use crate::event::RunnerEvent;
-use crate::failure::{Failure, FailureClass};
+use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::host::identity::hostname;
 use crate::host::processes::is_running;
 use crate::journal::{find_worker, lock_owner};
@@ -26,6 +26,10 @@ use crate::shared::{JournalBoard, JournalRelay, RequestRules, unblocked};
 
 /// A worker answers between two commits. Without its answer, the journal's view is shown.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+
+/// Enough to release the leases. A runner that still finishes a step is not waited for.
+const EXIT_LIMIT: Duration = Duration::from_secs(5);
+const EXIT_POLL: Duration = Duration::from_millis(100);
 
 /// Longer, because a command that needs the worker fails after it.
 const GREETING_LIMIT: Duration = Duration::from_secs(10);
@@ -256,15 +260,24 @@ impl Runner {
         if undriven.get(&run.run) != Some(&None) {
             return Ok(());
         }
-        let (message, next) = if self.is_shared() {
-            (
-                "the runner that has claimed the cluster leaves this run alone",
-                "retry when it is done",
-            )
+        let busy = |message, next| Failure::new(FailureClass::Busy, message, next);
+        Err(if self.is_shared() {
+            let message = "the runner that has claimed the cluster leaves this run alone";
+            busy(message, "retry when it is done")
         } else {
-            ("the runner on this journal is stopping", "retry")
+            let stopping = busy("the runner on this journal is stopping", "retry");
+            stopping.because(FailureCause::RunnerStopping)
+        })
+    }
+
+    /// Whether the journal's runner has exited within [`EXIT_LIMIT`].
+    pub(crate) async fn outwait_stopping_worker(&self) -> bool {
+        let exit = async {
+            while self.worker().await.is_some() {
+                tokio::time::sleep(EXIT_POLL).await;
+            }
         };
-        Err(Failure::new(FailureClass::Busy, message, next))
+        timeout(EXIT_LIMIT, exit).await.is_ok()
     }
 
     pub(crate) fn request_rules(&self) -> RequestRules {

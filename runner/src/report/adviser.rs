@@ -179,6 +179,13 @@ impl<'a> Adviser<'a> {
         Some(option.with_purpose(fitted.purpose()))
     }
 
+    /// The `resume` that records a cancel from another machine, if no runner is sure to read it.
+    pub(super) fn listed_cancel(&self) -> Option<RunOption> {
+        let effect = "records the cancel from another machine, which ends the run";
+        let resume = self.option(Suggestion::Resume, effect);
+        resume.filter(|_| self.has_listed_cancel)
+    }
+
     /// For a run that no runner drives.
     pub(super) fn open_pool_warning(&self) -> Option<String> {
         open_pool_advice(self.state, self.command(Suggestion::MakeSafe).as_deref())

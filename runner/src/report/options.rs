@@ -192,6 +192,9 @@ fn goes_well(details: &RunDetails<'_>, step: &StepView) -> bool {
 /// The command that continues the run from its current state.
 fn moving(details: &RunDetails<'_>) -> Option<RunOption> {
     let adviser = details.adviser();
+    if let Some(cancel) = adviser.listed_cancel() {
+        return Some(cancel);
+    }
     // A worker that reports an obstacle keeps trying.
     if details.run.is_driven || details.run.obstacle().is_some() {
         let follow = adviser.option(Suggestion::FollowHistory, "follows the run");

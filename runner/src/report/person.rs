@@ -58,6 +58,10 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
     if login::is_awaited(run) && matches!(need, None | Some(Need::Blocked | Need::Overdue)) {
         return Some(format!("now, {LOG_IN}"));
     }
+    let adviser = Adviser::of(run);
+    if run.view.state.is_suspended() && adviser.listed_cancel().is_some() {
+        return Some(format!("to end it: {}", adviser.next(Suggestion::Resume)));
+    }
     if let Some(need) = need {
         let before_window = || {
             let before = RunSchedule::of(&run.view).needed_before(now);

@@ -15,8 +15,8 @@ use crate::runner::{Runner, RunnerFuture};
 
 impl Runner {
     /// Records the cancels that the lists have for such runs, and brings their states up to date. A
-    /// run whose cluster does not answer stays as it is.
-    pub fn obey_listed_cancels<'a>(&'a self, runs: &'a mut [OpenRun]) -> RunnerFuture<'a, ()> {
+    /// run whose cluster does not answer stays as it is. Returns how many runs had a cancel.
+    pub fn obey_listed_cancels<'a>(&'a self, runs: &'a mut [OpenRun]) -> RunnerFuture<'a, usize> {
         Box::pin(async move {
             // Of several runs, none is to wait for the cluster of another that is only at a gate.
             let is_alone = runs.len() == 1;
@@ -52,7 +52,7 @@ impl Runner {
                     recorded?;
                 }
             }
-            Ok(())
+            Ok(cancels.len())
         })
     }
 

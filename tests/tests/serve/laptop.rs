@@ -173,7 +173,7 @@ fn await_text(what: &str, read: impl Fn() -> String) {
 
 /// Asserts the exit code and parts of the output, and returns all of it.
 #[track_caller]
-fn expect(machine: &Served, args: &[&str], code: i32, parts: &[&str]) -> String {
+pub(crate) fn expect(machine: &Served, args: &[&str], code: i32, parts: &[&str]) -> String {
     let output = machine.run(args);
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert_eq!(output.status.code(), Some(code), "{args:?}: {text}");

@@ -19,6 +19,7 @@ mod metrics;
 mod names;
 mod notifications;
 mod notify_config;
+mod old_copies;
 mod pages;
 mod pod;
 mod receiver;

@@ -203,3 +203,20 @@ fn one_resume_beside_a_server_ends_a_paused_run_that_is_cancelled_from_elsewhere
     let has_error = telling.script.iter().any(|it| it.contains("error:"));
     assert!(!has_error, "{:#?}", telling.script);
 }
+
+/// Catches: `resume` fails because the runner that has left the run at its gate has not exited yet.
+#[test]
+fn resume_waits_for_a_runner_that_is_about_to_exit() {
+    let setting = Setting {
+        workflow: workflow("ovn-central-remove"),
+        launch: Launch::Fleet(1),
+        ..gated_update()
+    };
+    let events = [
+        (Cue::Gate(1), Deed::Say(Verb::Approve, 0)),
+        (AT_ONCE, follow(Seat::Desk)),
+    ];
+    let telling = tell(setting, &events);
+    telling.assert_says("$ windlass status");
+    telling.assert_says("is completed");
+}

@@ -197,7 +197,7 @@ impl Worker {
         journal: Box<dyn Journal>,
         mut registry: Registry,
         clock: Arc<dyn Clock>,
-        mut options: WorkerOptions,
+        options: WorkerOptions,
     ) -> Self {
         if let Err(error) = registry.check() {
             tracing::error!("{error}");
@@ -209,7 +209,7 @@ impl Worker {
             journal,
             registry: Arc::new(registry),
             clock,
-            awaits_first_run: options.take_job_mark(),
+            awaits_first_run: options.awaits_first_run,
             options,
             mailbox,
             sender,

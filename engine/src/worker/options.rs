@@ -9,10 +9,6 @@ use crate::replay::DeterminismCheck;
 use crate::replica::Barrier;
 use crate::worker::AttemptHook;
 
-/// Marks a job. Released programs list every options field and may match on [`Until`], so neither
-/// can grow.
-const AWAITS_FIRST_RUN: RunId = RunId::from_bytes(*b"awaits first run");
-
 /// How a [`Worker`](crate::Worker) is set up. Start from [`service`](Self::service) or
 /// [`job`](Self::job): the default is for a command with a person in front of it, and returns as
 /// soon as every run waits for one.
@@ -30,12 +26,13 @@ pub struct WorkerOptions {
     pub host: String,
     /// When the worker returns by itself. Default: [`Until::Settled`].
     pub until: Until,
+    /// Whether a worker that finds no open run waits for the first start. Default: no.
+    pub awaits_first_run: bool,
     /// Drives only runs that are bound to this cluster or to none; `None`, the default, drives all.
     pub cluster: Option<String>,
     /// Drives only this run; `None`, the default, drives all.
     pub only: Option<RunId>,
-    /// Runs to skip because another journal adopted them. Default: none. A [`job`](Self::job) keeps
-    /// a marker here, so extend it rather than replace it.
+    /// Runs to skip because another journal adopted them. Default: none.
     pub leave: BTreeSet<RunId>,
     /// The epoch of the cluster's lease that this worker holds, for the history. Default: none.
     pub epoch: Option<u64>,
@@ -54,6 +51,7 @@ impl Default for WorkerOptions {
             build,
             host: "localhost".to_owned(),
             until: Until::Settled,
+            awaits_first_run: false,
             cluster: None,
             only: None,
             leave: BTreeSet::new(),
@@ -80,7 +78,7 @@ impl WorkerOptions {
     pub fn job() -> Self {
         Self {
             until: Until::Ended,
-            leave: [AWAITS_FIRST_RUN].into(),
+            awaits_first_run: true,
             ..Self::service()
         }
     }
@@ -99,11 +97,6 @@ impl WorkerOptions {
             .split_once('@')
             .map(|(name, _)| Program::named(name))
             .unwrap_or_default()
-    }
-
-    /// Whether it is a [`job`](Self::job); removes the mark.
-    pub(super) fn take_job_mark(&mut self) -> bool {
-        self.leave.remove(&AWAITS_FIRST_RUN)
     }
 }
 

@@ -70,17 +70,7 @@ fn parse(words: &[OsString]) -> Result<(Cli, Runner, Channels), ExitCode> {
         ui.fail(&failure);
         ExitCode::from(exit_code(failure.kind))
     };
-    let config = match Config::load() {
-        Ok(config) => config,
-        // The `config` command reports the error itself.
-        Err(_) if matches!(cli.command, CliCommand::Config(_)) => Config::default(),
-        // A calendar mistake must not block an approval in the middle of the night.
-        Err(failure) if !cli.command.needs_config() => {
-            ui.info(&format!("ignoring the config file: {}", failure.message));
-            Config::default()
-        }
-        Err(failure) => return Err(fail(failure)),
-    };
+    let config = config_for(&cli.command, &ui).map_err(fail)?;
     for target in &config.targets {
         target.protect_secrets();
     }
@@ -134,6 +124,32 @@ fn parse(words: &[OsString]) -> Result<(Cli, Runner, Channels), ExitCode> {
             policy: config.call_policy(),
         },
     ))
+}
+
+/// A mistake in the config file must not block an approval or a `resume` in the middle of the night.
+/// Such a command names the mistake, even with `--quiet`, and uses the correct settings.
+fn config_for(command: &CliCommand, ui: &Ui) -> Result<Config, Failure> {
+    if command.needs_config() {
+        return Config::load();
+    }
+    let warn = |what: &str, mistake: &Failure| {
+        // The `config` command reports the mistake itself.
+        if !matches!(command, CliCommand::Config(_)) {
+            let Failure { message, next, .. } = mistake;
+            ui.notice(&format!("warning: ignoring {what}: {message}; {next}"));
+        }
+    };
+    let (config, mistakes) = Config::load_usable().unwrap_or_else(|mistake| {
+        warn(
+            "the config file, with its notifications and its replica",
+            &mistake,
+        );
+        Default::default()
+    });
+    for mistake in &mistakes {
+        warn("a setting", mistake);
+    }
+    Ok(config)
 }
 
 /// `plan` has no option for the replica, so it assumes the one that `start` would get.

@@ -78,7 +78,7 @@ fn show(app: &App, config: &Config, path: &Path) -> Result<(), Failure> {
         let values: Map<_, _> = config
             .entries
             .iter()
-            .map(|entry| (entry.key.clone(), json!(entry.values)))
+            .map(|entry| (entry.setting.key.to_owned(), json!(entry.values)))
             .collect();
         let targets: Vec<_> = config
             .targets

@@ -195,12 +195,10 @@ fn a_config_file_with_a_mistake_is_refused_by_line() {
         "{}",
         plan.transcript()
     );
-    let list = cli.windlass(&["list"]);
+    let list = cli.windlass(&["list", "--quiet"]);
+    let warning = format!("warning: ignoring a setting: {fault}; the settings are ");
     assert!(
-        list.code == 0
-            && list
-                .err
-                .starts_with(&format!("ignoring the config file: {fault}\n")),
+        list.code == 0 && list.err.starts_with(&warning) && list.out.starts_with("[]"),
         "{}",
         list.transcript()
     );

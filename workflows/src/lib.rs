@@ -45,6 +45,7 @@ pub use fleet::FLEET;
 pub use goal::Goal;
 pub use inheritance::{HostedRollout, InheritsFrom, RolloutTarget};
 pub use options::Options;
+pub use patch::PATCHES;
 pub use plan::{PlacedStep, Plan, PlannedStep};
 pub use run::hooks::{HOOK_SIGNAL, hook_and_stage, hook_of_run};
 pub use run::requests::{UNFINISHED, UPDATE_REQUEST, is_request};

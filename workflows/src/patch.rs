@@ -15,10 +15,10 @@ macro_rules! patches {
             )+)+
         }
 
-        impl Patch {
-            #[cfg(test)]
-            const ALL: &[Self] = &[$($(Self::$name,)+)+];
+        /// The id of each replay patch, and the release that first had it.
+        pub const PATCHES: &[(&str, &str)] = &[$($(($id, $release),)+)+];
 
+        impl Patch {
             /// The name of its marker in a history.
             pub(crate) fn id(self) -> &'static str {
                 match self {
@@ -298,8 +298,8 @@ mod tests {
     #[test]
     fn each_patch_has_its_own_id() {
         let mut seen = BTreeSet::new();
-        for patch in Patch::ALL {
-            assert!(seen.insert(patch.id()), "{}", patch.id());
+        for (id, _) in PATCHES {
+            assert!(seen.insert(id), "{id}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The machine that replays one workflow function and drives it past the end of its history.
 
 use std::any::Any;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
@@ -32,6 +32,8 @@ pub struct Step {
     pub ended: Option<WorkflowResult<Json>>,
     /// The run's state after the replay.
     pub state: OpenRun,
+    /// The patches whose old side the run has taken. It needs that code until it has ended.
+    pub old_sides: BTreeSet<String>,
 }
 
 /// Replays a history with the workflow that it names; a pure function.
@@ -53,7 +55,9 @@ pub fn replay_with(
     check: DeterminismCheck,
 ) -> Result<Step, Mismatch> {
     let mut machine = ReplayMachine::load(history, registry, check)?;
+    let old_sides = machine.shared.lock().old_sides.clone();
     Ok(Step {
+        old_sides,
         asked: machine
             .take_commands()
             .iter()

@@ -1,7 +1,7 @@
 //! The state that a workflow's futures share with the machine that polls them.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::Location;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -71,6 +71,8 @@ pub(crate) struct ReplayState {
     /// The history not yet replayed.
     ahead: Lookahead,
     patches: BTreeMap<String, bool>,
+    /// The patches whose old side the run has taken at least once.
+    pub(super) old_sides: BTreeSet<String>,
     draws: u64,
     pub(crate) status: Option<String>,
     /// A rule that the workflow broke; ends the replay.
@@ -167,6 +169,7 @@ impl SharedReplayState {
             keeps: 0,
             ahead,
             patches: BTreeMap::new(),
+            old_sides: BTreeSet::new(),
             draws: 0,
             status: None,
             violation: None,
@@ -486,6 +489,8 @@ impl ReplayState {
                 },
                 site,
             );
+        } else {
+            self.old_sides.insert(name.to_owned());
         }
         new_side
     }
@@ -494,6 +499,7 @@ impl ReplayState {
     pub(crate) fn patched_onward(&mut self, name: &str, site: &'static Location<'static>) -> bool {
         let is_other = |event: &Event| !is_marker(event, name);
         if !self.patches.contains_key(name) && self.ahead.has_command_at(self.next_id(), is_other) {
+            self.old_sides.insert(name.to_owned());
             return false;
         }
         self.patched(name, site)

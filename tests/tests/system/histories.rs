@@ -1,5 +1,6 @@
 //! Every recorded history decodes and replays under today's code.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -8,6 +9,7 @@ use windlass_activities::windows::{FindWindow, MissedWindow, Placement};
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::journal::{JournalReader, verify};
 use windlass_engine::{Effect, Event, Json, OpenCommand, Record, Registry, replay};
+use windlass_workflows::PATCHES;
 
 fn corpus() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("histories");
@@ -66,6 +68,7 @@ async fn every_recorded_history_replays() {
     let registry = registry();
     let corpus = corpus();
     assert!(corpus.len() >= 2, "the corpus only grows: {corpus:?}");
+    let mut old_sides = BTreeSet::new();
     for dir in corpus {
         let name = dir.display();
         let report = verify(&dir).expect("it can be read");
@@ -100,8 +103,24 @@ async fn every_recorded_history_replays() {
                 !is_half_way(&dir),
                 "{name}: the run stands elsewhere than it stood"
             );
+            old_sides.extend(step.old_sides);
         }
     }
+    assert_new_patches_are_replayed(&old_sides);
+}
+
+/// Catches: a patch is added without a history on its old side, which no test would then run.
+fn assert_new_patches_are_replayed(old_sides: &BTreeSet<String>) {
+    const EXEMPT_RELEASES: [&str; 6] = ["0.1", "0.2", "0.3", "0.4", "0.5", "0.6"];
+    let untested = PATCHES
+        .iter()
+        .filter(|(id, release)| !EXEMPT_RELEASES.contains(release) && !old_sides.contains(*id));
+    let untested: Vec<_> = untested.collect();
+    assert!(
+        untested.is_empty(),
+        "no history takes the old side of {untested:?}; record one with the release before the \
+         patch, as tests/histories/README.md says"
+    );
 }
 
 /// Release 0.4 put Vancouver an hour off. Two inputs show that: a missed window's local time, and

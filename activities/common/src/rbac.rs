@@ -113,7 +113,6 @@ pub const LIST_POOLS: Permission = on("list", MACHINE_CONFIG, "machineconfigpool
 pub const READ_POOL: Permission = on("get", MACHINE_CONFIG, "machineconfigpools");
 pub const PATCH_POOL: Permission = on("patch", MACHINE_CONFIG, "machineconfigpools");
 
-/// Most clusters have none of these, and older roles do not cover them.
 pub const LIST_OS_BUILDS: Permission = on("list", MACHINE_CONFIG, "machineosbuilds");
 pub const LIST_OS_CONFIGS: Permission = on("list", MACHINE_CONFIG, "machineosconfigs");
 

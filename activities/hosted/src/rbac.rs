@@ -50,17 +50,11 @@ pub(crate) const GET_API_SERVICE: Permission =
 /// OpenShift lets a login change an object's owners only if it may delete that object.
 pub(crate) const OWN_MODIFIERS: Permission = within("openshift-adp", "delete", "", "configmaps");
 
-/// What the roles of earlier releases lack. A step does without them, so P02 does not ask.
+/// What only checks read. Such a check is "not checked" without its right, so P02 does not ask.
 pub const OPTIONAL: &[Permission] = &[
-    LIST_STORAGE_CLASSES,
-    GET_API_SERVICE,
-    LIST_EVENTS,
-    LIST_NODES,
-    LIST_VOLUMES,
     READ_WEBHOOKS[0],
     READ_WEBHOOKS[1],
     READ_WEBHOOKS[2],
-    OWN_MODIFIERS,
     READ_RULES[0],
     READ_RULES[1],
     READ_RESTRICTIONS[0],

@@ -47,17 +47,12 @@ pub struct ImageMode {
 }
 
 impl ImageMode {
-    /// Most clusters have no images. Without permission to list them, node annotations are used
-    /// instead.
+    /// Most clusters have no images.
     pub async fn read(cluster: &Cluster) -> Result<Self, CallError> {
-        match cluster.list_if_served(&Query::default()).await {
-            Err(error) if error.is_forbidden() => Ok(Self::default()),
-            outcome => Ok(Self::of(outcome?)),
-        }
+        Ok(Self::of(cluster.list_if_served(&Query::default()).await?))
     }
 
-    /// For [`Self::is_building`]. Before 4.21, only a build says whether it has ended. Without
-    /// permission to list builds, a round may open in vain, and the run then asks.
+    /// For [`Self::is_building`]. Before 4.21, only a build says whether it has ended.
     pub(crate) async fn read_with_builds(cluster: &Cluster) -> Result<Self, CallError> {
         let mut images = Self::read(cluster).await?;
         if images
@@ -65,10 +60,7 @@ impl ImageMode {
             .iter()
             .any(|it| it.unreported_build().is_some())
         {
-            match cluster.list_if_served(&Query::default()).await {
-                Err(error) if error.is_forbidden() => {}
-                outcome => images.builds = outcome?,
-            }
+            images.builds = cluster.list_if_served(&Query::default()).await?;
         }
         Ok(images)
     }

@@ -298,7 +298,7 @@ fn refuse_ignored_blackout(
 /// An approval is for one digest.
 fn refuse_other_digest(args: &Args, plan: &Plan) -> Result<(), Failure> {
     match &args.consent.digest {
-        Some(digest) if !plan.is_approved_by(digest) => {
+        Some(digest) if plan.digest != *digest => {
             let message = format!(
                 "you approved plan {digest}, but the plan for this cluster is now {}",
                 plan.digest

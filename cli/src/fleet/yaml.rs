@@ -49,9 +49,8 @@ impl FilePlace {
 
 /// Whether a text is valid YAML without any key that marks a maintenance file.
 pub(crate) fn is_other_yaml(path: &Path, text: &str) -> bool {
-    let is_ours = |entry: &YamlNode| {
-        ["workflow", "procedure", "options", "clusters"].contains(&entry.key.as_str())
-    };
+    let is_ours =
+        |entry: &YamlNode| ["workflow", "options", "clusters"].contains(&entry.key.as_str());
     YamlNode::parse(path, text).is_ok_and(|root| {
         !root
             .entries()

@@ -60,7 +60,7 @@ fn bytes_of_a_night(etcd: &EtcdMembers, ended: usize) -> usize {
     served.simulate(1, &["--nodes", "3+2", "--speed", "20"]);
     let day = chrono::Utc::now().date_naive() + chrono::Duration::days(30);
     let fleet = json!({
-        "procedure": "cluster-update", "clusters": [{"contexts": "sim"}],
+        "workflow": "cluster-update", "clusters": [{"contexts": "sim"}],
         "options": {"to": "latest", "window": format!("{day} 00:00-23:00 UTC")},
     });
     let file = served.path("fleet.yaml").display().to_string();

@@ -521,7 +521,7 @@ fn a_default_replica_that_is_left_is_removed() {
 fn the_config_file_does_not_override_a_remembered_none() {
     let mut site = Site::new(600.0);
     let config = site.laptop.path("config.yaml");
-    fs::write(&config, "mirror: cluster\n").unwrap();
+    fs::write(&config, "replica: cluster\n").unwrap();
     site.laptop.env("WINDLASS_CONFIG", config);
     let (worker, run, _) = site.start_before_window(&["--replica", "none"]);
     worker.terminate();

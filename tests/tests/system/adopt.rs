@@ -69,7 +69,7 @@ impl TwoLaptops {
         self.served.path(name)
     }
 
-    /// The value for `--mirror` and `--from`.
+    /// The value for `--replica` and `--from`.
     fn mirror(&self) -> String {
         match self.mirror {
             ReplicaLocation::Share => self.path("share").display().to_string(),

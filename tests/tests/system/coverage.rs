@@ -376,7 +376,6 @@ fn forbid(cluster: &TestCluster, on: Match) {
     cluster.sim.faults().add(FaultScript { api });
 }
 
-/// Catches: roles that an earlier release printed no longer start a run.
 #[tokio::test(start_paused = true)]
 async fn a_login_that_may_not_read_webhooks_is_only_warned() {
     for workflow in ["sdn-to-ovn", "ovn-central-add", "hosted-restart"] {
@@ -409,6 +408,27 @@ async fn a_write_that_the_login_may_not_make_blocks_the_plan() {
         let found = check(&cluster, &input, "access").await;
         assert_eq!(found.verdict, CheckVerdict::Block, "{workflow}");
         assert!(found.evidence[0].starts_with("may not patch"), "{found}");
+    }
+}
+
+/// Catches: a refused list passes for a cluster without node health checks, so none is paused.
+#[tokio::test(start_paused = true)]
+async fn a_login_that_may_not_list_node_health_checks_gets_a_blocked_plan() {
+    for workflow in ["eus-update", "sdn-to-ovn"] {
+        let (cluster, input) = stage(workflow);
+        let on = Match {
+            resource: Some("nodehealthchecks.remediation.medik8s.io".to_owned()),
+            ..Match::default()
+        };
+        forbid(&cluster, on);
+        let found = check(&cluster, &input, "access").await;
+        assert_eq!(found.verdict, CheckVerdict::Block, "{workflow}");
+        assert!(
+            found.to_string().contains("list nodehealthchecks"),
+            "{found}"
+        );
+        let found = check(&cluster, &input, "health-checks").await;
+        assert_eq!(found.verdict, CheckVerdict::NotChecked, "{workflow}");
     }
 }
 

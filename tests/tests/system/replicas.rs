@@ -430,7 +430,7 @@ async fn journal_restored_from_backup_catches_up_from_its_replica() {
     }
 }
 
-/// Catches: `adopt` finds no open run, and the only way on, `--mirror none`, goes on with the run.
+/// Catches: `adopt` finds no open run, and the only way on, `--replica none`, goes on with the run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_journal_gets_the_end_of_a_cancelled_run_from_its_replica() {
     let served = waiting_run(&["--replica", "one"]).await;

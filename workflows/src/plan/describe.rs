@@ -211,7 +211,7 @@ fn near_deadlines(sources: &PlanSources<'_>) -> Vec<String> {
     })
 }
 
-/// The resolved values. Don't change the wording: approvals of earlier builds depend on it. Users read
+/// The resolved values. Other words would make saved plans and open fleets ask again. Users read
 /// the outline instead.
 fn facts(sources: &PlanSources<'_>) -> Vec<String> {
     let mut facts = from_results::<ResolvePath, _>(sources, |path: UpdatePath| of_path(&path));

@@ -119,7 +119,8 @@ impl Plan {
         short_digest(&(&self.workflow, &self.cluster, lines, options))
     }
 
-    /// Whether the approval of this digest covers the plan, also if an earlier build printed it.
+    /// Whether the approval of a stored digest covers the plan. A plan file or an open fleet may hold
+    /// one that an earlier release made.
     pub fn is_approved_by(&self, digest: &str) -> bool {
         self.digest == digest
             || self.exact_digest() == digest
@@ -140,7 +141,7 @@ impl Plan {
         lines.chain(gates).collect()
     }
 
-    /// The digest of everything resolved, as earlier builds made it.
+    /// The digest of everything resolved. It is the digest of a workflow without a goal.
     pub fn exact_digest(&self) -> String {
         let steps: Vec<_> = self
             .own_steps()

@@ -16,7 +16,6 @@ use windlass_activities::openshift::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::openshift::estimate::{Estimated, routine_size};
 use windlass_activities::openshift::machine_health::PauseHealthCheck;
 use windlass_activities::openshift::pool::ListPools;
-use windlass_activities::openshift::settle_pool::SettlePool;
 use windlass_activities::operators::Slot;
 use windlass_activities::release::Release;
 use windlass_activities::update::canary::AdoptWave;
@@ -69,12 +68,6 @@ pub fn digest_of_options(input: &Json) -> String {
     let mut options = input.to_value();
     keep_options(&mut options);
     short_digest(&options)
-}
-
-/// It only delays the unpause of a wave, and the digests of 0.5 lack it.
-fn holds_for_soak(sources: &PlanSources<'_>, asked: &ActivityRequest) -> bool {
-    let mut targets = results::<ResolveTarget>(&sources.draft.dry_run);
-    is::<SettlePool>(asked) && targets.all(|target| target.changes.is_none())
 }
 
 fn keep_options(input: &mut Value) {
@@ -135,7 +128,7 @@ impl PlanScope {
             for (step, asked) in writes {
                 // What an earlier run has left was approved for that run. The options say whether
                 // there is a guard, whose steps also depend on the login.
-                if !takes_over(asked) && !is_of_guard(asked) && !holds_for_soak(sources, asked) {
+                if !takes_over(asked) && !is_of_guard(asked) {
                     let summary = without_nodes(step.released_summary(), &nodes);
                     scope.add(format!("step: {summary}"));
                 }

@@ -15,8 +15,8 @@ use crate::target::HostedRef;
 
 #[derive(Default)]
 pub(crate) struct LateBinding {
-    /// The classes with `WaitForFirstConsumer`; `None` if the login may not list them.
-    pub(crate) classes: Option<BTreeSet<String>>,
+    /// The classes with `WaitForFirstConsumer`.
+    pub(crate) classes: BTreeSet<String>,
     /// Whether the node agent is set not to wait.
     pub(crate) is_ignored: bool,
 }
@@ -32,11 +32,7 @@ impl LateBinding {
                 classes.extend(class["metadata"]["name"].as_str().map(str::to_owned));
             }
         });
-        let classes = match listed.await {
-            Ok(()) => Some(classes),
-            Err(error) if error.is_forbidden() => None,
-            Err(error) => return Err(error.into()),
-        };
+        listed.await?;
         Ok(Self {
             classes,
             is_ignored: tool.ignores_late_binding(),
@@ -44,7 +40,7 @@ impl LateBinding {
     }
 
     fn is_late(&self, class: &str) -> bool {
-        self.classes.as_ref().is_some_and(|all| all.contains(class))
+        self.classes.contains(class)
     }
 
     /// Whether Velero waits for a pod before it restores a claim of this class.
@@ -80,13 +76,6 @@ impl LateBinding {
                  where only one member can run"
                     .to_owned(),
             ]);
-        }
-        if self.classes.is_none() && !self.is_ignored && !others.is_empty() {
-            findings.warn([format!(
-                "this login may not list storageclasses; if a workload claim's class has \
-                 WaitForFirstConsumer, {}",
-                remedy(cluster)
-            )]);
         }
     }
 }

@@ -54,7 +54,7 @@ pub(crate) fn copy(claim: &str, phase: &str, bytes: u64) -> VolumeCopy {
 /// The class `local` waits for a first consumer.
 pub(crate) fn late(is_ignored: bool) -> LateBinding {
     LateBinding {
-        classes: Some(["local".to_owned()].into()),
+        classes: ["local".to_owned()].into(),
         is_ignored,
     }
 }

@@ -159,7 +159,6 @@ async fn cramped(
 /// What concerns the machines and nodes.
 pub(crate) struct MachineFacts {
     pub(crate) machines: Vec<CapiMachine>,
-    /// The roles of `hosted-move` in earlier releases lack these reads.
     pub(crate) pools: OptionalRead<Vec<NodePoolObservation>>,
     pub(crate) machine_checks: Vec<CapiHealthCheck>,
     pub(crate) agents: OptionalRead<Vec<HostAgent>>,

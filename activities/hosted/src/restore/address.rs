@@ -33,7 +33,7 @@ pub(super) struct BalancedApi {
 
 #[derive(Default)]
 pub(super) enum Balancer {
-    /// The Service is missing, or the login may not read it.
+    /// The Service is missing.
     #[default]
     Unknown,
     Pending,
@@ -59,10 +59,7 @@ impl BalancedApi {
             return Ok(None);
         }
         let plane = cluster.name.control_plane_namespace();
-        let service = match management.get_value(SERVICES, Some(&plane), SERVICE).await {
-            Err(error) if error.is_forbidden() => None,
-            read => read?,
-        };
+        let service = (management.get_value(SERVICES, Some(&plane), SERVICE)).await?;
         let balancer = service.map_or(Balancer::Unknown, |service| {
             let ingress = &service["status"]["loadBalancer"]["ingress"][0];
             let address = text(&ingress["hostname"]).or_else(|| text(&ingress["ip"]));
@@ -120,7 +117,7 @@ impl BalancedApi {
         };
         match (&self.balancer, &self.name) {
             (Balancer::Unknown, _) => met(format!(
-                "Service {SERVICE} can't be read, so its address was not compared with {before}"
+                "Service {SERVICE} is missing, so its address was not compared with {before}"
             )),
             (Balancer::Pending, _) => Verdict::not_yet(
                 Reason::waiting(format!("service {SERVICE}"), "has no load balancer yet")

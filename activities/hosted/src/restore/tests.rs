@@ -14,7 +14,6 @@ use super::selection::{RestorePart, RestoredDefinition};
 use super::survey::RestoreFacts;
 use super::teardown::KEEP_NAMESPACE;
 use super::{HostedRemoval, LiftDeletionPauses, RestoreSurvey, TearDownHosted};
-use crate::backup::binding::LateBinding;
 use crate::backup::content::VolumeCopies;
 use crate::backup::kinds::{
     CAPI_CLUSTERS, CAPI_PAUSED, CLAIMS, CONTROL_PLANES, HOSTED_CLUSTERS, MACHINE_DEPLOYMENTS,
@@ -160,7 +159,6 @@ fn a_claim_that_gets_no_pod_needs_the_node_agents_setting() {
         ("shared", "local", late(false), Block),
         ("shared", "local", late(true), Pass),
         ("local", "local", late(true), Warn),
-        ("shared", "local", LateBinding::default(), Warn),
     ] {
         let mut facts = facts([]);
         facts.binding = binding;

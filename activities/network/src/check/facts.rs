@@ -133,7 +133,7 @@ impl NetworkFacts {
         unread.into_iter().map(str::to_owned).collect()
     }
 
-    /// Reads resources that the roles of earlier versions do not cover.
+    /// Reads what only checks need. Each is noted as not checked if the login may not read it.
     pub(super) async fn read_optional(
         &mut self,
         cluster: &Cluster,

@@ -153,7 +153,7 @@ pub(super) async fn take(
     Ok(picture)
 }
 
-/// Earlier releases granted the DaemonSet in a Role, which exists only with its namespace.
+/// A plugin's namespace, and its DaemonSet unless the namespace is being deleted.
 async fn deployment(
     cluster: &Cluster,
     plugin: NetworkPlugin,

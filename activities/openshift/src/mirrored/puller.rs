@@ -173,7 +173,7 @@ impl<'a> MirrorSurvey<'a> {
         found
     }
 
-    /// Roles of earlier releases can't read them.
+    /// Notes the restrictions that the login may not read.
     pub fn note_unread(&mut self, restrictions: &PullRestrictions) {
         self.found
             .unread("the mirror rules by tag", &restrictions.by_tag);

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use windlass_common::card::Card;
 use windlass_common::rbac::{
-    CONFIG, LEASE, LIST_HEALTH_CHECKS, LIST_OS_BUILDS, LIST_OS_CONFIGS, LIST_POOLS, OPERATOR_GROUP,
-    Permission, READ_VERSION, on, within,
+    CONFIG, LEASE, LIST_HEALTH_CHECKS, LIST_OS_CONFIGS, LIST_POOLS, OPERATOR_GROUP, Permission,
+    READ_VERSION, on, within,
 };
 
 use super::facts::Listing;
@@ -13,13 +13,17 @@ use super::row::listings;
 use super::shared::BEFORE_REBOOTS;
 use super::table::of_scopes;
 use super::{CHECKS, CheckRow};
+use crate::node_health::LIST_NODE_CHECKS;
 use crate::rendering::{LIST_SETTINGS, READ_RENDERED};
 
+/// A login without one of these can't start an update, even if a check does without it.
 pub(super) const REQUIRED_READS: &[Permission] = &[
     READ_VERSION,
     on("list", CONFIG, "clusteroperators"),
     LIST_POOLS,
     on("list", "", "nodes"),
+    LIST_OS_CONFIGS,
+    LIST_NODE_CHECKS,
     on("list", "apiserver.openshift.io", "apirequestcounts"),
 ];
 
@@ -39,7 +43,6 @@ pub(super) const OPTIONAL_READS: &[Permission] = &[
     crate::registry::READ_RESTRICTIONS[1],
     crate::registry::READ_IMAGE_POLICIES[0],
     crate::registry::READ_IMAGE_POLICIES[1],
-    LIST_OS_CONFIGS,
     on("get", CONFIG, "networks").named("cluster"),
     on("get", CONFIG, "proxies").named("cluster"),
     on("list", "operators.coreos.com", "clusterserviceversions"),
@@ -107,12 +110,10 @@ impl RunActivities {
             self.known.iter().filter(is_named).collect()
         };
         let permissions = cards.into_iter().flat_map(Card::permissions);
-        // The roles of earlier releases lack the kinds that newer checks list.
         let mut optional = [
             OPTIONAL_READS,
             REBOOT_READS,
             WEBHOOK_READS,
-            &[LIST_OS_BUILDS],
             &of_lists(CHECKS),
         ]
         .concat();

@@ -26,7 +26,7 @@ const LONGER_THAN_A_ROUND: Duration = Duration::from_secs(15 * 60);
 /// What the last read found. It is kept in the run's memory, beside the wait's snapshots.
 #[derive(Clone, Default)]
 pub(super) enum PolicyState {
-    /// The role of an earlier release may not read it.
+    /// The policy has not been read yet, or the read has failed.
     #[default]
     Unread,
     Absent,

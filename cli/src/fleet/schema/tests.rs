@@ -125,7 +125,7 @@ fn every_file_in_the_manual_is_valid() {
         for rest in page.split("```yaml\n").skip(1) {
             let block = rest.split("```").next().unwrap();
             let has = |key: &str| block.lines().any(|line| line.starts_with(key));
-            let text = match (has("workflow:") || has("procedure:"), has("clusters:")) {
+            let text = match (has("workflow:"), has("clusters:")) {
                 (true, _) => block.to_owned(),
                 (false, true) => format!("workflow: eus-update\n{block}"),
                 (false, false) => continue,
@@ -145,8 +145,9 @@ fn schema_and_parser_agree_on_what_people_write() {
         assert_eq!(parsed(text).is_ok(), is_right, "the parser: {text}");
         assert_eq!(editors_accept(&schema, text), is_right, "schema: {text}");
     };
-    check("procedure: eus-update", true);
-    check("procedure: eus-update\noptions: {node: a}", false);
+    check("workflow: eus-update", true);
+    check("procedure: eus-update", false);
+    check("workflow: eus-update\noptions: {node: a}", false);
     check("workflow: eus-updat", false);
     check("name: a", false);
     let one = |more: &str| format!("workflow: eus-update\n{more}");

@@ -15,7 +15,7 @@ use super::workers::StormMachine;
 const UPDATE: [&str; 3] = ["eus-update", "--to", "4.18"];
 
 const FLEET: &str = "\
-procedure: eus-update
+workflow: eus-update
 options: {to: '4.18'}
 clusters:
   - contexts: sim-*

@@ -69,7 +69,7 @@ fn a_start_keeps_the_context_of_a_fleet() {
         return;
     };
     let server = site.notifying_server("server", 0);
-    let fleet = "procedure: eus-update\noptions: {to: '4.18'}\nclusters: {contexts: sim}\n";
+    let fleet = "workflow: eus-update\noptions: {to: '4.18'}\nclusters: {contexts: sim}\n";
     std::fs::write(site.laptop.path("fleet.yaml"), fleet).unwrap();
     let start = site.start_args();
     let plan = site

@@ -5,7 +5,7 @@ use super::support::{stderr, write};
 /// Its servers are never contacted: every case is refused before that.
 const KUBECONFIG: &str = "contexts: [{name: harbour}, {name: quay}]\n";
 
-const GOOD: &str = "procedure: eus-update\nclusters:\n- contexts: '*'\n";
+const GOOD: &str = "workflow: eus-update\nclusters:\n- contexts: '*'\n";
 
 /// What follows [`GOOD`], the error, and the advice.
 const MISTAKES: [(&str, &str, &str); 18] = [
@@ -136,8 +136,8 @@ fn a_file_that_is_no_fleet_is_refused() {
         ("", "fleet.yaml"),
         ("- a\n", "takes `key: value` lines"),
         ("name: a\nname: b\n", "line 2"),
-        ("procedure: eus-updat\n", "did you mean eus-update?"),
-        ("procedure: fleet\n", "there is no workflow fleet"),
+        ("workflow: eus-updat\n", "did you mean eus-update?"),
+        ("workflow: fleet\n", "there is no workflow fleet"),
         ("clusters: {contexts: *}\n", "needs quotes"),
         ("name: a\n---\nreason: b\n", "line 3: a second document"),
         (
@@ -149,10 +149,6 @@ fn a_file_that_is_no_fleet_is_refused() {
             "line 1: this is a Markdown fence",
         ),
         ("name: a\n", "line 1: the file needs the key workflow"),
-        (
-            "workflow: a\nprocedure: a\n",
-            "line 2: procedure is the older",
-        ),
         ("name: a\nhooks: a.yaml\n", "line 2: hooks is an option"),
         (
             "name: a\nwaves: {name: a}\n",

@@ -5,7 +5,7 @@ use windlass_engine::Event;
 use windlass_tests::served::{Served, poll, try_seldom};
 
 /// The cheapest update, on the smallest clusters.
-pub(super) const UPDATE: &str = "procedure: cluster-update\noptions: {to: latest}\n";
+pub(super) const UPDATE: &str = "workflow: cluster-update\noptions: {to: latest}\n";
 
 pub(super) fn simulated(clusters: usize) -> Served {
     let mut served = Served::new();

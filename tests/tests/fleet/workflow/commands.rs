@@ -8,7 +8,7 @@ use windlass_tests::served::{Served, poll, try_seldom};
 
 const FILE: &str = "\
 name: patch-night
-procedure: cluster-update
+workflow: cluster-update
 options:
   to: latest
 clusters:

@@ -319,7 +319,7 @@ fn a_rehearsal_lists_hooks_and_runs_none() {
         "{text}"
     );
     let fleet =
-        "procedure: ovn-central-add\nclusters: {contexts: '*'}\noptions: {hooks: hooks.yaml}";
+        "workflow: ovn-central-add\nclusters: {contexts: '*'}\noptions: {hooks: hooks.yaml}";
     std::fs::write(home.path("team/fleet.yaml"), fleet).unwrap();
     home.succeed(&[
         "rehearse",

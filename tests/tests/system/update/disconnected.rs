@@ -436,12 +436,9 @@ fn add_graph(cluster: &TestCluster, input: &mut Value) -> tempfile::NamedTempFil
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_role_that_cannot_list_config_maps_finds_the_usual_signatures() {
+async fn signatures_that_cannot_be_listed_are_not_checked() {
     let (cluster, input) = usual();
     forbid_list(&cluster, "configmaps", Some("openshift-config-managed"));
-    let found = check(&cluster, &input, "release-signature").await;
-    assert_says(&found, CheckVerdict::Pass, "mirrored-release-signatures");
-    registries(&cluster).prune("4.18.5", Pruned::Signature);
     let found = check(&cluster, &input, "release-signature").await;
     assert_says(&found, CheckVerdict::NotChecked, "signature of 4.18.5");
 }

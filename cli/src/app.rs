@@ -4,25 +4,28 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::future::LocalBoxFuture;
-use windlass_cluster::{Connection, PlainHttp, Settings};
+use serde_json::json;
+use windlass_apply::application::Application;
+use windlass_apply::fleet::FleetFile;
+use windlass_apply::procedure::Procedure;
+use windlass_apply::{ApplyContext, ConnectionSettings, Connections};
+use windlass_cluster::Connection;
 use windlass_engine::{Clock, RunId};
 use windlass_history::report::hints::Hints;
 use windlass_runner::{
     BlockingRun, ClusterAccess, ClusterEndpoint, DrivenRun, Failure, JournalLocation, JournalView,
     KnownContext, Planner, Runner, Session,
 };
+use windlass_server::FilesOnDisk;
 
 use crate::args::config::Config;
 use crate::args::global::Global;
 use crate::exit::Outcome;
 use crate::live::WatchEnd;
 use crate::live::notify::Channels;
-use crate::output::ui::{NEXT, Ui};
-use crate::procedure::Procedure;
+use crate::output::progress::ReadProgress;
+use crate::output::ui::{Format, NEXT, Ui};
 use crate::render;
-
-/// Gives the clock and the surroundings of the cluster behind a connection.
-pub(crate) type ConnectionSettings = Arc<dyn Fn(&Connection) -> Settings + Send + Sync>;
 
 /// Stays with runs while a worker drives them.
 pub(crate) trait RunViewer: Send + Sync {
@@ -41,7 +44,7 @@ pub(crate) struct App {
     pub(crate) ui: Ui,
     pub(crate) runner: Runner,
     pub(crate) global: Global,
-    pub(crate) settings: ConnectionSettings,
+    connections: Connections,
     /// Notification channels.
     pub(crate) notify: Channels,
     /// Reads the config file as it is now; a server outlasts changes to it.
@@ -56,7 +59,7 @@ impl App {
             ui: self.ui.clone(),
             runner,
             global: self.global.clone(),
-            settings: self.settings.clone(),
+            connections: self.connections.clone(),
             notify: self.notify.clone(),
             load_config: self.load_config.clone(),
             viewer: self.viewer.clone(),
@@ -72,21 +75,22 @@ impl App {
         notify: Channels,
         viewer: Arc<dyn RunViewer>,
     ) -> Self {
-        let own = own_connection(&global);
-        let allow_http = global.allow_http.clone();
-        let settings_of = settings.clone();
+        let connections = Connections {
+            named: own_connection(&global),
+            settings,
+            allow_http: global.allow_http.clone(),
+        };
+        let locator = connections.clone();
         let runner = runner.hinting(global.journal_options());
         let runner = runner.locating(move |_, known| {
-            let candidates = KnownContext::endpoints(known, &own).into_iter();
-            candidates
-                .map(|endpoint| access(endpoint, &settings_of, &allow_http))
-                .collect()
+            let candidates = KnownContext::endpoints(known, &locator.named).into_iter();
+            candidates.map(|endpoint| locator.to(endpoint)).collect()
         });
         Self {
             ui,
             runner,
             global,
-            settings,
+            connections,
             notify,
             load_config: Arc::new(Config::load),
             viewer,
@@ -97,6 +101,33 @@ impl App {
         (self.load_config)()
     }
 
+    /// What planning and applying a file needs.
+    pub(crate) fn apply_context(&self) -> ApplyContext {
+        let load_config = self.load_config.clone();
+        ApplyContext {
+            runner: self.runner.clone(),
+            connections: self.connections.clone(),
+            hints: self.ui.hints.clone(),
+            messages: Arc::new(self.ui.clone()),
+            read_defaults: Arc::new(move || Ok(load_config()?.run_defaults())),
+        }
+    }
+
+    /// What applying a file would do. The reads of its cluster are shown meanwhile.
+    pub(crate) async fn application(&self, file: &FleetFile) -> Result<Application, Failure> {
+        let show_reads = |cluster: &_| ReadProgress::of(cluster, &self.ui);
+        Application::of(&self.apply_context(), file, show_reads).await
+    }
+
+    /// The files that a server plans and starts in the background.
+    pub(crate) fn served_files(&self, paths: &[PathBuf]) -> Result<FilesOnDisk, Failure> {
+        let context = ApplyContext {
+            messages: Arc::new(self.ui.unattended()),
+            ..self.apply_context()
+        };
+        FilesOnDisk::new(context, paths)
+    }
+
     /// The journal directory. With etcd, it holds only this machine's own files.
     pub(crate) fn journal(&self) -> Result<PathBuf, Failure> {
         self.runner.journal_dir().map(Path::to_owned)
@@ -104,12 +135,11 @@ impl App {
 
     /// The cluster that the global options name.
     pub(crate) fn cluster_access(&self) -> ClusterAccess {
-        let own = ClusterEndpoint::Kubeconfig(own_connection(&self.global));
-        self.access_to(own)
+        self.connections.own()
     }
 
     pub(crate) fn access_to(&self, endpoint: ClusterEndpoint) -> ClusterAccess {
-        access(endpoint, &self.settings, &self.global.allow_http)
+        self.connections.to(endpoint)
     }
 
     /// The runs that the command may select: with `--context`, only those of that cluster.
@@ -127,8 +157,7 @@ impl App {
 
     /// Completes the commands in the texts of a run.
     pub(crate) fn hints(&self, run: RunId) -> Hints {
-        let state = self.runner.first_state(run);
-        state.map_or_else(Hints::default, |state| self.runner.hints(&state))
+        self.runner.hints_by_id(run)
     }
 
     pub(crate) fn clock(&self) -> Arc<dyn Clock> {
@@ -151,6 +180,28 @@ impl App {
         }
         Ok((planner, blocking))
     }
+
+    /// Returns true, and says so, if the target is `current` and no change waits.
+    pub(crate) async fn report_if_nothing_waits(
+        &self,
+        workflow: &Procedure,
+        planner: &Planner,
+    ) -> Result<bool, Failure> {
+        let Some(why) = workflow.why_nothing_waits(planner).await? else {
+            return Ok(false);
+        };
+        let name = planner.cluster_name().await;
+        let name = name.unwrap_or_else(|| planner.cluster().id().to_string());
+        if self.ui.format == Format::Table {
+            self.ui.data(&format!("nothing to do on {name}: {why}\n"))?;
+            self.ui
+                .info("a new MachineConfig waits once `oc get mcp` shows its pool as not updated");
+        } else {
+            self.ui
+                .value(&json!({"action": "none", "done": {name: why}}))?;
+        }
+        Ok(true)
+    }
 }
 
 /// A runner that prints its events.
@@ -163,23 +214,5 @@ pub(crate) fn own_connection(global: &Global) -> Connection {
     Connection {
         kubeconfig: global.kubeconfig.clone(),
         context: global.context.clone(),
-    }
-}
-
-fn access(
-    endpoint: ClusterEndpoint,
-    settings_of: &ConnectionSettings,
-    allow_http: &[String],
-) -> ClusterAccess {
-    let settings = match &endpoint {
-        ClusterEndpoint::Kubeconfig(connection) | ClusterEndpoint::Hub(connection, _) => {
-            settings_of(connection)
-        }
-        ClusterEndpoint::Client(_) | ClusterEndpoint::None => Settings::default(),
-    };
-    ClusterAccess {
-        settings,
-        endpoint,
-        plain_http: PlainHttp(allow_http.to_vec()),
     }
 }

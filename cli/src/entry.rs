@@ -26,7 +26,7 @@ use crate::live::drive::LiveViewer;
 use crate::live::notify::{self, Channels};
 use crate::output::ui::{Detail, Format, Ui};
 
-pub(crate) fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     completion::answer();
     own_secrets::remember_environment();
     let words: Vec<OsString> = std::env::args_os().collect();

@@ -2,11 +2,11 @@
 
 use windlass_runner::{Failure, FailureClass};
 
-pub(crate) type Outcome = Result<Exit, Failure>;
+pub type Outcome = Result<Exit, Failure>;
 
 /// The result of a command that ran to completion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Exit {
+pub enum Exit {
     Done,
     /// The run failed or was cancelled; its error has been printed.
     RunFailed,

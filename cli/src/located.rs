@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use windlass_apply::elsewhere;
 use windlass_engine::{OpenRun, RunId};
 use windlass_history::run::elsewhere::RunElsewhere;
 use windlass_history::run::kind::is_watch;
@@ -12,7 +13,6 @@ use windlass_runner::{
 };
 
 use crate::app::App;
-use crate::elsewhere;
 
 /// How long `list` and `history` wait for a cluster. They must answer without one.
 pub(crate) const GLANCE: Duration = Duration::from_secs(1);
@@ -158,7 +158,7 @@ impl<'a> Located<'a> {
                 );
                 return Err(advise(purpose, Failure { message, ..failure }));
             }
-            found => elsewhere::or_none(app, found),
+            found => elsewhere::or_none(&app.ui, found),
         };
         let Some(found) = found else {
             return Ok(None);

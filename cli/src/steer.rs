@@ -11,9 +11,7 @@ use windlass_history::report::suggestion::Suggestion;
 use windlass_history::run::open_pool::open_pool_warning;
 use windlass_history::run::standing::RunStanding;
 use windlass_history::run::unfinished::Unfinished;
-use windlass_runner::{
-    Delivery, Failure, Rescheduled, RunModels, override_action, under_way, user_request,
-};
+use windlass_runner::{Delivery, Failure, RunModels, override_action, under_way, user_request};
 use windlass_workflows::fleet::{ClusterAction, ClusterOverride};
 
 use crate::app::App;
@@ -176,22 +174,6 @@ pub(crate) async fn to_fleet(
     }
     print_next(app, run, delivery);
     Ok(Exit::Done)
-}
-
-/// Says what holds after a change of calendars.
-pub(crate) fn print_calendars(app: &App, run: RunId, outcome: &Rescheduled) {
-    let done = match outcome.delivery {
-        Some(_) => "calendar changed",
-        None => "it has this calendar already",
-    };
-    print_done(app, run, done);
-    for line in &outcome.lines {
-        app.ui.info(line);
-    }
-    let hints = app.hints(run);
-    for notice in &outcome.notices {
-        app.ui.notice(&hints.complete(notice));
-    }
 }
 
 /// Confirms a change to a run, and names its cluster.

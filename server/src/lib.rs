@@ -20,9 +20,7 @@ mod tests;
 mod tracker;
 
 pub use crate::http::{DEFAULT_ADDRESS, HttpOptions, ProxyOptions, TlsFiles};
-pub use files::{
-    ApplyPlan, FileAction, FilePlan, FileSettings, FileSummary, MaintenanceFile, MaintenanceFiles,
-};
+pub use files::{FileSettings, FilesOnDisk};
 pub use metrics::WorkerMetrics;
 pub use notify::NotifyTargets;
 pub use page::html_export;

@@ -15,7 +15,7 @@ use windlass_engine::journal::LockOwner;
 use windlass_runner::{Failure, FailureClass, JournalMember, Runner};
 
 use crate::drivers::RunDrivers;
-use crate::files::{MaintenanceFiles, ServedFiles};
+use crate::files::{FilesOnDisk, ServedFiles};
 use crate::http::{BoundListener, Credentials, HttpOptions, PublicUrl, Site, accept};
 use crate::metrics::WorkerMetrics;
 use crate::notify::{self, NotifyTargets};
@@ -85,7 +85,7 @@ impl BoundServer {
 
     /// Lets people plan and start these files.
     #[must_use]
-    pub fn with_files(self, files: Option<Arc<dyn MaintenanceFiles>>) -> Self {
+    pub fn with_files(self, files: Option<FilesOnDisk>) -> Self {
         Self {
             files: files.map(ServedFiles::new),
             ..self

@@ -1,6 +1,6 @@
 //! Writes the judge's ledger for tests.
 
-#[path = "../../cli/src/sim/transcript.rs"]
+#[path = "../../cli/rehearsal/src/sim/transcript.rs"]
 mod transcript;
 
 use serde_json::Value;

@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use windlass_apply::procedure::Procedure;
 use windlass_runner::{BlockingRun, Failure, Planner};
 use windlass_workflows::{HOSTED_ETCD_RESTORE, HOSTED_RESTORE, RELEASE_MIRROR};
 
 use crate::app::App;
-use crate::procedure::Procedure;
 use crate::sim;
 
 /// These workflows have an option of the same name, and clap hands the value to both.
@@ -34,10 +34,7 @@ impl DumpArgs {
         workflow: &Procedure,
     ) -> Result<(Planner, Option<BlockingRun>), Failure> {
         match self.path(Some(workflow)) {
-            Some(path) => Ok((
-                Box::pin(sim::dump::planner(app, path, workflow)).await?,
-                None,
-            )),
+            Some(path) => Ok((sim::dump::planner(&app.ui, path, workflow).await?, None)),
             None => app.planner(workflow).await,
         }
     }

@@ -3,6 +3,7 @@
 
 use clap::builder::styling::Style;
 use clap::{Arg, Command};
+use windlass_apply::procedure::needed::needed_options;
 
 use crate::args::headings;
 use crate::args::root::{self, DRIVING};
@@ -208,44 +209,6 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("man", "windlass man ~/.local/share/man/man1"),
 ];
 
-/// Each workflow's required arguments, for the examples.
-const NEEDED: [(&str, &str); 16] = [
-    ("eus-update", " --to 4.18"),
-    ("cluster-update", " --to latest-patch"),
-    (
-        "release-mirror",
-        " --to 4.18 --registry mirror.example.com:8443",
-    ),
-    ("hosted-update", " --cluster clusters/shop --to 4.18"),
-    (
-        "hosted-config",
-        " --cluster clusters/shop --changes chrony.yaml",
-    ),
-    ("hosted-restart", " --cluster clusters/shop"),
-    (
-        "hosted-pool-replace",
-        " --cluster clusters/web --pool web-a --upgrade-type InPlace",
-    ),
-    (
-        "hosted-etcd-replace",
-        " --cluster clusters/shop --member etcd-1",
-    ),
-    ("hosted-etcd-restore", " --cluster clusters/shop"),
-    ("hosted-backup", " --cluster clusters/shop"),
-    ("hosted-restore", " --cluster clusters/shop --from nightly"),
-    (
-        "hosted-move",
-        " --cluster clusters/shop --to-context target",
-    ),
-    ("vsphere-hardware", " --to 19 --vcenter vcenter.example.com"),
-    ("ovn-central-remove", " --node control-plane-2"),
-    ("ovn-central-add", " --node worker-0"),
-    (
-        "ovn-central-replace",
-        " --node control-plane-2 --with worker-0",
-    ),
-];
-
 /// How much a page shows.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Extent {
@@ -389,17 +352,10 @@ fn examples_text(command: &Command, lines: &str) -> String {
 
 /// Whether the command takes a workflow subcommand.
 pub(crate) fn takes_workflow(command: &Command) -> bool {
-    let is_workflow =
-        |name: &str| name.contains("-to-") || NEEDED.iter().any(|(workflow, _)| *workflow == name);
+    let is_workflow = |name: &str| name.contains("-to-") || !needed_options(name).is_empty();
     command
         .get_subcommands()
         .any(|workflow| is_workflow(workflow.get_name()))
-}
-
-/// An example of the options that a workflow can't do without: ` --to 4.18`.
-pub(crate) fn needed_options(workflow: &str) -> &'static str {
-    let needed = NEEDED.iter().find(|(name, _)| *name == workflow);
-    needed.map_or("", |(_, options)| options)
 }
 
 fn example_of(command: &str, workflow: &str) -> String {

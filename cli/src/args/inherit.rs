@@ -1,12 +1,12 @@
 //! Whether a run inherits from the run that it continues.
 
+use windlass_apply::procedure::Procedure;
 use windlass_runner::{Failure, Inheritance, Planner, PreparedRun, WorkflowInput};
 
 use crate::app::App;
 use crate::args::local_consent::LocalConsent;
 use crate::output::progress::ReadProgress;
 use crate::output::ui::Format;
-use crate::procedure::Procedure;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct InheritArgs {

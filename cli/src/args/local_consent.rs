@@ -1,11 +1,11 @@
 //! Trusting a plan for the cluster does not let its author run programs locally. That needs
 //! separate consent up front.
 
+use windlass_apply::procedure::typed;
+use windlass_history::report::essentials;
 use windlass_runner::{Failure, FailureClass, LocalUseApprover, RunnerFuture};
 
 use crate::output::ui::Ui;
-use crate::procedure::typed;
-use crate::render::essentials;
 
 /// The answer in advance, for scripts.
 #[derive(clap::Args, Clone, Debug, Default)]

@@ -1,6 +1,5 @@
 //! Reading the command line: shared options, the config file, help, completion and usage errors.
 
-pub(crate) mod calendar;
 pub(crate) mod completion;
 pub(crate) mod config;
 pub(crate) mod dump;
@@ -13,5 +12,6 @@ pub(crate) mod local_consent;
 pub(crate) mod notify_targets;
 pub(crate) mod replica;
 pub(crate) mod root;
+pub(crate) mod subject;
 pub(crate) mod target;
 pub(crate) mod usage;

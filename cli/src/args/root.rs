@@ -34,7 +34,7 @@ pub(super) const DRIVING: [&str; 7] = [
 ];
 
 /// The command line, for parsing. `help.rs` lays out its pages.
-pub(crate) fn command() -> Command {
+pub fn command() -> Command {
     let notify = Arg::new(notify::OPTION)
         .long(notify::OPTION)
         .value_name("COMMAND")

@@ -6,6 +6,7 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Command};
+use windlass_apply::procedure::first_paragraph;
 use windlass_cluster::shell;
 use windlass_runner::Failure;
 
@@ -192,20 +193,6 @@ pub(crate) fn failure(error: &clap::Error, words: &[String]) -> Failure {
         );
     }
     Failure::usage(first_paragraph(error), typed.page())
-}
-
-/// clap's message without its tips, on one line.
-fn first_paragraph(error: &clap::Error) -> String {
-    let text = error.to_string();
-    let lines = text
-        .lines()
-        .take_while(|line| !line.is_empty())
-        .map(str::trim);
-    lines
-        .collect::<Vec<_>>()
-        .join(" ")
-        .trim_start_matches("error: ")
-        .to_owned()
 }
 
 /// The commands that a command line names, from the program down.

@@ -1,9 +1,10 @@
 //! `windlass adopt-procedure`
 
+use windlass_apply::procedure::ManualProcedure;
+
 use crate::app::App;
 use crate::commands::start::{self, Consent};
 use crate::exit::Outcome;
-use crate::procedure::ManualProcedure;
 
 /// Continue a network migration that was started by hand, without windlass.
 ///

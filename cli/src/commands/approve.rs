@@ -1,5 +1,7 @@
 //! `windlass approve`
 
+mod ahead;
+
 use windlass_cluster::shell::quote;
 use windlass_engine::RunId;
 use windlass_engine::control::Action;
@@ -15,11 +17,11 @@ use windlass_runner::approval::GatesAhead;
 use windlass_runner::{Delivery, Failure, FailureClass, JournalView, user_request};
 use windlass_workflows::DESPITE_GATE;
 
+use self::ahead::{FleetClusters, GateRequest};
 use crate::app::App;
 use crate::args::target::RequestTarget;
 use crate::exit::{Exit, Outcome};
-use crate::fleet::ahead::{FleetClusters, GateRequest};
-use crate::render::plan::width_of_stderr;
+use crate::output::terminal::width_of_stderr;
 use crate::steer;
 
 /// Approve an open gate. The run continues at once if a runner drives it.

@@ -9,12 +9,12 @@ use tempfile::NamedTempFile;
 use windlass_cluster::Cluster;
 use windlass_engine::{Event, Record};
 use windlass_history::report::format::{PushLine as _, one_line};
+use windlass_rehearsal::bug_report::{BugReport, ReplayCheck, ReportSource, compose};
 use windlass_runner::{Failure, LATEST, no_such_run};
 
 use super::export::{publish, temp_file_beside};
 use super::snapshot;
 use crate::app::App;
-use crate::bug_report::{BugReport, ReplayCheck, ReportSource, compose};
 use crate::exit::{Exit, Outcome};
 use crate::output::ui::{Format, NEXT};
 

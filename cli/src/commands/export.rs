@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
+use windlass_apply::text_file;
 use windlass_cluster::shell::quote;
 use windlass_engine::archive::{self, Export, ExportError, Exported, Redactor, export};
 use windlass_engine::journal::refuse_newer;
@@ -15,8 +16,8 @@ use windlass_runner::{Failure, FailureClass, JournalView, RunLog, no_such_run};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
+use crate::files::fleet_export;
 use crate::files::plan_file::SigningKey;
-use crate::files::{fleet_export, text_file};
 use crate::located::{Located, Purpose};
 use crate::output::ui::Ui;
 

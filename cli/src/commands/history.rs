@@ -26,10 +26,10 @@ use windlass_history::report::step::traced_history;
 use windlass_history::report::step_lines::step_lines;
 use windlass_history::run::kind::RunKind;
 use windlass_history::run::labels;
+use windlass_rehearsal::bug_report::BugReport;
 use windlass_runner::{Delivery, Failure, LATEST, is_file_missing, no_such_run, step_detail};
 
 use crate::app::App;
-use crate::bug_report::BugReport;
 use crate::exit::{Exit, Outcome};
 use crate::files::archive_file::{self, ExportTrust};
 use crate::located::{Located, Purpose};

@@ -2,6 +2,7 @@
 
 mod owners;
 
+use windlass_apply::elsewhere;
 use windlass_engine::OpenRun;
 use windlass_history::report::change;
 use windlass_history::report::unfinished::Alarm;
@@ -12,7 +13,7 @@ use windlass_history::run::unfinished::Unfinished;
 use windlass_runner::{ChangeSurvey, Failure, FailureCause, FailureClass, JournalView};
 
 use crate::app::App;
-use crate::elsewhere;
+use crate::elsewhere::print_nothing_known;
 use crate::exit::{Exit, Outcome};
 use crate::output::ui::Format;
 use crate::render::leftovers::{Leftover, text};
@@ -52,7 +53,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     let unasked = unasked(others.as_ref().err(), marked.as_ref().err());
     let found = match unasked {
         Some(_) => others.unwrap_or_default(),
-        None => elsewhere::or_none(app, others),
+        None => elsewhere::or_none(&app.ui, others),
     };
     let marked = marked.unwrap_or_default();
     let mut others = Vec::new();
@@ -103,14 +104,14 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
             app.ui.notice(&line);
         }
     }
-    elsewhere::print(app, &others);
+    elsewhere::print(&app.ui, &others);
     if let Some(damage) = damage {
         return Err(damage.into());
     }
     refuse_unchecked(unasked, foreign.is_unchecked || !survey.failures.is_empty())?;
     has_foreign |= !others.is_empty();
     if !has_foreign && journal.is_none() {
-        elsewhere::print_nothing_known(app)?;
+        print_nothing_known(app)?;
     } else if !has_foreign && leftovers.is_empty() && marked.is_empty() {
         app.ui.info("no temporary changes are left");
     }

@@ -2,23 +2,22 @@
 
 use std::path::PathBuf;
 
+use windlass_apply::application::{Application, PlanReview, ProposedWork};
+use windlass_apply::fleet::{self, FleetFile, FleetPlan};
+use windlass_apply::procedure::Procedure;
 use windlass_cluster::shell::quote;
 use windlass_engine::journal::refuse_newer;
 use windlass_history::report::format;
+use windlass_history::report::plan_text::{self, Layout};
 use windlass_runner::{BlockingRun, Failure, FailureClass, PlanFile, PreparedRun, current_user};
 
 use crate::app::App;
-use crate::apply::{Application, ProposedWork};
 use crate::args::dump::DumpArgs;
 use crate::args::inherit::InheritArgs;
+use crate::args::subject::CommandTarget;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
-use crate::fleet::{self, CommandTarget, FleetFile, FleetPlan};
 use crate::output::ui::{Format, NEXT};
-use crate::procedure::Procedure;
-use crate::render;
-use crate::render::markdown::PlanReview;
-use crate::render::plan::Layout;
 
 /// Show what a workflow would do on this cluster, and how long it takes. With --file, show what
 /// `windlass apply` would do. Changes nothing.
@@ -129,7 +128,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         // Its options may stand before the word, too.
         Some(CommandTarget::Fleet(own)) => {
             let file = args.read(app, own.file.as_ref().or(file.as_ref()))?;
-            let plan = FleetPlan::of_fleet(app, &file).await?;
+            let plan = FleetPlan::of_fleet(&app.apply_context(), &file).await?;
             print_fleet(app, args, &file, &plan)?;
             plan.refuse_blocked(own.leave_out_blocked || *leave_out_blocked)?;
             Ok(Exit::Done)
@@ -139,9 +138,9 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 }
 
 async fn plan_application(app: &App, args: &Args, file: &FleetFile) -> Outcome {
-    let application = Application::of(app, file).await?;
+    let application = app.application(file).await?;
     if app.global.is_markdown() {
-        let review = PlanReview::of_file(app, file, &application);
+        let review = PlanReview::of_file(&app.apply_context(), file, &application);
         app.ui.data(&review.markdown())?;
     } else if app.ui.format != Format::Table {
         app.ui.value(&application.value()?)?;
@@ -149,9 +148,11 @@ async fn plan_application(app: &App, args: &Args, file: &FleetFile) -> Outcome {
         if let ProposedWork::Fleet(plan) = &proposal.work {
             print_members(app, args, plan)?;
         }
-        app.ui.data(&proposal.text_in(app, args.layout(app)))?;
+        app.ui
+            .data(&proposal.text_in(&app.apply_context(), args.layout(app)))?;
     } else {
-        app.ui.data(&application.text(app, app.ui.out_width()))?;
+        app.ui
+            .data(&application.text(&app.apply_context(), app.ui.out_width()))?;
     }
     match &application {
         Application::Start(proposal) => proposal.refuse_blocked(args.file.leave_out_blocked)?,
@@ -184,7 +185,7 @@ fn print_members(app: &App, args: &Args, plan: &FleetPlan) -> Result<(), Failure
             in_full: args.requests,
             ..args.layout(app)
         };
-        let text = render::plan::text(plan, outline, layout);
+        let text = plan_text::text(plan, outline, layout);
         app.ui.data(&format!("cluster {}\n{text}\n", member.name))?;
     }
     Ok(())
@@ -208,7 +209,7 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
         Some(open) => open.with_next_step(failure),
         None => failure,
     };
-    let is_idle = workflow.report_if_nothing_waits(app, &planner).await;
+    let is_idle = app.report_if_nothing_waits(workflow, &planner).await;
     if is_idle.map_err(explained)? {
         return Ok(Exit::Done);
     }
@@ -227,12 +228,12 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
                 open_run: open.as_ref().map(BlockingRun::id),
                 ..args.layout(app)
             };
-            let plan = render::plan::with_hints(plan, &app.ui.hints);
-            app.ui.data(&render::plan::text(&plan, outline, layout))?;
+            let plan = plan_text::with_hints(plan, &app.ui.hints);
+            app.ui.data(&plan_text::text(&plan, outline, layout))?;
         }
         Format::Json | Format::Yaml => app
             .ui
-            .value(&render::plan::value(plan, outline).map_err(|e| unwritable(&e))?)?,
+            .value(&plan_text::value(plan, outline).map_err(|e| unwritable(&e))?)?,
     }
     prepared
         .refuse_blocked_as_printed()

@@ -2,8 +2,9 @@
 
 use windlass_activities::openshift::recheck::{Obstacle, questions};
 use windlass_activities::preflight::{Check, PreflightReport, why_firm};
+use windlass_apply::procedure::Procedure;
 use windlass_history::report::wrap::wrap;
-use windlass_history::report::{format, recheck};
+use windlass_history::report::{format, preflight, recheck};
 use windlass_runner::{Failure, FailureClass, JournalView};
 use windlass_workflows::local_use_of;
 
@@ -14,8 +15,6 @@ use crate::exit::{Exit, Outcome};
 use crate::located::{Located, Purpose};
 use crate::output::progress::ReadProgress;
 use crate::output::ui::Format;
-use crate::procedure::Procedure;
-use crate::render;
 
 /// Check whether a workflow can start on this cluster, and predict how each node drains. Changes
 /// nothing; exits with code 1 if a check fails. Without a workflow, it checks the open run's next steps.
@@ -51,14 +50,12 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         open.annotate_checks(&mut report);
     }
     match app.ui.format {
-        Format::Table => app
-            .ui
-            .data(&app.ui.hints.complete(&render::preflight::text(
-                name,
-                &report,
-                app.ui.out_width(),
-                app.ui.verbose(),
-            )))?,
+        Format::Table => app.ui.data(&app.ui.hints.complete(&preflight::text(
+            name,
+            &report,
+            app.ui.out_width(),
+            app.ui.verbose(),
+        )))?,
         Format::Json | Format::Yaml => app.ui.value(&report)?,
     }
     blocked(&report).map_or(Ok(Exit::Done), Err)

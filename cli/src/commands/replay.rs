@@ -8,10 +8,10 @@ use windlass_engine::view::{RunView, StepView};
 use windlass_engine::{Event, Mismatch, Step, replay};
 use windlass_history::report::format::{self, PushLine as _};
 use windlass_history::run::recorded::is_imposed_end;
+use windlass_rehearsal::bug_report::BugReport;
 use windlass_runner::{Failure, FailureClass, offline_registry};
 
 use crate::app::App;
-use crate::bug_report::BugReport;
 use crate::exit::{Exit, Outcome};
 use crate::files::archive_file;
 use crate::output::ui::Format;

@@ -1,9 +1,10 @@
 //! `windlass reschedule`
 
+use windlass_apply::application::print_calendars;
+use windlass_apply::procedure::calendar::CalendarArgs;
 use windlass_runner::{CalendarEdit, ChangeAuthor, Failure};
 
 use crate::app::App;
-use crate::args::calendar::CalendarArgs;
 use crate::exit::{Exit, Outcome};
 use crate::steer;
 
@@ -43,7 +44,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     };
     app.runner.refuse_old_copy(run).await?;
     let outcome = app.runner.reschedule(run, &edit, author).await?;
-    steer::print_calendars(app, run, &outcome);
+    print_calendars(&app.apply_context(), run, &outcome);
     if let Some(delivery) = outcome.delivery {
         steer::print_next(app, run, delivery);
     }

@@ -11,13 +11,12 @@ use rustix::fs::{FileType, fstat};
 use windlass_cluster::PlainHttp;
 use windlass_runner::{ActiveWorker, Failure, FailureClass, ServeOptions};
 use windlass_server::{
-    BoundServer, DEFAULT_ADDRESS, HttpOptions, MaintenanceFiles, NotifyTargets, ProxyOptions,
+    BoundServer, DEFAULT_ADDRESS, FilesOnDisk, HttpOptions, NotifyTargets, ProxyOptions,
     RunningServer, ServedWorker, TlsFiles, WorkerMetrics,
 };
 
 use self::watches::WatchedContext;
 use crate::app::App;
-use crate::apply::FilesOnDisk;
 use crate::args::config::Config;
 use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
@@ -216,18 +215,15 @@ async fn start_server(
 }
 
 /// A bad file is logged, and stops neither the server nor another file.
-fn maintenance_files(
-    app: &App,
-    paths: &[PathBuf],
-) -> Result<Option<Arc<dyn MaintenanceFiles>>, Failure> {
+fn maintenance_files(app: &App, paths: &[PathBuf]) -> Result<Option<FilesOnDisk>, Failure> {
     if paths.is_empty() {
         return Ok(None);
     }
-    let files = FilesOnDisk::new(app, paths)?;
+    let files = app.served_files(paths)?;
     for failure in files.list().into_iter().filter_map(|one| one.summary.err()) {
         app.ui.notice(&format!("warning: {failure}"));
     }
-    Ok(Some(Arc::new(files)))
+    Ok(Some(files))
 }
 
 /// In the background, because a pod's API server may be away.

@@ -5,8 +5,11 @@ pub(super) mod rest;
 
 use std::path::{Path, PathBuf};
 
+use windlass_apply::procedure::{ManualProcedure, typed};
+use windlass_apply::{elsewhere, unasked};
 use windlass_engine::Timestamp;
-use windlass_history::report::format;
+use windlass_history::report::plan_text::{self, Layout};
+use windlass_history::report::{essentials, format};
 use windlass_history::run::forgotten_freeze::way_past;
 use windlass_runner::{
     Failure, FailureClass, PreparedRun, StartOptions, Starter, WorkflowInput, ignored_blackout,
@@ -16,15 +19,12 @@ use windlass_workflows::Plan;
 use crate::app::App;
 use crate::args::inherit::InheritArgs;
 use crate::args::replica::ReplicaArgs;
-use crate::elsewhere;
+use crate::args::subject::{CommandTarget, FleetArgs};
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
-use crate::fleet::{CommandTarget, FleetArgs};
 use crate::live::drive::{follow_started, require_worker};
 use crate::output::progress::ReadProgress;
-use crate::procedure::{ManualProcedure, typed};
-use crate::render::plan::{self, Layout};
-use crate::render::{essentials, unasked};
+use crate::output::terminal::width_of_stderr;
 
 /// Show the plan, ask, then start the run. Ctrl-C stops it; `windlass resume` continues. To see the
 /// plan alone: `windlass plan`
@@ -139,11 +139,11 @@ async fn confirm_and_start(app: &App, args: &Args, proposed: ProposedRun) -> Out
     } = proposed;
     prepared.pass_freezes(&args.consent.despite_freeze)?;
     starter.refuse_plain_http(&prepared)?;
-    let shown = plan::text(
-        &plan::with_hints(&prepared.plan, &app.ui.hints),
+    let shown = plan_text::text(
+        &plan_text::with_hints(&prepared.plan, &app.ui.hints),
         &prepared.outline,
         Layout {
-            width: plan::width_of_stderr(),
+            width: width_of_stderr(),
             is_short: !app.ui.verbose(),
             in_full: app.ui.verbose(),
             ..Layout::default()
@@ -158,9 +158,9 @@ async fn confirm_and_start(app: &App, args: &Args, proposed: ProposedRun) -> Out
         ));
     }
     let replica = args.consent.replica.options();
-    let others = elsewhere::or_none(app, starter.runs_elsewhere(&replica).await);
+    let others = elsewhere::or_none(&app.ui, starter.runs_elsewhere(&replica).await);
     let is_asked = app.ui.asks && !args.consent.yes && args.consent.digest.is_none();
-    elsewhere::check(app, &prepared, &others, is_asked)?;
+    elsewhere::check(&app.ui, &prepared, &others, is_asked)?;
     prepared.refuse_blocked_as_printed()?;
     let approvals = prepared.approvals(args.consent.yes, &args.consent.approve)?;
     refuse_other_digest(args, &prepared.plan)?;
@@ -203,8 +203,8 @@ async fn propose(app: &App, args: &Args) -> Result<Option<ProposedRun>, Failure>
     match (&args.plan, &args.workflow) {
         (None, Some(CommandTarget::Cluster(workflow))) => {
             let starter = starter_for(app, &workflow.input()?).await?;
-            if workflow
-                .report_if_nothing_waits(app, starter.planner())
+            if app
+                .report_if_nothing_waits(workflow, starter.planner())
                 .await?
             {
                 return Ok(None);

@@ -1,5 +1,6 @@
 //! `windlass status`
 
+use windlass_apply::elsewhere;
 use windlass_engine::journal::{JournalError, LockOwner};
 use windlass_engine::{Registry, RunId, Timestamp};
 use windlass_history::report::explain::explain;
@@ -12,7 +13,7 @@ use windlass_history::run::replica::ReplicaStatus;
 use windlass_runner::{Failure, LATEST, is_file_missing, offline_registry, replica_status};
 
 use crate::app::App;
-use crate::elsewhere;
+use crate::elsewhere::find_elsewhere;
 use crate::exit::{Exit, Outcome};
 use crate::live::drive;
 use crate::located::{Located, Purpose};
@@ -64,7 +65,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     // This machine's last run may be long over.
     let is_bare = args.run == LATEST && app.ui.format == Format::Table;
     if is_bare && app.runs().await?.open_runs().runs.is_empty() {
-        elsewhere::print(app, &elsewhere::find(app).await);
+        elsewhere::print(&app.ui, &find_elsewhere(app).await);
     }
     Ok(exit)
 }

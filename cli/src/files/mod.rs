@@ -1,8 +1,7 @@
-//! Files that the user names: plans, exports and text.
+//! Files that the user names: plans and exports.
 
 pub(crate) mod archive_file;
 pub(crate) mod damaged_keys;
 pub(crate) mod fleet_export;
 pub(crate) mod plan_file;
 pub(crate) mod retention;
-pub(crate) mod text_file;

@@ -10,6 +10,7 @@ use std::sync::mpsc::Sender;
 use tokio::sync::Notify;
 use windlass_engine::Timestamp;
 use windlass_history::run::model::RunModel;
+use windlass_rehearsal::Notification;
 use windlass_server::notify::{CallPolicy, CommandNotifier, NotifyEvent};
 
 use crate::output::ui::Ui;
@@ -24,13 +25,6 @@ pub(crate) struct Channels {
     pub(crate) is_typed: bool,
     pub(crate) bell: bool,
     pub(crate) policy: CallPolicy,
-}
-
-#[derive(serde::Serialize)]
-pub(crate) struct Notification {
-    at: chrono::DateTime<chrono::Utc>,
-    event: NotifyEvent,
-    text: String,
 }
 
 pub(crate) struct Notifier {

@@ -3,6 +3,12 @@
 use std::fs::OpenOptions;
 use std::io::{self, Write};
 
+/// The width of the terminal on which a plan is shown before a question.
+pub(crate) fn width_of_stderr() -> Option<usize> {
+    let term = console::Term::stderr();
+    term.is_term().then(|| usize::from(term.size().1))
+}
+
 /// Writes a line to a stream, or to the terminal on a broken pipe. Ctrl-C kills a downstream `tee`
 /// before the next command is printed.
 pub(crate) fn print(line: &str, stream: &mut dyn Write) {

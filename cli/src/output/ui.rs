@@ -6,6 +6,7 @@ use std::sync::Arc;
 use clap::ValueEnum;
 use console::{Style, Term};
 use serde::Serialize;
+use windlass_apply::Messages;
 use windlass_engine::secrets::scrub;
 use windlass_history::report::hints::Hints;
 use windlass_history::report::printable::{Printable, TextStyle, visible};
@@ -42,7 +43,7 @@ pub(crate) enum Detail {
 }
 
 /// Where a command's text goes.
-pub(crate) trait Output: Send + Sync {
+pub trait Output: Send + Sync {
     fn stdout(&self, text: &str) -> io::Result<()>;
 
     /// Adds a line break.
@@ -302,7 +303,7 @@ impl Ui {
     }
 
     /// Wraps nothing from now on, also if the tests run at a terminal.
-    #[cfg(all(test, feature = "sim"))]
+    #[cfg(feature = "sim")]
     pub(crate) fn leave_terminal(&mut self) -> io::Result<()> {
         let null = || std::fs::File::open("/dev/null");
         self.out = Stream {
@@ -320,6 +321,24 @@ impl Ui {
             .term
             .is_term()
             .then(|| usize::from(self.out.term.size().1))
+    }
+}
+
+impl Messages for Ui {
+    fn info(&self, line: &str) {
+        Self::info(self, line);
+    }
+
+    fn notice(&self, line: &str) {
+        Self::notice(self, line);
+    }
+
+    fn next(&self, command: &str) {
+        Self::notice(self, &format!("{NEXT}{command}"));
+    }
+
+    fn can_ask(&self) -> bool {
+        self.asks
     }
 }
 

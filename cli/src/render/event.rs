@@ -1,5 +1,6 @@
 //! The runner's events, as lines on stderr.
 
+use windlass_apply::elsewhere::removal_command;
 use windlass_cluster::shell::quote;
 use windlass_engine::journal::RecoveryNote;
 use windlass_engine::replica::Adoptable;
@@ -13,7 +14,6 @@ use windlass_history::run::note::Note;
 use windlass_history::run::replica::GIVE_UP_REPLICA;
 use windlass_runner::{Failure, RunnerEvent};
 
-use crate::elsewhere::removal_command;
 use crate::output::ui::Ui;
 
 pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {

@@ -10,11 +10,12 @@ pub(crate) const IS_BUILT: bool = false;
 pub(crate) mod refusal {
     use std::path::Path;
 
+    use windlass_apply::Messages;
+    use windlass_apply::procedure::Procedure;
     use windlass_runner::{Failure, Planner};
 
     use crate::app::App;
     use crate::exit::Outcome;
-    use crate::procedure::Procedure;
 
     const CAUSE: &str = "this build of windlass has no simulator";
     const NEXT: &str = "use a build that has it: `cargo install --locked --path cli` in the source \
@@ -29,7 +30,7 @@ pub(crate) mod refusal {
     }
 
     pub(crate) fn planner(
-        _: &App,
+        _: &dyn Messages,
         _: &Path,
         _: &Procedure,
     ) -> impl Future<Output = Result<Planner, Failure>> {

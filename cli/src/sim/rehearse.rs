@@ -5,9 +5,19 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 
+use windlass_apply::fleet::FleetFile;
+use windlass_apply::procedure::Procedure;
 use windlass_cluster::Settings;
 use windlass_engine::{Clock, Record, RunId};
+use windlass_history::report::plan_text::{self, Layout};
 use windlass_judge::watch_and_judge;
+use windlass_rehearsal::Notification;
+use windlass_rehearsal::sim::baseline::RehearsalBaseline;
+use windlass_rehearsal::sim::cluster::{self, ShapeArgs, SimulatedTime, cloud_access};
+use windlass_rehearsal::sim::fleet::{self, FleetRehearsalArgs};
+use windlass_rehearsal::sim::person::Person;
+use windlass_rehearsal::sim::report::Rehearsal;
+use windlass_rehearsal::sim::workflows;
 use windlass_runner::{
     Failure, GatePolicy, JournalLocation, JournalView, Runner, Session, StartOptions,
 };
@@ -16,19 +26,12 @@ use windlass_workflows::{HOSTED_CONFIG, HOSTED_ETCD_RESTORE, HOSTED_RESTORE, HOS
 
 use crate::app::{App, runner_at};
 use crate::args::config::Config;
+use crate::args::subject::CommandTarget;
 use crate::exit::{Exit, Outcome};
-use crate::fleet::{CommandTarget, FleetFile};
 use crate::live::LiveView;
 use crate::live::drive::{DriveOutcome, gate_policy, show};
-use crate::live::notify::{Notification, Notifier};
+use crate::live::notify::Notifier;
 use crate::output::ui::Format;
-use crate::procedure::Procedure;
-use crate::render::plan::{self, Layout};
-use crate::sim::baseline::RehearsalBaseline;
-use crate::sim::cluster::{self, ShapeArgs, SimulatedTime, cloud_access};
-use crate::sim::fleet::{self, FleetRehearsalArgs};
-use crate::sim::person::Person;
-use crate::sim::report::Rehearsal;
 
 /// Run a workflow on a simulated cluster: the real workflow, engine and journal, in seconds.
 #[derive(clap::Args)]
@@ -64,7 +67,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
             "a fleet is rehearsed without prompts, as fast as possible",
             "leave out --ask and --speed; `windlass sim --clusters N` serves a fleet to watch",
         )),
-        CommandTarget::Fleet(own) => fleet::rehearse(app, &own, &args.shape).await,
+        CommandTarget::Fleet(own) => on_fleet(app, &own, &args.shape).await,
     }
 }
 
@@ -80,7 +83,9 @@ fn subject(args: &Args) -> Result<CommandTarget<FleetRehearsalArgs>, Failure> {
             if !file.is_for_one_cluster() {
                 return Ok(CommandTarget::Fleet(FleetRehearsalArgs::of_file(path)));
             }
-            let workflow = file.procedure.parse(&file.options, &Config::load()?)?;
+            let workflow = file
+                .procedure
+                .parse(&file.options, &Config::load()?.run_defaults())?;
             Ok(CommandTarget::Cluster(Box::new(workflow)))
         }
         (Some(CommandTarget::Cluster(_)), Some(_)) | (None, None) => Err(Failure::usage(
@@ -88,6 +93,19 @@ fn subject(args: &Args) -> Result<CommandTarget<FleetRehearsalArgs>, Failure> {
             "windlass rehearse --help",
         )),
     }
+}
+
+async fn on_fleet(app: &App, args: &FleetRehearsalArgs, shape: &ShapeArgs) -> Outcome {
+    let report = fleet::rehearse(&app.ui, args, shape, &app.config()?.run_defaults()).await?;
+    match app.ui.format {
+        Format::Table => app.ui.data(&report.text())?,
+        Format::Json | Format::Yaml => app.ui.value(&report)?,
+    }
+    Ok(if report.is_sound() {
+        Exit::Done
+    } else {
+        Exit::RunFailed
+    })
 }
 
 async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outcome {
@@ -104,7 +122,9 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
         tokio::time::pause();
     }
     let speed = cluster::checked_speed(args.speed.unwrap_or(1.0))?;
-    let planned = args.shape.plan(|shape| workflow.adapt(shape))?;
+    let planned = args
+        .shape
+        .plan(|shape| workflows::adapt(&workflow, shape))?;
     planned.refuse_stuck()?;
     planned.print_notes(&app.ui);
     let lacking = planned
@@ -112,7 +132,7 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
         .copied
         .as_ref()
         .map(|it| it.incomplete.clone());
-    workflow.fill_in(&planned.shape);
+    workflows::fill_in(&mut workflow, &planned.shape);
     let clock = SimClock::new(planned.epoch, speed);
     let sim = planned.start_settled(clock).await?;
     let clock: Arc<dyn Clock> = Arc::new(SimulatedTime(sim.clock().clone()));
@@ -123,7 +143,7 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
         .rehearsal_starter(client, settings, args.shape.seed())
         .await?;
     let baseline = RehearsalBaseline::of(&sim);
-    let prepared = workflow.prepare_rehearsal(starter.planner()).await?;
+    let prepared = workflows::prepare_rehearsal(&workflow, starter.planner()).await?;
     prepared.refuse_blocked()?;
     let log = if args.speed.is_none() && !app.ui.draws && !app.ui.verbose() {
         " (-v prints the log)"
@@ -135,7 +155,7 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
         workflow.name()
     ));
     let options = StartOptions {
-        shown: plan::text(&prepared.plan, &prepared.outline, Layout::default()),
+        shown: plan_text::text(&prepared.plan, &prepared.outline, Layout::default()),
         approvals: prepared.approvals(!args.ask, &[])?,
         ..StartOptions::default()
     };

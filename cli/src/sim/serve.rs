@@ -8,14 +8,14 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use windlass_cluster::shell::quote;
 use windlass_history::report::format;
+use windlass_rehearsal::sim::cluster::{self, ShapeArgs};
+use windlass_rehearsal::sim::kubeconfig::MergedKubeconfig;
 use windlass_runner::{Failure, FailureClass, JournalView};
 use windlass_sim::{FrozenCluster, SimClock, SimServer};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::output::ui::NEXT;
-use crate::sim::cluster::{self, ShapeArgs};
-use crate::sim::kubeconfig::MergedKubeconfig;
 
 /// Serve a simulated cluster on loopback until it is interrupted.
 ///

@@ -5,7 +5,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use windlass_cluster::Connection;
-use windlass_engine::OpenRun;
+use windlass_engine::{OpenRun, RunId};
 use windlass_history::report::hints::{ClusterOptions, Hints, JournalOptions};
 use windlass_history::run::fleet_input::fleet_input;
 use windlass_workflows::HOSTED_MOVE;
@@ -22,6 +22,12 @@ impl Runner {
     pub fn hinting(mut self, options: JournalOptions) -> Self {
         self.journal_options = Arc::new(options);
         self
+    }
+
+    /// Like [`hints`](Self::hints), for a run that the journal may lack.
+    pub fn hints_by_id(&self, run: RunId) -> Hints {
+        let state = self.first_state(run);
+        state.map_or_else(Hints::default, |state| self.hints(&state))
     }
 
     /// Completes the commands in the texts of a run.

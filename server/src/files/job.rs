@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use tokio::sync::watch;
+use windlass_apply::application::Application;
 use windlass_engine::secrets::{scrub, scrub_value};
 use windlass_engine::{Clock as _, RunId, SystemClock};
 use windlass_history::report::format;
@@ -16,10 +17,9 @@ use windlass_history::report::identity::Identity;
 use windlass_runner::{Failure, FailureClass, Runner, on_own_thread_with};
 
 use super::listing::{latest_runs, name_of, served};
+use super::model::{FileAction, FilePlan, FileSettings, MaintenanceFile};
+use super::on_disk::FilesOnDisk;
 use super::outcome::{FileJob, FileOutcome, as_refusal, mark};
-use super::source::{
-    ApplyPlan, FileAction, FilePlan, FileSettings, MaintenanceFile, MaintenanceFiles,
-};
 use super::view::FileView;
 use super::{FileWork, ServedFiles};
 use crate::access::{Caller, Role};
@@ -161,9 +161,7 @@ async fn run(
     let runner = tracker.runner().clone();
     let work = on_own_thread_with("plan", move || async move {
         let mut result = JobResult::default();
-        let done = result
-            .reach(&runner, &*source, &own, &caller, consent)
-            .await;
+        let done = result.reach(&runner, &source, &own, &caller, consent).await;
         (result, done.err())
     });
     let ended = match work {
@@ -193,12 +191,12 @@ impl JobResult {
     async fn reach(
         &mut self,
         runner: &Runner,
-        source: &dyn MaintenanceFiles,
+        source: &FilesOnDisk,
         file: &MaintenanceFile,
         caller: &Caller,
         consent: Option<PlanConsent>,
     ) -> Result<(), Failure> {
-        let (plan, apply) = planned(source, file, caller).await?;
+        let (plan, application) = planned(source, file, caller).await?;
         let plan = self.plan.insert(plan);
         let Some(consent) = consent else {
             return Ok(());
@@ -213,7 +211,7 @@ impl JobResult {
             reason: consent.reason,
             with_approvals: plan.void_approvals(caller).is_none(),
         };
-        self.started = apply(settings).await?;
+        self.started = source.apply(application, settings).await?;
         self.is_start = action == FileAction::Start;
         if !matches!(action, FileAction::Nothing | FileAction::Continue) {
             self.plan = None;
@@ -226,13 +224,13 @@ impl JobResult {
     }
 }
 
-async fn planned<'a>(
-    source: &'a dyn MaintenanceFiles,
-    file: &'a MaintenanceFile,
+async fn planned(
+    source: &FilesOnDisk,
+    file: &MaintenanceFile,
     caller: &Caller,
-) -> Result<(FilePlan, ApplyPlan<'a>), Failure> {
+) -> Result<(FilePlan, Application), Failure> {
     let made = tokio::time::timeout(PLAN_LIMIT, source.plan(file)).await;
-    let (mut plan, apply) = made.map_err(|_| {
+    let (mut plan, application) = made.map_err(|_| {
         let message = format!("no plan within {}", format::duration(PLAN_LIMIT));
         Failure::new(FailureClass::Unavailable, message, "split the file")
     })??;
@@ -241,5 +239,5 @@ async fn planned<'a>(
     plan.text = scrub(&plan.text).into_owned();
     scrub_value(&mut plan.json);
     plan.obstacle = plan.obstacle.map(as_refusal);
-    Ok((plan, apply))
+    Ok((plan, application))
 }

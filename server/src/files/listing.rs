@@ -9,8 +9,9 @@ use windlass_engine::OpenRun;
 use windlass_history::run::labels;
 use windlass_runner::{Failure, on_own_thread_with};
 
+use super::model::MaintenanceFile;
+use super::on_disk::FilesOnDisk;
 use super::outcome::as_refusal;
-use super::source::{MaintenanceFile, MaintenanceFiles};
 use super::view::FileView;
 use super::{FileWork, ServedFiles};
 use crate::access::{Caller, Role};
@@ -64,7 +65,7 @@ pub(crate) async fn list(tracker: &Tracker) -> Result<Vec<FileView>, Failure> {
             file.summary = file.summary.clone().map_err(as_refusal);
         }
         let after = if is_limited {
-            look_up(&*source, &files, before).await
+            look_up(&source, &files, before).await
         } else {
             before
         };
@@ -117,7 +118,7 @@ pub(super) fn latest_runs(tracker: &Tracker) -> BTreeMap<String, OpenRun> {
 
 /// While a hub is away, its last answer stands.
 async fn look_up(
-    source: &dyn MaintenanceFiles,
+    source: &FilesOnDisk,
     files: &[MaintenanceFile],
     before: BTreeMap<String, KnownClusters>,
 ) -> BTreeMap<String, KnownClusters> {

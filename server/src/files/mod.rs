@@ -3,8 +3,9 @@
 
 mod job;
 mod listing;
+mod model;
+mod on_disk;
 mod outcome;
-mod source;
 mod view;
 
 use std::collections::BTreeMap;
@@ -14,9 +15,9 @@ use tokio::sync::Semaphore;
 
 pub(crate) use job::{PlanConsent, submit};
 pub(crate) use listing::{find, list};
-pub use source::{
-    ApplyPlan, FileAction, FilePlan, FileSettings, FileSummary, MaintenanceFile, MaintenanceFiles,
-};
+pub use model::FileSettings;
+pub(crate) use model::{FileAction, FilePlan};
+pub use on_disk::FilesOnDisk;
 pub(crate) use view::{FileStage, FileView};
 
 use listing::KnownClusters;
@@ -26,7 +27,7 @@ use outcome::{FileJob, FileOutcome};
 const MOST_JOBS: usize = 2;
 
 pub(crate) struct ServedFiles {
-    source: Arc<dyn MaintenanceFiles>,
+    source: Arc<FilesOnDisk>,
     /// By the file's id.
     work: Mutex<BTreeMap<String, FileWork>>,
     /// Held while the files are read, so that requests can't pile up threads.
@@ -41,9 +42,9 @@ struct FileWork {
 }
 
 impl ServedFiles {
-    pub(crate) fn new(source: Arc<dyn MaintenanceFiles>) -> Arc<Self> {
+    pub(crate) fn new(source: FilesOnDisk) -> Arc<Self> {
         Arc::new(Self {
-            source,
+            source: Arc::new(source),
             work: Mutex::default(),
             clusters: tokio::sync::Mutex::default(),
             turns: Semaphore::new(MOST_JOBS),

@@ -7,7 +7,7 @@ use windlass_engine::secrets::scrub;
 use windlass_engine::{OpenRun, RunId, Timestamp};
 use windlass_runner::{Failure, FailureClass};
 
-use super::source::{FilePlan, MaintenanceFile};
+use super::model::{FilePlan, MaintenanceFile};
 use crate::access::Caller;
 
 #[derive(Clone)]

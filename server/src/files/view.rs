@@ -6,8 +6,8 @@ use serde::Serialize;
 use windlass_engine::OpenRun;
 use windlass_runner::{Failure, FailureClass};
 
+use super::model::{FileAction, FilePlan, MaintenanceFile};
 use super::outcome::{FileJob, FileOutcome};
-use super::source::{FileAction, FilePlan, MaintenanceFile};
 use crate::access::{Caller, Role};
 
 pub(crate) struct FileView {

@@ -382,7 +382,7 @@ async fn a_rollout_that_the_dump_caught_finishes_before_the_rehearsal() {
 #[test]
 fn the_manual_states_the_limits_of_a_dump() {
     use windlass_input::limits::{count_text, size_text};
-    let page = include_str!("../../../docs/update/must-gather.md");
+    let page = include_str!("../../../docs/reference/config.md");
     for limit in [
         size_text(windlass_sim::DUMP.bytes),
         size_text(windlass_sim::DUMP_KEPT_BYTES),

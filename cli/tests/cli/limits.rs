@@ -265,8 +265,9 @@ fn the_manual_states_every_limit() {
     let (_, section) = page.split_once("## Limits on input").unwrap();
     let rows = section
         .lines()
-        .filter(|line| line.starts_with("| "))
-        .skip(1);
+        .skip_while(|line| !line.starts_with('|'))
+        .take_while(|line| line.starts_with('|'))
+        .skip(2);
     let rows: Vec<Vec<&str>> = rows
         .map(|row| row.split('|').map(str::trim).collect())
         .collect();
@@ -285,7 +286,7 @@ fn the_manual_states_every_limit() {
     });
     assert_eq!(stated.collect::<Vec<_>>(), of_code);
     let string = size_text(limits::STRING_BYTES);
-    assert!(section.contains(&format!("One value may have {string}.")));
+    assert!(section.contains(&format!("| one value | {string} |")));
     let kept = size_text(limits::CATALOG_KEPT_BYTES);
     assert!(section.contains(&format!(" {kept} of names and edges")));
     for (count, what) in [

@@ -94,8 +94,8 @@ fn the_example_of_the_manual_reads_the_same_from_both_journals() {
     let Some(both) = TwoJournals::new() else {
         return;
     };
-    let page = include_str!("../../../docs/teams/etcd.md");
-    let example = page.split("```sh\n").nth(2).unwrap();
+    let page = include_str!("../../../docs/teams/serve.md");
+    let example = page.split("```sh\n").nth(1).unwrap();
     let lines: Vec<&str> = example.lines().take_while(|line| *line != "```").collect();
     assert_eq!(lines.len(), 5);
     for line in lines {

@@ -93,7 +93,7 @@ fn the_documented_examples_work() {
     let run = synthetic::hostile(&served.journal());
     let before = served.records(run).len();
     served.serve(&[]);
-    let blocks = include_str!("../../../docs/reference/api.md")
+    let blocks = include_str!("../../../docs/teams/apply.md")
         .split("```sh\n")
         .skip(1);
     let script: String = blocks

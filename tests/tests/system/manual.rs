@@ -151,14 +151,61 @@ fn every_section_that_a_message_names_exists() -> Result<()> {
 fn the_index_lists_every_page() -> Result<()> {
     let index = fs::read_to_string(root().join("docs/README.md"))?;
     let files = links(&index).filter_map(|link| link.split('#').next());
-    // Approvals cover the texts that name these paths, so each has a page that only points on.
-    let pointers = ["hosted-backup.md", "hosted-etcd.md", "ovn-central.md"];
-    let listed = files.chain(["README.md"]).chain(pointers);
+    let listed = files.chain(["README.md"]);
     let listed: Vec<PathBuf> = listed.map(|page| root().join("docs").join(page)).collect();
     let mut unlisted = texts(&root().join("docs"))?;
-    unlisted.retain(|(path, _)| is_page(path) && !listed.contains(path));
+    // A page that only points on keeps a path alive that journals or the code name.
+    let is_pointer = |page: &str| page.starts_with("See [") && !page.contains("\n\n");
+    unlisted.retain(|(path, page)| is_page(path) && !listed.contains(path) && !is_pointer(page));
     let unlisted: Vec<&PathBuf> = unlisted.iter().map(|(path, _)| path).collect();
     assert!(unlisted.is_empty(), "{unlisted:?}");
+    Ok(())
+}
+
+/// The line above each block of commands, with the number of the block's first line.
+fn marks(page: &str) -> Vec<(usize, &str)> {
+    let lines: Vec<&str> = page.lines().map(str::trim_start).collect();
+    let fences = (1..lines.len()).filter(|at| lines[*at].starts_with("```"));
+    fences
+        .step_by(2)
+        .filter(|at| ["```", "```sh", "```bash", "```console"].contains(&lines[*at]))
+        .map(|at| (at + 1, lines[at - 1]))
+        .collect()
+}
+
+/// Catches: a page gains commands that look tested and are not, or their test is gone.
+#[test]
+fn every_block_of_commands_is_run_or_marked_as_not_run() -> Result<()> {
+    let tests = texts(&root().join("tests/tests"))?;
+    let exists = |name: &str| {
+        let function = format!("fn {name}(");
+        root().join(name).is_file() || tests.iter().any(|(_, code)| code.contains(&function))
+    };
+    let is_mark = |line: &str| {
+        let runner = line
+            .strip_prefix("<!-- run by ")
+            .and_then(|rest| rest.strip_suffix(" -->"));
+        line == "<!-- not run -->" || line.starts_with("<!-- screen:") || runner.is_some_and(exists)
+    };
+    assert_eq!(marks("Type:\n```\nls\n```\n```yaml\n```"), [(2, "Type:")]);
+    assert!(!is_mark("<!-- run by no_such_test -->"));
+    let mut unmarked = Vec::new();
+    for path in windlass_tests::manual::pages() {
+        let name = path.strip_prefix(root())?;
+        if name.starts_with("docs/dev") {
+            continue;
+        }
+        for (line, mark) in marks(&fs::read_to_string(&path)?) {
+            if !is_mark(mark) {
+                unmarked.push(format!("{}:{line}", name.display()));
+            }
+        }
+    }
+    assert!(
+        unmarked.is_empty(),
+        "make each a screen, or put `<!-- run by TEST -->` or `<!-- not run -->` above it: \
+         {unmarked:#?}"
+    );
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! `hosted-etcd-restore`: restores every member from one file. docs/workflows/hosted-etcd.md
+//! `hosted-etcd-restore`: restores every member from one file. docs/dev/internals.md
 //! explains the deviations from the vendor's procedure.
 
 mod ending;

@@ -1,6 +1,6 @@
 //! Replaces a hosted cluster with its state in an OADP backup, and leaves the other hosted clusters
 //! in its namespace alone. Source: the vendor's "Hosted control planes", disaster recovery;
-//! docs/workflows/hosted-backup.md explains the deviations.
+//! docs/dev/internals.md explains the deviations.
 
 use std::time::Duration;
 

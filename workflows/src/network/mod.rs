@@ -1,5 +1,5 @@
 //! `sdn-to-ovn` and `ovn-to-sdn`: switch a cluster's network plugin, offline or live. Source: the
-//! vendor's procedures; docs/workflows/network.md explains the deviations.
+//! vendor's procedures; docs/dev/internals.md explains the deviations.
 //!
 //! Seam: `kuryr` uses `Migration` with its input and result, `catch_up` and `ACTIVITIES`.
 

@@ -1,6 +1,6 @@
 //! Removes, adds and replaces members of Kube-OVN's ovn-central, one at a time, in both databases
 //! and everywhere their addresses are configured. Source: Kube-OVN's "replace ovn-central node";
-//! docs/workflows/ovn-central.md explains the deviations.
+//! docs/dev/internals.md explains the deviations.
 //!
 //! It has no seam with another subject.
 

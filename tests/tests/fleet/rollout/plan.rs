@@ -17,7 +17,7 @@ fn span(served: &Served, run: RunId) -> (i64, i64) {
 
 #[test]
 fn the_example_of_the_manual_updates_its_clusters_in_waves() {
-    let page = include_str!("../../../../docs/teams/apply.md");
+    let page = include_str!("../../../../docs/teams/fleet.md");
     let example = page.split("```yaml\n").nth(1).unwrap();
     let mut served = simulated(3);
     write(&served, "fleet.yaml", example.split("```").next().unwrap());

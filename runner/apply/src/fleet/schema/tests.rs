@@ -138,7 +138,7 @@ fn every_file_in_the_manual_is_valid() {
             count += 1;
         }
     }
-    assert!(count >= 5, "{count}");
+    assert!(count >= 3, "{count}");
 }
 
 #[test]

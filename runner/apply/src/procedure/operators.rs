@@ -37,8 +37,7 @@ pub struct OperatorArgs {
 }
 
 impl OperatorArgs {
-    /// Lets the run update them, unless the user has said who does.
-    #[cfg(feature = "sim")]
+    /// Lets the run update the operators, unless the user has said who does.
     pub fn update_by_default(&mut self) {
         self.operators.get_or_insert(OperatorMode::Update);
     }

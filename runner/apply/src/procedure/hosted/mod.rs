@@ -15,10 +15,6 @@ mod update;
 use settings::HostedArgs;
 
 #[derive(clap::Subcommand, Clone, Debug)]
-#[expect(
-    clippy::enum_variant_names,
-    reason = "clap derives the commands' names from them"
-)]
 #[expect(clippy::large_enum_variant, reason = "a process has one")]
 pub enum HostedProcedure {
     /// Update a hosted cluster: its control plane, then each node pool once

@@ -26,10 +26,10 @@ use windlass_engine::{
 };
 use windlass_history::report::interference::interference_in;
 use windlass_history::report::list::{Item, ListEntry};
-use windlass_history::report::logbook::{Logbook, Tone};
+use windlass_history::report::logbook::{HistoryLine, Logbook, Tone};
 use windlass_history::report::redact::RunRedactor;
+use windlass_history::report::rows::run_log::node_lines;
 use windlass_history::report::run_details::RunDetails;
-use windlass_history::report::run_log::node_lines;
 use windlass_history::run::change::ChangeId;
 use windlass_history::run::model::RunModel;
 use windlass_history::run::state::Need;
@@ -501,7 +501,7 @@ impl Tracker {
                 ));
             }
         }
-        if let Some((tone, text)) = followed.logbook.describe(&record) {
+        if let Some(HistoryLine { tone, text, .. }) = followed.logbook.line(&record) {
             let cluster = followed.tracked.cluster.clone();
             if runs.answered_at.is_some() && is_notable(&record.event, tone) {
                 let headline = text.lines().next().unwrap_or_default();

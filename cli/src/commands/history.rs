@@ -17,13 +17,13 @@ use windlass_history::report::fleet_audit::{ClusterRun, cluster_decisions, runs_
 use windlass_history::report::hints::Hints;
 use windlass_history::report::history::Flattener;
 use windlass_history::report::identity::Identities;
-use windlass_history::report::logbook::{LogEntry, LogFilter, Logbook, Tone};
+use windlass_history::report::logbook::{HistoryLine, LogEntry, LogFilter, Logbook, Tone};
 use windlass_history::report::redact::RunRedactor;
 use windlass_history::report::requests::{self, RecordedRequest, requests_in};
+use windlass_history::report::rows::lines::step_lines;
+use windlass_history::report::rows::short::short_history;
 use windlass_history::report::setbacks::Setback;
-use windlass_history::report::short_history::shorten;
 use windlass_history::report::step::traced_history;
-use windlass_history::report::step_lines::step_lines;
 use windlass_history::run::kind::RunKind;
 use windlass_history::run::labels;
 use windlass_rehearsal::bug_report::BugReport;
@@ -506,10 +506,9 @@ impl Printer {
         // Skipped records are still needed to label later ones.
         let object = self.flattener.as_mut().map(|it| it.object(record));
         let needs_line = object.is_none() || !self.filters.is_empty();
-        let line = needs_line.then(|| self.logbook.advise(record)).flatten();
+        let line = needs_line.then(|| self.logbook.line(record)).flatten();
         let passes = |filter: &LogFilter| {
-            line.as_ref()
-                .is_some_and(|(tone, _)| filter.keeps(&record.event, *tone))
+            line.as_ref().is_some_and(|line| filter.keeps(line))
                 || *filter == LogFilter::Failures
                     && object.is_some()
                     && Setback::is_in(&record.event)
@@ -519,7 +518,7 @@ impl Printer {
         }
         let rendered = match (object, line) {
             (Some(object), _) => RenderedRecord::Object(object),
-            (None, Some((tone, mut text))) => {
+            (None, Some(HistoryLine { tone, mut text, .. })) => {
                 if let Some(identity) = self.identities.describe(record.seq) {
                     text = format!("{text}\n({identity})");
                 }
@@ -554,26 +553,16 @@ impl Printer {
     /// Flushes the buffer once all existing records are read.
     fn catch_up(&mut self, ui: &Ui) -> Result<(), Failure> {
         if let Some(records) = self.by_step.take() {
-            let logbook = &mut self.logbook;
-            let mut lines = step_lines(logbook, &records);
             // A part of the history that was asked for is shown whole.
             let is_short = !ui.verbose() && self.since.is_none() && self.kept.is_none();
-            let folded = if is_short {
-                shorten(&mut lines, &records)
+            let (lines, folded) = if is_short {
+                short_history(&mut self.logbook, &records)
             } else {
-                None
+                (step_lines(&mut self.logbook, &records), None)
             };
-            let entries: Vec<_> = lines
-                .into_iter()
-                .map(|line| {
-                    (
-                        logbook.lay_out(line.record.at, line.tone, &line.text),
-                        line.until,
-                    )
-                })
-                .collect();
-            for (entry, until) in entries {
-                self.offer(ui, RenderedRecord::LogEntry(entry), until)?;
+            for line in lines {
+                let entry = self.logbook.lay_out(line.record.at, line.tone, &line.text);
+                self.offer(ui, RenderedRecord::LogEntry(entry), line.until)?;
             }
             if let Some(folded) = folded {
                 ui.data(&format!("{folded}\n"))?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use windlass_history::report::key_steps::without_digest;
+use windlass_history::report::rows::key_steps::without_digest;
 
 use super::text::{prose, sh, shown};
 

@@ -6,10 +6,10 @@ use windlass_engine::Effect::Observe;
 use windlass_engine::{CommandId, Event, Record};
 use windlass_history::report::cluster_history::ClusterHistory;
 use windlass_history::report::format;
-use windlass_history::report::logbook::{LogFilter, Logbook, Tone, step_of};
+use windlass_history::report::logbook::{HistoryLine, LogFilter, Logbook, Tone, step_of};
+use windlass_history::report::rows::lines::step_lines;
+use windlass_history::report::rows::short::short_history;
 use windlass_history::report::setbacks::Setback;
-use windlass_history::report::short_history::shorten;
-use windlass_history::report::step_lines::{StepLine, step_lines};
 use windlass_history::run::labels;
 use windlass_runner::{Failure, is_file_missing, step_detail};
 
@@ -28,12 +28,6 @@ const KINDS: [(&str, &str); 4] = [
     ("changes", "changes to the cluster"),
 ];
 
-pub(super) struct LogbookLine<'a> {
-    pub(super) record: &'a Record,
-    pub(super) tone: Tone,
-    pub(super) text: String,
-}
-
 pub(super) fn tab(records: &[Record], query: &Params) -> Result<Markup, Failure> {
     let number = widgets::number(query, "step")?;
     let command = number.map(|number| CommandId(u32::try_from(number).unwrap_or(u32::MAX)));
@@ -42,12 +36,12 @@ pub(super) fn tab(records: &[Record], query: &Params) -> Result<Markup, Failure>
     let mut lines = if is_filtered {
         matching(records, command, query)?
     } else {
-        by_step(records, true)
+        short_history(&mut logbook_for(records), records).0
     };
     lines.reverse();
     // An event's number keeps a page in place while the run goes on.
     let until = widgets::number(query, "until")?.unwrap_or(usize::MAX);
-    let seq = |line: &LogbookLine<'_>| usize::try_from(line.record.seq).unwrap_or(usize::MAX);
+    let seq = |line: &HistoryLine<'_>| usize::try_from(line.record.seq).unwrap_or(usize::MAX);
     let first = lines.partition_point(|line| seq(line) > until);
     let shown = &lines[first..lines.len().min(first + PER_PAGE)];
     let link = |index: usize| {
@@ -81,24 +75,13 @@ pub(super) fn tab(records: &[Record], query: &Params) -> Result<Markup, Failure>
 
 /// A line for each step, oldest first and without links.
 pub(super) fn whole(records: &[Record]) -> Markup {
-    list(&by_step(records, false), false)
+    list(&step_lines(&mut logbook_for(records), records), false)
 }
 
-/// `is_short` leaves out the routine steps.
-fn by_step(records: &[Record], is_short: bool) -> Vec<LogbookLine<'_>> {
-    let line = |StepLine {
-                    record, tone, text, ..
-                }| LogbookLine { record, tone, text };
-    let mut steps = step_lines(
-        &mut Logbook::plain()
-            .with_files(is_file_missing)
-            .on_cluster(labels::cluster_in(records)),
-        records,
-    );
-    if is_short {
-        shorten(&mut steps, records);
-    }
-    steps.into_iter().map(line).collect()
+fn logbook_for(records: &[Record]) -> Logbook {
+    Logbook::plain()
+        .with_files(is_file_missing)
+        .on_cluster(labels::cluster_in(records))
 }
 
 /// The stylesheet's class for a tone.
@@ -112,30 +95,25 @@ pub(super) fn colour(tone: Tone) -> &'static str {
     }
 }
 
-pub(super) fn describe(records: &[Record]) -> Vec<LogbookLine<'_>> {
-    let mut logbook = Logbook::plain()
-        .with_files(is_file_missing)
-        .on_cluster(labels::cluster_in(records));
-    let line = |record| {
-        let (tone, text) = logbook.describe(record)?;
-        Some(LogbookLine { record, tone, text })
-    };
-    records.iter().filter_map(line).collect()
+pub(super) fn describe(records: &[Record]) -> Vec<HistoryLine<'_>> {
+    let mut logbook = logbook_for(records);
+    records.iter().filter_map(|it| logbook.line(it)).collect()
 }
 
 fn matching<'a>(
     records: &'a [Record],
     step: Option<CommandId>,
     query: &Params,
-) -> Result<Vec<LogbookLine<'a>>, Failure> {
+) -> Result<Vec<HistoryLine<'a>>, Failure> {
     let kind = widgets::choice(query, "kind", &KINDS)?;
     let words = query.get("q").map(str::to_lowercase);
     let mut lines = describe(records);
     if kind == Some("problems") {
         for setback in Setback::all(records, &ClusterHistory::of(records)) {
             let next = records.iter().find(|it| it.at >= setback.at);
-            lines.extend(next.or(records.last()).map(|record| LogbookLine {
+            lines.extend(next.or(records.last()).map(|record| HistoryLine {
                 record,
+                until: setback.until,
                 tone: Tone::Bad,
                 text: setback.to_string(),
             }));
@@ -154,15 +132,13 @@ fn matching<'a>(
     Ok(lines)
 }
 
-fn is_of_kind(line: &LogbookLine<'_>, kind: &str) -> bool {
+fn is_of_kind(line: &HistoryLine<'_>, kind: &str) -> bool {
     let event = &line.record.event;
     let writes = matches!(event, Event::ActivityScheduled { class, .. } if *class != Observe);
     match kind {
         "all" => true,
-        "problems" => LogFilter::Failures.keeps(event, line.tone),
-        "people" => {
-            LogFilter::People.keeps(event, line.tone) || matches!(event, Event::GateOpened { .. })
-        }
+        "problems" => LogFilter::Failures.keeps(line),
+        "people" => LogFilter::People.keeps(line) || matches!(event, Event::GateOpened { .. }),
         _ => {
             writes
                 || matches!(
@@ -173,7 +149,7 @@ fn is_of_kind(line: &LogbookLine<'_>, kind: &str) -> bool {
     }
 }
 
-fn list(lines: &[LogbookLine<'_>], linked: bool) -> Markup {
+fn list(lines: &[HistoryLine<'_>], linked: bool) -> Markup {
     let days: Vec<String> = lines.iter().map(|line| day(line.record.at)).collect();
     html! {
         ol #log.card.log {
@@ -194,7 +170,7 @@ fn list(lines: &[LogbookLine<'_>], linked: bool) -> Markup {
 }
 
 /// The number of the line's step opens that step. A gate's line gets one in front.
-fn with_step_link(line: &LogbookLine<'_>) -> Markup {
+fn with_step_link(line: &HistoryLine<'_>) -> Markup {
     let shown = text::shown(&line.text);
     let Some(step) = step_of(&line.record.event) else {
         return html! { (shown) };

@@ -9,7 +9,7 @@ use windlass_history::report::cluster_history::{ClusterHistory, Moment, NodeUpda
 use windlass_history::report::format;
 use windlass_history::report::logbook::Logbook;
 use windlass_history::report::requests::requests_in;
-use windlass_history::report::step_lines::step_lines;
+use windlass_history::report::rows::lines::step_lines;
 use windlass_sim::Scenario;
 use windlass_sim::api::Verb;
 use windlass_sim::disruption::Kind;

@@ -12,9 +12,11 @@ use windlass_engine::view::{RunStatus, RunView, StepKind, StepState};
 use windlass_engine::{Record, Timestamp};
 use windlass_history::local_time;
 use windlass_history::report::format::{self, PushLine as _};
-use windlass_history::report::key_steps::KeyStep;
 use windlass_history::report::plan_text;
 use windlass_history::report::step_table::{self, StepRow, day_and_time};
+use windlass_history::report::rows::fold::rows;
+use windlass_history::report::rows::key_steps::key_steps;
+use windlass_history::report::rows::row::Row;
 use windlass_history::report::wrap::wrap;
 use windlass_sim::Sim;
 use windlass_sim::check::requested_targets;
@@ -41,7 +43,7 @@ pub struct Rehearsal {
     simulated_seconds: u64,
     steps: Vec<RehearsedStep>,
     #[serde(skip)]
-    key_steps: Vec<KeyStep>,
+    key_steps: Vec<Row>,
     #[serde(skip)]
     ended_at: Timestamp,
     #[serde(skip)]
@@ -235,7 +237,7 @@ impl Rehearsal {
             state: view.status(),
             simulated_seconds: end.since(view.state.started_at).as_secs(),
             steps: steps(view),
-            key_steps: KeyStep::all(view, history),
+            key_steps: key_steps(view, &rows(view, history, view.state.last_at)),
             ended_at: end,
             planned_end: plan.ends(),
             planned: Comparison::of(plan, view),
@@ -328,7 +330,7 @@ impl Rehearsal {
                 "  {steps} took several attempts; the history has each error."
             ));
         }
-        let shown: usize = self.key_steps.iter().map(|step| step.count).sum();
+        let shown: usize = self.key_steps.iter().map(|row| row.steps.len()).sum();
         let writes = self.writes.values().chain(self.cloud_writes.values());
         text.line(format!(
             "  Not shown: {}, {}, the planned times; -v shows all.",
@@ -449,7 +451,7 @@ impl Rehearsal {
     }
 }
 
-fn key_row(step: &KeyStep) -> StepRow {
+fn key_row(step: &Row) -> StepRow {
     let outcome = if step.is_done { "✓" } else { "✗" };
     let mark = if step.is_irreversible {
         "IRREVERSIBLE"

@@ -3,7 +3,7 @@
 use windlass_engine::{Progress, Record};
 use windlass_history::local_time;
 use windlass_history::report::logbook::Tone;
-use windlass_history::report::run_log::{QUICK, is_routine, node_lines, passed_gate};
+use windlass_history::report::rows::run_log::{QUICK, is_routine, node_lines, passed_gate};
 
 use super::LiveView;
 use crate::live::printed::Printed;
@@ -18,7 +18,7 @@ impl LiveView<'_> {
         let Some((board, logbook)) = board.zip(self.logbooks.get_mut(&record.run)) else {
             return;
         };
-        let mut texts = Vec::from_iter(logbook.advise(record));
+        let mut texts = Vec::from_iter(logbook.line(record).map(|it| (it.tone, it.text)));
         if self.quiet {
             return;
         }

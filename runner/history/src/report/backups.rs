@@ -193,9 +193,8 @@ mod tests {
 
     use super::*;
     use crate::report::logbook::Logbook;
+    use crate::report::rows::short::short_history;
     use crate::report::scene::{done, records, step};
-    use crate::report::short_history::shorten;
-    use crate::report::step_lines::step_lines;
 
     #[test]
     fn the_short_history_and_the_result_name_each_backup() {
@@ -217,8 +216,8 @@ mod tests {
             events.extend([step(number, "read", &json!({})), done(number, &Value::Null)]);
         }
         let records = records("w", &json!({}), &events);
-        let mut short = step_lines(&mut Logbook::plain().with_files(is_missing), &records);
-        assert!(shorten(&mut short, &records).is_some());
+        let (short, folded) = short_history(&mut Logbook::plain().with_files(is_missing), &records);
+        assert!(folded.is_some());
         let short: Vec<String> = short.into_iter().map(|line| line.text).collect();
         let result = lines(&RunView::fold(&records).unwrap(), is_missing);
         for text in [short.join("\n"), result.join("\n")] {

@@ -63,14 +63,14 @@ pub fn cluster_decisions(runs: &[ClusterRun]) -> Vec<ClusterDecision<'_>> {
             // The line about its plan follows, and names the people behind that start.
             let is_fleets_start =
                 matches!(&record.event, Event::RunStarted { by, .. } if fleet_of(by).is_some());
-            if let Some((tone, text)) = logbook.describe(record)
-                && LogFilter::People.keeps(&record.event, tone)
+            if let Some(line) = logbook.line(record)
+                && LogFilter::People.keeps(&line)
                 && !is_fleets_start
             {
                 decisions.push(ClusterDecision {
                     label: &run.label,
                     record,
-                    text,
+                    text: line.text,
                     identity: identities.describe(record.seq),
                 });
             }

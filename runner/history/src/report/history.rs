@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
-use windlass_engine::{Event, Record, Timestamp};
+use windlass_engine::{CommandId, Event, Record, Timestamp};
 
 use crate::report::format;
+use crate::report::logbook::{ended_step, step_of};
 
 /// Turns records into objects, in order; knows which activity an attempt belongs to.
 #[derive(Default)]
 pub struct Flattener {
-    open: BTreeMap<u32, (String, &'static str)>,
+    open: BTreeMap<CommandId, (String, &'static str)>,
     cluster_name: Option<String>,
 }
 
@@ -50,57 +51,30 @@ impl Flattener {
     }
 
     fn add_activity(&mut self, event: &Event, object: &mut Map<String, Value>) {
-        let (command, ended) = match event {
-            Event::ActivityScheduled {
-                command,
-                activity,
-                class,
-                ..
-            } => {
-                self.open
-                    .insert(command.0, (activity.clone(), class.as_str()));
-                return;
-            }
-            Event::ActivityStarted { command, .. }
-            | Event::ActivityRetryScheduled { command, .. }
-            | Event::ActivityInDoubt { command, .. }
-            | Event::ActivityProbed { command, .. }
-            | Event::RetryRequested { command, .. }
-            | Event::TimeoutChanged { command, .. } => (command, false),
-            Event::ActivityCompleted { command, .. }
-            | Event::ActivityFailed { command, .. }
-            | Event::StepSkipped { command, .. }
-            | Event::StepMarkedDone { command, .. } => (command, true),
-            Event::RunStarted { .. }
-            | Event::RunResumed { .. }
-            | Event::RunAdopted { .. }
-            | Event::TimerStarted { .. }
-            | Event::TimerFired { .. }
-            | Event::SignalAwaited { .. }
-            | Event::SignalReceived { .. }
-            | Event::GateOpened { .. }
-            | Event::GateApproved { .. }
-            | Event::GateRejected { .. }
-            | Event::CommandCancelled { .. }
-            | Event::PatchMarked { .. }
-            | Event::ChangeHeld { .. }
-            | Event::ChangeGivenBack { .. }
-            | Event::CancelRequested { .. }
-            | Event::RunParked { .. }
-            | Event::RunUnparked { .. }
-            | Event::RunPaused { .. }
-            | Event::RunUnpaused { .. }
-            | Event::NoteAdded { .. }
-            | Event::RunCompleted { .. }
-            | Event::RunFailed { .. }
-            | Event::RunCancelled { .. } => return,
-        };
-        if let Some((activity, class)) = self.open.get(&command.0) {
+        if let Event::ActivityScheduled {
+            command,
+            activity,
+            class,
+            ..
+        } = event
+        {
+            let known = (activity.clone(), class.as_str());
+            self.open.insert(*command, known);
+            return;
+        }
+        // These two are about the run, although they name a step.
+        if matches!(
+            event,
+            Event::RunParked { .. } | Event::CommandCancelled { .. }
+        ) {
+            return;
+        }
+        if let Some((activity, class)) = step_of(event).and_then(|it| self.open.get(&it)) {
             object.insert("activity".to_owned(), json!(activity));
             object.insert("class".to_owned(), json!(class));
         }
-        if ended {
-            self.open.remove(&command.0);
+        if let Some(step) = ended_step(event) {
+            self.open.remove(&step);
         }
     }
 }

@@ -10,7 +10,7 @@ mod signal;
 mod suspension;
 mod worse;
 
-pub use crate::run::recorded::author;
+pub(crate) use filter::ended_step;
 pub use filter::{LogFilter, step_of};
 pub use suspension::{park_reason, suspension_reason};
 
@@ -20,10 +20,8 @@ use std::time::Duration;
 use console::Style;
 use serde::Deserialize;
 use windlass_activities::alerts::AlertNote;
-use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::hooks::is_hook_activity;
-use windlass_activities::openshift::deadline::ReadDeadlines;
-use windlass_activities::openshift::recheck::{RECHECK_SIGNAL, is_recheck};
+use windlass_activities::openshift::recheck::RECHECK_SIGNAL;
 use windlass_activities::overtaken::wrote_nothing;
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::watch::Warning;
@@ -40,7 +38,7 @@ use crate::local_time;
 use crate::report::backups::{BackupKind, IsMissing};
 use crate::report::change;
 use crate::run::recheck::RecheckLog;
-use crate::run::recorded::{after_cancelled, gate_title, is_about_findings};
+use crate::run::recorded::{after_cancelled, author, gate_title, is_about_findings};
 use crate::run::worse::WorseLog;
 
 use crate::report::cause::was_not_started;
@@ -52,15 +50,16 @@ use crate::report::identity::Identity;
 use crate::report::printable::{Printable, TextStyle};
 use crate::report::replica;
 use crate::report::result::result;
+use crate::report::rows::activities::is_quiet;
 use crate::report::wrap::wrap;
 
 /// These begin the two lines of a step. A history with one line a step leaves them out.
-pub(super) const STARTED: &str = "started: ";
-pub(super) const DONE: &str = "done: ";
+pub(crate) const STARTED: &str = "started: ";
+pub(crate) const DONE: &str = "done: ";
 
 /// Turns records into lines, in order. Tracks only open steps.
 pub struct Logbook {
-    styles: Styles,
+    is_coloured: bool,
     /// Terminal width to the right of the timestamps.
     room: usize,
     began: Option<Timestamp>,
@@ -80,13 +79,6 @@ pub struct Logbook {
     worse: WorseLog,
 }
 
-struct Styles {
-    dim: Style,
-    good: Style,
-    bad: Style,
-    person: Style,
-}
-
 struct OpenLogStep {
     /// Empty unless it is an activity.
     activity: String,
@@ -98,7 +90,17 @@ struct OpenLogStep {
     backup: Option<(BackupKind, Json)>,
 }
 
-/// A record in readable form.
+/// What a history says about an event, or about the step that the event begins.
+pub struct HistoryLine<'a> {
+    pub record: &'a Record,
+    /// When what it tells of ended; `None` for a step that has not.
+    pub until: Option<Timestamp>,
+    pub tone: Tone,
+    /// The text is unescaped, and lacks the time.
+    pub text: String,
+}
+
+/// A line as a terminal shows it.
 pub struct LogEntry {
     /// The day and its zone.
     day: String,
@@ -140,15 +142,8 @@ impl Logbook {
     }
 
     pub fn new(text: TextStyle) -> Self {
-        let on = |style: Style| style.force_styling(text.coloured);
-        let styles = Styles {
-            dim: on(Style::new().dim()),
-            good: on(Style::new().green()),
-            bad: on(Style::new().red()),
-            person: on(Style::new().cyan()),
-        };
         Self {
-            styles,
+            is_coloured: text.coloured,
             room: text
                 .width
                 .map_or(usize::MAX, |width| width.saturating_sub(INDENT).max(30)),
@@ -194,9 +189,11 @@ impl Logbook {
     /// A record's newline-terminated lines, with a date line on each new day. Empty for hidden
     /// records.
     pub fn lines(&mut self, record: &Record) -> String {
-        self.entry(record)
-            .map(|entry| self.dated(entry).to_string())
-            .unwrap_or_default()
+        let Some(line) = self.line(record) else {
+            return String::new();
+        };
+        let entry = self.lay_out(record.at, line.tone, &line.text);
+        self.dated(entry).to_string()
     }
 
     /// Formats an entry, with the date if the day changed.
@@ -205,47 +202,50 @@ impl Logbook {
             return text;
         }
         let heading = Printable::default()
-            .styled(&format!("── {day} ──"), &self.styles.dim)
+            .styled(&format!("── {day} ──"), &self.style(Tone::Dim))
             .plain("\n")
             .then(&text);
         self.day = Some(day);
         heading
     }
 
-    /// Renders a record, to be printed now or later.
-    pub fn entry(&mut self, record: &Record) -> Option<LogEntry> {
-        let (tone, body) = self.advise(record)?;
-        Some(self.lay_out(record.at, tone, &body))
+    /// What a record says, with complete commands where it advises any; `None` for a hidden record.
+    pub fn line<'a>(&mut self, record: &'a Record) -> Option<HistoryLine<'a>> {
+        self.began.get_or_insert(record.at);
+        let (tone, mut text) = self.describe(record)?;
+        if may_advise(&record.event) {
+            text = self.hints.complete(&text);
+        }
+        Some(HistoryLine {
+            record,
+            until: Some(record.at),
+            tone,
+            text,
+        })
     }
 
-    /// What a record says, with complete commands where it advises any.
-    pub fn advise(&mut self, record: &Record) -> Option<(Tone, String)> {
-        self.began.get_or_insert(record.at);
-        let (tone, mut body) = self.describe(record)?;
-        if may_advise(&record.event) {
-            body = self.hints.complete(&body);
+    fn style(&self, tone: Tone) -> Style {
+        let style = Style::new().force_styling(self.is_coloured);
+        match tone {
+            Tone::Plain => style,
+            Tone::Dim => style.dim(),
+            Tone::Good => style.green(),
+            Tone::Bad => style.red(),
+            Tone::Person => style.cyan(),
         }
-        Some((tone, body))
     }
 
     /// Renders a text behind its time.
     pub fn lay_out(&self, at: Timestamp, tone: Tone, body: &str) -> LogEntry {
         let body = wrap(&local_time::local_times(body), self.room, 2);
-        let style = match tone {
-            Tone::Plain => &Style::new(),
-            Tone::Dim => &self.styles.dim,
-            Tone::Good => &self.styles.good,
-            Tone::Bad => &self.styles.bad,
-            Tone::Person => &self.styles.person,
-        };
         let mut body = body.iter().map(String::as_str);
         let first = body.next().unwrap_or_default();
         let elapsed = format::elapsed(at.since(self.began.unwrap_or(at)));
         let margin = format!("{}  {elapsed:>10}", local_time::clock(at));
         let mut text = Printable::default()
-            .styled(&margin, &self.styles.dim)
+            .styled(&margin, &self.style(Tone::Dim))
             .plain("  ")
-            .styled(first, style)
+            .styled(first, &self.style(tone))
             .plain("\n");
         for more in body {
             text = text.plain(&format!("{:INDENT$}{}\n", "", more.trim_end()));
@@ -256,8 +256,7 @@ impl Logbook {
         }
     }
 
-    /// What a record says, unescaped and without its time; `None` for a hidden record.
-    pub fn describe(&mut self, record: &Record) -> Option<(Tone, String)> {
+    fn describe(&mut self, record: &Record) -> Option<(Tone, String)> {
         if let Some(AlertNote(note)) = AlertNote::of(&record.event) {
             return Some((Tone::Plain, format!("alerts: {}", note.replace('\n', " "))));
         }
@@ -371,7 +370,7 @@ impl Logbook {
                 let open = self.open.get_mut(&command.0)?;
                 open.activity.clone_from(activity);
                 open.backup = BackupKind::of(activity).map(|kind| (kind, input.clone()));
-                if activity == ReadDeadlines::NAME.as_str() || is_recheck(activity) {
+                if is_quiet(activity) {
                     self.suppress(*command)?;
                 }
                 let effect = effect_label(*class, approval.as_deref());
@@ -716,7 +715,7 @@ impl Logbook {
         if self.detailed { text() } else { String::new() }
     }
 
-    pub(super) fn summary(&self, command: u32) -> &str {
+    pub(crate) fn summary(&self, command: u32) -> &str {
         self.open
             .get(&command)
             .map_or("(a step that has ended)", |open| &open.summary)
@@ -740,7 +739,7 @@ impl Logbook {
     }
 }
 
-fn because(reason: Option<&String>) -> String {
+pub(crate) fn because(reason: Option<&String>) -> String {
     reason.map(|why| format!(": {why}")).unwrap_or_default()
 }
 

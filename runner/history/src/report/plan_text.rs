@@ -16,7 +16,7 @@ use crate::local_time;
 use crate::report::change::without_command;
 use crate::report::format::{self, PushLine as _};
 use crate::report::hints::Hints;
-use crate::report::key_steps::without_digest;
+use crate::report::rows::key_steps::without_digest;
 use crate::report::plan::{IRREVERSIBLE, WARNING, warnings};
 use crate::report::printable::visible;
 use crate::report::printed_command::{rights_note, with_working_edit};

@@ -353,7 +353,7 @@ mod tests {
             let run = model("eus-update", &json!({}), &events);
             let mut logbook = Logbook::plain();
             let history = records("eus-update", &json!({}), &events);
-            let log = history[1..].iter().filter_map(|it| logbook.describe(it));
+            let log = history[1..].iter().filter_map(|it| logbook.line(it));
             let found = (
                 run.next_blocker().is_some(),
                 run.need_at(minute(60)),
@@ -467,8 +467,8 @@ mod tests {
         let status = details.text(crate::report::printable::TextStyle::default());
         let mut logbook = Logbook::plain();
         let history = records("eus-update", &json!({}), &events);
-        let log = history.iter().filter_map(|it| logbook.describe(it));
-        let log: Vec<String> = log.map(|(_, line)| line).collect();
+        let log = history.iter().filter_map(|it| logbook.line(it));
+        let log: Vec<String> = log.map(|line| line.text).collect();
         let all = format!("{}{status}{}", explanation.text(None), log.join("\n"));
         let named: Vec<&str> = all.lines().filter(|it| it.contains("despite-1")).collect();
         assert!(!named.is_empty(), "{all}");

@@ -14,8 +14,9 @@ use windlass_workflows::recorded::{is_freeze_timer, is_login_timer};
 
 use crate::report::cause::rough;
 use crate::report::cluster_history::{ClusterHistory, NodeUpdate};
-use crate::report::key_steps::{LONG, activity_of};
-use crate::report::waits::Waits;
+use crate::report::rows::activities::activity_of;
+use crate::report::rows::row::LONG;
+use crate::report::rows::waits::Waits;
 use crate::run::calendar::{calendar_in, calendar_standing};
 use crate::run::plan_signal::plan_in;
 use crate::run::recheck::blocked_for;

@@ -6,12 +6,13 @@ use windlass_engine::{Event, Record, RunEnd};
 use windlass_history::report::cluster_history::ClusterHistory;
 use windlass_history::report::fleet_audit::{ClusterDecision, ClusterRun, cluster_decisions};
 use windlass_history::report::identity::Identities;
-use windlass_history::report::logbook::{LogFilter, author, bound_to};
+use windlass_history::report::logbook::{LogFilter, bound_to};
 use windlass_history::report::result::{alerts, follow_up, interference, result};
 use windlass_history::report::{backups, format};
 use windlass_history::run::fleet_input::fleet_input;
 use windlass_history::run::labels;
 use windlass_history::run::plan_signal::start_reason;
+use windlass_history::run::recorded::author;
 use windlass_history::run::recorded::fleet_of;
 use windlass_history::run::worse::WorseLog;
 use windlass_runner::is_file_missing;
@@ -79,7 +80,7 @@ pub(super) fn facts(
 pub(super) fn decisions(records: &[Record], clusters: &[ClusterRun]) -> Markup {
     let identities = Identities::of(records);
     let mut own = logbook::describe(records);
-    own.retain(|line| LogFilter::People.keeps(&line.record.event, line.tone));
+    own.retain(|line| LogFilter::People.keeps(line));
     let own = own.into_iter().map(|line| ClusterDecision {
         label: "fleet",
         record: line.record,

@@ -5,20 +5,16 @@ use std::time::Duration;
 
 use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Effect, Event, Record, Timestamp};
-use windlass_history::report::cause::{is_shown, is_watch, not_started, released_summary};
-use windlass_history::report::cluster_history::finished_unseen;
+use windlass_history::report::cause::{not_started, released_summary};
 use windlass_history::report::forecast::{ExpectedStep, Forecast};
 use windlass_history::report::logbook::park_reason;
-use windlass_history::report::recheck::step_title;
-use windlass_history::report::rounds::Rounds;
+use windlass_history::report::rows::activities::has_failed_cluster;
+use windlass_history::report::rows::fold::rows;
+use windlass_history::report::rows::row::{INSTANT, Row, Weight};
 use windlass_history::run::model::RunModel;
 use windlass_history::run::recorded::is_renewed;
-use windlass_workflows::fleet::{StepOutcome, step_outcome};
 
 use crate::page::scale::TimeSpan;
-
-/// A read that takes no longer is folded into its neighbours.
-const INSTANT: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum RowKind {
@@ -76,33 +72,17 @@ pub(super) fn past(run: &RunModel, records: &[Record], now: Timestamp) -> Vec<Ti
         .map(|step| (step.released_summary(), step.p50_seconds))
         .collect();
     let mut retries = retries(records, now);
-    let is_background = |step: &StepView| is_watch(step) && step.attempts == 0;
-    let nights = Rounds::all(&run.view, records);
-    let is_round = |step: &StepView| nights.iter().any(|one| one.steps.contains(&step.command));
-    let steps = run.view.steps.iter();
-    let mut rows: Vec<TimelineRow> = steps
-        .filter(|step| is_shown(step) && !is_background(step) && !is_round(step))
-        .map(|step| TimelineRow {
-            planned: planned_length(step, &medians),
-            retries: retries.remove(&step.command.0).unwrap_or_default(),
-            ..of_step(step, run.view.state.parked.is_some(), now)
-        })
-        .collect();
-    rows.extend(nights.iter().map(|rounds| {
-        let first = rounds.steps.first().copied();
-        let id = format!("step-{}", first.map_or(0, |step| step.0));
-        let span = (rounds.started_at, rounds.ended_at);
-        let failed = rounds
-            .steps
-            .iter()
-            .filter_map(|step| retries.remove(&step.0));
-        TimelineRow {
-            state: ("done", "green"),
-            step: first,
+    let of_row = |row: Row| {
+        let step = run.view.step(row.first_step())?;
+        let failed = row.steps.iter().filter_map(|step| retries.remove(&step.0));
+        Some(TimelineRow {
+            planned: planned_length(step, &medians).filter(|_| !row.is_rounds),
             retries: failed.flatten().collect(),
-            ..TimelineRow::new(id, RowKind::Work, rounds.summary(), span)
-        }
-    }));
+            ..of_past(row, step, run.view.state.parked.is_some())
+        })
+    };
+    let rows = rows(&run.view, records, now).into_iter();
+    let mut rows: Vec<TimelineRow> = rows.filter_map(of_row).collect();
     rows.extend(halts(records, now));
     rows.sort_by_key(|row| row.span.0);
     fold(rows)
@@ -140,25 +120,17 @@ fn of_expected(number: usize, step: &ExpectedStep<'_>, run: &RunModel) -> Timeli
     }
 }
 
-fn of_step(step: &StepView, is_parked: bool, now: Timestamp) -> TimelineRow {
-    let end = step.ended_at.unwrap_or(now);
-    let output = step.output.as_ref();
-    let finished_at = output.and_then(|output| finished_unseen(output, step.started_at, end));
-    let span = (step.started_at, finished_at.unwrap_or(end));
-    let has_failed_cluster = matches!(&step.kind, StepKind::Activity { name, .. }
-        if matches!(output.and_then(|it| step_outcome(name, it)), Some(StepOutcome::Failed(_))));
-    let is_instant = !has_failed_cluster
-        && step.state == StepState::Done
-        && step.attempts == 1
-        && span.1.since(span.0) <= INSTANT;
+/// `step` is the row's first one.
+fn of_past(row: Row, step: &StepView, is_parked: bool) -> TimelineRow {
     let kind = match step.kind {
-        StepKind::Activity { class, .. } if class == Effect::Observe && is_instant => RowKind::Read,
+        _ if row.weight == Weight::Instant => RowKind::Read,
         StepKind::Activity { .. } => RowKind::Work,
         StepKind::Timer { .. } | StepKind::Signal { .. } | StepKind::Gate { .. } => RowKind::Wait,
     };
     let is_gate = matches!(step.kind, StepKind::Gate { .. });
     let state = match step.state {
-        StepState::Done if has_failed_cluster => ("failed", "red"),
+        _ if row.is_rounds => ("done", "green"),
+        StepState::Done if has_failed_cluster(step) => ("failed", "red"),
         StepState::Waiting if is_gate => ("waiting for approval", "amber"),
         StepState::Done if is_gate => ("approved", "amber"),
         StepState::Failed if is_gate => ("rejected", "red"),
@@ -180,7 +152,7 @@ fn of_step(step: &StepView, is_parked: bool, now: Timestamp) -> TimelineRow {
         state,
         is_open: step.ended_at.is_none(),
         step: (!is_gate).then_some(step.command),
-        ..TimelineRow::new(id, kind, step_title(step), span)
+        ..TimelineRow::new(id, kind, row.summary, (row.started_at, row.ended_at))
     }
 }
 

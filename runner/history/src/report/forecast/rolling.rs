@@ -13,8 +13,8 @@ use windlass_workflows::PlannedStep;
 use windlass_workflows::plan::PoolRounds;
 
 use crate::report::cause::{Situation, released_summary};
-use crate::report::key_steps::activity_of;
 use crate::report::rounds::pool_before;
+use crate::report::rows::activities::activity_of;
 
 /// The pace comes from this many of the latest steps, since the live view asks for every frame.
 const RECENT_STEPS: usize = 40;

@@ -12,7 +12,7 @@ use windlass_workflows::hosted::hosted_cluster;
 
 use super::GateFact;
 use crate::report::format;
-use crate::report::key_steps::activity_of;
+use crate::report::rows::activities::activity_of;
 use crate::run::model::RunModel;
 use crate::run::recorded::{alert_name, is_critical_alert, resolved_alerts};
 

@@ -2,7 +2,7 @@
 
 use windlass_engine::{CommandId, Event};
 
-use super::Tone;
+use super::{HistoryLine, Tone};
 use crate::run::recorded::{author, is_windlass};
 use crate::run::told::Told;
 
@@ -15,8 +15,8 @@ pub enum LogFilter {
 }
 
 impl LogFilter {
-    /// `tone` is that of the event's line.
-    pub fn keeps(self, event: &Event, tone: Tone) -> bool {
+    pub fn keeps(self, line: &HistoryLine<'_>) -> bool {
+        let (event, tone) = (&line.record.event, line.tone);
         match self {
             Self::Failures => tone == Tone::Bad,
             Self::People => {
@@ -55,6 +55,22 @@ pub fn step_of(event: &Event) -> Option<CommandId> {
     }
 }
 
+/// The step that this event ends.
+pub(crate) fn ended_step(event: &Event) -> Option<CommandId> {
+    let (Event::ActivityCompleted { command, .. }
+    | Event::ActivityFailed { command, .. }
+    | Event::StepSkipped { command, .. }
+    | Event::StepMarkedDone { command, .. }
+    | Event::TimerFired { command }
+    | Event::CommandCancelled {
+        target: command, ..
+    }) = event
+    else {
+        return None;
+    };
+    Some(*command)
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -89,10 +105,10 @@ mod tests {
             (signal(STOPS_SIGNAL, "windlass", freezes), Some(People)),
         ] {
             let record = records("w", &json!({}), &[event]).pop().unwrap();
-            let (tone, text) = Logbook::plain().describe(&record).unwrap();
+            let line = Logbook::plain().line(&record).unwrap();
             let mut filters = [Failures, People].into_iter();
-            let found = filters.find(|it| it.keeps(&record.event, tone));
-            assert_eq!(found, expected, "{text}");
+            let found = filters.find(|it| it.keeps(&line));
+            assert_eq!(found, expected, "{}", line.text);
         }
     }
 }

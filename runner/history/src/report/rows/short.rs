@@ -5,38 +5,45 @@ use std::collections::{BTreeMap, BTreeSet};
 use windlass_engine::view::{RunView, StepState};
 use windlass_engine::{ActivityError, CommandId, Event, Record, Timestamp};
 
+use super::key_steps::key_steps;
+use super::lines::FoldedHistory;
+use super::row::{LONG, Row};
 use crate::report::cause::rough;
 use crate::report::format;
-use crate::report::key_steps::{KeyStep, LONG};
-use crate::report::logbook::Tone;
-use crate::report::step_lines::StepLine;
+use crate::report::logbook::{HistoryLine, Logbook, Tone, because};
 use crate::run::plan_signal::plan_in;
 
 /// A history of up to this many lines is shown whole.
 const SCREEN: usize = 24;
 
-/// Folds the routine lines, and returns the sentence that says so.
-pub fn shorten(lines: &mut Vec<StepLine<'_>>, records: &[Record]) -> Option<String> {
+/// The lines without the routine ones, and the sentence that says how many those are.
+pub fn short_history<'a>(
+    logbook: &mut Logbook,
+    records: &'a [Record],
+) -> (Vec<HistoryLine<'a>>, Option<String>) {
+    let Some(history) = FoldedHistory::of(records) else {
+        return (Vec::new(), None);
+    };
+    let mut lines = history.lines(logbook);
     if lines.iter().flat_map(|it| it.text.lines()).count() <= SCREEN {
-        return None;
+        return (lines, None);
     }
-    let mut filter = LineFilter::of(records)?;
+    let mut filter = LineFilter::of(&history);
     let before = lines.len();
     lines.retain_mut(|line| filter.keep(line));
     let groups = lines.chunk_by(is_repeat);
-    *lines = groups.filter_map(|group| filter.merged(group)).collect();
+    let lines: Vec<_> = groups.filter_map(|group| filter.merged(group)).collect();
     let folded = before - lines.len();
     let retries = match filter.short_retries.len() {
         0 => String::new(),
         1 => " and a short retry".to_owned(),
         count => format!(" and {count} short retries"),
     };
-    (folded > 0).then(|| {
-        format!(
-            "{} folded: routine steps{retries}; -v shows all, --step N opens step #N",
-            format::count(folded, "line")
-        )
-    })
+    let note = format!(
+        "{} folded: routine steps{retries}; -v shows all, --step N opens step #N",
+        format::count(folded, "line")
+    );
+    (lines, (folded > 0).then_some(note))
 }
 
 /// The failed attempts, by their events, of each step that got over them within minutes.
@@ -69,36 +76,36 @@ fn short_retries(view: &RunView, records: &[Record]) -> BTreeSet<u64> {
     short.map(|(record, ..)| record.seq).collect()
 }
 
-struct LineFilter {
-    view: RunView,
-    key_steps: BTreeMap<CommandId, KeyStep>,
+struct LineFilter<'h> {
+    history: &'h FoldedHistory<'h>,
+    key_steps: BTreeMap<CommandId, Row>,
     /// The plan's gates that were not rejected, until they open. Any other gate has news.
     routine_gates: BTreeSet<String>,
     short_retries: BTreeSet<u64>,
 }
 
-impl LineFilter {
-    fn of(records: &[Record]) -> Option<Self> {
-        let view = RunView::fold(records)?;
+impl<'h> LineFilter<'h> {
+    fn of(history: &'h FoldedHistory<'h>) -> Self {
+        let FoldedHistory { records, view, .. } = history;
         let mut routine_gates = BTreeSet::new();
-        for record in records {
+        for record in *records {
             if let Some(plan) = plan_in(&record.event) {
                 routine_gates.extend(plan.gates());
             } else if let Event::GateRejected { gate, .. } = &record.event {
                 routine_gates.remove(gate);
             }
         }
-        let key_steps = KeyStep::all(&view, records).into_iter();
-        Some(Self {
-            key_steps: key_steps.map(|step| (step.command, step)).collect(),
-            short_retries: short_retries(&view, records),
-            view,
+        let key_steps = key_steps(view, &history.rows).into_iter();
+        Self {
+            history,
+            key_steps: key_steps.map(|row| (row.first_step(), row)).collect(),
             routine_gates,
-        })
+            short_retries: short_retries(view, records),
+        }
     }
 
     /// Whether the line stays. A kind of event that is not named here always does.
-    fn keep(&mut self, line: &mut StepLine<'_>) -> bool {
+    fn keep(&mut self, line: &mut HistoryLine<'_>) -> bool {
         let event = &line.record.event;
         if self.short_retries.contains(&line.record.seq) {
             false
@@ -108,21 +115,21 @@ impl LineFilter {
             self.keep_step(*command, line)
         } else if let Event::GateOpened { command, gate, .. } = event {
             let is_routine = self.routine_gates.remove(gate);
-            let state = self.view.step(*command).map(|step| &step.state);
+            let state = self.history.view.step(*command).map(|step| &step.state);
             if !is_routine || state != Some(&StepState::Done) {
                 return true;
             }
-            let Some(waited) = line.waited.map(rough) else {
+            let Some(waited) = self.history.waits.at(line.record).map(rough) else {
                 return false;
             };
             let gate = crate::run::recorded::gate_title(gate);
             line.text = format!("{command} wait for an answer at {gate} ({waited})");
             true
         } else if let Event::ChangeHeld { key, .. } = event {
-            let pending = self.view.state.held.get(key);
+            let pending = self.history.view.state.held.get(key);
             pending.is_some_and(|change| change.since <= line.record.at)
         } else if is_wait(line) {
-            line.waited.is_some()
+            self.history.waits.at(line.record).is_some()
         } else {
             !matches!(
                 event,
@@ -132,14 +139,17 @@ impl LineFilter {
     }
 
     /// A wait is named after its first step, and has the time of all.
-    fn merged<'a>(&self, group: &[StepLine<'a>]) -> Option<StepLine<'a>> {
+    fn merged<'a>(&self, group: &[HistoryLine<'a>]) -> Option<HistoryLine<'a>> {
         let first = group.first()?;
         if !is_wait(first) {
-            return merged(group);
+            return last_of(group);
         }
-        let step = self.view.step(first.record.event.asked()?)?;
-        let waited = rough(group.iter().filter_map(|line| line.waited).sum());
-        Some(StepLine {
+        let step = self.history.view.step(first.record.event.asked()?)?;
+        let waits = group
+            .iter()
+            .filter_map(|it| self.history.waits.at(it.record));
+        let waited = rough(waits.sum());
+        Some(HistoryLine {
             until: group.last()?.until,
             tone: Tone::Plain,
             text: format!("{} {} ({waited})", step.command, step.summary),
@@ -147,14 +157,14 @@ impl LineFilter {
         })
     }
 
-    fn keep_step(&self, command: CommandId, line: &mut StepLine<'_>) -> bool {
+    fn keep_step(&self, command: CommandId, line: &mut HistoryLine<'_>) -> bool {
         let key = self.key_steps.get(&command);
         if line.tone != Tone::Good {
             return line.tone != Tone::Dim || key.is_some();
         }
         // Further lines say what held it up, or what a hook printed.
         let remarks = line.text.find('\n').map_or("", |at| &line.text[at..]);
-        let Some(step) = key.filter(|step| step.count > 1 || remarks.is_empty()) else {
+        let Some(step) = key.filter(|step| step.steps.len() > 1 || remarks.is_empty()) else {
             return !remarks.is_empty();
         };
         let class = if step.is_irreversible {
@@ -168,7 +178,7 @@ impl LineFilter {
 }
 
 /// A timer, or a wait for a signal, that has ended.
-fn is_wait(line: &StepLine<'_>) -> bool {
+fn is_wait(line: &HistoryLine<'_>) -> bool {
     line.until.is_some()
         && matches!(
             line.record.event,
@@ -177,7 +187,7 @@ fn is_wait(line: &StepLine<'_>) -> bool {
 }
 
 /// The same failure of one step, a renewed timer, or another gate of one approval in advance.
-fn is_repeat(one: &StepLine<'_>, next: &StepLine<'_>) -> bool {
+fn is_repeat(one: &HistoryLine<'_>, next: &HistoryLine<'_>) -> bool {
     let has_ended = next.until.is_some();
     let one = one.record;
     let next = next.record;
@@ -212,27 +222,21 @@ fn is_repeat(one: &StepLine<'_>, next: &StepLine<'_>) -> bool {
 }
 
 /// The last line stands for its repeats. That of a failure has the number of the attempt.
-fn merged<'a>(group: &[StepLine<'a>]) -> Option<StepLine<'a>> {
+fn last_of<'a>(group: &[HistoryLine<'a>]) -> Option<HistoryLine<'a>> {
     let last = group.last()?;
     let gates: Vec<&str> = group.iter().filter_map(approved_gate).collect();
     let text = if let Event::GateApproved { by, reason, .. } = &last.record.event
         && gates.len() > 1
     {
-        let reason = reason
-            .as_ref()
-            .map(|why| format!(": {why}"))
-            .unwrap_or_default();
-        format!(
-            "{by} approved gates {} in advance{reason}",
-            gates.join(", ")
-        )
+        let (gates, reason) = (gates.join(", "), because(reason.as_ref()));
+        format!("{by} approved gates {gates} in advance{reason}")
     } else {
         last.text.clone()
     };
-    Some(StepLine { text, ..*last })
+    Some(HistoryLine { text, ..*last })
 }
 
-fn approved_gate<'a>(line: &StepLine<'a>) -> Option<&'a str> {
+fn approved_gate<'a>(line: &HistoryLine<'a>) -> Option<&'a str> {
     let Event::GateApproved { gate, .. } = &line.record.event else {
         return None;
     };
@@ -242,13 +246,11 @@ fn approved_gate<'a>(line: &StepLine<'a>) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
-    use windlass_engine::{Json, RunId};
     use windlass_workflows::Plan;
 
     use super::*;
-    use crate::report::logbook::Logbook;
+    use crate::report::rows::lines::step_lines;
     use crate::report::scene::{self, done, planned, step};
-    use crate::report::step_lines::step_lines;
     use crate::report::test_events::{approved, gate, resumed, retry, timer};
 
     /// The lines that stay of these events, which begin at minute 10, and the last sentence.
@@ -259,10 +261,12 @@ mod tests {
         });
         let events: Vec<Value> = events.iter().cloned().chain(routine).collect();
         let records = scene::records("w", &json!({}), &events);
-        let mut lines = step_lines(&mut Logbook::plain(), &records);
-        let folded = shorten(&mut lines, &records).unwrap();
+        let (lines, folded) = short_history(&mut Logbook::plain(), &records);
         let lines = lines.into_iter().skip(1).map(|line| line.text);
-        lines.chain([folded]).collect::<Vec<_>>().join("\n")
+        lines
+            .chain([folded.unwrap()])
+            .collect::<Vec<_>>()
+            .join("\n")
     }
 
     #[test]
@@ -328,41 +332,10 @@ mod tests {
 
     #[test]
     fn a_note_of_windlass_is_never_folded() {
-        let by = "windlass".to_owned();
-        let started = Event::RunStarted {
-            workflow: "cluster-update".to_owned(),
-            revision: 1,
-            build: String::new(),
-            input: Json::of(&()).unwrap(),
-            cluster: None,
-            by: by.clone(),
-        };
-        let wait = |command| Event::SignalAwaited {
-            command: CommandId(command),
-            signal: "window".to_owned(),
-            site: String::new(),
-        };
-        let text = "paused pool worker".to_owned();
-        let mut events = vec![started, Event::NoteAdded { by, text }];
-        events.extend((0..30).map(wait));
-        let record = |(seq, event)| Record {
-            global: seq,
-            run: RunId::from_bytes([1; 16]),
-            seq,
-            at: Timestamp::from_micros(0),
-            event,
-        };
-        let records: Vec<Record> = (1..).zip(events).map(record).collect();
-        let line = |record| StepLine {
-            record,
-            until: Some(Timestamp::from_micros(0)),
-            waited: None,
-            tone: Tone::Plain,
-            text: "a line".to_owned(),
-        };
-        let mut lines = records.iter().map(line).collect();
-        assert!(shorten(&mut lines, &records).is_some());
-        let kept: Vec<u64> = lines.iter().map(|line| line.record.seq).collect();
-        assert_eq!(kept, [1, 2]);
+        let text = short(&[json!({"NoteAdded": {"by": "windlass", "text": "paused a pool"}})]);
+        assert!(
+            text.starts_with("windlass noted: paused a pool\n30 lines"),
+            "{text}"
+        );
     }
 }

@@ -2,15 +2,11 @@
 
 use std::time::Duration;
 
-use windlass_activities::card::ClusterActivity as _;
-use windlass_activities::hooks::is_hook_activity;
-use windlass_activities::openshift::recheck::is_recheck;
-use windlass_activities::openshift::round::{AwaitRound, OpenRound};
-use windlass_activities::windows::MissedWindow;
 use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_engine::{Effect, Event, Record};
 use windlass_workflows::paused_pool;
 
+use super::activities::{RoundPart, is_always_logged, is_announced};
 use crate::local_time;
 use crate::report::cause::{is_watch, rough};
 use crate::report::logbook::step_of;
@@ -18,7 +14,6 @@ use crate::report::rounds::pool_before;
 use crate::run::kind::RunKind;
 use crate::run::model::RunModel;
 use crate::run::nodes::NodeMove;
-use crate::run::unfinished::steps;
 
 /// A step that takes less says nothing of its progress or its end.
 pub const QUICK: Duration = Duration::from_secs(2 * 60);
@@ -47,17 +42,17 @@ fn is_routine_step(view: &RunView, step: &StepView) -> bool {
     let StepKind::Activity { name, class, .. } = &step.kind else {
         return false;
     };
-    if is_recheck(name) || is_hook_activity(name) {
+    let part = RoundPart::of(name);
+    if is_always_logged(name) {
         false
-    } else if steps::is::<AwaitRound>(step) {
+    } else if part == Some(RoundPart::Awaits) {
         true
     } else if let Some(ended_at) = step.ended_at {
         ended_at.since(step.started_at) < QUICK
-    } else if steps::is::<OpenRound>(step) {
+    } else if part == Some(RoundPart::Opens) {
         follows_round(view, step)
     } else {
-        let is_wait = name.starts_with("await-");
-        *class == Effect::Observe && !is_wait && name != MissedWindow::NAME.as_str()
+        *class == Effect::Observe && !is_announced(name)
     }
 }
 

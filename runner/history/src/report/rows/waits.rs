@@ -6,10 +6,10 @@ use std::time::Duration;
 use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_engine::{CommandId, Event, Record, Timestamp};
 
+use super::row::LONG;
 use crate::report::cause::{is_shown, is_watch};
-use crate::report::key_steps::LONG;
-use crate::report::logbook::author;
 use crate::run::recheck::is_poll;
+use crate::run::recorded::author;
 
 /// The long waits of a history.
 #[derive(Default)]

@@ -32,7 +32,7 @@ use windlass_history::report::rows::run_log::node_lines;
 use windlass_history::report::run_details::RunDetails;
 use windlass_history::run::change::ChangeId;
 use windlass_history::run::model::RunModel;
-use windlass_history::run::state::Need;
+use windlass_history::run::needs::Need;
 use windlass_runner::{
     Failure, Runner, is_file_missing, no_such_run, offline_registry, retain_leftovers,
 };

@@ -71,7 +71,7 @@ pub(crate) struct LiveView<'a> {
     logbooks: BTreeMap<RunId, Logbook>,
     printed: BTreeMap<(RunId, CommandId), Printed>,
     recent: RecentLines,
-    /// Why each run needs attention, and when that was last reported.
+    /// The key of each run's first need, and when that was last reported.
     called: BTreeMap<RunId, (String, Timestamp)>,
     /// Progress reported before the watch started.
     earlier: Vec<Progress>,
@@ -372,22 +372,22 @@ impl<'a> LiveView<'a> {
     fn flag_needed_input(&mut self) {
         let now = self.clock.now();
         for (run, board) in &self.boards {
-            let Some(why) = person::call(board, now) else {
+            let Some(need) = board.first_need(now) else {
                 self.called.remove(run);
                 continue;
             };
-            let is_known = self
-                .called
-                .get(run)
-                .is_some_and(|(known, at)| *known == why && now.since(*at) < REMINDER_INTERVAL);
+            let is_known = self.called.get(run).is_some_and(|(known, at)| {
+                *known == need.key && now.since(*at) < REMINDER_INTERVAL
+            });
             if !is_known {
                 if self.screen.is_none() {
                     self.ui.info(&format!(
-                        "{}              needs a person: {why}",
-                        local_time::clock(now)
+                        "{}              needs a person: {}",
+                        local_time::clock(now),
+                        person::call(board, &need)
                     ));
                 }
-                self.called.insert(*run, (why, now));
+                self.called.insert(*run, (need.key, now));
             }
         }
     }

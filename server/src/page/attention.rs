@@ -4,8 +4,8 @@ use maud::{Markup, html};
 use windlass_history::report::explain::explain;
 use windlass_history::report::run_option::{OptionPurpose, RunOption};
 use windlass_history::report::{format, recheck};
+use windlass_history::run::needs::Need;
 use windlass_history::run::recorded::{PauseCause, is_renewed};
-use windlass_history::run::state::Need;
 
 use super::controls::RunForms;
 use super::glance::StateLabel;

@@ -5,8 +5,9 @@ use windlass_engine::{OpenRun, Timestamp};
 use windlass_history::report::recheck;
 use windlass_history::report::run_details::RunDetails;
 use windlass_history::run::model::RunModel;
+use windlass_history::run::needs::Need;
 use windlass_history::run::recorded::{EndCause, PauseCause};
-use windlass_history::run::state::{Need, RunState, WatchState};
+use windlass_history::run::state::{RunState, WatchState};
 
 use crate::tracker::{TrackedRun, Tracker};
 
@@ -27,11 +28,10 @@ impl StateLabel {
         let state = run.state_at(now);
         let need = run.need_at(now);
         let is_unfinished = need == Some(Need::Unfinished);
-        let is_blocked = need == Some(Need::Blocked) && !run.blockers().is_empty();
         Self {
             label: recheck::state_label(run, state),
             is_unfinished,
-            colour: if is_unfinished || is_blocked {
+            colour: if is_unfinished || need == Some(Need::Finding) {
                 "red"
             } else {
                 colour(state)

@@ -16,7 +16,7 @@ use windlass_history::report::printable::TextStyle;
 use windlass_history::report::run_details::RunDetails;
 use windlass_history::report::unfinished::Alarm;
 use windlass_history::run::model::RunModel;
-use windlass_history::run::state::Need;
+use windlass_history::run::needs::Need;
 
 use super::scenes::{self, LATER, now};
 use crate::metrics::{Exposition, gauges};
@@ -202,11 +202,25 @@ fn all_views_agree_on_whether_a_person_is_needed() {
                 "status",
                 status(&run).contains(&format!("\nneeds you    {when} ")),
             ),
-            ("live view", person::call(&run, now()).is_some()),
             ("page", tracked(&run).need().is_some()),
             ("notification", notices(&run, now()).iter().any(is_call)),
         ] {
             assert_eq!(says, need.is_some(), "{view}: {name}");
+        }
+    }
+}
+
+#[test]
+fn explain_leads_with_the_headline_of_what_stops_the_run() {
+    let registry = Registry::default();
+    for (name, run) in scenes::all() {
+        let Some(need) = run.first_need(now()) else {
+            continue;
+        };
+        let why = explain(&RunDetails::new(&run, &registry, now()), None).why;
+        // Unfinished work has its alarm above the headline.
+        if run.state_at(now()).stands_still() && need.kind != Some(Need::Unfinished) {
+            assert_eq!(need.headline, Some(why), "{name}");
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use windlass_engine::{OpenRun, RunId};
 use windlass_history::report::unfinished::Alarm;
 use windlass_history::run::model::RunModel;
-use windlass_history::run::state::Need;
+use windlass_history::run::needs::Need;
 use windlass_history::run::unfinished::Unfinished;
 use windlass_runner::Failure;
 use windlass_workflows::paused_pool;

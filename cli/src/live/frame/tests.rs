@@ -358,11 +358,15 @@ fn trouble_is_marked_and_explained() {
     );
 }
 
+fn call(board: &RunModel, now: Timestamp) -> Option<String> {
+    Some(person::call(board, &board.first_need(now)?))
+}
+
 #[test]
 fn gates_parking_lasting_problems_and_late_steps_need_attention() {
     let check = |board: &RunModel, now: i64, expect: Option<&str>| {
         let expect = expect.map(|why| format!("eus-update abababab: {why}"));
-        assert_eq!(person::call(board, seconds(now)), expect);
+        assert_eq!(call(board, seconds(now)), expect);
     };
     check(
         &board(vec![gate("go")]),
@@ -375,7 +379,7 @@ fn gates_parking_lasting_problems_and_late_steps_need_attention() {
         evidence: "no leader".to_owned(),
     };
     let parked = board(vec![begin(0, "kick"), Event::RunParked { why: parked }]);
-    assert!(person::call(&parked, seconds(40)).is_some_and(|why| why.contains("parked: ")));
+    assert!(call(&parked, seconds(40)).is_some_and(|why| why.contains("parked: ")));
     let mut rolling = board(vec![plan(), begin(1, WAIT)]);
     check(&rolling, 4000, None);
     check(&rolling, 9000, None);
@@ -393,7 +397,7 @@ fn gates_parking_lasting_problems_and_late_steps_need_attention() {
     check(&rolling, 9800, Some(&named));
     report(&mut rolling, 1, "…", 100, Some(&blocked_drain(4, 100)));
     check(&rolling, 400, None);
-    let why = person::call(&rolling, seconds(800)).expect("the drain is blocked");
+    let why = call(&rolling, seconds(800)).expect("the drain is blocked");
     assert!(
         why.starts_with(
             "eus-update abababab: stuck: node worker-0 does not drain: PDB legacy/till"
@@ -401,7 +405,7 @@ fn gates_parking_lasting_problems_and_late_steps_need_attention() {
         "{why}"
     );
     assert_eq!(
-        person::call(&rolling, seconds(5000)),
+        call(&rolling, seconds(5000)),
         Some(why),
         "the words stay the same"
     );
@@ -412,12 +416,12 @@ fn a_problem_lasts_from_the_start_of_its_step_or_from_its_first_report() {
     let mut rolling = board(vec![plan(), begin(1, WAIT)]);
     let mut old = blocked_drain(4, -9000);
     report(&mut rolling, 1, "…", 21, Some(&old));
-    assert_eq!(person::call(&rolling, seconds(22)), None);
-    assert!(person::call(&rolling, seconds(620)).is_some());
+    assert_eq!(call(&rolling, seconds(22)), None);
+    assert!(call(&rolling, seconds(620)).is_some());
     old.findings.iter_mut().for_each(|it| it.since = None);
     report(&mut rolling, 1, "undated", 1000, Some(&old));
-    assert_eq!(person::call(&rolling, seconds(1599)), None);
-    assert!(person::call(&rolling, seconds(1600)).is_some());
+    assert_eq!(call(&rolling, seconds(1599)), None);
+    assert!(call(&rolling, seconds(1600)).is_some());
 }
 
 #[test]

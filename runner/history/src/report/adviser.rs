@@ -187,7 +187,7 @@ impl<'a> Adviser<'a> {
     }
 
     /// For a run that no runner drives.
-    pub(super) fn open_pool_warning(&self) -> Option<String> {
+    pub(crate) fn open_pool_warning(&self) -> Option<String> {
         open_pool_advice(self.state, self.command(Suggestion::MakeSafe).as_deref())
     }
 

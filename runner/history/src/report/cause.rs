@@ -19,6 +19,7 @@ use windlass_workflows::plan::reworded_from;
 use windlass_workflows::recorded::is_deadline_timer;
 use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WINDOW_SIGNAL};
 
+use crate::local_time::moment;
 use crate::report::format;
 use crate::report::wrap::two_lines;
 use crate::run::kind::RunKind;
@@ -510,6 +511,12 @@ pub(crate) fn abridged(mut lines: Vec<String>) -> Vec<String> {
 /// Whether the node table already shows the finding.
 pub fn is_in_table(finding: &Finding, rollouts: &[PoolRollout]) -> bool {
     finding.severity == Severity::Waiting && !rollouts.is_empty() && finding.is_about_nodes()
+}
+
+/// ` since 2026-12-05 22:00 UTC (5 min)`. Empty if the start is not known.
+pub(crate) fn lasted(since: Option<Timestamp>, now: Timestamp) -> String {
+    let lasted = |at| format!(" since {} ({})", moment(at), rough(now.since(at)));
+    since.map(lasted).unwrap_or_default()
 }
 
 /// Formats a duration, with seconds only below two minutes.

@@ -1,15 +1,13 @@
 //! Explains why a run is not progressing: the cause, the evidence, then the options.
 
 use serde_json::{Value, json};
-use windlass_activities::card::ClusterActivity as _;
-use windlass_engine::view::{GateView, StepKind, StepState};
-use windlass_engine::{Effect, OpenCommand, OpenRun, RunEnd, Timestamp};
+use windlass_engine::view::{GateView, StepKind, StepState, StepView};
+use windlass_engine::{Effect, OpenCommand, OpenRun, RunEnd};
 
 use crate::local_time;
-use crate::report::cause::rough;
+use crate::report::cause::{lasted, rough};
 use crate::report::dead_end::DeadEnd;
 use crate::report::format::PushLine as _;
-use crate::report::logbook::park_reason;
 use crate::report::printable::quoted;
 use crate::report::printed_command::rights_note;
 use crate::report::run_details::RunDetails;
@@ -23,8 +21,7 @@ use crate::report::{change, gate_facts, options, overtaken, parked, recheck};
 use crate::run::frozen::frozen_until;
 use crate::run::labels;
 use crate::run::recorded::{
-    ObstacleKind, PauseCause, after_cancelled, fleet_of, gate_title, rejection_ends_run,
-    split_advice, split_continuation,
+    after_cancelled, fleet_of, gate_title, rejection_ends_run, split_advice, split_continuation,
 };
 use crate::run::standing::RunStanding;
 use crate::run::state::RunState;
@@ -197,51 +194,37 @@ fn lead_with_alarms(details: &RunDetails<'_>, reasons: Reasons) -> Explanation {
     explanation
 }
 
+/// What stops the run has the headline, and otherwise its current step.
 fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
-    if let Some(headline) = overtaken::headline(details.run) {
+    let run = details.run;
+    if let Some(headline) = overtaken::headline(run) {
         let mut reasons = suspended(details, headline);
-        reasons
-            .evidence
-            .splice(..0, overtaken::what_is_left(details.run));
+        reasons.evidence.splice(..0, overtaken::what_is_left(run));
         return reasons;
     }
-    match details.state() {
-        RunState::Ended(_) => ended(details),
-        RunState::Damaged => damaged(details),
-        RunState::Paused(cause) => suspended(details, paused(details, cause)),
-        RunState::Parked => suspended(details, parked(details)),
-        RunState::AtGate { is_working: false } => at_gates(details, width),
-        RunState::AtGate { is_working: true }
-        | RunState::Blocked(_)
-        | RunState::Interrupted
-        | RunState::Watching(_)
-        | RunState::Stuck
-        | RunState::Overdue
-        | RunState::ClusterFailed
-        | RunState::Cancelling
-        | RunState::Retrying
-        | RunState::Frozen
-        | RunState::WaitingForWindow
-        | RunState::Waiting
-        | RunState::Working => match details.watch_status() {
-            Some(watch) => watching(details, &watch, width),
-            None => under_way(details, width),
-        },
+    let headline = run.headline(details.now);
+    let headline = || headline.unwrap_or_else(|| step_headline(details, width));
+    match (details.state(), details.watch_status()) {
+        (RunState::Ended(_), _) => ended(details),
+        (RunState::Damaged, _) => damaged(details, headline()),
+        (RunState::Paused(_) | RunState::Parked, _) => suspended(details, headline()),
+        (RunState::AtGate { is_working: false }, _) => at_gates(details, headline(), width),
+        (_, Some(watch)) => watching(details, &watch, width),
+        (_, None) => under_way(details, headline(), width),
     }
 }
 
-fn damaged(details: &RunDetails<'_>) -> Reasons {
-    let why = details.run.obstacle().unwrap_or_default();
-    let (damage, remedy) = split_advice(why);
+fn damaged(details: &RunDetails<'_>, headline: String) -> Reasons {
+    let (_, remedy) = split_advice(details.run.obstacle().unwrap_or_default());
     let remedy = remedy.unwrap_or("windlass verify");
     Reasons {
-        headline: format!("Damaged: {damage}"),
+        headline,
         evidence: vec!["only the events before the damage are shown".to_owned()],
         options: vec![RunOption::plain(remedy.to_owned())],
     }
 }
 
-fn under_way(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
+fn under_way(details: &RunDetails<'_>, headline: String, width: Option<usize>) -> Reasons {
     let view = &details.run.view;
     let mut evidence = Vec::new();
     if let Some(since) = details
@@ -256,17 +239,14 @@ fn under_way(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
     evidence.extend(details.evidence(width.unwrap_or(usize::MAX)));
     let mut options = options::of_run(details);
     for gate in view.open_gates() {
-        evidence.push(format!(
-            "{} is open{}:",
-            gate_title(&gate.name),
-            lasted(details, gate.opened_at)
-        ));
+        let lasted = lasted(gate.opened_at, details.now);
+        evidence.push(format!("{} is open{lasted}:", gate_title(&gate.name)));
         evidence.extend(quoted(&details.run.hints.complete(&gate.text)));
         evidence.extend(facts(details, gate, width));
         options.splice(..0, options::approval(details, gate));
     }
     Reasons {
-        headline: headline(details, width),
+        headline,
         evidence,
         options,
     }
@@ -294,30 +274,10 @@ fn watching(details: &RunDetails<'_>, watch: &WatchStatus<'_>, width: Option<usi
     }
 }
 
-fn headline(details: &RunDetails<'_>, width: Option<usize>) -> String {
+/// What the run does or waits for, if no need stops it.
+fn step_headline(details: &RunDetails<'_>, width: Option<usize>) -> String {
     let view = &details.run.view;
     let situation = details.situation();
-    if let Some(obstacle) = &details.run.obstacle
-        && (obstacle.kind != ObstacleKind::Cluster || !details.run.is_driven)
-    {
-        return format!("Held up: {}", obstacle.text);
-    }
-    if !details.run.is_driven {
-        let run = view.state.run;
-        let last = local_time::moment(view.state.last_at);
-        let schedule = RunSchedule::of(view);
-        let missed = schedule.missed(details.now);
-        let missed = missed.map(|missed| format!(" It has {}.", missed.summary()));
-        let needed = schedule.needed_before(details.now);
-        let needed = needed.map(|before| format!(" Resume it {before}."));
-        let open = details.adviser().open_pool_warning();
-        let needed = open.map(|it| format!(" Its {it}.")).or(needed);
-        return format!(
-            "Interrupted: no windlass process drives run {run:#}; its last event was at {last}.{}{}",
-            missed.unwrap_or_default(),
-            needed.unwrap_or_default()
-        );
-    }
     if let Some(fleet) = details
         .fleet
         .as_ref()
@@ -352,13 +312,6 @@ fn headline(details: &RunDetails<'_>, width: Option<usize>) -> String {
         let until = frozen_until(freeze);
         return format!("{until}: {} (by {})", freeze.reason, freeze.by);
     }
-    if matches!(
-        details.state(),
-        RunState::Waiting | RunState::WaitingForWindow
-    ) && let Some(blocked) = recheck::title(details.run)
-    {
-        return details.run.hints.complete(&blocked);
-    }
     if let Some(awaited) = RunSchedule::of(view).awaited(details.now) {
         return format!("Waiting for a maintenance window {awaited}.");
     }
@@ -379,70 +332,25 @@ fn headline(details: &RunDetails<'_>, width: Option<usize>) -> String {
             step.attempts, step.summary, error.message
         );
     }
-    let worked_on = steps
-        .iter()
-        .find(|step| matches!(step.kind, StepKind::Activity { .. }));
-    match (worked_on, steps.first()) {
-        (Some(step), _) if !details.run.interference.is_empty() => format!(
-            "In progress, after interference: {} ({}).",
-            step.summary,
-            situation.pace(step)
-        ),
-        (Some(step), _) if situation.overdue(step).is_some() => {
-            format!(
-                "In progress, later than planned; {}: {} ({}).",
-                situation
-                    .doubt(step)
-                    .as_deref()
-                    .unwrap_or("no problem is reported now"),
-                step.summary,
-                situation.pace(step)
-            )
-        }
-        (Some(step), _)
-            if !Unfinished::of(details.run).is_empty() && situation.doubt(step).is_none() =>
-        {
-            format!("In progress: {} ({}).", step.summary, situation.pace(step))
-        }
-        (Some(step), _) => format!(
-            "In progress, {}: {} ({}).",
-            situation
-                .doubt(step)
-                .as_deref()
-                .unwrap_or("nothing is wrong"),
-            step.summary,
-            situation.pace(step)
-        ),
-        (None, Some(step)) => format!(
-            "Nothing to do now: {} ({}).",
-            step.summary,
-            situation.pace(step)
-        ),
-        (None, None) => "In progress, between two steps.".to_owned(),
-    }
-}
-
-fn paused(details: &RunDetails<'_>, cause: PauseCause) -> String {
-    let state = &details.run.view.state;
-    let pause = state.paused.as_ref();
-    let since = lasted(details, pause.map(|pause| pause.since));
-    match cause {
-        PauseCause::Restored { .. } => {
-            format!("Held{since}: {}", parked::hold(state).unwrap_or_default())
-        }
-        PauseCause::PlanUnapproved => format!("Waiting for approval{since}: its plan"),
-        PauseCause::HistoryInDoubt | PauseCause::Overtaken | PauseCause::Person => {
-            format!("Paused{since}: {}", pause.map_or("", |it| &it.reason))
-        }
-    }
-}
-
-fn parked(details: &RunDetails<'_>) -> String {
-    let view = &details.run.view;
-    let why = view.state.parked.as_ref().map(park_reason);
-    let why = details.run.hints.complete(&why.unwrap_or_default());
-    let headline = why.lines().next().unwrap_or_default();
-    format!("Parked{}: {headline}", lasted(details, view.parked_at))
+    let is_activity = |step: &&&StepView| matches!(step.kind, StepKind::Activity { .. });
+    let Some(step) = steps.iter().find(is_activity).or(steps.first()) else {
+        return "In progress, between two steps.".to_owned();
+    };
+    let doubt = situation.doubt(step);
+    let lead = if !is_activity(&step) {
+        "Nothing to do now".to_owned()
+    } else if !details.run.interference.is_empty() {
+        "In progress, after interference".to_owned()
+    } else if situation.overdue(step).is_some() {
+        let doubt = doubt.as_deref().unwrap_or("no problem is reported now");
+        format!("In progress, later than planned; {doubt}")
+    } else if doubt.is_none() && !Unfinished::of(details.run).is_empty() {
+        "In progress".to_owned()
+    } else {
+        let doubt = doubt.as_deref().unwrap_or("nothing is wrong");
+        format!("In progress, {doubt}")
+    };
+    format!("{lead}: {} ({}).", step.summary, situation.pace(step))
 }
 
 fn suspended(details: &RunDetails<'_>, headline: String) -> Reasons {
@@ -458,13 +366,11 @@ fn suspended(details: &RunDetails<'_>, headline: String) -> Reasons {
     }
 }
 
-fn at_gates(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
+fn at_gates(details: &RunDetails<'_>, headline: String, width: Option<usize>) -> Reasons {
     let adviser = details.adviser();
     let mut evidence = Vec::new();
     let mut options = Vec::new();
-    let mut names = Vec::new();
     for gate in details.run.view.open_gates() {
-        names.push(gate_title(&gate.name));
         evidence.push(details.run.hints.complete(&gate.text));
         evidence.extend(facts(details, gate, width));
         evidence.push(format!(
@@ -484,22 +390,6 @@ fn at_gates(details: &RunDetails<'_>, width: Option<usize>) -> Reasons {
     evidence.extend(details.approval_lines());
     let effect = "afterwards, to continue: the run isn't being driven now";
     options.extend(adviser.option(Suggestion::Resume, effect));
-    let since = details
-        .run
-        .view
-        .open_gates()
-        .filter_map(|gate| gate.opened_at)
-        .min();
-    let headline = match recheck::title(details.run) {
-        Some(blocked) if recheck::only_asks_about_findings(details.run) => {
-            details.run.hints.complete(&blocked)
-        }
-        Some(_) | None => format!(
-            "Waiting for approval{}: {}",
-            lasted(details, since),
-            names.join(", ")
-        ),
-    };
     Reasons {
         headline,
         evidence,
@@ -586,22 +476,10 @@ fn ended(details: &RunDetails<'_>) -> Reasons {
     }
 }
 
-fn lasted(details: &RunDetails<'_>, since: Option<Timestamp>) -> String {
-    since
-        .map(|since| {
-            format!(
-                " since {} ({})",
-                local_time::moment(since),
-                rough(details.now.since(since))
-            )
-        })
-        .unwrap_or_default()
-}
-
 #[cfg(test)]
 mod tests {
     use windlass_engine::view::RunView;
-    use windlass_engine::{Event, Record, Registry, RunId};
+    use windlass_engine::{Event, Record, Registry, RunId, Timestamp};
 
     use super::*;
     use crate::run::model::RunModel;

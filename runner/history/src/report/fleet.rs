@@ -20,8 +20,8 @@ use crate::report::list::step;
 use crate::report::logbook::suspension_reason;
 use crate::report::run_option::RunOption;
 use crate::report::suggestion::Suggestion;
+use crate::run::needs::Need;
 use crate::run::recorded::is_about_findings;
-use crate::run::state::Need;
 
 /// Clusters that `explain` suggests commands for.
 const SUGGESTED: usize = 3;

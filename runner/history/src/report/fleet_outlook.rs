@@ -16,8 +16,8 @@ use crate::report::schedule::RunSchedule;
 use crate::report::{person, recheck};
 use crate::run::fleet_schedule::{MemberWork, WaveEstimate, WorkProfile, estimate_waves};
 use crate::run::model::RunModel;
-use crate::run::needs::NeedDeadline;
-use crate::run::state::{Need, RunState};
+use crate::run::needs::{Need, NeedDeadline};
+use crate::run::state::RunState;
 
 /// The reasons for which the fleet's clusters need a person.
 #[derive(Default)]

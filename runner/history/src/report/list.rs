@@ -22,11 +22,12 @@ use crate::report::suggestion::Suggestion;
 use crate::report::unfinished::Alarm;
 use crate::run::labels;
 use crate::run::model::RunModel;
+use crate::run::needs::Need;
 use crate::run::recorded::{
     EndCause, ObstacleKind, PauseCause, gate_title, is_renewed, outcome_there,
 };
 use crate::run::standing::RunStanding;
-use crate::run::state::{Need, RunState, WatchState};
+use crate::run::state::{RunState, WatchState};
 
 /// The JSON form of a run; a public contract.
 #[derive(Serialize)]

@@ -62,7 +62,7 @@ pub mod step_table;
 pub mod stop;
 pub mod suggestion;
 #[cfg(test)]
-mod test_events;
+pub(crate) mod test_events;
 pub mod tonight;
 pub mod unfinished;
 pub mod watch;

@@ -6,17 +6,14 @@ use windlass_engine::Timestamp;
 use crate::local_time;
 use crate::report::adviser::Adviser;
 use crate::report::forecast::Forecast;
-use crate::report::logbook::park_reason;
 use crate::report::schedule::RunSchedule;
 use crate::report::suggestion::Suggestion;
-use crate::report::unfinished::Alarm;
-use crate::report::{format, login, parked, recheck};
-use crate::run::forgotten_freeze::ForgottenFreeze;
+use crate::report::{format, login};
 use crate::run::labels;
 use crate::run::model::RunModel;
-use crate::run::needs::{NeedDeadline, RunNeed};
+use crate::run::needs::{Need, NeedDeadline, RunNeed};
 use crate::run::recheck::asks_despite;
-use crate::run::state::{Need, RunState};
+use crate::run::state::RunState;
 
 const LOG_IN: &str = "to log in again where the runner runs";
 
@@ -58,7 +55,8 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
         )
     });
     let need = run.need_at(now);
-    if login::is_awaited(run) && matches!(need, None | Some(Need::Blocked | Need::Overdue)) {
+    let may_be_login = |need: Need| need.is_blocked() || need == Need::Overdue;
+    if login::is_awaited(run) && need.is_none_or(may_be_login) {
         return Some(format!("now, {LOG_IN}"));
     }
     let adviser = Adviser::of(run);
@@ -73,10 +71,6 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
         let when = before.unwrap_or_else(|| "now".to_owned());
         return Some(match (need, then) {
             (Need::Runner, Some(then)) => format!("{when}, to resume it; then {then}"),
-            (Need::Runner, None) => format!("{when}, to resume it"),
-            (Need::Blocked, _) if run.obstacle.is_none() && !run.blockers().is_empty() => {
-                format!("{when}, to fix what the preflight has found")
-            }
             (Need::Gate, _) if asks_despite(&run.view) && run.view.open_gates().count() == 1 => {
                 format!("{when}, to fix or accept what the preflight has found")
             }
@@ -164,45 +158,15 @@ fn login_needed(run: &RunModel, gate: Option<Timestamp>, now: Timestamp) -> Opti
     (end < next).then(|| format!("before {}", local_time::moment(end)))
 }
 
-/// The run's name and why it needs a person, if it does. The text is stable while the cause lasts.
-pub fn call(run: &RunModel, now: Timestamp) -> Option<String> {
+/// The run's name and a need, as a line of its runner's log.
+pub fn call(run: &RunModel, need: &RunNeed) -> String {
     let state = &run.view.state;
-    let why = reason(run, now)?;
+    let why = match &need.gate {
+        // The log has just shown the gate's question.
+        Some(gate) if !need.is_finding() => format!("waiting for approval at gate {gate}"),
+        Some(_) | None => need.text.clone(),
+    };
     let name = labels::name(state).map(|name| name + " ");
     let name = name.unwrap_or_default();
-    Some(format!("{name}{} {:#}: {why}", state.workflow, state.run))
-}
-
-fn reason(run: &RunModel, now: Timestamp) -> Option<String> {
-    let state = &run.view.state;
-    let trouble = || Some(run.at(now).trouble()?.1.to_string());
-    Some(match run.need_at(now)? {
-        Need::Unfinished => Alarm::of(run, now).first()?.line(),
-        Need::Recovery => format!("held: {}", parked::hold(state)?),
-        Need::PlanApproval => "waiting for approval of its plan".to_owned(),
-        Need::HistoryCheck => format!("paused: {}", state.paused.as_ref()?.reason),
-        Need::Overtaken => format!("overtaken: {}", run.overtaking()?),
-        Need::Parked => format!("parked: {}", park_reason(state.parked.as_ref()?)),
-        Need::Gate if recheck::only_asks_about_findings(run) => recheck::headline(run)?,
-        Need::Gate => format!(
-            "waiting for approval at gate {}",
-            state.open_gates().next()?
-        ),
-        Need::Damage | Need::Blocked => run
-            .obstacle()
-            .map(str::to_owned)
-            .or_else(trouble)
-            .or_else(|| recheck::headline(run))
-            .or_else(|| {
-                Some(format!(
-                    "{} is blocked",
-                    run.blocked_clusters().next()?.0.name
-                ))
-            })?,
-        Need::Runner => "no runner drives it".to_owned(),
-        Need::Stuck | Need::Overdue => trouble()?,
-        Need::ClusterFailed => format!("{} has failed", run.failed_clusters().next()?.0.name),
-        Need::Warning => run.watch.warnings.first()?.text.clone(),
-        Need::Freeze => ForgottenFreeze::of(run, now)?.to_string(),
-    })
+    format!("{name}{} {:#}: {why}", state.workflow, state.run)
 }

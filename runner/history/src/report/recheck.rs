@@ -308,8 +308,8 @@ mod tests {
     use crate::report::logbook::Logbook;
     use crate::report::scene::{done, minute, model, records, step};
     use crate::report::test_events::{approved, gate};
+    use crate::run::needs::Need;
     use crate::run::recheck::blocked_for;
-    use crate::run::state::Need;
 
     const ACTIVITY: &str = "find-update-obstacles";
 
@@ -340,7 +340,7 @@ mod tests {
     fn the_newest_report_counts_and_only_a_change_is_logged() {
         let hop = || by_day(&["hop-1"]);
         let ask = || gate(1, "despite-1");
-        let blocked = Some(Need::Blocked);
+        let blocked = Some(Need::Finding);
         for (events, blocks_next, need, logged) in [
             (vec![by_day(&[]), by_day(&[])], false, None, 0),
             (vec![hop(), hop()], true, blocked, 1),

@@ -18,8 +18,9 @@ use crate::run::elsewhere::RunElsewhere;
 use crate::run::first_approval::FirstApproval;
 use crate::run::forgotten_freeze::way_past_run;
 use crate::run::model::RunModel;
+use crate::run::needs::Need;
 use crate::run::replica::ReplicaStatus;
-use crate::run::state::{Need, RunState};
+use crate::run::state::RunState;
 
 /// A run's model, and what only these two show.
 pub struct RunDetails<'a> {

@@ -38,7 +38,7 @@ mod tests {
     use windlass_engine::ActivityError;
 
     use crate::report::scene;
-    use crate::run::state::Need;
+    use crate::run::needs::Need;
 
     #[test]
     fn an_outage_without_progress_needs_a_person() {

@@ -38,7 +38,7 @@ mod tests {
     use serde_json::json;
 
     use crate::report::scene::{minute, model, step};
-    use crate::run::state::Need;
+    use crate::run::needs::Need;
 
     /// The step begins at minute 10, and the API goes away at minute 20.
     #[test]

@@ -6,11 +6,9 @@ use windlass_engine::{OpenRun, Timestamp};
 use super::model::RunModel;
 use super::recheck::is_poll;
 use super::recorded::{EndCause, ObstacleKind, PauseCause};
-use super::unfinished::Unfinished;
 use crate::report::cause::StepTrouble;
 use crate::report::schedule::RunSchedule;
 use crate::report::watch::WatchStatus;
-use crate::run::forgotten_freeze::ForgottenFreeze;
 use crate::run::standing::RunStanding;
 
 /// Where several apply, a run has the first.
@@ -55,72 +53,6 @@ pub enum WatchState {
     Fine,
 }
 
-/// What a run needs a person for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Need {
-    /// The cluster is harmed, and nothing works on that.
-    Unfinished,
-    Damage,
-    Recovery,
-    PlanApproval,
-    HistoryCheck,
-    Overtaken,
-    Parked,
-    Gate,
-    Blocked,
-    Runner,
-    Stuck,
-    Overdue,
-    ClusterFailed,
-    Warning,
-    /// A freeze without an end is about to cost it a window.
-    Freeze,
-}
-
-impl Need {
-    /// The name in JSON and in metrics; a public contract.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Unfinished => "unfinished",
-            Self::Damage => "damage",
-            Self::Recovery => "recovery",
-            Self::PlanApproval => "plan-approval",
-            Self::HistoryCheck => "history-check",
-            Self::Overtaken => "overtaken",
-            Self::Parked => "parked",
-            Self::Gate => "gate",
-            Self::Blocked => "blocked",
-            Self::Runner => "runner",
-            Self::Stuck => "stuck",
-            Self::Overdue => "overdue",
-            Self::ClusterFailed => "cluster-failed",
-            Self::Warning => "warning",
-            Self::Freeze => "freeze",
-        }
-    }
-
-    /// What the person has to do.
-    pub const fn task(self) -> &'static str {
-        match self {
-            Self::Unfinished => "finish what the run has started",
-            Self::Damage => "set its damaged history aside",
-            Self::Recovery => "continue or end it after the restore",
-            Self::PlanApproval => "approve its plan",
-            Self::HistoryCheck => "compare its history with the cluster",
-            Self::Overtaken => "end it, and plan what is left",
-            Self::Parked => "fix what parked it",
-            Self::Gate => "answer its gate",
-            Self::Blocked => "fix what holds it up",
-            Self::Runner => "resume it",
-            Self::Stuck => "fix what it is stuck on",
-            Self::Overdue => "look at its overdue step",
-            Self::ClusterFailed => "retry or skip a failed cluster",
-            Self::Warning => "read its warning",
-            Self::Freeze => "lift the freeze, or lose the window",
-        }
-    }
-}
-
 impl RunState {
     /// An ended run's state needs no history.
     pub fn of_ended(run: &OpenRun) -> Option<Self> {
@@ -155,35 +87,6 @@ impl RunState {
             Self::Waiting => "waiting",
             Self::Working => "running",
         }
-    }
-
-    const fn need(self) -> Option<Need> {
-        Some(match self {
-            Self::Damaged => Need::Damage,
-            Self::Paused(PauseCause::Restored { .. }) => Need::Recovery,
-            Self::Paused(PauseCause::PlanUnapproved) => Need::PlanApproval,
-            Self::Paused(PauseCause::HistoryInDoubt) => Need::HistoryCheck,
-            Self::Paused(PauseCause::Overtaken) => Need::Overtaken,
-            Self::Parked => Need::Parked,
-            Self::AtGate { .. } => Need::Gate,
-            Self::Blocked(_) | Self::Watching(WatchState::NoView { is_lasting: true }) => {
-                Need::Blocked
-            }
-            Self::Interrupted => Need::Runner,
-            Self::Stuck | Self::Watching(WatchState::Stuck) => Need::Stuck,
-            Self::Overdue => Need::Overdue,
-            Self::ClusterFailed => Need::ClusterFailed,
-            Self::Watching(WatchState::Warning) => Need::Warning,
-            Self::Ended(_)
-            | Self::Paused(PauseCause::Person)
-            | Self::Watching(WatchState::Fine | WatchState::NoView { is_lasting: false })
-            | Self::Cancelling
-            | Self::Retrying
-            | Self::Frozen
-            | Self::WaitingForWindow
-            | Self::Waiting
-            | Self::Working => return None,
-        })
     }
 
     /// Whether no new step begins until a person acts.
@@ -260,27 +163,6 @@ impl RunModel {
             None if is_working => RunState::Working,
             None => RunState::Waiting,
         }
-    }
-
-    /// What a person is needed for now, if anything.
-    pub fn need_at(&self, now: Timestamp) -> Option<Need> {
-        if self.is_old_copy() {
-            return None;
-        }
-        let state = self.state_at(now);
-        if state.stands_still() && !Unfinished::of(self).is_empty() {
-            return Some(Need::Unfinished);
-        }
-        if self.found_overtaking.is_some() {
-            return Some(Need::Overtaken);
-        }
-        let forgotten = || ForgottenFreeze::of(self, now).map(|_| Need::Freeze);
-        let is_blocked = !self.view.state.is_suspended()
-            && (!self.blockers().is_empty() || self.blocked_clusters().next().is_some());
-        state
-            .need()
-            .or(is_blocked.then_some(Need::Blocked))
-            .or_else(forgotten)
     }
 }
 

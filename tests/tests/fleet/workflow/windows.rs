@@ -7,7 +7,7 @@ use tokio::time::sleep;
 use windlass_activities::windows::Calendar;
 use windlass_engine::Timestamp;
 use windlass_history::run::fleet_schedule::{MemberWork, WindowQueue, WorkProfile, estimate_waves};
-use windlass_history::run::state::Need;
+use windlass_history::run::needs::Need;
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_workflows::fleet::ClusterAction::Retry;
 use windlass_workflows::fleet::{ApprovedScope, FleetMember, MemberForecast, WorkPart};
@@ -206,7 +206,7 @@ async fn a_passing_finding_fails_a_cluster_only_when_its_first_window_has_passed
     );
     let model = clusters.runner.model(fleet).await.unwrap().model;
     let now = model.view.state.last_at;
-    assert_eq!(model.need_at(now), Some(Need::Blocked));
+    assert_eq!(model.need_at(now), Some(Need::ClusterBlocked));
     let needs = model.needs(now);
     assert!(needs[0].text.starts_with("c0 is blocked"), "{needs:?}");
 

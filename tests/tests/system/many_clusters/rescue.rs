@@ -8,7 +8,7 @@ use windlass_activities::hosted::etcd::WRITERS;
 use windlass_engine::control::Action;
 use windlass_engine::{Json, OpenCommand, RunId};
 use windlass_history::report::unfinished::Alarm;
-use windlass_history::run::state::Need;
+use windlass_history::run::needs::Need;
 use windlass_runner::{ActiveWorker, ResumeOptions, Resumed, StartOptions, WorkflowInput};
 use windlass_sim::ClusterShape;
 use windlass_sim::hosted::HostedShape;

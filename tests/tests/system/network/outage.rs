@@ -8,7 +8,7 @@ use windlass_engine::view::RunView;
 use windlass_history::report::explain::explain;
 use windlass_history::report::run_details::RunDetails;
 use windlass_history::run::model::RunModel;
-use windlass_history::run::state::Need;
+use windlass_history::run::needs::Need;
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{NODES, SERVICES, WEBHOOKS};

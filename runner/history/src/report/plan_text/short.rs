@@ -12,9 +12,9 @@ use super::{MOMENT_SECONDS, add_wrapped, draw_early_end, draw_facts, draw_operat
 use crate::report::essentials;
 use crate::report::forecast::ends_about;
 use crate::report::format::{self, PushLine as _};
+use crate::report::plan::IRREVERSIBLE;
 use crate::report::rows::activities::{is_irreversible, is_key_change, likeness};
 use crate::report::rows::key_steps::{group_summary, grouped};
-use crate::report::plan::IRREVERSIBLE;
 use crate::report::step_table::{self, StepRow, day_and_time};
 
 /// These say how the plan was made. What they found is a warning or a blocker.

@@ -21,4 +21,4 @@ mod rounds;
 pub mod row;
 pub mod run_log;
 pub mod short;
-pub(super) mod waits;
+pub(crate) mod waits;

@@ -13,7 +13,7 @@ use crate::run::recorded::author;
 
 /// The long waits of a history.
 #[derive(Default)]
-pub(super) struct Waits {
+pub(crate) struct Waits {
     /// How long the run did nothing but wait for each step.
     steps: BTreeMap<CommandId, Duration>,
     /// By the event with which a runner took over. No history says when a runner died, so this
@@ -22,7 +22,7 @@ pub(super) struct Waits {
 }
 
 impl Waits {
-    pub(super) fn of(records: &[Record]) -> Self {
+    pub(crate) fn of(records: &[Record]) -> Self {
         let mut waits = Self::default();
         let Some(mut view) = records.first().and_then(RunView::begin) else {
             return waits;
@@ -52,7 +52,7 @@ impl Waits {
     }
 
     /// For an event that starts a step, or resumes the run.
-    pub(super) fn at(&self, record: &Record) -> Option<Duration> {
+    pub(crate) fn at(&self, record: &Record) -> Option<Duration> {
         let of_step = record.event.asked().and_then(|step| self.steps.get(&step));
         of_step.or(self.runners.get(&record.seq)).copied()
     }

@@ -48,18 +48,14 @@ impl RunDetails<'_> {
         if recheck::is_left_to_person(self.run) {
             rechecked.push("no runner repeats it; `windlass preflight` does".to_owned());
         }
-        rows.push(("preflight", self.run.hints.complete(&rechecked.join("\n"))));
-        rows.push((
-            "accepted",
-            self.run
-                .hints
-                .complete(&recheck::acceptance_lines(self.run).join("\n")),
-        ));
-        let cures = Vec::from_iter(recheck::remedies(self.run.blockers())).join("\n");
-        rows.push(("to fix it", self.run.hints.complete(&cures)));
-        if let Some(when) = self.next_needed() {
-            rows.push(("needs you", self.run.hints.complete(&when)));
-        }
+        let cures = Vec::from_iter(recheck::remedies(self.run.blockers()));
+        let advice = [
+            ("preflight", rechecked.join("\n")),
+            ("accepted", recheck::acceptance_lines(self.run).join("\n")),
+            ("to fix it", cures.join("\n")),
+            ("needs you", self.next_needed().unwrap_or_default()),
+        ];
+        rows.extend(advice.map(|(name, text)| (name, self.run.hints.complete(&text))));
         let further = abridged(person::further_needs(self.run, self.now));
         rows.push(("also needs", further.join("\n")));
         rows.extend(self.run.note.as_ref().map(|it| ("note", it.to_string())));

@@ -11,13 +11,16 @@ use windlass_engine::view::GateView;
 use windlass_workflows::DESPITE_GATE;
 
 use super::event::NotifyEvent;
+use super::kind::Need;
 use super::need::{FINDING, HARM, NeedDeadline, NeedManner, RunNeed};
 use super::timing::NeedTiming;
 use crate::local_time;
 use crate::report::adviser::Adviser;
+use crate::report::cause::lasted;
 use crate::report::suggestion::Suggestion;
 use crate::report::{gate_facts, recheck};
-use crate::run::state::Need;
+use crate::run::recorded::gate_title;
+use crate::run::state::RunState;
 
 /// The checks whose findings a hop or a round can cause.
 const HEALTH_CHECKS: [&str; 7] = [
@@ -152,12 +155,35 @@ pub(super) fn gate_need(timing: &NeedTiming<'_>, gate: &GateView, key: String) -
         occurrence: format!("gate/{}/{}", gate.name, opened.as_micros()),
         kind: Some(Need::Gate),
         gate: Some(gate.name.clone()),
+        headline: gate_headline(timing),
         next: Adviser::of(timing.run).next(Suggestion::Approve {
             gate: &gate.name,
             digest: None,
         }),
         ..RunNeed::new(key, NotifyEvent::Gate, text, opened)
     }
+}
+
+/// All open gates share one headline, unless a step runs beside them.
+fn gate_headline(timing: &NeedTiming<'_>) -> Option<String> {
+    if timing.state != (RunState::AtGate { is_working: false }) {
+        return None;
+    }
+    let gates = || timing.run.view.open_gates();
+    let names: Vec<String> = gates().map(|gate| gate_title(&gate.name)).collect();
+    let lasted = lasted(gates().filter_map(|gate| gate.opened_at).min(), timing.now);
+    blocked_headline(timing)
+        .filter(|_| recheck::only_asks_about_findings(timing.run))
+        .or_else(|| {
+            Some(format!(
+                "Waiting for approval{lasted}: {}",
+                names.join(", ")
+            ))
+        })
+}
+
+fn blocked_headline(timing: &NeedTiming<'_>) -> Option<String> {
+    Some(timing.run.hints.complete(&recheck::title(timing.run)?))
 }
 
 /// These come before a gate's text, whose end a short message cuts off.
@@ -189,7 +215,9 @@ fn finding(
         Some(gate) => gate_need(timing, gate, key),
         None => RunNeed {
             occurrence: "recheck".to_owned(),
-            kind: Some(Need::Blocked),
+            kind: Some(Need::Finding),
+            headline: blocked_headline(timing)
+                .filter(|_| matches!(timing.state, RunState::Waiting | RunState::WaitingForWindow)),
             next: Adviser::of(run).next(Suggestion::Explain),
             ..RunNeed::new(key, NotifyEvent::Blocked, String::new(), report.at)
         },

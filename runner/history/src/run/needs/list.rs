@@ -12,19 +12,19 @@ use windlass_workflows::{DESPITE_GATE, UNASKED_SIGNAL};
 
 use super::event::NotifyEvent;
 use super::findings::{add_findings, add_new_alerts, add_worse, gate_need};
+use super::kind::Need;
 use super::need::{NeedDeadline, NeedManner, RunNeed};
-use super::runner;
 use super::timing::NeedTiming;
+use super::{halts, runner};
 use crate::local_time;
 use crate::report::adviser::Adviser;
 use crate::report::cause::StepTrouble;
+use crate::report::format;
 use crate::report::suggestion::Suggestion;
-use crate::report::unfinished::Alarm;
-use crate::report::{format, logbook};
 use crate::run::forgotten_freeze::{ForgottenFreeze, NOTICE};
 use crate::run::model::RunModel;
-use crate::run::recorded::{PauseCause, START_HOLD, is_journal_line};
-use crate::run::state::{Need, RunState};
+use crate::run::recorded::PauseCause;
+use crate::run::state::RunState;
 
 /// Enough time to decide between overrunning the window and pausing.
 const WINDOW_WARNING: Duration = Duration::from_secs(30 * 60);
@@ -35,12 +35,28 @@ const DEADLINE_GATE: &str = "deadline-";
 impl RunModel {
     /// Everything that the run needs from a person, the most pressing first.
     pub fn needs(&self, now: Timestamp) -> Vec<RunNeed> {
-        list(&NeedTiming::of(self, now), self.is_driven)
+        by_deadline(&NeedTiming::of(self, now), self.is_driven)
     }
 
     /// Like [`Self::needs`], for a runner that is about to leave the run.
     pub fn needs_without_runner(&self, now: Timestamp) -> Vec<RunNeed> {
-        list(&NeedTiming::of(self, now), false)
+        by_deadline(&NeedTiming::of(self, now), false)
+    }
+
+    /// The gravest need that holds the run up. An old copy of a run has none.
+    pub fn first_need(&self, now: Timestamp) -> Option<RunNeed> {
+        let first = by_gravity(&NeedTiming::of(self, now)).next();
+        first.filter(|need| need.kind.is_some() && !self.is_old_copy())
+    }
+
+    /// The kind of [`Self::first_need`].
+    pub fn need_at(&self, now: Timestamp) -> Option<Need> {
+        self.first_need(now)?.kind
+    }
+
+    /// The headline of the gravest need that has one.
+    pub(crate) fn headline(&self, now: Timestamp) -> Option<String> {
+        by_gravity(&NeedTiming::of(self, now)).find_map(|need| need.headline)
     }
 
     /// The needs that `status` and the page list. An old copy of a run has none.
@@ -54,21 +70,44 @@ impl RunModel {
     }
 }
 
+fn by_deadline(timing: &NeedTiming<'_>, has_runner: bool) -> Vec<RunNeed> {
+    let run = timing.run;
+    let mut needs = list(timing, has_runner);
+    needs.retain(|need| !need.is_silent);
+    for need in &mut needs {
+        if need.next.is_empty() {
+            need.next = Adviser::of_own(&run.view.state).next(Suggestion::Explain);
+        }
+        need.text = run.hints.complete(&need.text);
+        need.next = run.hints.complete(&need.next);
+    }
+    needs.sort_by_key(|need| need.deadline);
+    needs
+}
+
+fn by_gravity(timing: &NeedTiming<'_>) -> std::vec::IntoIter<RunNeed> {
+    let mut needs = list(timing, timing.run.is_driven);
+    // While a person has paused the run, only the pause holds it up.
+    if timing.state == RunState::Paused(PauseCause::Person) {
+        needs.retain(|need| matches!(need.kind, None | Some(Need::Unfinished | Need::Overtaken)));
+    }
+    needs.sort_by_key(|need| (need.kind.is_none(), need.kind));
+    needs.into_iter()
+}
+
 fn list(timing: &NeedTiming<'_>, has_runner: bool) -> Vec<RunNeed> {
-    let NeedTiming { run, now, .. } = *timing;
-    let state = run.state_at(now);
-    let mut needs = Vec::new();
-    if run.view.state.ended.is_some() {
-        needs.extend(unfinished(timing));
-    } else {
-        needs.extend(hold(timing, state));
+    let NeedTiming { run, state, .. } = *timing;
+    let mut needs = Vec::from_iter(halts::unfinished(timing));
+    needs.extend(halts::damage(timing));
+    if run.view.state.ended.is_none() {
+        needs.extend(halts::pause(timing).or_else(|| halts::overtaken(run)));
         let awaits_decision = matches!(
             state,
             RunState::Ended(_)
                 | RunState::Paused(PauseCause::Restored { .. } | PauseCause::Overtaken)
         );
         if !awaits_decision {
-            needs.extend(parked(run));
+            needs.extend(halts::parked(timing));
             add_gates(timing, &mut needs);
             add_findings(timing, &mut needs);
             add_new_alerts(timing, &mut needs);
@@ -86,85 +125,10 @@ fn list(timing: &NeedTiming<'_>, has_runner: bool) -> Vec<RunNeed> {
         needs.extend(runner::full_replica(timing));
         needs.extend(forgotten_freeze(timing));
         if !has_runner {
-            needs.extend(runner::stopped(timing));
+            needs.push(runner::stopped(timing));
         }
     }
-    for need in &mut needs {
-        if need.next.is_empty() {
-            need.next = Adviser::of_own(&run.view.state).next(Suggestion::Explain);
-        }
-        need.text = run.hints.complete(&need.text);
-        need.next = run.hints.complete(&need.next);
-    }
-    needs.sort_by_key(|need| need.deadline);
     needs
-}
-
-/// What an ended run has left.
-fn unfinished(timing: &NeedTiming<'_>) -> Option<RunNeed> {
-    let NeedTiming { run, now, .. } = *timing;
-    run.need_at(now)?;
-    let alarm = Alarm::of(run, now).into_iter().next()?;
-    let key = format!("unfinished/{}", alarm.what);
-    Some(RunNeed {
-        kind: Some(Need::Unfinished),
-        next: alarm.next.unwrap_or_default(),
-        ..RunNeed::new(key, NotifyEvent::Ended, alarm.text, run.view.state.last_at)
-    })
-}
-
-/// A pause is a need only if the run needs a person in it.
-fn hold(timing: &NeedTiming<'_>, state: RunState) -> Option<RunNeed> {
-    let NeedTiming { run, now, .. } = *timing;
-    let RunState::Paused(cause) = state else {
-        let seen = run.found_overtaking.as_ref()?;
-        let text = format!("overtaken: {seen}");
-        let since = run.view.state.last_at;
-        return Some(RunNeed {
-            kind: Some(Need::Overtaken),
-            ..RunNeed::new("overtaken".to_owned(), NotifyEvent::Parked, text, since)
-        });
-    };
-    let pause = run.view.state.paused.as_ref()?;
-    let key = format!("paused/{}", pause.since.as_micros());
-    let text = format!("paused by {}: {}", pause.by, pause.reason);
-    let mut need = RunNeed {
-        kind: run.need_at(now),
-        manner: NeedManner::Interrupting,
-        ..RunNeed::new(key, NotifyEvent::Parked, text, pause.since)
-    };
-    match cause {
-        PauseCause::Restored { .. } => {
-            // The line about the journal would push the lease's out of a short message.
-            let mut lines: Vec<&str> = pause.reason.lines().take(4).collect();
-            lines.sort_by_key(|line| is_journal_line(line));
-            need.occurrence = format!("held/{}", pause.since.as_micros());
-            need.text = format!("held: {}", lines.join("; "));
-            need.next = Adviser::of(run).next(Suggestion::Recover);
-        }
-        PauseCause::PlanUnapproved => {
-            "gate/start".clone_into(&mut need.occurrence);
-            need.event = NotifyEvent::Gate;
-            START_HOLD.clone_into(&mut need.text);
-            need.deadline = timing.next_window();
-        }
-        PauseCause::Overtaken | PauseCause::HistoryInDoubt | PauseCause::Person => {
-            need.kind?;
-        }
-    }
-    Some(need)
-}
-
-fn parked(run: &RunModel) -> Option<RunNeed> {
-    let why = logbook::park_reason(run.view.state.parked.as_ref()?);
-    // A person has unparked a run that parks again, and believes that it goes on.
-    let at = run.view.parked_at.unwrap_or_default();
-    let key = format!("parked/{}", at.as_micros());
-    Some(RunNeed {
-        kind: Some(Need::Parked),
-        manner: NeedManner::Interrupting,
-        ..RunNeed::new(key, NotifyEvent::Parked, format!("parked: {why}"), at)
-    })
 }
 
 fn add_gates(timing: &NeedTiming<'_>, needs: &mut Vec<RunNeed>) {
@@ -222,7 +186,7 @@ fn add_blocked_clusters(run: &RunModel, needs: &mut Vec<RunNeed>) {
         );
         needs.push(RunNeed {
             occurrence: format!("{key}/{}", blockage.since.as_micros()),
-            kind: Some(Need::Blocked),
+            kind: Some(Need::ClusterBlocked),
             deadline: NeedDeadline::At(blockage.needed_by),
             ..RunNeed::new(key, NotifyEvent::Blocked, text, blockage.since)
         });
@@ -294,7 +258,7 @@ fn stuck(timing: &NeedTiming<'_>) -> Option<RunNeed> {
         key: "obstacle/work".to_owned(),
         occurrence: format!("stuck/{place}/gap/{}", run.watch.gaps.len()),
         event: NotifyEvent::Blocked,
-        kind: Some(Need::Blocked),
+        kind: Some(Need::Blind),
         text: format!("no view of the cluster: {why}"),
         ..need
     })

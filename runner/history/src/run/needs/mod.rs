@@ -5,15 +5,23 @@
 //! metrics and the notifications all format. It follows from the history and the time alone, and
 //! remembers nothing. When to call a person about it is for the notifier to decide.
 //!
+//! Where a view has room for one need, it takes the gravest entry of that list, which is
+//! [`RunModel::first_need`](super::model::RunModel::first_need). No view decides or words it again.
+//!
 //! A need is urgent at once, unless it is known that it can wait. It can wait only while no
 //! disruption is under way, and only until the first window that the run's next step still fits.
 
 mod event;
 mod findings;
+mod halts;
+mod kind;
 mod list;
 mod need;
 mod runner;
+#[cfg(test)]
+mod tests;
 mod timing;
 
 pub use event::NotifyEvent;
+pub use kind::Need;
 pub use need::{NeedDeadline, NeedManner, RunNeed};

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use windlass_engine::Timestamp;
 
 use super::event::NotifyEvent;
+use super::kind::Need;
 use crate::report::format;
-use crate::run::state::Need;
 
 /// Begins the key of a recheck's finding.
 pub(super) const FINDING: &str = "finding/";
@@ -31,7 +31,14 @@ pub struct RunNeed {
     pub kind: Option<Need>,
     /// The open gate that asks about it.
     pub gate: Option<String>,
+    /// Its words in lists, logs and notifications.
     pub text: String,
+    /// The sentence that leads `explain` and the page; `None` if the run's current step says more.
+    #[serde(skip)]
+    pub headline: Option<String>,
+    /// Whether it is neither listed nor sent. It can still be the run's first need.
+    #[serde(skip)]
+    pub is_silent: bool,
     /// The suggested command.
     pub next: String,
     pub since: Timestamp,
@@ -89,6 +96,8 @@ impl RunNeed {
             kind: None,
             gate: None,
             text,
+            headline: None,
+            is_silent: false,
             next: String::new(),
             since,
             due_at: since,

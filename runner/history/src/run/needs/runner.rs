@@ -2,14 +2,17 @@
 
 use std::time::Duration;
 
+use windlass_activities::card::ClusterActivity as _;
+
 use super::event::NotifyEvent;
+use super::kind::Need;
 use super::need::{NeedDeadline, NeedManner, RunNeed};
 use super::timing::NeedTiming;
+use crate::local_time;
 use crate::report::adviser::Adviser;
 use crate::report::login;
 use crate::report::suggestion::Suggestion;
 use crate::run::recorded::ObstacleKind;
-use crate::run::state::Need;
 
 /// An obstacle this old is not a restart of the API server or the handover of a lease.
 const LASTING_OBSTACLE: Duration = Duration::from_secs(5 * 60);
@@ -54,6 +57,9 @@ pub(super) fn obstacle(timing: &NeedTiming<'_>) -> Option<RunNeed> {
         } else {
             Need::Blocked
         }),
+        // A step that waits for the cluster says more.
+        headline: (obstacle.kind != ObstacleKind::Cluster || !run.is_driven)
+            .then(|| format!("Held up: {why}")),
         due_at: still_since.plus(LASTING_OBSTACLE),
         deadline,
         manner,
@@ -96,22 +102,33 @@ pub(super) fn full_replica(timing: &NeedTiming<'_>) -> Option<RunNeed> {
     })
 }
 
-/// For a run without a runner, unless it waits for a person anyway.
-pub(super) fn stopped(timing: &NeedTiming<'_>) -> Option<RunNeed> {
+/// For a run without a runner. It calls no one if the run waits for a person or a signal anyway.
+pub(super) fn stopped(timing: &NeedTiming<'_>) -> RunNeed {
     let view = &timing.run.view;
-    if view.state.needs_input() {
-        return None;
-    }
     let before = timing.schedule.needed_before(timing.now);
     let text = format!(
         "no runner drives this run; resume {}",
         before.as_deref().unwrap_or("it to continue")
     );
     let key = format!("stopped/{}", view.resumes.len());
-    Some(RunNeed {
+    let missed = timing.schedule.missed(timing.now);
+    let missed = missed.map(|missed| format!(" It has {}.", missed.summary()));
+    let open_pool = Adviser::of(timing.run).open_pool_warning();
+    let needed = open_pool.map(|it| format!(" Its {it}."));
+    let needed = needed.or(before.map(|it| format!(" Resume it {it}.")));
+    let headline = format!(
+        "Interrupted: no windlass process drives run {:#}; its last event was at {}.{}{}",
+        view.state.run,
+        local_time::moment(view.state.last_at),
+        missed.unwrap_or_default(),
+        needed.unwrap_or_default()
+    );
+    RunNeed {
         kind: Some(Need::Runner),
+        headline: Some(headline),
+        is_silent: view.state.needs_input(),
         next: Adviser::of_own(&view.state).next(Suggestion::Resume),
         deadline: timing.next_window(),
         ..RunNeed::new(key, NotifyEvent::Stopped, text, view.state.last_at)
-    })
+    }
 }

@@ -17,6 +17,7 @@ use crate::report::schedule::{RunSchedule, last_window_need};
 use crate::run::model::RunModel;
 use crate::run::recheck::is_health_wait;
 use crate::run::recorded::PauseCause;
+use crate::run::state::RunState;
 use crate::run::unfinished::Unfinished;
 
 /// A run at rest takes brief steps too, for example to resume a health check or to read its pools.
@@ -28,6 +29,7 @@ const HEALTH_CHECK: &str = "health-check/";
 pub(super) struct NeedTiming<'a> {
     pub(super) run: &'a RunModel,
     pub(super) now: Timestamp,
+    pub(super) state: RunState,
     pub(super) schedule: RunSchedule,
     placement: OnceCell<Option<Placement>>,
 }
@@ -37,6 +39,7 @@ impl<'a> NeedTiming<'a> {
         Self {
             run,
             now,
+            state: run.state_at(now),
             schedule: RunSchedule::of(&run.view),
             placement: OnceCell::new(),
         }

@@ -378,16 +378,3 @@ async fn a_rollout_that_the_dump_caught_finishes_before_the_rehearsal() {
     add(&cli, "bakery.json", &all.to_string());
     expect_rehearsal(&cli, true, "Not verified: what the dump lacks of pods");
 }
-
-#[test]
-fn the_manual_states_the_limits_of_a_dump() {
-    use windlass_input::limits::{count_text, size_text};
-    let page = include_str!("../../../docs/reference/config.md");
-    for limit in [
-        size_text(windlass_sim::DUMP.bytes),
-        size_text(windlass_sim::DUMP_KEPT_BYTES),
-        count_text(windlass_sim::DUMP_FILES),
-    ] {
-        assert!(page.contains(&format!("| {limit} |")), "{limit}");
-    }
-}

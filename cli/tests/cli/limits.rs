@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use windlass_input::Limit;
 use windlass_input::limits::{self, count_text, size_text};
 use windlass_tests::command::in_environment_of;
+use windlass_tests::manual::{assert_generated, table};
 
 use crate::support::CliHarness;
 
@@ -260,47 +261,45 @@ fn every_input_names_what_pasting_adds() {
 
 #[test]
 fn the_manual_states_every_limit() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/config.md");
-    let page = fs::read_to_string(page).unwrap();
-    let (_, section) = page.split_once("## Limits on input").unwrap();
-    let rows = section
-        .lines()
-        .skip_while(|line| !line.starts_with('|'))
-        .take_while(|line| line.starts_with('|'))
-        .skip(2);
-    let rows: Vec<Vec<&str>> = rows
-        .map(|row| row.split('|').map(str::trim).collect())
-        .collect();
-    let stated = rows
-        .iter()
-        .map(|row| [row[1], row[3], row[4]].map(str::to_owned));
-    let of_code = limits::ALL.map(|limit| {
-        let values = Some(limit.values)
-            .filter(|values| *values > 0)
-            .map(count_text);
-        [
-            limit.name.to_owned(),
-            size_text(limit.bytes),
-            values.unwrap_or_default(),
-        ]
+    let inputs = limits::ALL.map(|limit| {
+        let values = match limit.values {
+            0 => String::new(),
+            values => count_text(values),
+        };
+        format!("{} | {} | {values}", limit.name, size_text(limit.bytes))
     });
-    assert_eq!(stated.collect::<Vec<_>>(), of_code);
-    let string = size_text(limits::STRING_BYTES);
-    assert!(section.contains(&format!("| one value | {string} |")));
-    let kept = size_text(limits::CATALOG_KEPT_BYTES);
-    assert!(section.contains(&format!(" {kept} of names and edges")));
-    for (count, what) in [
-        (limits::DIRECTORY_FILES, "files"),
-        (limits::HOOKS, "hooks"),
-        (limits::CALENDAR_SLOTS, "slots"),
-        (limits::CALENDAR_OPENINGS, "openings"),
-        (limits::CALENDAR_DATES, "single windows"),
-        (limits::CALENDAR_DATES, "blackouts"),
-        (limits::GRAPH_RELEASES, "releases"),
-        (limits::MIRROR_RELEASES, "releases"),
-        (limits::SNAPSHOT_OBJECTS, "objects"),
-    ] {
-        let text = format!(" {} {what}", count_text(count));
-        assert!(section.contains(&text), "{text}");
-    }
+    let sizes = [
+        ("one value", limits::STRING_BYTES),
+        (
+            "the names and edges of a catalog",
+            limits::CATALOG_KEPT_BYTES,
+        ),
+        ("a must-gather, once decompressed", windlass_sim::DUMP.bytes),
+        (
+            "the objects of a must-gather in memory",
+            windlass_sim::DUMP_KEPT_BYTES,
+        ),
+    ];
+    let counts = [
+        (
+            "files in a directory of manifests, kubeconfigs or maintenance files",
+            limits::DIRECTORY_FILES,
+        ),
+        ("hooks", limits::HOOKS),
+        ("slots of a calendar", limits::CALENDAR_SLOTS),
+        ("openings of all slots in a day", limits::CALENDAR_OPENINGS),
+        ("single windows, and also blackouts", limits::CALENDAR_DATES),
+        ("releases in an update graph", limits::GRAPH_RELEASES),
+        ("releases on the disk of a mirror", limits::MIRROR_RELEASES),
+        ("objects in a snapshot", limits::SNAPSHOT_OBJECTS),
+        ("files in a must-gather", windlass_sim::DUMP_FILES),
+    ];
+    let sizes = sizes.map(|(what, bytes)| format!("{what} | {}", size_text(bytes)));
+    let counts = counts.map(|(what, count)| format!("{what} | {}", count_text(count)));
+    let tables = [
+        table("Input | Size | Values", inputs),
+        table("Size of | At most", sizes),
+        table("Number of | At most", counts),
+    ];
+    assert_generated("limits.md", "Limits on input", &tables);
 }

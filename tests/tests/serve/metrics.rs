@@ -9,6 +9,7 @@ use chrono::{TimeDelta, Utc};
 use serde_json::{Value, json};
 use windlass_activities::windows::Calendar;
 use windlass_engine::{CommandId, Event, Json, RunId};
+use windlass_tests::manual::{assert_generated, table};
 use windlass_tests::served::{Served, synthetic, try_until};
 
 /// If set, a missing promtool fails a test instead of skipping it.
@@ -169,8 +170,14 @@ fn rules_dashboard_and_manual_name_only_exposed_metrics() {
             &named - &exposed
         );
     }
-    let manual = fs::read_to_string(packaged("../../docs/reference/metrics.md")).unwrap();
-    assert_eq!(metric_names(&manual), exposed);
+    let helps = (answer.body.lines()).filter_map(|line| line.strip_prefix("# HELP "));
+    let mut rows: Vec<String> = helps
+        .filter_map(|rest| rest.split_once(' '))
+        .map(|(name, help)| format!("`{name}` | {help}"))
+        .collect();
+    rows.sort();
+    assert_eq!(rows.len(), exposed.len());
+    assert_generated("metrics.md", "Metrics", &[table("Metric | Value", rows)]);
 }
 
 /// Catches: a parked run's cluster counts as unclaimed; an ended run keeps its series; a label

@@ -243,3 +243,12 @@ fn every_screen_is_what_its_commands_print() -> Result<()> {
 fn the_reference_of_commands_is_their_help() -> Result<()> {
     assert_up_to_date("scripts/commands")
 }
+
+#[test]
+fn the_tables_of_events_and_faults_are_their_doc_comments() -> Result<()> {
+    let script = root().join("scripts/reference");
+    let check = Command::new(script).arg("--check").output()?;
+    let why = String::from_utf8_lossy(&check.stderr);
+    assert!(check.status.success(), "{why}");
+    Ok(())
+}

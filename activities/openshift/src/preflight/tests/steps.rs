@@ -11,7 +11,6 @@ use windlass_common::rbac::READ_VERSION;
 
 use super::catalogue::{of, seen};
 use super::*;
-use crate::preflight::row::Firmness;
 use crate::preflight::shared;
 use crate::recheck::RecheckFindings;
 
@@ -341,42 +340,4 @@ fn a_finding_outside_the_next_steps_does_not_count_as_healed() {
     let unjudged = recheck(facts, &AcceptedFindings::new()).unjudged;
     assert!(unjudged.iter().any(|it| it.object == "PDB shop/cart"));
     assert!(unjudged.iter().any(|it| it.check == "leftovers"));
-}
-
-fn when_repeated(row: &CheckRow) -> String {
-    match row.repetition {
-        _ if row.firmness == Firmness::OnlyWarns => "no".to_owned(),
-        Repetition::Always => "yes".to_owned(),
-        Repetition::BeforeHops(why) => format!("for hops: {why}"),
-        Repetition::ByOwnStep(why) => format!("by its own step, not by day: {why}"),
-        Repetition::Never(why) => format!("no: {why}"),
-    }
-}
-
-/// `INSTA_UPDATE=always` writes the table's last column.
-#[test]
-fn the_manual_says_when_each_check_is_repeated() {
-    let path = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../docs/reference/preflight.md"
-    );
-    let page = std::fs::read_to_string(path).unwrap();
-    let mut made = page.clone();
-    for row in CHECKS {
-        let is_its_line = |line: &&str| {
-            let ids = line.split('|').nth(2).unwrap_or_default();
-            line.starts_with("| P") && ids.split(',').any(|id| id.trim() == row.id)
-        };
-        let line = made.lines().find(is_its_line).expect(row.id);
-        let cells: Vec<&str> = line.split('|').take(5).collect();
-        made = made.replace(
-            line,
-            &format!("{}| {} |", cells.join("|"), when_repeated(row)),
-        );
-    }
-    if std::env::var("INSTA_UPDATE").is_ok_and(|it| it == "always") {
-        std::fs::write(path, made).unwrap();
-    } else {
-        assert_eq!(page, made, "run this test with INSTA_UPDATE=always");
-    }
 }

@@ -187,3 +187,19 @@ fn schema_and_parser_agree_on_what_people_write() {
         check(&wrong, false);
     }
 }
+
+#[test]
+fn the_manual_lists_every_key() {
+    let of = |head: &str, listed: &[FileKey]| {
+        let row = |key: &FileKey| format!("`{}` | {}", key.name, key.about);
+        windlass_tests::manual::table(&format!("{head} | Meaning"), listed.iter().map(row))
+    };
+    let tables = [
+        of("Key", &keys::FILE),
+        of("Key of an entry in `clusters`", &keys::SOURCE),
+        of("Key of an entry in `overrides`", &keys::OVERRIDE),
+        of("Key of an entry in `waves`", &keys::WAVE),
+        of("Key of `strategy`", &keys::STRATEGY),
+    ];
+    windlass_tests::manual::assert_generated("maintenance.md", "Maintenance files", &tables);
+}

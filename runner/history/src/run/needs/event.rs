@@ -2,41 +2,52 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What a notification is about.
+/// What a notification is about. `scripts/reference` copies the variants' comments into the manual.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NotifyEvent {
+    /// A gate waits for approval, or asks about a finding.
     Gate,
+    /// A run parks, waits for `recover`, is paused by an adoption or repair, or is paused with
+    /// something unfinished.
     Parked,
+    /// A run is stuck or overdue.
     Stuck,
-    /// The run's cluster is unreachable or taken, or a recheck blocks a step.
+    /// windlass could not use the cluster for 5 minutes, or a recheck has found something that no
+    /// gate asks about, or a fleet's cluster is blocked at its turn.
     Blocked,
-    /// etcd does not answer, or is full.
+    /// etcd is unreachable or full. A target's `clusters` does not filter this event.
     JournalAway,
+    /// etcd has been back for 10 s.
     JournalBack,
+    /// The window ends within 30 minutes during a disruption, unless the run works in rounds.
     WindowEnding,
+    /// A run completes, fails or is cancelled.
     Ended,
+    /// A takeover has moved a run into a journal that was served before.
     TakenOver,
-    /// A fleet has started a wave.
+    /// A fleet begins a wave.
     Wave,
-    /// Another actor has undone a temporary change.
+    /// Someone else has undone a temporary change, such as a pool's pause, or nodes were drained or
+    /// rebooted unasked; a replaced node counts only if a pool may have rolled unasked too.
     Interference,
-    /// A step was not started in its window.
+    /// A step was not started in its window; if a failing check delayed the step, this is sent only
+    /// once the check passes.
     WindowMissed,
-    /// The worker has stopped, and the run could go on.
+    /// windlass exits and leaves a run without a runner.
     Stopped,
     /// A cluster of a fleet has failed.
     ClusterFailed,
-    /// Something is wrong that stops no step: a mistake in a watched update, a new critical alert
-    /// before a hop, a lost node, or a workload that is worse than before.
+    /// A critical alert is new before a step that can't be undone, a node is lost after its update,
+    /// a workload is worse than before, or a watch finds a likely mistake.
     Warning,
-    /// The runner's login ends before the run's next work does.
+    /// The runner's login ends before its next work does.
     LoginEnding,
-    /// A freeze without an end is about to cost the run a window.
+    /// A freeze without an end holds a run, and a window is at most 12 hours away.
     Frozen,
-    /// The replica has no room for more events.
+    /// The replica has no room left.
     ReplicaFull,
-    /// All that a person was called for has gone.
+    /// The run no longer needs a person.
     Resolved,
 }
 

@@ -69,7 +69,8 @@ watch+stuck+no runner  | Runner       | Interrupted | blocked stopped
 work+cut off           | Blocked      | -           | blocked
 work+cut off+no runner | Blocked      | Held        | blocked stopped
 signal+no runner       | Runner       | Interrupted |
-finding                | Finding      | Hop         | blocked
+work+finding           | Finding      | -           | blocked
+signal+finding         | Finding      | Hop         | blocked
 gate                   | Gate         | Waiting     | gate
 gate+finding           | Gate         | Waiting     | gate blocked
 gate+cut off           | Gate         | Waiting     | gate blocked

@@ -17,8 +17,8 @@ pub use windlass_vsphere as vsphere;
 
 pub use windlass_common::wait::{API_LOST, OUTAGE_BUDGET, WaitOptions, WaitOutcome, wait_for};
 pub use windlass_common::{
-    card, check, condition, drain, gone, lasting, overtaken, parse, rbac, recorder, release,
-    silent, text, windows,
+    card, check, condition, drain, gone, lasting, meaning, overtaken, parse, rbac, recorder,
+    release, silent, text, windows,
 };
 pub use windlass_openshift::{self as openshift, alerts, backup, hooks, preflight, registry};
 

@@ -32,7 +32,7 @@ pub struct Declaration {
     /// without, it covers every fact and request. So a released workflow can't gain or lose its goal.
     pub goal: Option<fn(&Json) -> serde_json::Result<Goal>>,
     /// A value in it that a run has neither read nor sent shows that people have overtaken the run. With
-    /// `None`, only a [`Harm`](crate::fate::Harm) that is over shows that.
+    /// `None`, only a [`Harm`](windlass_activities::meaning::Harm) that is over shows that.
     pub drives: Option<DrivenField>,
     pub inherits_from: Option<InheritsFrom>,
     /// Calls [`Self::bind`] with the workflow's function.

@@ -1,5 +1,7 @@
 //! What becomes of each change that a run has on record. Keys are persisted, so they say it.
 
+use windlass_activities::meaning::Harm;
+
 use crate::run::requests::{UNFINISHED, is_request};
 use crate::vsphere::stopped_vm;
 use crate::{hosted, kuryr, network, ovn_central};
@@ -14,57 +16,21 @@ pub enum Fate {
     Reverted,
 }
 
-/// The worst first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Harm {
-    /// Pods have no network. No key shows this: the steps of a migration do.
-    NetworkOutage,
-    /// A hosted cluster is deleted or being restored.
-    HostedRestore,
-    /// A hosted cluster's source stays stopped, and its copy is not fully started. No key shows
-    /// this either.
-    HostedMove,
-    /// A hosted cluster's etcd may have restored data on some volumes, and old data on others.
-    EtcdData,
-    /// A hosted cluster's API server is stopped.
-    HostedApi,
-    /// Kube-OVN's databases may be one failure away from losing their quorum.
-    OvnQuorum,
-    /// So may a hosted cluster's etcd.
-    EtcdQuorum,
-    VmOff,
-}
-
-impl Harm {
-    /// What a recorded change does to its cluster.
-    pub fn of(key: &str) -> Option<Self> {
-        if key == ovn_central::UNFINISHED_KEY {
-            return Some(Self::OvnQuorum);
-        }
-        if stopped_vm(key).is_some() {
-            return Some(Self::VmOff);
-        }
-        let parts: Vec<&str> = key.split('/').collect();
-        match parts[..] {
-            ["unfinished", "hosted-restore"] => Some(Self::HostedRestore),
-            ["unfinished", "etcd-data", ..] => Some(Self::EtcdData),
-            ["unfinished", "etcd-member", ..] => Some(Self::EtcdQuorum),
-            ["hosted-replicas", .., "deployment", "kube-apiserver"] => Some(Self::HostedApi),
-            _ => None,
-        }
+/// What a recorded change does to its cluster.
+pub fn harm_of(key: &str) -> Option<Harm> {
+    if key == ovn_central::UNFINISHED_KEY {
+        return Some(Harm::OvnQuorum);
     }
-
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::NetworkOutage => "network-outage",
-            Self::HostedRestore => "hosted-restore",
-            Self::HostedMove => "hosted-move",
-            Self::EtcdData => "etcd-data",
-            Self::HostedApi => "hosted-api",
-            Self::OvnQuorum => "ovn-quorum",
-            Self::EtcdQuorum => "etcd-quorum",
-            Self::VmOff => "vm-off",
-        }
+    if stopped_vm(key).is_some() {
+        return Some(Harm::VmOff);
+    }
+    let parts: Vec<&str> = key.split('/').collect();
+    match parts[..] {
+        ["unfinished", "hosted-restore"] => Some(Harm::HostedRestore),
+        ["unfinished", "etcd-data", ..] => Some(Harm::EtcdData),
+        ["unfinished", "etcd-member", ..] => Some(Harm::EtcdQuorum),
+        ["hosted-replicas", .., "deployment", "kube-apiserver"] => Some(Harm::HostedApi),
+        _ => None,
     }
 }
 
@@ -83,7 +49,7 @@ impl Fate {
     pub fn of(key: &str) -> Self {
         // A stopped API server is one of several workloads that every ending starts again. Started
         // alone and by hand, it could serve data that is half restored.
-        if let Some(harm) = Harm::of(key)
+        if let Some(harm) = harm_of(key)
             && harm != Harm::HostedApi
         {
             return Self::MustBeFinished(harm);

@@ -4,6 +4,7 @@
 mod engine;
 
 use std::future::ready;
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use windlass_engine::{
 
 use crate::findings::PlanFindings;
 use crate::lasting::LastingWrite;
+use crate::meaning::{Meaning, MeaningOf, RecordedMeaning, StepRole};
 use crate::rbac::Permission;
 
 pub use crate::spread::Spread;
@@ -32,7 +34,10 @@ pub trait ClusterActivity: Serialize + DeserializeOwned + Clone + Send + Sync + 
     const NAME: ActivityName;
     /// How a crash during an attempt is handled.
     const EFFECT: Effect;
+    const ROLES: &'static [StepRole] = &[];
     const PLANNING: Planning<Self>;
+    /// What its steps rely on, change, begin and end. A test asks each write what it relies on.
+    const MEANING: Meaning<Self> = Meaning::NONE;
     /// For a kept change that lapses by itself: how often [`Self::renew`] is called.
     const RENEWED_EVERY: Option<Duration> = None;
     /// For a kept change or a watch: when the runner looks after it.
@@ -221,15 +226,17 @@ pub const WAIT_RETRIES: RetryPolicy = RetryPolicy {
 /// Operators settle within 20 minutes of a change; allow three times that.
 pub const HEALTH_LIMIT: Duration = minutes(60);
 
-/// Gives an activity its name, its effect class and its [`Card`]: `card!("pause-pool", Declare);`.
+/// Gives an activity its name, its effect class, any [roles](StepRole) and its [`Card`]:
+/// `card!("pause-pool", Declare, Routine);`.
 ///
 /// This compiles the activity in its own crate. With a default method, every change to a workflow
 /// would compile all activities again.
 #[macro_export]
 macro_rules! activity_card {
-    ($name:expr, $effect:ident) => {
+    ($name:expr, $effect:ident $(, $role:ident)*) => {
         const NAME: windlass_engine::ActivityName = windlass_engine::ActivityName::new($name);
         const EFFECT: windlass_engine::Effect = windlass_engine::Effect::$effect;
+        const ROLES: &'static [$crate::meaning::StepRole] = &[$($crate::meaning::StepRole::$role),*];
 
         #[inline(never)]
         fn card() -> $crate::card::Card {
@@ -281,6 +288,8 @@ pub enum PlannedResult {
 pub struct Card {
     name: &'static str,
     effect: Effect,
+    roles: &'static [StepRole],
+    meaning: &'static dyn RecordedMeaning,
     permissions: fn() -> Vec<Permission>,
     register: fn(Registry, &Arc<Cluster>) -> Registry,
     plan: fn(&Json, &PlanState) -> serde_json::Result<(PlannedResult, Spread)>,
@@ -301,6 +310,8 @@ impl Card {
         Self {
             name: A::NAME.as_str(),
             effect: A::EFFECT,
+            roles: A::ROLES,
+            meaning: &MeaningOf::<A>(PhantomData),
             permissions: A::permissions,
             register: Registry::activity::<OnCluster<A>>,
             plan: plan::<A>,
@@ -316,6 +327,14 @@ impl Card {
 
     pub fn effect(&self) -> Effect {
         self.effect
+    }
+
+    pub fn has_role(&self, role: StepRole) -> bool {
+        self.roles.contains(&role)
+    }
+
+    pub fn meaning(&self) -> &'static dyn RecordedMeaning {
+        self.meaning
     }
 
     pub fn permissions(&self) -> Vec<Permission> {

@@ -53,7 +53,7 @@ pub enum ObjectChange {
 }
 
 impl ObjectCollection {
-    fn of(kind: ApiResource<'_>, namespace: Option<&str>) -> Self {
+    pub(crate) fn of(kind: ApiResource<'_>, namespace: Option<&str>) -> Self {
         Self {
             api_version: kind.api_version.to_owned(),
             plural: kind.plural.to_owned(),

@@ -12,6 +12,7 @@ pub mod gone;
 pub mod helper_pod;
 pub mod lasting;
 pub mod local;
+pub mod meaning;
 pub mod overtaken;
 pub mod owner;
 pub mod parse;

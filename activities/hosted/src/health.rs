@@ -303,7 +303,7 @@ fn evidence(state: &HostedObservation, down: &[CapiMachine], left: &[Trouble]) -
 }
 
 impl ClusterActivity for AwaitHostedHealthy {
-    card!("check-hosted-health", Observe);
+    card!("check-hosted-health", Observe, HealthWait);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = String;
 

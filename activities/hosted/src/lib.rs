@@ -12,6 +12,7 @@ mod outage;
 pub mod pause;
 pub(crate) mod pods;
 pub mod pools;
+mod premises;
 pub mod rbac;
 pub mod readiness;
 pub mod recheck;

@@ -149,7 +149,7 @@ impl SetHostedPause {
 }
 
 impl ClusterActivity for SetHostedPause {
-    card!("set-hosted-pause", Declare);
+    card!("set-hosted-pause", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = String;
 

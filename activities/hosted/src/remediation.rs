@@ -106,7 +106,7 @@ impl SetPoolHealthCheck {
 }
 
 impl ClusterActivity for SetPoolHealthCheck {
-    card!("set-node-pool-health-check", Declare);
+    card!("set-node-pool-health-check", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = String;
 

@@ -221,7 +221,7 @@ fn restarted(state: &HostedObservation) -> Verdict {
 }
 
 impl ClusterActivity for AwaitRestart {
-    card!("await-hosted-restart", Observe);
+    card!("await-hosted-restart", Observe, Unstoppable);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = String;
 

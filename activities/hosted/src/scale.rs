@@ -13,13 +13,16 @@ use windlass_common::card::{
 };
 use windlass_common::condition::{Reason, Verdict};
 use windlass_common::lasting::LastingWrite;
+use windlass_common::meaning::{Harm, Meaning, WorkMark};
 use windlass_common::overtaken::already;
 use windlass_common::rbac::{Permission, within};
 use windlass_common::text::requests::{ASSUMED, patch_line};
 use windlass_common::{poll, undone};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
+use crate::etcd::STATEFUL_SET;
 use crate::pods::stuck_pods;
+use crate::premises;
 use crate::rbac::{CONTROL_PLANE, LIST_EVENTS};
 use crate::silent::FIND_STRANDED;
 use crate::state::add_new_subjects;
@@ -132,14 +135,30 @@ fn is_rescued(pod: &Pod, stopped: Timestamp, now: Timestamp) -> bool {
 }
 
 impl ScalePlaneWorkload {
+    fn scales(&self, deployment: &str) -> bool {
+        matches!(&self.workload, PlaneWorkload::Deployment(name) if name == deployment)
+    }
+
     fn patch(&self) -> Patch {
         Patch::Merge(json!({"spec": {"replicas": self.replicas}}))
     }
 }
 
 impl ClusterActivity for ScalePlaneWorkload {
-    card!("scale-plane-workload", Declare);
+    card!("scale-plane-workload", Declare, TwoWay);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .establishes(|step, _| {
+            let is_stopped = step.scales(premises::OPERATOR) && step.replicas == 0;
+            Vec::from_iter(is_stopped.then(|| premises::operator_stopped(&step.cluster.name)))
+        })
+        .marks_by(
+            |step, _| match (step.scales("kube-apiserver"), step.replicas) {
+                (true, 0) => vec![WorkMark::Begins(Harm::HostedApi)],
+                (true, _) => vec![WorkMark::FindsNone(Harm::HostedApi)],
+                (false, _) => Vec::new(),
+            },
+        );
     type Output = String;
 
     fn summary(&self) -> String {
@@ -290,8 +309,13 @@ impl AwaitPlaneStopped {
 }
 
 impl ClusterActivity for AwaitPlaneStopped {
-    card!("await-plane-stopped", Observe);
+    card!("await-plane-stopped", Observe, ConfirmsOutage);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.establishes(|step, _| {
+        let etcd = PlaneWorkload::StatefulSet(STATEFUL_SET.to_owned());
+        let has_etcd = step.workloads.contains(&etcd);
+        Vec::from_iter(has_etcd.then(|| premises::etcd_stopped(&step.cluster, STATEFUL_SET)))
+    });
     type Output = String;
 
     fn summary(&self) -> String {

@@ -101,7 +101,7 @@ struct DeletionStatus {
 }
 
 impl ClusterActivity for DeleteCloudObject {
-    card!("delete-cloud-object", Irreversible);
+    card!("delete-cloud-object", Irreversible, ManyKinds);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = CloudObjectGone;
 

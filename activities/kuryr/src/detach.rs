@@ -34,7 +34,7 @@ pub struct Detached {
 }
 
 impl ClusterActivity for DetachSubnet {
-    card!("detach-subnet", Guarded);
+    card!("detach-subnet", Guarded, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = Detached;
 
@@ -132,7 +132,7 @@ pub struct SubPortsRemoved {
 }
 
 impl ClusterActivity for RemoveSubPorts {
-    card!("remove-sub-ports", Guarded);
+    card!("remove-sub-ports", Guarded, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = SubPortsRemoved;
 

@@ -80,7 +80,7 @@ pub struct FinalizersRemoved {
 }
 
 impl ClusterActivity for RemoveFinalizers {
-    card!("remove-kuryr-finalizers", Guarded);
+    card!("remove-kuryr-finalizers", Guarded, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = FinalizersRemoved;
 

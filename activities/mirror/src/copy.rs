@@ -209,7 +209,7 @@ pub struct CheckPush {
 }
 
 impl ClusterActivity for CheckPush {
-    card!("check-push", Declare);
+    card!("check-push", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ();
 

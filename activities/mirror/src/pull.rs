@@ -63,7 +63,7 @@ impl PullRelease {
 }
 
 impl ClusterActivity for PullRelease {
-    card!("pull-release", Declare);
+    card!("pull-release", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = String;
 
@@ -138,7 +138,7 @@ impl ClusterActivity for PullRelease {
 pub struct RemovePullPods {}
 
 impl ClusterActivity for RemovePullPods {
-    card!("remove-pull-pods", Guarded);
+    card!("remove-pull-pods", Guarded, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ();
 

@@ -39,7 +39,7 @@ pub struct NetworkCopy {
 }
 
 impl ClusterActivity for BackUpNetwork {
-    card!("back-up-network", Observe);
+    card!("back-up-network", Observe, KeyRead);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = NetworkCopy;
 

@@ -13,6 +13,7 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, waits,
 };
 use windlass_common::condition::Reason;
+use windlass_common::meaning::{Meaning, Premise};
 use windlass_common::rbac::{CONFIG, MACHINE_CONFIG, Permission, on};
 use windlass_common::text::requests::{ASSUMED, patch_line};
 use windlass_common::wait::reporter::Reporter;
@@ -25,6 +26,7 @@ use crate::egress::{
 use crate::rbac::{FIND_STALL, PATCH_OPERATOR, READ_CONFIG, READ_OPERATOR};
 use crate::requested::{active, switched_by_others};
 use crate::settings::{Features, OvnSettings};
+use crate::switch::SwitchPlugin;
 use crate::{CLUSTER, NetworkPlugin, OPERATOR_LIMIT, silent};
 
 /// Poll interval.
@@ -75,6 +77,8 @@ impl PrepareMigration {
 impl ClusterActivity for PrepareMigration {
     card!("prepare-network-migration", Declare);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .establishes(|_, _| vec![still_requested().only_for(AwaitNetworkOperator::NAME)]);
     type Output = MigrationRequested;
 
     fn summary(&self) -> String {
@@ -151,6 +155,14 @@ impl ClusterActivity for PrepareMigration {
             already: false,
         })
     }
+}
+
+/// The migration that the run has requested is still there.
+fn still_requested() -> Premise {
+    let clause = "the migration is no longer requested".to_owned();
+    Premise::about::<NetworkOperator>(None, CLUSTER, "spec.migration").broken_if(clause, |found| {
+        found.is_some_and(|it| it.spec.migration.network_type.is_empty())
+    })
 }
 
 /// Also stops runs that an earlier build started, which did not pause the pools.
@@ -348,6 +360,12 @@ pub struct NetworkApplied {
 impl ClusterActivity for AwaitNetworkOperator {
     card!("await-network-operator", Observe);
     const PLANNING: Planning<Self> = Planning::Assume;
+    /// An accepted migration stays requested until the switch. From then on there is an outage to end.
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.establishes(|step, _| {
+        let accepted = step.migration.filter(|to| *to != step.applied);
+        let requested = still_requested().also_until(SwitchPlugin::NAME);
+        Vec::from_iter(accepted.map(|_| requested.yields_to_repairs()))
+    });
     type Output = NetworkApplied;
 
     fn summary(&self) -> String {

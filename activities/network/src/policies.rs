@@ -157,7 +157,7 @@ pub struct PoliciesCopy {
 }
 
 impl ClusterActivity for BackUpHostPolicies {
-    card!("back-up-host-policies", Observe);
+    card!("back-up-host-policies", Observe, KeyRead);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = PoliciesCopy;
 

@@ -50,7 +50,7 @@ impl ClearPluginSettings {
 }
 
 impl ClusterActivity for ClearPluginSettings {
-    card!("clear-network-settings", Declare);
+    card!("clear-network-settings", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = SettingsCleared;
 

@@ -10,6 +10,7 @@ use windlass_cluster::{Cluster, Patch, Snapshot};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, slow,
 };
+use windlass_common::meaning::{FieldValue, Harm, Meaning, WorkMark};
 use windlass_common::poll::{self, Limit, Look};
 use windlass_common::rbac::{Permission, WAIT, within};
 use windlass_common::silent::SilentNode;
@@ -69,6 +70,9 @@ impl SwitchPlugin {
 impl ClusterActivity for SwitchPlugin {
     card!("switch-network-plugin", Irreversible);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .sets(|step| FieldValue::named(step.to.name()))
+        .marks(&[WorkMark::Begins(Harm::NetworkOutage)]);
     type Output = PluginSwitched;
 
     fn summary(&self) -> String {

@@ -140,7 +140,7 @@ pub struct GateAcknowledged {
 }
 
 impl ClusterActivity for AcknowledgeGate {
-    card!("acknowledge-gate", Declare);
+    card!("acknowledge-gate", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     const RELEASED_SUMMARY: Option<fn(&Self) -> String> =
         Some(|step| format!("acknowledge {}", step.gate.key));

@@ -30,7 +30,7 @@ pub struct ChannelSet {
 }
 
 impl ClusterActivity for SetChannel {
-    card!("set-channel", Declare);
+    card!("set-channel", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ChannelSet;
 

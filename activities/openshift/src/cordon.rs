@@ -33,7 +33,7 @@ pub fn is_cordoned_by(node: &Node, run: RunId) -> bool {
 }
 
 impl ClusterActivity for CordonNode {
-    card!("cordon-node", Declare);
+    card!("cordon-node", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = NodeCordoned;
 
@@ -132,7 +132,7 @@ pub enum NodeUncordoned {
 }
 
 impl ClusterActivity for UncordonNode {
-    card!("uncordon-node", Declare);
+    card!("uncordon-node", Declare, Routine, ReturnsNode);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = NodeUncordoned;
 

@@ -98,7 +98,7 @@ pub struct ReadDeadlines {
 }
 
 impl ClusterActivity for ReadDeadlines {
-    card!("read-deadlines", Observe);
+    card!("read-deadlines", Observe, Background);
     const PLANNING: Planning<Self> = Planning::Run;
     type Output = Vec<Deadline>;
 

@@ -126,7 +126,7 @@ pub struct EnforcePause {
 }
 
 impl ClusterActivity for EnforcePause {
-    card!("enforce-pause", Declare);
+    card!("enforce-pause", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ();
 
@@ -188,7 +188,7 @@ pub struct AllowUnpause {
 }
 
 impl ClusterActivity for AllowUnpause {
-    card!("allow-unpause", Declare);
+    card!("allow-unpause", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ();
 
@@ -223,7 +223,7 @@ impl ClusterActivity for AllowUnpause {
 pub struct DeletePausePolicy {}
 
 impl ClusterActivity for DeletePausePolicy {
-    card!("delete-pause-policy", Declare);
+    card!("delete-pause-policy", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ();
 

@@ -10,6 +10,7 @@ use windlass_common::card::{
 use windlass_common::condition::dead_node_remedy;
 use windlass_common::drain::explain_blocked_drain;
 use windlass_common::gone::GoneNode;
+use windlass_common::meaning::Meaning;
 use windlass_common::rbac::{Permission, on};
 use windlass_common::silent::SilentNode;
 use windlass_common::text::requests::ASSUMED;
@@ -50,6 +51,8 @@ pub struct NodeDrained {
 impl ClusterActivity for DrainNode {
     card!("drain-node", Guarded);
     const PLANNING: Planning<Self> = Planning::Assume;
+    /// A drain changes pods, and leaves the node itself as it is.
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.changes(|_| Vec::new());
     type Output = NodeDrained;
 
     fn summary(&self) -> String {

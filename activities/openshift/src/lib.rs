@@ -30,6 +30,7 @@ pub mod pause;
 pub mod pending;
 pub mod pool;
 pub mod preflight;
+pub mod premises;
 pub mod recheck;
 pub mod registry;
 pub mod rendering;

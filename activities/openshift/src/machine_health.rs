@@ -32,7 +32,7 @@ pub struct HealthCheck {
 }
 
 impl ClusterActivity for ListHealthChecks {
-    card!("list-health-checks", Observe);
+    card!("list-health-checks", Observe, AtEveryRest);
     const PLANNING: Planning<Self> = Planning::Run;
     type Output = Vec<HealthCheck>;
 
@@ -132,7 +132,7 @@ pub struct HealthCheckPaused {
 }
 
 impl ClusterActivity for PauseHealthCheck {
-    card!("pause-health-check", Declare);
+    card!("pause-health-check", Declare, Routine, AtEveryRest);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = HealthCheckPaused;
 
@@ -245,7 +245,7 @@ pub enum HealthCheckResumed {
 }
 
 impl ClusterActivity for ResumeHealthCheck {
-    card!("resume-health-check", Declare);
+    card!("resume-health-check", Declare, Routine, AtEveryRest);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = HealthCheckResumed;
 

@@ -100,7 +100,7 @@ pub struct SetMaxUnavailable {
 }
 
 impl ClusterActivity for SetMaxUnavailable {
-    card!("set-max-unavailable", Declare);
+    card!("set-max-unavailable", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ();
 

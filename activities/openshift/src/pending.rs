@@ -17,7 +17,7 @@ use crate::rhel::nodes::with_unfinished_playbook;
 pub struct FindPendingReboots {}
 
 impl ClusterActivity for FindPendingReboots {
-    card!("find-pending-reboots", Observe);
+    card!("find-pending-reboots", Observe, AtEveryRest);
     const PLANNING: Planning<Self> = Planning::Run;
     type Output = Option<String>;
 
@@ -44,7 +44,7 @@ impl ClusterActivity for FindPendingReboots {
 pub struct FindNodesAtRest {}
 
 impl ClusterActivity for FindNodesAtRest {
-    card!("find-nodes-at-rest", Observe);
+    card!("find-nodes-at-rest", Observe, AtEveryRest);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = bool;
 

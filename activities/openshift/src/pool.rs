@@ -13,6 +13,7 @@ use windlass_common::check::AcceptedFindings;
 use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{Round, Verdict, pool_rolled_out, rolled_out_config};
 pub use windlass_common::drain::PoolPause;
+use windlass_common::meaning::Meaning;
 use windlass_common::rbac::{LIST_POOLS, PATCH_POOL, Permission, READ_POOL, WAIT};
 use windlass_common::text::requests::ASSUMED;
 use windlass_common::undone;
@@ -24,6 +25,7 @@ use crate::guard::{grants, marks};
 use crate::held::HoldTimer;
 use crate::max_unavailable;
 use crate::pause::{pause, paused_line, unpause_patch};
+use crate::premises::pool_open;
 use crate::rendering::{LIST_SETTINGS, refuse_skipped};
 pub use crate::rendering::{RENDER_LIMIT, target};
 use crate::rhel::nodes::{RhelNode, stalled};
@@ -197,7 +199,7 @@ pub fn is_own_unpause(undone: &Undone) -> bool {
 }
 
 impl ClusterActivity for PausePool {
-    card!("pause-pool", Declare);
+    card!("pause-pool", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     const UPKEEP: Upkeep = Upkeep::Always;
     type Output = PoolPaused;
@@ -317,7 +319,7 @@ pub struct PoolReleased {
 }
 
 impl ClusterActivity for ReleasePool {
-    card!("release-pool", Irreversible);
+    card!("release-pool", Irreversible, OwnLine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = PoolReleased;
 
@@ -452,8 +454,17 @@ impl PoolRolledOut {
 }
 
 impl ClusterActivity for AwaitPool {
-    card!("await-pool", Observe);
+    card!(
+        "await-pool",
+        Observe,
+        KeyRead,
+        OwnLine,
+        Unstoppable,
+        RebootsControlPlane
+    );
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.relies_on(|step| vec![pool_open(&step.pool)]);
     type Output = PoolRolledOut;
 
     fn summary(&self) -> String {

@@ -55,7 +55,7 @@ pub enum PoolReturned {
 }
 
 impl ClusterActivity for ReturnPool {
-    card!("return-pool", Declare);
+    card!("return-pool", Declare, Routine, EndsRounds);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = PoolReturned;
 

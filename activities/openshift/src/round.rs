@@ -17,6 +17,7 @@ use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{
     DrainHold, Reason, Refill, Round, Verdict, fails_at_rest, moves, pool_troubles,
 };
+use windlass_common::meaning::Meaning;
 use windlass_common::rbac::{
     LIST_OS_BUILDS, LIST_OS_CONFIGS, PATCH_POOL, Permission, READ_POOL, WAIT,
 };
@@ -198,6 +199,7 @@ pub struct FindRollout {
 impl ClusterActivity for FindRollout {
     card!("find-rollout", Observe);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.rounds_of(|step| step.pool.clone());
     type Output = PoolProgress;
 
     fn summary(&self) -> String {
@@ -259,12 +261,13 @@ pub const NONE_CHOSEN: &str = "none-chosen";
 const FIRST_LOOK: Duration = Duration::from_secs(30);
 
 impl ClusterActivity for OpenRound {
-    card!("open-round", Irreversible);
+    card!("open-round", Irreversible, OwnLine, OpensRound);
     const RELEASED_SUMMARY: Option<fn(&Self) -> String> = Some(|step| {
         let pool = &step.seen.pool;
         format!("open pool {pool} for a round: its next nodes drain and reboot")
     });
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.rounds_of(|step| step.seen.pool.clone());
     type Output = PoolProgress;
 
     fn summary(&self) -> String {
@@ -510,7 +513,13 @@ pub enum RoundGoal {
 }
 
 impl ClusterActivity for AwaitRound {
-    card!("await-round", Observe);
+    card!(
+        "await-round",
+        Observe,
+        Unstoppable,
+        AwaitsRound,
+        BetweenRounds
+    );
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = PoolProgress;
 

@@ -35,7 +35,7 @@ pub struct SettlePool {
 }
 
 impl ClusterActivity for SettlePool {
-    card!("settle-pool", Declare);
+    card!("settle-pool", Declare, EndsRounds);
     const PLANNING: Planning<Self> = Planning::Assume;
     const RELEASED_SUMMARY: Option<fn(&Self) -> String> =
         Some(|step| step.describe("until the other pools are done"));

@@ -64,7 +64,7 @@ pub struct Healthy {
 }
 
 impl ClusterActivity for CheckHealth {
-    card!("check-health", Observe);
+    card!("check-health", Observe, HealthWait);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = Healthy;
 

@@ -3,6 +3,7 @@ use serde_json::{Value, json};
 use windlass_cluster::views::{LabelSelector, MachineConfigPool, Node, Requirement, View as _};
 use windlass_cluster::{Cluster, NodeName, PoolName, RenderedConfig};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::meaning::{Meaning, Premise};
 use windlass_common::rbac::{MACHINE_CONFIG, Permission, on};
 use windlass_common::text::plural::count;
 use windlass_engine::{ActivityContext, ActivityError, RunId};
@@ -163,8 +164,13 @@ pub struct WavePool {
 }
 
 impl ClusterActivity for CreateWavePool {
-    card!("create-wave-pool", Guarded);
+    card!("create-wave-pool", Guarded, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.establishes(|step, _| {
+        let pool = &step.wave.pool;
+        let exists = Premise::about::<MachineConfigPool>(None, pool.as_str(), "metadata.uid");
+        vec![exists.broken_if(format!("pool {pool} was deleted"), |it| it.is_none())]
+    });
     type Output = WavePool;
 
     fn summary(&self) -> String {

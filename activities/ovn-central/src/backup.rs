@@ -54,7 +54,7 @@ pub struct DatabaseCopy {
 }
 
 impl ClusterActivity for BackUpDatabase {
-    card!("back-up-ovn-database", Observe);
+    card!("back-up-ovn-database", Observe, KeyRead);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = DatabaseCopy;
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use windlass_cluster::{Cluster, NodeName};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::meaning::{FieldReading, FieldValue, Meaning};
 use windlass_common::rbac::Permission;
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::preflight::table::{self, families};
@@ -176,6 +177,12 @@ impl ClusterActivity for CheckCentral {
         let findings = report.findings();
         report.blockers.clear();
         findings
+    });
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.finds(|_, report| {
+        Some(FieldReading {
+            namespace: Some(report.namespace().to_string()),
+            ..FieldReading::first([FieldValue::members(report.central.node_ips.clone())])
+        })
     });
     type Output = CentralReport;
 

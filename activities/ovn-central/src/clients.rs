@@ -251,7 +251,7 @@ impl SetDatabaseAddresses {
 }
 
 impl ClusterActivity for SetDatabaseAddresses {
-    card!("set-database-addresses", Guarded);
+    card!("set-database-addresses", Guarded, TwoWay);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = AddressesSet;
 

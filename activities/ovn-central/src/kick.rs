@@ -13,6 +13,7 @@ use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::views::Node;
 use windlass_cluster::{Cluster, Query};
 use windlass_common::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use windlass_common::meaning::{FieldValue, Harm, Meaning, WorkMark};
 use windlass_common::overtaken::already;
 use windlass_common::poll::{self, Limit, Look};
 use windlass_common::rbac::Permission;
@@ -65,6 +66,14 @@ pub struct ServerKicked {
 impl ClusterActivity for KickServer {
     card!("kick-ovn-server", Once);
     const PLANNING: Planning<Self> = Planning::Assume;
+    /// The run's next steps accept it if people finish this removal.
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .marks(&[WorkMark::Begins(Harm::OvnQuorum)])
+        .sends(|kick| {
+            let mut voters = kick.voters.clone();
+            voters.retain(|it| *it != kick.address && !kick.along.contains(it));
+            FieldValue::members(voters)
+        });
     type Output = ServerKicked;
 
     fn summary(&self) -> String {

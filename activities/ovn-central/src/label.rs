@@ -8,6 +8,7 @@ use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{Cluster, NodeName, Patch};
 use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::gone::GoneNode;
+use windlass_common::meaning::{Harm, Meaning, WorkMark};
 use windlass_common::rbac::{Permission, on};
 use windlass_common::text::requests::patch_line;
 use windlass_engine::{ActivityContext, ActivityError};
@@ -93,8 +94,10 @@ impl LabelNode {
 }
 
 impl ClusterActivity for LabelNode {
-    card!("label-central-node", Declare);
+    card!("label-central-node", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.marks(&[WorkMark::Begins(Harm::OvnQuorum)]);
     type Output = NodeLabelled;
 
     fn summary(&self) -> String {

@@ -34,7 +34,7 @@ pub struct MonitorMoved {
 }
 
 impl ClusterActivity for MoveMonitor {
-    card!("move-ovn-monitor", Guarded);
+    card!("move-ovn-monitor", Guarded, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = MonitorMoved;
 

@@ -9,6 +9,7 @@ use windlass_common::card::{
 };
 use windlass_common::condition::{UpdateAcceptance, control_plane_done};
 use windlass_common::lasting::LastingWrite;
+use windlass_common::meaning::{FieldReading, FieldValue, Meaning, ReleaseStage};
 use windlass_common::overtaken::{control_plane_beyond, overtaken};
 use windlass_common::rbac::{PATCH_VERSION, Permission, READ_VERSION, WAIT};
 use windlass_common::release::Release;
@@ -52,6 +53,13 @@ pub struct HistoryHead {
 impl ClusterActivity for ReadUpdateState {
     card!("read-update-state", Observe);
     const PLANNING: Planning<Self> = Planning::Run;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.finds(|_, seen| {
+        let head = seen.head.iter().map(|it| (&it.version, &it.image));
+        let both = head.chain(seen.asked.iter().map(|it| (&it.version, &it.image)));
+        Some(FieldReading::latest(
+            both.map(|(version, image)| FieldValue::release(version, image)),
+        ))
+    });
     type Output = UpdateState;
 
     fn summary(&self) -> String {
@@ -125,8 +133,10 @@ pub struct UpdateRequested {
 }
 
 impl ClusterActivity for RequestUpdate {
-    card!("request-update", Once);
+    card!("request-update", Once, OwnLine);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .moves_release(|step, _| Some(ReleaseStage::Requested.of(None, &step.release)));
     type Output = UpdateRequested;
 
     fn summary(&self) -> String {
@@ -365,8 +375,17 @@ pub struct ControlPlaneUpdated {
 }
 
 impl ClusterActivity for AwaitControlPlane {
-    card!("await-control-plane", Observe);
+    card!(
+        "await-control-plane",
+        Observe,
+        KeyRead,
+        OwnLine,
+        Unstoppable,
+        RebootsControlPlane
+    );
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .moves_release(|step, _| Some(ReleaseStage::Awaited.of(None, &step.release)));
     type Output = ControlPlaneUpdated;
 
     fn summary(&self) -> String {

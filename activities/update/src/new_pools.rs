@@ -44,7 +44,7 @@ impl PauseNewPools {
 }
 
 impl ClusterActivity for PauseNewPools {
-    card!("pause-new-pools", Declare);
+    card!("pause-new-pools", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     const UPKEEP: Upkeep = Upkeep::Always;
     type Output = ();

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{ClusterVersion, Conditions as _, MachineConfigPool, Node, Status};
 use windlass_cluster::{Channel, Cluster, Query};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::meaning::{FieldReading, FieldValue, Meaning};
 use windlass_common::rbac::{LIST_HEALTH_CHECKS, LIST_POOLS, Permission, READ_GRAPH, READ_VERSION};
 use windlass_common::release::{Minor, Release, present};
 use windlass_engine::{ActivityContext, ActivityError};
@@ -61,6 +62,12 @@ pub struct UpdatePath {
 impl ClusterActivity for ResolvePath {
     card!("resolve-path", Observe);
     const PLANNING: Planning<Self> = Planning::Run;
+    /// An update follows a first hop that was requested before its start.
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.finds(|_, path| {
+        let first = path.hops.first().and_then(|hop| hop.release.clone());
+        let releases = [path.from.clone()].into_iter().chain(first);
+        Some(FieldReading::first(releases.map(FieldValue::from)))
+    });
     type Output = UpdatePath;
 
     fn summary(&self) -> String {

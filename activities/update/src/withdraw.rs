@@ -8,6 +8,7 @@ use serde_json::json;
 use windlass_cluster::views::{ClusterVersion, Pod};
 use windlass_cluster::{Cluster, Patch, Query, retry_on_conflict};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
+use windlass_common::meaning::{Meaning, ReleaseStage};
 use windlass_common::rbac::{PATCH_VERSION, Permission, READ_VERSION, on};
 use windlass_common::release::Release;
 use windlass_common::text::requests::patch_line;
@@ -37,6 +38,10 @@ pub enum UpdateWithdrawal {
 impl ClusterActivity for WithdrawUpdate {
     card!("withdraw-update", Guarded);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.moves_release(|step, answer| {
+        (*answer? == UpdateWithdrawal::Withdrawn)
+            .then(|| ReleaseStage::Withdrawn.of(None, &step.release))
+    });
     type Output = UpdateWithdrawal;
 
     fn summary(&self) -> String {

@@ -4,12 +4,16 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, requests_per_node};
+use windlass_common::meaning::Meaning;
 use windlass_common::rbac::{Permission, on};
 use windlass_common::text::plural::count;
 use windlass_engine::{ActivityContext, ActivityError, FailureKind};
 use windlass_openshift::pending::FindPendingReboots;
 use windlass_openshift::preflight::table::families;
-use windlass_openshift::preflight::{CheckFamily, CheckIds, PlanFindings, rbac, shared};
+use windlass_openshift::preflight::{
+    AcceptChecks as _, CheckFamily, CheckIds, PlanFindings, rbac, shared,
+};
+use windlass_openshift::premises::uncordoned;
 
 use crate::client::Session;
 use crate::find::{
@@ -85,6 +89,13 @@ impl ClusterActivity for CheckHardware {
     card!("check-hardware", Observe);
     const PLANNING: Planning<Self> =
         Planning::Report(|report: &mut HardwareReport| &mut report.findings);
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.establishes(|_, report| {
+        if !report.findings.blockers(&[]).is_empty() {
+            return Vec::new();
+        }
+        let nodes = report.nodes.iter();
+        nodes.map(|it| uncordoned(&it.boot.node)).collect()
+    });
     type Output = HardwareReport;
 
     fn summary(&self) -> String {

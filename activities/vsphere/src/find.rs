@@ -4,8 +4,11 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{MachineConfigPool, Node, View as _};
 use windlass_cluster::{Cluster, NodeName, PoolName, Query, membership};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, requests_per_node};
+use windlass_common::condition::{is_scaled_down, not_ready};
+use windlass_common::meaning::{Meaning, Premise};
 use windlass_common::rbac::{LIST_POOLS, Permission, on};
 use windlass_engine::{ActivityContext, ActivityError};
+use windlass_openshift::cordon::UncordonNode;
 use windlass_openshift::hosts::boots::Boot;
 
 use crate::client::Session;
@@ -122,6 +125,8 @@ pub struct FindNodeVm {
 impl ClusterActivity for FindNodeVm {
     card!("find-node-vm", Observe);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.establishes(|_, found| found.iter().map(stays_up).collect());
     type Output = Option<NodeVm>;
 
     fn summary(&self) -> String {
@@ -144,6 +149,17 @@ impl ClusterActivity for FindNodeVm {
         let vcenters = Vcenters::open(&cx, &self.goal.vcenters).await?;
         vcenters.close_after(self.check(&vcenters, &node)).await
     }
+}
+
+/// A node whose VM the run is about to stop is ready.
+fn stays_up(found: &NodeVm) -> Premise {
+    let node = &found.boot.node;
+    Premise::about::<Node>(None, node.as_str(), "status.conditions")
+        .broken_if_listed(format!("node {node} is down"), |it| {
+            not_ready(it).is_some() && !is_scaled_down(it)
+        })
+        .also_until(UncordonNode::NAME)
+        .yields_to_repairs()
 }
 
 impl FindNodeVm {

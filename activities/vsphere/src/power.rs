@@ -12,8 +12,10 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, through_outage,
 };
 use windlass_common::gone::GoneNode;
+use windlass_common::meaning::{Meaning, ObjectPart};
 use windlass_common::rbac::{Permission, on};
 use windlass_engine::{ActivityContext, ActivityError, FailureKind, OutcomeCheck, Upkeep};
+use windlass_openshift::premises::not_back;
 
 use crate::client::{Call, Session};
 use crate::find::NodeVm;
@@ -67,8 +69,19 @@ pub enum VmUpgrade {
 }
 
 impl ClusterActivity for UpgradeVm {
-    card!("upgrade-vm", Irreversible);
+    card!("upgrade-vm", Irreversible, StopsNode);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .relies_on(|Self { node, .. }| {
+            vec![not_back(&node.boot.node, &node.boot.boot_id).yields_to_repairs()]
+        })
+        .changes(|Self { node, .. }| {
+            vec![ObjectPart::of::<Node>(
+                None,
+                node.boot.node.as_str(),
+                "status",
+            )]
+        });
     type Output = VmUpgrade;
 
     fn summary(&self) -> String {
@@ -399,7 +412,7 @@ pub(crate) async fn power_on(session: &Session<'_>, vm: &VmRef) -> Result<(), Ac
 pub struct PowerOnVm(pub NodeVm);
 
 impl ClusterActivity for PowerOnVm {
-    card!("power-on-vm", Declare);
+    card!("power-on-vm", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     const UPKEEP: Upkeep = Upkeep::WhileSuspended;
     type Output = bool;

@@ -250,7 +250,7 @@ impl UpgradeTemplate {
 pub struct RestoreTemplate(pub Template);
 
 impl ClusterActivity for RestoreTemplate {
-    card!("restore-template", Declare);
+    card!("restore-template", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ();
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use windlass_activities::card::ClusterActivity as _;
-use windlass_activities::openshift::round::OpenRound;
+use windlass_activities::meaning::StepRole;
 use windlass_cluster::Cluster;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::{Event, Json, PendingWrite, Permission, RunId, Timestamp, WorkerHandle};
+use windlass_history::run::cards::has_role;
 use windlass_workflows::login::{LOGIN_SIGNAL, LoginEnd, TOO_NEAR};
 
 /// A later end is no news yet. This covers a long weekend.
@@ -87,7 +87,7 @@ impl LoginKeeper {
     /// A round that was decided under an earlier runner's login must not open just before this one
     /// ends. An end that can't be read holds nothing back.
     pub(crate) async fn permission(&self, write: &PendingWrite) -> Permission {
-        if write.activity == OpenRound::NAME.as_str()
+        if has_role(&write.activity, StepRole::OpensRound)
             && let Ok(Some(_)) = self.cluster.login_end_within(TOO_NEAR).await
         {
             return Permission::Postponed("the login is about to end; log in again".to_owned());

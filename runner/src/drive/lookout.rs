@@ -5,11 +5,11 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use windlass_activities::meaning::Harm;
 use windlass_cluster::Cluster;
 use windlass_engine::{Clock, Event, Record, RunId, Timestamp};
 use windlass_history::run::overtaken::Expectation;
 use windlass_history::run::recorded::Overtaking;
-use windlass_workflows::fate::Harm;
 
 use crate::inspect::overtaken::{Asker, compare};
 use crate::runner::Runner;

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use windlass_activities::hooks::{HookAction, HookPatch};
 use windlass_activities::in_force::is_in_force;
+use windlass_activities::meaning::Harm;
 use windlass_activities::openshift::guard::find_lifted;
 use windlass_cluster::Cluster;
 use windlass_engine::{ActivityError, Json, OpenRun, RunId};
 use windlass_history::run::model::RunModel;
 use windlass_history::run::unfinished::{OUTAGE, Unfinished};
-use windlass_workflows::fate::Harm;
+use windlass_workflows::fate::harm_of;
 use windlass_workflows::{hook_and_stage, is_guard, lifted_text};
 
 use crate::connect::in_turns::in_turns;
@@ -78,7 +79,7 @@ impl ChangeSurvey {
         let cluster = runner.look_at(id).await?;
         for SurveyedRun { state: run, model } in runs {
             for (key, change) in &run.held {
-                if model.is_some() && Harm::of(key).is_some() {
+                if model.is_some() && harm_of(key).is_some() {
                     continue;
                 }
                 if let Some(request) = runner.hosted_request(run, key) {
@@ -148,7 +149,7 @@ impl ChangeSurvey {
 fn keys_by_harm(run: &RunModel) -> BTreeMap<Harm, Vec<&str>> {
     let mut keys = BTreeMap::<Harm, Vec<&str>>::new();
     for key in run.view.state.held.keys() {
-        if let Some(harm) = Harm::of(key) {
+        if let Some(harm) = harm_of(key) {
             keys.entry(harm).or_default().push(key);
         }
     }

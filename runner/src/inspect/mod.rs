@@ -8,7 +8,6 @@ pub(crate) mod later_run;
 pub(crate) mod leftovers;
 pub(crate) mod models;
 pub(crate) mod overtaken;
-mod premises;
 mod reachable;
 mod recheck;
 pub(crate) mod rest;

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::timeout;
+use windlass_activities::hosted::HostedRef;
+use windlass_activities::meaning::{FieldValue, Harm, PremiseReader};
 use windlass_activities::ovn_central::kick::KickServer;
 use windlass_activities::ovn_central::{Central, Raft};
 use windlass_cluster::Cluster;
@@ -12,13 +14,11 @@ use windlass_cluster::views::{ClusterNetwork, ClusterVersion, Deployment};
 use windlass_engine::view::RunView;
 use windlass_engine::{ActivityError, Clock, Record};
 use windlass_history::run::model::RunModel;
-use windlass_history::run::overtaken::{Expectation, FieldValue, lasting_harms};
+use windlass_history::run::overtaken::{Expectation, lasting_harms};
 use windlass_history::run::recorded::Overtaking;
 use windlass_history::run::unfinished::{Unfinished, steps};
 use windlass_workflows::DrivenField;
-use windlass_workflows::fate::Harm;
 
-use super::premises::PremiseReader;
 use super::unfinished::{have_all_rebooted, is_harm_over, unread};
 use crate::connect::in_turns::in_turns;
 use crate::failure::{Failure, FailureCause, FailureClass};
@@ -86,9 +86,9 @@ pub(crate) async fn compare(
     let found = comparison.or_unknown(read_field(cluster, expected).await);
     let found = found.as_ref();
     let mut broken = Vec::new();
-    let mut reader = PremiseReader::new(cluster);
+    let reader = PremiseReader::new(cluster);
     for premise in expected.premises.all() {
-        let read = async { Box::pin(reader.is_broken(premise)).await.map_err(unread) };
+        let read = async { premise.is_broken(&reader).await.map_err(unread) };
         if comparison.or_unknown(within(HARM_LIMIT, read).await) {
             broken.push(premise);
         }
@@ -143,6 +143,7 @@ async fn field_value(
             head.map(|it| FieldValue::release(&it.version, &it.image))
         }
         (Some(DrivenField::HostedRelease), Some(hosted)) => {
+            let hosted = HostedRef::from(hosted.clone());
             let image = hosted.read(cluster).await?.spec.release.image;
             Some(FieldValue::release("", &image))
         }
@@ -151,7 +152,7 @@ async fn field_value(
             Some(FieldValue::named(&network.spec.network_type))
         }
         (Some(DrivenField::CentralMembers), _) => {
-            let namespace = Some(expected.namespace.as_str());
+            let namespace = expected.namespace.as_deref();
             members(&cluster.must_get(namespace, "ovn-central").await?)
         }
         (Some(DrivenField::HostedRelease) | None, _) => None,

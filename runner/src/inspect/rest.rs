@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use windlass_activities::in_force::is_in_force;
+use windlass_activities::meaning::{FieldValue, Harm};
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::openshift::pool::ListPools;
 use windlass_activities::ovn_central::check::CheckCentral;
@@ -16,10 +17,9 @@ use windlass_engine::{OpenRun, Record, RunId};
 use windlass_history::report::unfinished::with_host_options;
 use windlass_history::run::calendar::calendar_standing;
 use windlass_history::run::model::RunModel;
-use windlass_history::run::overtaken::{Expectation, FieldValue, Rest};
+use windlass_history::run::overtaken::{Expectation, Rest};
 use windlass_history::run::recorded::{fleet_of, over_clause};
 use windlass_history::run::unfinished::{Unfinished, steps};
-use windlass_workflows::fate::Harm;
 use windlass_workflows::network::NetworkMigration;
 use windlass_workflows::ovn_central::{OvnCentralAdd, OvnCentralRemove};
 use windlass_workflows::update::{ClusterUpdate, EusUpdate};

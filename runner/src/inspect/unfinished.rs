@@ -7,6 +7,7 @@ use windlass_activities::hosted::relocate::CheckMove;
 use windlass_activities::in_force::{
     has_booted_since, is_api_up, is_deleted, is_etcd_whole, is_in_service,
 };
+use windlass_activities::meaning::Harm;
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::check::CheckMigration;
 use windlass_activities::network::infer::{InferStep, MigrationStep};
@@ -22,7 +23,7 @@ use windlass_engine::view::RunView;
 use windlass_engine::{ActivityError, Clock};
 use windlass_history::run::unfinished::central::CentralChange;
 use windlass_history::run::unfinished::steps;
-use windlass_workflows::fate::{Harm, MIGRATION};
+use windlass_workflows::fate::MIGRATION;
 use windlass_workflows::hosted::hosted_cluster;
 
 use crate::failure::{Failure, FailureClass};

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use windlass_activities::meaning::Harm;
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::view::RunView;
 use windlass_history::report::aftermath::{Aftermath, Stop};
@@ -11,7 +12,6 @@ use windlass_history::run::model::RunModel;
 use windlass_history::run::unfinished::Unfinished;
 use windlass_runner::is_harm_over;
 use windlass_tests::TestCluster;
-use windlass_workflows::fate::Harm;
 
 /// How long a command waits for a look at a cluster.
 const LOOKUP_LIMIT: Duration = Duration::from_secs(5);

@@ -207,7 +207,7 @@ impl ClusterActivity for CheckDrains {
 pub struct FindBlockedDrains(pub CheckDrains);
 
 impl ClusterActivity for FindBlockedDrains {
-    card!("find-blocked-drains", Observe);
+    card!("find-blocked-drains", Observe, BetweenRounds);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = DrainsChecked;
 

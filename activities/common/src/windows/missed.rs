@@ -27,7 +27,7 @@ impl FindWindow {
 
 impl ClusterActivity for MissedWindow {
     // A plan lists no step whose name starts with `find-`.
-    card!("find-window-missed", Observe);
+    card!("find-window-missed", Observe, KeyRead, OwnLine);
     const PLANNING: Planning<Self> = Planning::Run;
     // The local time depends on the build's time zone rules, and releases reword steps.
     const DISPLAY_FIELDS: &'static [&'static str] = &["latest_start", "step"];

@@ -5,6 +5,7 @@ use serde_json::json;
 use windlass_cluster::views::View as _;
 use windlass_cluster::{Cluster, Patch, UntypedObject};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, requests_per_node};
+use windlass_common::meaning::{Harm, Meaning, WorkMark};
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::ASSUMED;
 use windlass_engine::{ActivityContext, ActivityError};
@@ -142,8 +143,18 @@ async fn held_pools(
 }
 
 impl ClusterActivity for UnpauseObjects {
-    card!("unpause-hosted-objects", Declare);
+    card!("unpause-hosted-objects", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .marks(&[WorkMark::Mends(Harm::HostedRestore)])
+        .marks_by(|step, _| {
+            if step.scope != UnpauseScope::All {
+                return Vec::new();
+            }
+            [Harm::HostedRestore, Harm::HostedMove]
+                .map(WorkMark::Ends)
+                .to_vec()
+        });
     type Output = String;
 
     fn summary(&self) -> String {

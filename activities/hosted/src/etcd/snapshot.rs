@@ -275,7 +275,7 @@ pub struct RemoveEtcdScratch {
 }
 
 impl ClusterActivity for RemoveEtcdScratch {
-    card!("remove-etcd-scratch", Declare);
+    card!("remove-etcd-scratch", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = Vec<String>;
 

@@ -9,6 +9,7 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use windlass_common::condition::{Concern, Reason, Verdict, unschedulable};
+use windlass_common::meaning::{Harm, Meaning, WorkMark};
 use windlass_common::poll;
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::ASSUMED;
@@ -135,6 +136,8 @@ impl AwaitEtcdHealthy {
 impl ClusterActivity for AwaitEtcdHealthy {
     card!("await-hosted-etcd", Observe);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.marks(&[WorkMark::AwaitsEnd(Harm::EtcdQuorum)]);
     type Output = String;
 
     fn summary(&self) -> String {

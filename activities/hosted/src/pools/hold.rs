@@ -141,7 +141,7 @@ pub struct HoldNodePool {
 }
 
 impl ClusterActivity for HoldNodePool {
-    card!("hold-node-pool", Declare);
+    card!("hold-node-pool", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = String;
 
@@ -296,7 +296,7 @@ pub struct UnpauseUnchangedPool {
 }
 
 impl ClusterActivity for UnpauseUnchangedPool {
-    card!("unpause-unchanged-node-pool", Guarded);
+    card!("unpause-unchanged-node-pool", Guarded, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = bool;
 

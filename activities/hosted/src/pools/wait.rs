@@ -9,6 +9,7 @@ use windlass_cluster::views::hosted::CapiMachine;
 use windlass_cluster::views::{Conditions as _, Node, Status, View as _};
 use windlass_common::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use windlass_common::condition::{Concern, Reason, Verdict, pod_trouble};
+use windlass_common::meaning::{Meaning, ReleaseStage};
 use windlass_common::overtaken::{OVERTAKEN, beyond};
 use windlass_common::poll;
 use windlass_common::rbac::Permission;
@@ -454,8 +455,14 @@ impl PoolWaitFacts {
 }
 
 impl ClusterActivity for AwaitNodePool {
-    card!("await-node-pool", Observe);
+    card!("await-node-pool", Observe, KeyRead, Unstoppable);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.moves_release(|step, _| {
+        let NodePoolGoal::Updated(release) = &step.goal else {
+            return None;
+        };
+        Some(ReleaseStage::Awaited.of(Some(&step.pool), release))
+    });
     type Output = String;
 
     fn summary(&self) -> String {

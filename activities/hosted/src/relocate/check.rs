@@ -13,9 +13,10 @@ use windlass_cluster::views::{
 use windlass_cluster::{Cluster, UntypedObject};
 use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::check::FindingKey;
+use windlass_common::meaning::Meaning;
 use windlass_common::rbac::{Permission, on, within};
 use windlass_engine::{ActivityContext, ActivityError};
-use windlass_openshift::preflight::{Check, CheckFindings, PlanFindings};
+use windlass_openshift::preflight::{AcceptChecks as _, Check, CheckFindings, PlanFindings};
 
 use crate::backup::binding::LateBinding;
 use crate::backup::check::judge_holds;
@@ -23,14 +24,15 @@ use crate::backup::content::judge_skips;
 use crate::backup::kinds::{self, CLAIMS, HOSTED_CLUSTERS, NODE_POOLS, STORAGE_CLASSES, grants};
 use crate::backup::tool::{BackupTool, READ_TOOL};
 use crate::backup::{BackupScope, BackupSurvey};
-use crate::checks;
 use crate::outage::Outage;
 use crate::pools::observation::unpause_warning;
 use crate::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED, LIST_STORAGE_CLASSES, READ_WEBHOOKS};
+use crate::restore::CreateRestore;
 use crate::restore::hosts::BoundHosts;
 use crate::restore::selection::HostObjects;
 use crate::state::unpause_command;
 use crate::target::{HostedRef, PeerContext};
+use crate::{checks, premises};
 
 /// Where the HyperShift operator is installed by default.
 const OPERATOR: &str = "hypershift";
@@ -311,6 +313,15 @@ impl ClusterActivity for CheckMove {
     card!("check-hosted-move", Observe);
     const PLANNING: Planning<Self> =
         Planning::Report(|survey: &mut MoveSurvey| &mut survey.findings);
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.establishes(|Self { cluster, .. }, survey| {
+            let exists = premises::exists(&cluster.name, survey.uid.clone());
+            let mut found = vec![exists.only_until(CreateRestore::NAME)];
+            if survey.findings.blockers(&[]).is_empty() {
+                found.push(premises::unpaused(&cluster.name));
+            }
+            found
+        });
     type Output = MoveSurvey;
 
     fn summary(&self) -> String {

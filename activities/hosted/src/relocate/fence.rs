@@ -7,6 +7,7 @@ use serde_json::json;
 use windlass_cluster::views::hosted::HostedCluster;
 use windlass_cluster::{Cluster, Patch, UntypedObject};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::meaning::{Harm, Meaning, WorkMark};
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::{ASSUMED, patch_line};
 use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck};
@@ -138,6 +139,10 @@ impl ResumeTarget {
 impl ClusterActivity for ResumeTarget {
     card!("resume-move-target", Irreversible);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.marks(&[
+        WorkMark::Begins(Harm::HostedMove),
+        WorkMark::Mends(Harm::HostedMove),
+    ]);
     type Output = String;
 
     fn summary(&self) -> String {

@@ -6,13 +6,13 @@ use windlass_cluster::Cluster;
 use windlass_cluster::views::hosted::{CapiMachine, NodePool};
 use windlass_cluster::views::{Pod, View as _};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card};
+use windlass_common::meaning::Meaning;
 use windlass_common::rbac::Permission;
 use windlass_common::text::plural::count;
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::preflight::{Check, PlanFindings};
 
 use super::design::{PoolChanges, REPLACES};
-use crate::limits;
 use crate::pools::drains::{DrainObstacles, NodeFate};
 use crate::pools::observation::{GET_POOL, read_pool};
 use crate::pools::{DownMachines, NodePoolSummary};
@@ -21,6 +21,7 @@ use crate::readiness::pools::{self, SpareNeed};
 use crate::readiness::{cluster, management};
 use crate::state::HostedObservation;
 use crate::target::HostedRef;
+use crate::{limits, premises};
 
 /// On each hosted node: the name of its pool.
 const POOL_LABEL: &str = "hypershift.openshift.io/nodePool";
@@ -163,6 +164,8 @@ impl ClusterActivity for CheckPoolReplacement {
     card!("check-node-pool-replacement", Observe);
     const PLANNING: Planning<Self> =
         Planning::Report(|found: &mut ReplacementFindings| &mut found.findings);
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .establishes(|step, _| vec![premises::pool_exists(&step.cluster.name, &step.pool)]);
     type Output = ReplacementFindings;
 
     fn summary(&self) -> String {

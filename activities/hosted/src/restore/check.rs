@@ -5,18 +5,21 @@ use windlass_cluster::Cluster;
 use windlass_cluster::views::View as _;
 use windlass_cluster::views::hosted::HostedCluster;
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::meaning::{Harm, Meaning, WorkMark};
 use windlass_common::rbac::Permission;
 use windlass_engine::{ActivityContext, ActivityError};
 
 use super::address::BalancedApi;
 use super::hosts::BoundHosts;
 use super::remains::{read_remains, remains};
-use super::survey::{RestoreFacts, RestoreSurvey};
+use super::request::CreateRestore;
+use super::survey::{HostedRemoval, RestoreFacts, RestoreSurvey};
 use crate::backup::binding::LateBinding;
 use crate::backup::content::VolumeCopies;
 use crate::backup::kinds::{self, DEPLOYMENTS, grants};
 use crate::backup::tool::{BackupTool, OADP, READ_TOOL, velero};
 use crate::outage::Outage;
+use crate::premises;
 use crate::rbac::{
     CONTROL_PLANE, GET_API_SERVICE, GET_HOSTED, LIST_STORAGE_CLASSES, READ_WEBHOOKS,
 };
@@ -69,6 +72,20 @@ impl ClusterActivity for CheckRestore {
     card!("check-hosted-restore", Observe);
     const PLANNING: Planning<Self> =
         Planning::Report(|survey: &mut RestoreSurvey| &mut survey.findings);
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .establishes(|step, survey| {
+            let uid = match &survey.removal {
+                HostedRemoval::ByOperator { uid } => Some(uid.clone()),
+                HostedRemoval::Teardown { uid } => uid.clone(),
+                HostedRemoval::Nothing => None,
+            };
+            let alone = premises::no_successor(&step.cluster.name, uid);
+            vec![alone.only_until(CreateRestore::NAME)]
+        })
+        .marks_by(|_, survey| {
+            let is_gone = survey.is_some_and(|it| it.removal == HostedRemoval::Nothing);
+            Vec::from_iter(is_gone.then_some(WorkMark::FindsBegun(Harm::HostedRestore)))
+        });
     type Output = RestoreSurvey;
 
     fn summary(&self) -> String {

@@ -9,6 +9,7 @@ use windlass_common::card::{
 };
 use windlass_common::condition::{Reason, Verdict};
 use windlass_common::lasting::LastingWrite;
+use windlass_common::meaning::{Harm, Meaning, WorkMark};
 use windlass_common::poll;
 use windlass_common::rbac::{Permission, on};
 use windlass_common::text::requests::ASSUMED;
@@ -81,6 +82,8 @@ pub struct DeleteHosted {
 impl ClusterActivity for DeleteHosted {
     card!("delete-hosted-cluster", Irreversible);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.marks(&[WorkMark::Begins(Harm::HostedRestore)]);
     type Output = String;
 
     fn summary(&self) -> String {

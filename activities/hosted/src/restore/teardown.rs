@@ -7,6 +7,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use windlass_cluster::views::Deployment;
 use windlass_cluster::{Cluster, Patch, UntypedObject, lease, retry_on_conflict};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes,
@@ -14,6 +15,7 @@ use windlass_common::card::{
 };
 use windlass_common::condition::{Reason, Verdict};
 use windlass_common::lasting::LastingWrite;
+use windlass_common::meaning::{Harm, Meaning, ObjectPart, WorkMark};
 use windlass_common::poll;
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::ASSUMED;
@@ -27,6 +29,7 @@ use crate::backup::kinds::{
     STATEFUL_SETS, grants,
 };
 use crate::backup::tool::{OADP, running_backups, velero};
+use crate::premises;
 use crate::rbac::{CONTROL_PLANE, HOSTED};
 use crate::scale::{AwaitPlaneStopped, PlaneWorkload};
 use crate::target::HostedRef;
@@ -320,6 +323,16 @@ async fn keep_finalizers(
 impl ClusterActivity for TearDownHosted {
     card!("tear-down-hosted-cluster", Irreversible);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .marks(&[WorkMark::Begins(Harm::HostedRestore)])
+        .changes(|step| {
+            let plane = step.cluster.name.control_plane_namespace();
+            vec![ObjectPart::of::<Deployment>(
+                Some(&plane),
+                premises::OPERATOR,
+                "",
+            )]
+        });
     type Output = String;
 
     fn summary(&self) -> String {

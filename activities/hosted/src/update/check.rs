@@ -6,6 +6,7 @@ use windlass_cluster::Cluster;
 use windlass_cluster::views::hosted::NodePool;
 use windlass_cluster::views::{Conditions as _, Status, View as _};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card};
+use windlass_common::meaning::{FieldReading, FieldValue, Meaning};
 use windlass_common::rbac::{Permission, READ_GRAPH, READ_VERSION};
 use windlass_common::release::{Minor, Release};
 use windlass_engine::{ActivityContext, ActivityError};
@@ -24,7 +25,7 @@ use crate::readiness::facts::{MachineFacts, PlaneFacts};
 use crate::readiness::{management, pools};
 use crate::state::HostedObservation;
 use crate::target::HostedRef;
-use crate::{checks, limits};
+use crate::{checks, limits, premises};
 
 /// The API documents two minor releases. Newer operators tolerate a third, without support.
 const MAX_SKEW: u64 = 2;
@@ -74,6 +75,18 @@ impl ClusterActivity for CheckHostedUpdate {
     card!("check-hosted-update", Observe);
     const PLANNING: Planning<Self> =
         Planning::Report(|found: &mut UpdateFindings| &mut found.findings);
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .establishes(|Self { cluster, .. }, found| {
+            let pools = found.pools.iter();
+            pools
+                .map(|it| premises::pool_keeps(&cluster.name, &it.name, it.image.clone()))
+                .collect()
+        })
+        .finds(|_, found| {
+            let version = found.path.as_ref().map(|path| path.start().title());
+            let release = FieldValue::release(&version.unwrap_or_default(), &found.image);
+            Some(FieldReading::first([release]))
+        });
     type Output = UpdateFindings;
 
     fn summary(&self) -> String {

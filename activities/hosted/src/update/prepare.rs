@@ -63,7 +63,7 @@ impl SetHostedChannel {
 }
 
 impl ClusterActivity for SetHostedChannel {
-    card!("set-hosted-channel", Declare);
+    card!("set-hosted-channel", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ();
 

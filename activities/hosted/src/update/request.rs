@@ -9,6 +9,7 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow, waits,
 };
 use windlass_common::condition::{Concern, Reason, Verdict};
+use windlass_common::meaning::{Meaning, ReleaseStage};
 use windlass_common::overtaken::OVERTAKEN;
 use windlass_common::poll;
 use windlass_common::rbac::Permission;
@@ -48,8 +49,11 @@ fn request_summary(change: &ReleaseChange) -> String {
 pub struct RequestHostedRelease(pub ReleaseChange);
 
 impl ClusterActivity for RequestHostedRelease {
-    card!("request-hosted-release", Once);
+    card!("request-hosted-release", Once, OwnLine);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.moves_release(|Self(change), _| {
+        Some(ReleaseStage::Requested.of(change.pool.as_deref(), &change.to))
+    });
     type Output = String;
 
     fn summary(&self) -> String {
@@ -88,6 +92,9 @@ pub struct RequestPoolRelease(pub ReleaseChange);
 impl ClusterActivity for RequestPoolRelease {
     card!("request-node-pool-release", Irreversible);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.moves_release(|Self(change), _| {
+        Some(ReleaseStage::Requested.of(change.pool.as_deref(), &change.to))
+    });
     type Output = String;
 
     fn summary(&self) -> String {
@@ -282,6 +289,10 @@ impl WithdrawHostedRelease {
 impl ClusterActivity for WithdrawHostedRelease {
     card!("withdraw-hosted-release", Guarded);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.moves_release(|Self(change), answer| {
+        let withdrawn = ReleaseStage::Withdrawn.of(change.pool.as_deref(), &change.to);
+        (*answer? == ReleaseWithdrawal::Withdrawn).then_some(withdrawn)
+    });
     type Output = ReleaseWithdrawal;
 
     fn summary(&self) -> String {

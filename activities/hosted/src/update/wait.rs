@@ -6,6 +6,7 @@ use windlass_cluster::Cluster;
 use windlass_cluster::views::{Conditions as _, HistoryState, Status, View as _};
 use windlass_common::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use windlass_common::condition::{Reason, Verdict};
+use windlass_common::meaning::{Meaning, ReleaseStage};
 use windlass_common::overtaken::{OVERTAKEN, control_plane_beyond};
 use windlass_common::poll;
 use windlass_common::rbac::Permission;
@@ -120,8 +121,16 @@ impl AwaitHostedControlPlane {
 }
 
 impl ClusterActivity for AwaitHostedControlPlane {
-    card!("await-hosted-control-plane", Observe);
+    card!(
+        "await-hosted-control-plane",
+        Observe,
+        KeyRead,
+        OwnLine,
+        Unstoppable
+    );
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .moves_release(|step, _| Some(ReleaseStage::Awaited.of(None, &step.release)));
     type Output = String;
 
     fn summary(&self) -> String {

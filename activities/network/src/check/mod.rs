@@ -15,8 +15,9 @@ mod workloads;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_cluster::views::View as _;
+use windlass_cluster::views::{NetworkOperator, View as _};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
+use windlass_common::meaning::{FieldReading, FieldValue, Meaning, Premise};
 use windlass_common::rbac::{CONFIG, MACHINE_CONFIG, Permission, on, within};
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::pool::PoolState;
@@ -27,6 +28,7 @@ use windlass_openshift::registry::READ_RULES;
 use crate::NetworkPlugin;
 use crate::egress::{Egress, Moment, ranges_unknown, stalls_live_rollback};
 use crate::machines::INSTALL_CONFIG;
+use crate::operator::PrepareMigration;
 use crate::policies::{HostPolicy, in_the_way};
 use crate::rbac::{
     CHECK_FROM_SDN, CHECK_TO_OVN, FEATURE_GATES, HOST_POLICIES, LIST_EGRESS, LIST_OLD_DAEMONS,
@@ -160,6 +162,17 @@ impl ClusterActivity for CheckMigration {
         report.checks.clear();
         findings
     });
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .finds(|step, _| {
+            let is_switched = step.adopt && step.live;
+            let plugin = if is_switched { step.to } else { step.from };
+            Some(FieldReading::first([FieldValue::named(plugin.name())]))
+        })
+        .establishes(|step, report| {
+            let is_requested = step.adopt || report.leftover.as_deref() == Some(step.to.name());
+            let is_due = step.to.is_prepared_after_switch() && !step.live && !is_requested;
+            Vec::from_iter(is_due.then(|| not_requested(step.to)))
+        });
     type Output = MigrationReport;
 
     fn summary(&self) -> String {
@@ -197,6 +210,17 @@ impl ClusterActivity for CheckMigration {
             ..self.judge(&facts)
         })
     }
+}
+
+/// The rollback to this plugin is not requested yet. The run first clears any other request.
+fn not_requested(to: NetworkPlugin) -> Premise {
+    Premise::about::<NetworkOperator>(None, "cluster", "spec.migration")
+        .broken_if(
+            format!("the migration to {to} was requested"),
+            move |found| found.is_some_and(|it| it.spec.migration.network_type == to.name()),
+        )
+        .only_until(PrepareMigration::NAME)
+        .yields_to_repairs()
 }
 
 const CHECK_REQUIRED: &[Permission] = &[

@@ -7,6 +7,7 @@ mod snapshot;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, requests_per_node};
+use windlass_common::meaning::{FieldReading, FieldValue, Harm, Meaning, WorkMark};
 use windlass_common::rbac::{CONFIG, MACHINE_CONFIG, Permission, on};
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::hosts::daemon::EXEC_ON_HOSTS;
@@ -85,6 +86,17 @@ impl ClusterActivity for InferStep {
     const PLANNING: Planning<Self> = Planning::Check(|found: &mut Inferred| {
         NETWORK_CHECKS.blocked(NETWORK_CHECKS.row.id, &found.refusals)
     });
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .finds(|step, found| {
+            let is_switched = found.step? >= MigrationStep::Switched;
+            let plugin = if is_switched { step.to } else { step.from };
+            Some(FieldReading::latest([FieldValue::named(plugin.name())]))
+        })
+        .marks_by(|_, found| match found.map(|it| it.step) {
+            Some(Some(MigrationStep::Switched)) => vec![WorkMark::FindsBegun(Harm::NetworkOutage)],
+            Some(_) => vec![WorkMark::FindsNone(Harm::NetworkOutage)],
+            None => Vec::new(),
+        });
     type Output = Inferred;
 
     fn summary(&self) -> String {

@@ -9,6 +9,7 @@ use serde_json::json;
 use windlass_cluster::views::{ClusterNetwork, NetworkOperator};
 use windlass_cluster::{Cluster, Patch};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::meaning::{FieldValue, Meaning};
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::patch_line;
 use windlass_common::undone::is_foreign;
@@ -66,6 +67,8 @@ impl StartLiveMigration {
 impl ClusterActivity for StartLiveMigration {
     card!("start-live-migration", Irreversible);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.sets(|step| FieldValue::named(step.to.name()));
     type Output = PluginSwitched;
 
     fn summary(&self) -> String {

@@ -11,6 +11,7 @@ use windlass_common::card::{
 };
 use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{Concern, Reason, Verdict, pool_rolled_out};
+use windlass_common::meaning::{FieldValue, Meaning};
 use windlass_common::rbac::{CONFIG, Permission, WAIT, on};
 use windlass_common::text::requests::ASSUMED;
 use windlass_common::wait::{WaitOptions, wait_for};
@@ -39,8 +40,10 @@ pub struct AwaitLivePhase {
 }
 
 impl ClusterActivity for AwaitLivePhase {
-    card!("await-live-phase", Observe);
+    card!("await-live-phase", Observe, Unstoppable);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.sets(|step| FieldValue::named(step.to.name()));
     type Output = NetworkApplied;
 
     fn summary(&self) -> String {

@@ -11,6 +11,7 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, Planning, card, requests_per_node, through_outage,
 };
 use windlass_common::condition::dead_node_remedy;
+use windlass_common::meaning::{Harm, Meaning, WorkMark};
 use windlass_common::overtaken::OVERTAKEN;
 use windlass_common::rbac::Permission;
 use windlass_common::silent::SilentNode;
@@ -65,6 +66,10 @@ pub enum RebootArmed {
 impl ClusterActivity for ArmReboot {
     card!("arm-reboot", Guarded);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.marks(&[
+        WorkMark::FindsBegun(Harm::NetworkOutage),
+        WorkMark::Mends(Harm::NetworkOutage),
+    ]);
     type Output = RebootArmed;
 
     fn summary(&self) -> String {

@@ -13,6 +13,7 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, Planning, card, minutes, through_outage,
 };
 use windlass_common::gone::GoneNode;
+use windlass_common::meaning::{Harm, Meaning, WorkMark};
 use windlass_common::overtaken::OVERTAKEN;
 use windlass_common::rbac::{Permission, WAIT, on};
 use windlass_common::silent::SilentNode;
@@ -66,6 +67,8 @@ enum RebootState {
 impl ClusterActivity for RebootServer {
     card!("reboot-server", Once);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.marks(&[WorkMark::Mends(Harm::NetworkOutage)]);
     type Output = ServerRebooted;
 
     fn summary(&self) -> String {

@@ -7,6 +7,7 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, Planning, card, minutes, slow, through_outage,
 };
 use windlass_common::gone::GoneNode;
+use windlass_common::meaning::{Harm, Meaning, WorkMark};
 use windlass_common::rbac::{Permission, on};
 use windlass_common::silent::SilentNode;
 use windlass_engine::{ActivityContext, ActivityError, FailureKind};
@@ -106,6 +107,8 @@ impl ReadServers {
 impl ClusterActivity for ReadServers {
     card!("read-servers", Observe);
     const PLANNING: Planning<Self> = Planning::Predict(|read, _| Some(read.foreseen()));
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.marks(&[WorkMark::FindsBegun(Harm::NetworkOutage)]);
     type Output = HostServers;
 
     fn summary(&self) -> String {

@@ -11,6 +11,7 @@ use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use windlass_common::condition::pod_trouble;
+use windlass_common::meaning::{Harm, Meaning, WorkMark};
 use windlass_common::rbac::{Permission, WAIT};
 use windlass_common::text::requests::ASSUMED;
 use windlass_common::wait::{WaitOptions, stale_after, wait_for};
@@ -46,8 +47,17 @@ pub struct Rebooted {
 }
 
 impl ClusterActivity for AwaitReboots {
-    card!("await-reboots", Observe);
+    card!("await-reboots", Observe, Unstoppable, RebootsControlPlane);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .marks(&[
+            WorkMark::Mends(Harm::NetworkOutage),
+            WorkMark::AwaitsEnd(Harm::NetworkOutage),
+            WorkMark::Ends(Harm::NetworkOutage),
+        ])
+        .expects_api_outage(|step| {
+            (!step.is_staggered).then(|| minutes(step.outage_minutes.into()))
+        });
     type Output = Rebooted;
 
     fn summary(&self) -> String {

@@ -292,7 +292,7 @@ fn stuck(step: &Progress, now: Timestamp) -> Option<String> {
 }
 
 impl ClusterActivity for SilenceAlerts {
-    card!("silence-alerts", Declare);
+    card!("silence-alerts", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     const RENEWED_EVERY: Option<Duration> = Some(minutes(1));
     type Output = Option<String>;

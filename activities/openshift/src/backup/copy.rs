@@ -33,7 +33,7 @@ pub struct CopyEtcdBackup {
 }
 
 impl ClusterActivity for CopyEtcdBackup {
-    card!("copy-etcd-backup", Observe);
+    card!("copy-etcd-backup", Observe, KeyRead);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = String;
 

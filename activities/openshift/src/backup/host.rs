@@ -293,7 +293,7 @@ pub struct RemoveBackupScratch {
 }
 
 impl ClusterActivity for RemoveBackupScratch {
-    card!("remove-backup-scratch", Declare);
+    card!("remove-backup-scratch", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ();
 

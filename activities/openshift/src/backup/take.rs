@@ -77,7 +77,7 @@ pub struct StartEtcdBackup {
 }
 
 impl ClusterActivity for StartEtcdBackup {
-    card!("start-etcd-backup", Declare);
+    card!("start-etcd-backup", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = String;
 

@@ -114,7 +114,7 @@ pub struct GuardPools {
 }
 
 impl ClusterActivity for GuardPools {
-    card!("guard-pools", Declare);
+    card!("guard-pools", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     const RELEASED_SUMMARY: Option<fn(&Self) -> String> = Some(|step| {
         let pools: Vec<&str> = step.pools.iter().map(PoolName::as_str).collect();
@@ -204,7 +204,7 @@ impl ClusterActivity for GuardPools {
 pub struct CloseHeldPools {}
 
 impl ClusterActivity for CloseHeldPools {
-    card!("close-held-pools", Declare);
+    card!("close-held-pools", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = Vec<PoolState>;
 
@@ -251,7 +251,7 @@ impl ClusterActivity for CloseHeldPools {
 pub struct LiftGuard {}
 
 impl ClusterActivity for LiftGuard {
-    card!("lift-guard", Declare);
+    card!("lift-guard", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = Option<String>;
 

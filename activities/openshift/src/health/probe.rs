@@ -33,7 +33,7 @@ pub struct ProbesPassed {
 }
 
 impl ClusterActivity for ProbeHealth {
-    card!("probe-health", Observe);
+    card!("probe-health", Observe, BetweenRounds);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ProbesPassed;
 

@@ -17,7 +17,7 @@ pub struct KeepHookPatch {
 }
 
 impl ClusterActivity for KeepHookPatch {
-    card!("keep-hook-patch", Declare);
+    card!("keep-hook-patch", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ();
 

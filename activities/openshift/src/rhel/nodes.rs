@@ -16,11 +16,13 @@ use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{
     Reason, Verdict, dead_node_remedy, is_failing, moves, not_ready, unplanned_silence,
 };
+use windlass_common::meaning::Meaning;
 use windlass_common::rbac::{LIST_POOLS, Permission, WAIT, on};
 use windlass_common::wait::{WaitOptions, wait_for};
 use windlass_engine::{ActivityContext, ActivityError};
 
 use super::mark::{LAGS, Mark};
+use crate::premises::uncordoned;
 use crate::wave::{OWNER, Wave};
 
 /// The playbook may take a `Ready` from before the reboot, and end before the kubelet is up.
@@ -292,6 +294,10 @@ pub struct FindRhelNodes {
 impl ClusterActivity for FindRhelNodes {
     card!("find-rhel-nodes", Observe);
     const PLANNING: Planning<Self> = Planning::Predict(|find, _| find.expected);
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.establishes(|_, nodes| {
+        let due = nodes.iter().filter(|node| !node.is_down && !node.is_marked);
+        due.map(|node| uncordoned(&node.name)).collect()
+    });
     type Output = Vec<RhelNode>;
 
     fn summary(&self) -> String {
@@ -317,7 +323,7 @@ pub struct AwaitPlaybook {
 }
 
 impl ClusterActivity for AwaitPlaybook {
-    card!("await-playbook", Observe);
+    card!("await-playbook", Observe, Unstoppable);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = Vec<String>;
 

@@ -27,7 +27,7 @@ impl SetOperatorChannel {
 }
 
 impl ClusterActivity for SetOperatorChannel {
-    card!("set-operator-channel", Guarded);
+    card!("set-operator-channel", Guarded, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ();
 

@@ -223,7 +223,7 @@ impl ClusterActivity for AwaitExtension {
 pub struct PinExtension(pub Target);
 
 impl ClusterActivity for PinExtension {
-    card!("pin-extension", Declare);
+    card!("pin-extension", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = bool;
 

@@ -273,7 +273,7 @@ pub struct HoldOperator {
 }
 
 impl ClusterActivity for HoldOperator {
-    card!("hold-operator", Declare);
+    card!("hold-operator", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ();
 

@@ -93,7 +93,7 @@ async fn pending_in(cluster: &Cluster, namespace: &str) -> Result<Option<String>
 }
 
 impl ClusterActivity for ReleaseOperator {
-    card!("release-operator", Declare);
+    card!("release-operator", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = Option<String>;
 

@@ -51,7 +51,7 @@ pub struct WakeOlm {
 }
 
 impl ClusterActivity for WakeOlm {
-    card!("wake-olm", Declare);
+    card!("wake-olm", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = Vec<String>;
 

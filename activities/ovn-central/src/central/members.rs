@@ -7,6 +7,7 @@ use windlass_cluster::views::{Deployment, Node, View as _};
 use windlass_cluster::{Cluster, NodeName, Patch, retry_on_conflict};
 use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::lasting::LastingWrite;
+use windlass_common::meaning::{FieldValue, Harm, Meaning, WorkMark};
 use windlass_common::rbac::Permission;
 use windlass_common::silent::SilentNode;
 use windlass_common::text::requests::patch_line;
@@ -47,6 +48,9 @@ pub struct CentralSet {
 impl ClusterActivity for SetCentralMembers {
     card!("set-central-members", Guarded);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .marks(&[WorkMark::Begins(Harm::OvnQuorum)])
+        .sets(|step| FieldValue::members(step.node_ips.clone()));
     type Output = CentralSet;
 
     fn summary(&self) -> String {

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::meaning::{Harm, Meaning, WorkMark};
 use windlass_common::rbac::Permission;
 use windlass_engine::{ActivityContext, ActivityError};
 
@@ -33,6 +34,8 @@ pub struct PodRemoved {
 impl ClusterActivity for RemoveCentralPod {
     card!("remove-central-pod", Guarded);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.marks(&[WorkMark::Begins(Harm::OvnQuorum)]);
     type Output = PodRemoved;
 
     fn summary(&self) -> String {

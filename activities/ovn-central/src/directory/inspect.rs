@@ -48,7 +48,7 @@ pub struct DirectoryFound {
 
 impl ClusterActivity for LookAtDirectory {
     // Read-only, but it creates and deletes a pod.
-    card!("look-at-ovn-directory", Declare);
+    card!("look-at-ovn-directory", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = DirectoryFound;
 

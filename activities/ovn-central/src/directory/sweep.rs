@@ -32,7 +32,7 @@ pub struct HostPodsSwept {
 }
 
 impl ClusterActivity for SweepHostPods {
-    card!("sweep-host-pods", Guarded);
+    card!("sweep-host-pods", Guarded, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = HostPodsSwept;
 

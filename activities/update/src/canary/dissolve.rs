@@ -11,6 +11,7 @@ use windlass_common::card::{
 };
 use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{Concern, Reason, Round, Verdict, configuring, not_ready};
+use windlass_common::meaning::{Meaning, ObjectPart};
 use windlass_common::rbac::{EDIT_NODE, MACHINE_CONFIG, Permission, READ_WAVES, WAIT, on};
 use windlass_common::text::plural::count;
 use windlass_common::text::requests::{ASSUMED, patch_line};
@@ -57,6 +58,9 @@ impl ClusterActivity for ReadWave {
             wave: read.wave,
         })
     });
+    /// From here on the run dissolves its waves, and copes with a pool that is gone.
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.releases(|_| ObjectPart::of_any::<MachineConfigPool>("metadata.uid"));
     type Output = WaveState;
 
     fn summary(&self) -> String {
@@ -282,7 +286,7 @@ pub struct WaveUnlabelled {
 }
 
 impl ClusterActivity for UnlabelWave {
-    card!("unlabel-wave", Declare);
+    card!("unlabel-wave", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = WaveUnlabelled;
 
@@ -501,7 +505,7 @@ pub struct WavePoolDeleted {
 }
 
 impl ClusterActivity for DeleteWavePool {
-    card!("delete-wave-pool", Guarded);
+    card!("delete-wave-pool", Guarded, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = WavePoolDeleted;
 

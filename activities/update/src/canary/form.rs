@@ -11,11 +11,13 @@ use windlass_common::condition::{
     Concern, Reason, Verdict, configuring, pool_rolled_out, pool_troubles,
 };
 use windlass_common::gone::GoneNode;
+use windlass_common::meaning::{Meaning, Premise};
 use windlass_common::rbac::{EDIT_NODE, Permission, WAIT};
 use windlass_common::text::plural::count;
 use windlass_common::text::requests::{ASSUMED, patch_line};
 use windlass_common::wait::{WaitOptions, wait_for};
 use windlass_engine::{ActivityContext, ActivityError};
+use windlass_openshift::premises::{pool_open, uncordoned};
 use windlass_openshift::wave::Wave;
 
 /// The rendered config's name without the pool name. Equal suffixes mean equal contents, so nodes
@@ -164,8 +166,10 @@ pub struct WaveLabelled {
 }
 
 impl ClusterActivity for LabelWave {
-    card!("label-wave", Declare);
+    card!("label-wave", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.establishes(|step, _| vec![keeps_its_nodes(step.wave.clone())]);
     type Output = WaveLabelled;
 
     fn summary(&self) -> String {
@@ -250,6 +254,20 @@ impl ClusterActivity for LabelWave {
     }
 }
 
+/// The nodes of a wave that is being formed have its label.
+fn keeps_its_nodes(wave: Wave) -> Premise {
+    let clause = format!("nodes were taken out of pool {}", wave.pool);
+    Premise::about::<MachineConfigPool>(None, wave.pool.as_str(), "status")
+        .broken_if_read(clause, move |reader| async move {
+            let is_own = |node: &Node| wave.nodes.iter().any(|it| it.name.as_str() == node.name());
+            let nodes = reader.list::<Node>().await?;
+            Ok(nodes
+                .iter()
+                .any(|it| is_own(it) && it.label(&wave.label).is_none()))
+        })
+        .only_for(AwaitWaveFormed::NAME)
+}
+
 /// Puts a node into the pool of a wave, or takes it out.
 pub(super) fn labelled(wave: &Wave, inside: bool) -> Patch {
     Patch::Merge(json!({"metadata": {"labels": {&wave.label: inside.then_some("")}}}))
@@ -269,6 +287,12 @@ pub struct WaveFormed {
 impl ClusterActivity for AwaitWaveFormed {
     card!("await-wave-formed", Observe);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.relies_on(|Self { wave }| {
+        let nodes = wave.nodes.iter().map(|node| uncordoned(&node.name));
+        nodes
+            .chain((!wave.starts_paused).then(|| pool_open(&wave.pool)))
+            .collect()
+    });
     type Output = WaveFormed;
 
     fn summary(&self) -> String {

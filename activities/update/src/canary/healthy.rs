@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::MachineConfigPool;
 use windlass_cluster::{Cluster, NodeName, Snapshot};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits_for_healing,
@@ -10,6 +11,7 @@ use windlass_common::condition::health::{NextStep, dead_node_key};
 use windlass_common::condition::recorded::{SubjectKind, Symptom};
 use windlass_common::condition::{Concern, Reason, Verdict};
 use windlass_common::gone::GoneNode;
+use windlass_common::meaning::{Meaning, ObjectPart};
 use windlass_common::poll;
 use windlass_common::rbac::{Permission, WAIT, on};
 use windlass_common::text::requests::ASSUMED;
@@ -68,6 +70,9 @@ pub struct WaveHealthy {
 impl ClusterActivity for AwaitWaveHealthy {
     card!("await-wave-healthy", Observe);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.releases(|step| {
+        ObjectPart::of::<MachineConfigPool>(None, step.wave.pool.as_str(), "metadata.uid")
+    });
     type Output = WaveHealthy;
 
     fn summary(&self) -> String {

@@ -5,6 +5,7 @@ use serde_json::json;
 use windlass_cluster::views::{MachineConfigPool, Node, View as _};
 use windlass_cluster::{Cluster, Patch, PoolName, Query, retry_on_conflict};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::meaning::{Meaning, ObjectPart};
 use windlass_common::rbac::{MACHINE_CONFIG, Permission, READ_WAVES, on};
 use windlass_common::text::requests::patch_line;
 use windlass_engine::{ActivityContext, ActivityError};
@@ -20,6 +21,9 @@ pub struct FindLeftWaves {}
 impl ClusterActivity for FindLeftWaves {
     card!("find-left-waves", Observe);
     const PLANNING: Planning<Self> = Planning::Run;
+    /// The run takes over the waves that exist.
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.releases(|_| ObjectPart::of_any::<MachineConfigPool>("metadata.uid"));
     type Output = Vec<Wave>;
 
     fn summary(&self) -> String {
@@ -92,7 +96,7 @@ pub struct WaveAdopted {
 }
 
 impl ClusterActivity for AdoptWave {
-    card!("adopt-wave", Declare);
+    card!("adopt-wave", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = WaveAdopted;
 

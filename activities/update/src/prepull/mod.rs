@@ -120,7 +120,7 @@ pub struct PinImages {
 }
 
 impl ClusterActivity for PinImages {
-    card!("pin-images", Declare);
+    card!("pin-images", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = bool;
 
@@ -197,7 +197,7 @@ impl ClusterActivity for PinImages {
 pub struct UnpinImages {}
 
 impl ClusterActivity for UnpinImages {
-    card!("unpin-images", Declare);
+    card!("unpin-images", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ();
 

@@ -6,20 +6,23 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::shell::quote;
-use windlass_cluster::views::{MachineConfig, MachineConfigPool};
+use windlass_cluster::views::{MachineConfig, MachineConfigPool, Node};
 use windlass_cluster::{Cluster, NodeName};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
+use windlass_common::meaning::{Meaning, ObjectPart};
 use windlass_common::rbac::{MACHINE_CONFIG, Permission, on};
 use windlass_common::release::Minor;
 use windlass_common::text::list::and_more;
 use windlass_engine::{ActivityContext, ActivityError, OrFail as _};
 use windlass_openshift::preflight::table::options::RHEL_HOSTS;
 use windlass_openshift::preflight::{CheckVerdict, PlanFindings};
+use windlass_openshift::premises::not_back;
 use windlass_openshift::rhel::nodes::{LIST_NODES, RhelNode, Surroundings};
 
 use super::RhelSettings;
 use super::ad_hoc::{NO_ANSIBLE, hosts_without_oc, run_module};
 use super::playbook::{PLAYBOOK_LIMIT, await_earlier_playbook};
+use super::return_node::ReturnRhelNode;
 use crate::canary::owner_of;
 
 /// Runs on each host. The lookup runs on this machine, with the kubeconfig that the playbook takes.
@@ -293,6 +296,14 @@ pub struct RhelHost {
 impl ClusterActivity for FindRhelHost {
     card!("find-rhel-host", Observe);
     const PLANNING: Planning<Self> = Planning::Assume;
+    /// The node's turn begins, and no one else runs the playbook on it.
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .releases(|step| ObjectPart::of::<Node>(None, step.node.name.as_str(), "spec"))
+        .establishes(|Self { node, .. }, host| {
+            let is_due = host.as_ref().is_some_and(|it| !it.is_down) && !node.boot.is_empty();
+            let due = is_due.then(|| not_back(&node.name, &node.boot));
+            Vec::from_iter(due.map(|it| it.also_until(ReturnRhelNode::NAME)))
+        });
     type Output = Option<RhelHost>;
 
     fn summary(&self) -> String {

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{ClusterVersion, Conditions as _, MachineConfigPool, Status};
 use windlass_cluster::{Channel, Cluster, Query};
 use windlass_common::card::{ClusterActivity, Planning, card};
+use windlass_common::meaning::{FieldReading, FieldValue, Meaning};
 use windlass_common::rbac::{
     LIST_HEALTH_CHECKS, LIST_OS_CONFIGS, LIST_POOLS, Permission, READ_GRAPH,
 };
@@ -170,6 +171,10 @@ impl fmt::Display for Risk {
 impl ClusterActivity for ResolveTarget {
     card!("resolve-target", Observe);
     const PLANNING: Planning<Self> = Planning::Run;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.finds(|_, target| {
+        let releases = [target.from.clone(), target.release.clone()];
+        Some(FieldReading::first(releases.map(FieldValue::from)))
+    });
     type Output = UpdateTarget;
 
     fn summary(&self) -> String {

@@ -73,7 +73,7 @@ pub struct FollowUpdate {
 }
 
 impl ClusterActivity for FollowUpdate {
-    card!("follow-update", Observe);
+    card!("follow-update", Observe, KeyRead, OwnLine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = Sighting;
 

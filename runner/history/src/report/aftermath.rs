@@ -1,6 +1,6 @@
 //! What a cancel, a rejection or a pause leaves on the cluster.
 
-use windlass_activities::update::control_plane::{AwaitControlPlane, RequestUpdate};
+use windlass_activities::meaning::ReleaseStage;
 use windlass_workflows::fate::Fate;
 use windlass_workflows::{UPDATE_REQUEST, is_guard, is_health_check_pause, paused_pool};
 
@@ -10,8 +10,9 @@ use crate::report::format::count;
 use crate::report::progress::is_update;
 use crate::report::suggestion::Suggestion;
 use crate::report::unfinished::{after_the_end, describe};
+use crate::run::cards::release_move;
 use crate::run::model::RunModel;
-use crate::run::unfinished::{Course, Unfinished, steps};
+use crate::run::unfinished::{Course, Unfinished};
 
 /// More changes than this are counted.
 const LISTED: usize = 4;
@@ -80,7 +81,8 @@ pub fn what_goes_on(run: &RunModel) -> &'static str {
     } else if run
         .view
         .current()
-        .any(|it| steps::is::<RequestUpdate>(it) || steps::is::<AwaitControlPlane>(it))
+        .filter_map(release_move)
+        .any(|it| it.stage != ReleaseStage::Withdrawn)
     {
         "an accepted update of the control plane goes on"
     } else {

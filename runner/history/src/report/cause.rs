@@ -6,10 +6,8 @@ use std::time::Duration;
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::condition::{Finding, PoolRollout, Severity, WaitReport};
 use windlass_activities::hooks::is_hook_activity;
+use windlass_activities::meaning::StepRole;
 use windlass_activities::openshift::admin_ack::UNKNOWN_UNTIL_HOP;
-use windlass_activities::openshift::deadline::ReadDeadlines;
-use windlass_activities::openshift::round::AwaitRound;
-use windlass_activities::openshift::{machine_health, node_health, pending};
 use windlass_activities::update::watch::FollowUpdate;
 use windlass_cluster::lease::Stop;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
@@ -22,6 +20,7 @@ use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WINDOW_SIGNAL};
 use crate::local_time::moment;
 use crate::report::format;
 use crate::report::wrap::two_lines;
+use crate::run::cards::{has_role, plays};
 use crate::run::kind::RunKind;
 use crate::run::recheck::{is_health_wait, is_poll};
 use crate::run::recorded::{is_about_whole_hop, is_renewed};
@@ -279,7 +278,7 @@ impl<'a> Situation<'a> {
         match (self.overdue(step), self.expected(step)) {
             (Some(late), _) => format!("{elapsed}, overdue by {}", rough(late)),
             // In a plan, one round stands for all of its pool.
-            (None, Some(planned)) if !is_round(step) => format!(
+            (None, Some(planned)) if !plays(step, StepRole::AwaitsRound) => format!(
                 "{elapsed} of about {}",
                 rough(Duration::from_secs(planned.p50_seconds))
             ),
@@ -298,7 +297,7 @@ impl<'a> Situation<'a> {
                 .iter()
                 .any(is_it);
             // A window's hooks run wherever the run is when that opens or closes.
-            let reach = if is_hook(step) || is_about_health_checks(step) {
+            let reach = if is_hook(step) || plays(step, StepRole::AtEveryRest) {
                 1
             } else if is_repeat {
                 NEAR
@@ -396,7 +395,7 @@ pub fn not_started(step: &StepView) -> Option<&str> {
 /// Whether a step only watches deadlines, which holds nothing up.
 pub fn is_watch(step: &StepView) -> bool {
     match &step.kind {
-        StepKind::Activity { name, .. } => name == ReadDeadlines::NAME.as_str(),
+        StepKind::Activity { name, .. } => has_role(name, StepRole::Background),
         StepKind::Timer { .. } => is_deadline_timer(&step.summary),
         StepKind::Signal { .. } | StepKind::Gate { .. } => false,
     }
@@ -404,25 +403,6 @@ pub fn is_watch(step: &StepView) -> bool {
 
 pub fn is_hook(step: &StepView) -> bool {
     matches!(&step.kind, StepKind::Activity { name, .. } if is_hook_activity(name))
-}
-
-fn is_round(step: &StepView) -> bool {
-    matches!(&step.kind, StepKind::Activity { name, .. } if name == AwaitRound::NAME.as_str())
-}
-
-/// A run resumes them wherever it comes to rest, so such a step does not tell how far it is.
-fn is_about_health_checks(step: &StepView) -> bool {
-    let names = [
-        machine_health::ListHealthChecks::NAME,
-        machine_health::PauseHealthCheck::NAME,
-        machine_health::ResumeHealthCheck::NAME,
-        node_health::ListNodeHealthChecks::NAME,
-        node_health::PauseNodeHealthCheck::NAME,
-        node_health::ResumeNodeHealthCheck::NAME,
-        pending::FindNodesAtRest::NAME,
-        pending::FindPendingReboots::NAME,
-    ];
-    matches!(&step.kind, StepKind::Activity { name, .. } if names.iter().any(|it| name == it.as_str()))
 }
 
 /// The words that identify a step, also in a plan that an earlier release made.
@@ -539,8 +519,7 @@ mod tests {
 
     #[test]
     fn health_checks_that_resume_early_skip_no_planned_step() {
-        let name = machine_health::ResumeHealthCheck::NAME;
-        let resume = name.as_str();
+        let resume = "resume-health-check";
         let planned = ["hop", "pool", resume, "check"].map(|it| scene::planned(it, 10));
         let input = serde_json::json!({});
         let left_after = |steps: &[&str]| {
@@ -567,9 +546,8 @@ mod tests {
 
     #[test]
     fn a_round_is_not_measured_against_its_whole_pool() {
-        let name = AwaitRound::NAME;
         let input = serde_json::json!({});
-        for (activity, has_estimate) in [("await-hop", true), (name.as_str(), false)] {
+        for (activity, has_estimate) in [("await-hop", true), ("await-round", false)] {
             let events = [scene::step(0, activity, &input)];
             let view = RunView::fold(&scene::records("eus-update", &input, &events)).unwrap();
             let situation = Situation {

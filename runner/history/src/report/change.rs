@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use windlass_activities::update::control_plane::RequestUpdate;
+use windlass_activities::meaning::ReleaseStage;
 use windlass_engine::{OpenRun, PendingRevert};
-use windlass_workflows::fate::{Fate, Harm};
+use windlass_workflows::fate::{Fate, harm_of};
 use windlass_workflows::{UPDATE_REQUEST, is_guard, paused_pool};
 
 use crate::local_time;
 use crate::report::format;
 use crate::report::printed_command::with_working_edit;
+use crate::run::cards::hops;
 use crate::run::model::RunModel;
 use crate::run::recorded::PauseCause;
-use crate::run::unfinished::{Unfinished, steps};
+use crate::run::unfinished::Unfinished;
 
 /// What becomes of a change in one run. The JSON form is a public contract.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
@@ -29,7 +30,7 @@ impl ChangeFate {
         if Unfinished::of(run).iter().any(|one| one.key == key) {
             return Self::MustBeFinished;
         }
-        if Harm::of(key).is_some_and(|harm| run.is_harm_over(harm)) {
+        if harm_of(key).is_some_and(|harm| run.is_harm_over(harm)) {
             return Self::of_key(key).max(Self::Stays);
         }
         Self::of_key(key)
@@ -62,7 +63,7 @@ pub fn groups(run: &RunModel) -> Vec<ChangeGroup<'_>> {
     let state = &run.view.state;
     let mut groups = group_by(state, |key| ChangeFate::of(run, key));
     for (key, change) in &state.held {
-        if Harm::of(key).is_some_and(|harm| run.is_harm_over(harm)) || is_accepted(run, key) {
+        if harm_of(key).is_some_and(|harm| run.is_harm_over(harm)) || is_accepted(run, key) {
             for group in &mut groups {
                 group.changes.retain(|it| it.text != change.text);
             }
@@ -77,9 +78,8 @@ pub(super) fn is_accepted(run: &RunModel, key: &str) -> bool {
     if key != UPDATE_REQUEST || run.view.state.ended.is_some() {
         return false;
     }
-    let last = steps::of::<RequestUpdate>(&run.view).last();
-    let request = last.and_then(steps::input::<RequestUpdate>);
-    request.is_some_and(|it| Some(it.release.version.to_string()) == run.accepted_release)
+    let request = hops(&run.view, ReleaseStage::Requested).next_back();
+    request.is_some_and(|(_, release)| Some(release.version.to_string()) == run.accepted_release)
 }
 
 /// The groups of an ended run that has nothing [unfinished](Unfinished).

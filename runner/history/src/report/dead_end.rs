@@ -1,12 +1,12 @@
 //! Recognises a network outage that can't end by itself: a webhook has lost its network with all
 //! other pods, and refuses a request that the reboots need. No retry cures that.
 
-use windlass_activities::network::reboot::{ArmReboot, RebootServer};
+use windlass_activities::meaning::{Harm, WorkMark};
 use windlass_cluster::views::{fail_open_command, unreachable_webhook};
-use windlass_workflows::fate::Harm;
 
 use crate::report::run_details::RunDetails;
 use crate::report::run_option::{RunOption, option};
+use crate::run::cards::marked;
 use crate::run::unfinished::{Course, Unfinished, steps};
 
 const LIST_WEBHOOKS: &str = "oc get validatingwebhookconfigurations,mutatingwebhookconfigurations \
@@ -33,9 +33,8 @@ impl DeadEnd {
             .chain(run.obstacle())
             .chain(details.required_replica_error())
             .find_map(unreachable_webhook)?;
-        let some_reboot = steps::of::<ArmReboot>(&run.view)
-            .chain(steps::of::<RebootServer>(&run.view))
-            .any(steps::is_done);
+        let some_reboot =
+            marked(&run.view, WorkMark::Mends(Harm::NetworkOutage)).any(steps::is_done);
         let heals = if some_reboot { "may not" } else { "can't" };
         Some(Self {
             sentence: format!(

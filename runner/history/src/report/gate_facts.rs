@@ -6,9 +6,7 @@ mod alerts;
 mod previous;
 
 use serde::{Serialize, Serializer};
-use windlass_activities::card::ClusterActivity as _;
-use windlass_activities::hosted::update::AwaitHostedControlPlane;
-use windlass_activities::update::control_plane::AwaitControlPlane;
+use windlass_activities::meaning::ReleaseStage;
 use windlass_cluster::Cluster;
 use windlass_engine::view::{GateView, StepKind, StepState, StepView};
 use windlass_engine::{Effect, Timestamp};
@@ -23,6 +21,7 @@ use crate::report::plan::ADD_FIRST;
 use crate::report::progress::is_withdrawn_since;
 use crate::report::wrap::wrap;
 use crate::run::calendar::calendar_of;
+use crate::run::cards::hops;
 use crate::run::labels;
 use crate::run::model::RunModel;
 use crate::run::recorded::{leaves_member_short, says_pool_by_pool};
@@ -134,9 +133,10 @@ fn release(run: &RunModel) -> Option<GateFact> {
         Some((from, to)) => format!("the run goes from {from} to {to}; "),
         None => String::new(),
     };
-    let steps = run.view.steps.iter().rev();
-    let mut hops = steps.filter_map(|step| Some((step, release_awaited(step)?)));
-    let hop = hops
+    let mut awaited = hops(&run.view, ReleaseStage::Awaited)
+        .rev()
+        .map(|(step, to)| (step, to.title()));
+    let hop = awaited
         .find(|(step, _)| step.state == StepState::Done || !is_withdrawn_since(&run.view, step));
     let fact = |text: String| GateFact::new("release", format!("{way}control plane {text}"));
     Some(match hop {
@@ -146,20 +146,6 @@ fn release(run: &RunModel) -> Option<GateFact> {
         }
         Some((step, to)) => fact(format!("on its way to {to}")).seen_at(last_seen(step)),
     })
-}
-
-/// For a step that waits for a hop.
-fn release_awaited(step: &StepView) -> Option<String> {
-    let StepKind::Activity { name, input, .. } = &step.kind else {
-        return None;
-    };
-    if name == AwaitControlPlane::NAME.as_str() {
-        Some(input.to::<AwaitControlPlane>().ok()?.release.title())
-    } else if name == AwaitHostedControlPlane::NAME.as_str() {
-        Some(input.to::<AwaitHostedControlPlane>().ok()?.release.title())
-    } else {
-        None
-    }
 }
 
 fn last_seen(step: &StepView) -> Timestamp {

@@ -1,10 +1,10 @@
 //! The words for what must be finished. They lead every view of a run.
 
 use serde::Serialize;
+use windlass_activities::meaning::Harm;
 use windlass_activities::network::reboot::RebootMethod;
 use windlass_cluster::shell::quote;
 use windlass_engine::{Json, Timestamp};
-use windlass_workflows::fate::Harm;
 use windlass_workflows::hosted::etcd_replace::HostedEtcdReplace;
 use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::kuryr::KuryrMigration;

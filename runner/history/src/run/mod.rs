@@ -1,6 +1,7 @@
 //! What a run is, as its history tells. Nothing here reads a disk or a cluster.
 
 pub mod calendar;
+pub mod cards;
 pub mod change;
 pub mod elsewhere;
 pub mod first_approval;

@@ -6,6 +6,7 @@ use windlass_activities::alerts::AlertNote;
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::check::is_line_of;
 use windlass_activities::fleet::Blockage;
+use windlass_activities::meaning::Harm;
 use windlass_activities::openshift::recheck::{self, RecheckReport};
 use windlass_activities::overtaken::OVERTAKEN;
 use windlass_activities::preflight::{Preflight, table};
@@ -16,7 +17,6 @@ use windlass_engine::view::{RunView, StepKind, StepState, StepView};
 use windlass_engine::{
     CommandId, Event, Observation, OpenCommand, Progress, Record, RunId, Timestamp,
 };
-use windlass_workflows::fate::Harm;
 use windlass_workflows::fleet::{FleetHistory, MemberProgress};
 use windlass_workflows::login::LoginEnd;
 use windlass_workflows::stops::marks_finishing;

@@ -1,10 +1,11 @@
 //! A pool that a worker left open when it died. The next holder of the lease closes it first.
 
-use windlass_activities::card::ClusterActivity as _;
-use windlass_activities::openshift::round::{FindRollout, OpenRound};
+use windlass_activities::meaning::StepRole;
 use windlass_cluster::PoolName;
 use windlass_engine::{Event, OpenCommand, OpenRun, Record, RunId};
 use windlass_workflows::{is_guard, paused_pool};
+
+use super::cards::{has_role, meaning_of};
 
 /// A pool that a round of a run may have left open.
 #[derive(Clone, PartialEq, Eq)]
@@ -25,8 +26,7 @@ impl OpenPool {
             if let Event::ActivityScheduled {
                 activity, input, ..
             } = &record.event
-                && activity == FindRollout::NAME.as_str()
-                && let Ok(FindRollout { pool, .. }) = input.to()
+                && let Some(pool) = meaning_of(activity).and_then(|it| it.pool_in_rounds(input))
                 && (run.held.keys()).any(|key| paused_pool(key) == Some(pool.as_str()))
                 && !pools.contains(&pool)
             {
@@ -44,9 +44,9 @@ pub fn pool_in_doubt(run: &OpenRun) -> Option<PoolName> {
         let OpenCommand::Activity(activity) = command else {
             return None;
         };
-        let is_round = activity.name == OpenRound::NAME.as_str();
-        let OpenRound { seen, .. } = is_round.then(|| activity.input.to().ok())??;
-        Some(seen.pool)
+        let meaning =
+            meaning_of(&activity.name).filter(|_| has_role(&activity.name, StepRole::OpensRound));
+        meaning?.pool_in_rounds(&activity.input)
     })
 }
 

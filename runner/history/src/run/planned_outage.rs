@@ -3,12 +3,11 @@
 
 use std::time::Duration;
 
-use windlass_activities::card::ClusterActivity as _;
-use windlass_activities::network::reboot::AwaitReboots;
-use windlass_activities::openshift::pool::AwaitPool;
-use windlass_activities::update::control_plane::AwaitControlPlane;
+use windlass_activities::meaning::StepRole;
 use windlass_engine::Timestamp;
 use windlass_engine::view::{RunView, StepKind, StepView};
+
+use super::cards::{has_role, meaning_of};
 
 /// How long the only control-plane node may take to reboot. The waits allow as much.
 const LONGEST_REBOOT: Duration = Duration::from_secs(15 * 60);
@@ -19,15 +18,10 @@ pub(super) fn ends(view: &RunView, has_one_master: bool, since: Timestamp) -> Op
         let StepKind::Activity { name, input, .. } = &step.kind else {
             return None;
         };
-        if name == AwaitReboots::NAME.as_str() {
-            let wait: AwaitReboots = input.to().ok()?;
-            if !wait.is_staggered {
-                let limit = Duration::from_secs(u64::from(wait.outage_minutes) * 60);
-                return Some(step.started_at.plus(limit));
-            }
+        if let Some(limit) = meaning_of(name)?.api_outage(input) {
+            return Some(step.started_at.plus(limit));
         }
-        let reboots = [AwaitReboots::NAME, AwaitControlPlane::NAME, AwaitPool::NAME];
-        let may_reboot = reboots.iter().any(|it| name == it.as_str());
+        let may_reboot = has_role(name, StepRole::RebootsControlPlane);
         (has_one_master && may_reboot).then(|| since.plus(LONGEST_REBOOT))
     };
     view.current().filter_map(ends).max()

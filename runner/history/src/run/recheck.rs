@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Deserialize;
-use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::check::{AcceptedFindings, FindingKey};
-use windlass_activities::hosted::health::AwaitHostedHealthy;
+use windlass_activities::meaning::StepRole;
 use windlass_activities::openshift::recheck::{
     Healing, Obstacle, RECHECK_SIGNAL, RecheckReport, RecheckTiming, is_recheck, questions,
 };
-use windlass_activities::openshift::verify::CheckHealth;
 use windlass_engine::control::WithdrawnApproval;
 use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_engine::{CommandId, Event, Json, Record, Timestamp};
 use windlass_workflows::{ASKS_AGAIN_AFTER, DESPITE_GATE};
+
+use super::cards::has_role;
 
 /// The newest recheck of a history.
 #[derive(Clone, Default)]
@@ -241,8 +241,7 @@ pub fn is_poll(step: &StepView) -> bool {
 
 /// Whether the step only waits for a healthy cluster, or for findings to heal.
 pub(crate) fn is_health_wait(step: &StepView) -> bool {
-    let waits = [CheckHealth::NAME, AwaitHostedHealthy::NAME];
-    let is_wait = |name: &str| is_recheck(name) || waits.iter().any(|it| name == it.as_str());
+    let is_wait = |name: &str| is_recheck(name) || has_role(name, StepRole::HealthWait);
     matches!(&step.kind, StepKind::Activity { name, .. } if is_wait(name))
 }
 

@@ -3,16 +3,12 @@
 pub mod central;
 pub mod steps;
 
-use windlass_activities::hosted::backup::{UnpauseObjects, UnpauseScope};
-use windlass_activities::hosted::etcd::AwaitEtcdHealthy;
-use windlass_activities::hosted::relocate::ResumeTarget;
-use windlass_activities::network::infer::{InferStep, Inferred, MigrationStep};
-use windlass_activities::network::reboot::{ArmReboot, AwaitReboots, ReadServers};
-use windlass_activities::network::switch::SwitchPlugin;
+use windlass_activities::meaning::{Harm, WorkMark};
 use windlass_engine::OpenRun;
-use windlass_engine::view::RunView;
-use windlass_workflows::fate::{Harm, MIGRATION, MOVED_SOURCE, is_about_failed_undo};
+use windlass_engine::view::{RunView, StepView};
+use windlass_workflows::fate::{MIGRATION, MOVED_SOURCE, harm_of, is_about_failed_undo};
 
+use super::cards::{marked, work_marks};
 use super::model::RunModel;
 use central::CentralChange;
 
@@ -60,7 +56,7 @@ impl<'a> Unfinished<'a> {
             });
         }
         for key in view.state.held.keys() {
-            if let Some(harm) = Harm::of(key)
+            if let Some(harm) = harm_of(key)
                 && let Some(course) = course_of(view, harm)
             {
                 all.push(Self { harm, key, course });
@@ -80,13 +76,13 @@ impl<'a> Unfinished<'a> {
     /// Whether [`Self::of`] can find anything for an ended run. This needs no history.
     pub fn is_possible(run: &OpenRun) -> bool {
         let mut keys = run.held.keys();
-        keys.any(|key| key == MIGRATION || key == MOVED_SOURCE || Harm::of(key).is_some())
+        keys.any(|key| key == MIGRATION || key == MOVED_SOURCE || harm_of(key).is_some())
     }
 }
 
 /// Whether the history says that a cluster's network or a hosted cluster's API is down.
 pub(crate) fn has_outage(view: &RunView) -> bool {
-    let mut harms = view.state.held.keys().filter_map(|key| Harm::of(key));
+    let mut harms = view.state.held.keys().filter_map(|key| harm_of(key));
     harms.any(|harm| matches!(harm, Harm::HostedApi | Harm::HostedRestore))
         || network_outage(view).is_some()
         || move_outage(view).is_some()
@@ -99,10 +95,8 @@ fn course_of(view: &RunView, harm: Harm) -> Option<Course> {
         Harm::OvnQuorum if CentralChange::of(view).is_some_and(|it| it.is_harmless()) => {
             return None;
         }
-        Harm::EtcdQuorum if view.current().any(steps::is::<AwaitEtcdHealthy>) => {
-            Course::EndsByItself
-        }
-        Harm::HostedRestore if is_unpaused(view) => Course::EndsByItself,
+        Harm::HostedRestore if is_ended(view, harm) => Course::EndsByItself,
+        _ if is_end_awaited(view, harm) => Course::EndsByItself,
         // A VM's shutdown, upgrade and start are one step.
         Harm::VmOff if !is_undo_failing => Course::EndedByRunner,
         Harm::EtcdData | Harm::HostedApi if !is_undo_failing => Course::UndoneAtTheEnd,
@@ -123,45 +117,43 @@ fn network_outage(view: &RunView) -> Option<Unfinished<'static>> {
     if view.state.ended.is_some() && !view.state.held.contains_key(MIGRATION) {
         return None;
     }
+    let harm = Harm::NetworkOutage;
     let mut has_begun = false;
-    let mut course = Course::Lasts;
     for step in &view.steps {
-        if steps::is::<AwaitReboots>(step) {
-            if steps::is_done(step) {
-                return None;
-            } else if !step.state.is_over() {
-                course = Course::EndsByItself;
-            }
-        } else if steps::is::<SwitchPlugin>(step) {
-            has_begun |= steps::is_done(step) || steps::is_under_way(step);
-        } else if steps::is::<InferStep>(step) {
-            let found = step.output.as_ref().and_then(|it| it.to::<Inferred>().ok());
-            if let Some(found) = found {
-                has_begun = found.step == Some(MigrationStep::Switched);
-            }
-        } else if steps::is::<ArmReboot>(step) || steps::is::<ReadServers>(step) {
-            has_begun = true;
-        }
+        let marks = work_marks(step);
+        has_begun |= marks.contains(&WorkMark::FindsBegun(harm))
+            || (marks.contains(&WorkMark::Begins(harm))
+                && (steps::is_done(step) || steps::is_under_way(step)));
+        has_begun &= !marks.contains(&WorkMark::FindsNone(harm));
     }
-    has_begun.then_some(Unfinished {
-        harm: Harm::NetworkOutage,
+    if !has_begun || is_ended(view, harm) {
+        return None;
+    }
+    Some(Unfinished {
+        harm,
         key: MIGRATION,
-        course,
+        course: course_of(view, harm)?,
     })
 }
 
 /// From the moment at which the source may no longer start, until the copy has no pause left.
 fn move_outage(view: &RunView) -> Option<Unfinished<'static>> {
-    let is_starting = steps::of::<ResumeTarget>(view).any(steps::is_under_way);
-    let has_begun = is_starting || view.state.held.contains_key(MOVED_SOURCE);
-    (has_begun && !is_unpaused(view)).then_some(Unfinished {
-        harm: Harm::HostedMove,
+    let harm = Harm::HostedMove;
+    let begins = |step: &StepView| {
+        steps::is_under_way(step) && work_marks(step).contains(&WorkMark::Begins(harm))
+    };
+    let has_begun = view.state.held.contains_key(MOVED_SOURCE) || view.steps.iter().any(begins);
+    (has_begun && !is_ended(view, harm)).then_some(Unfinished {
+        harm,
         key: MOVED_SOURCE,
         course: Course::Lasts,
     })
 }
 
-/// Whether a restore or a move has made its last write to the restored cluster.
-fn is_unpaused(view: &RunView) -> bool {
-    steps::done::<UnpauseObjects>(view).any(|step| step.scope == UnpauseScope::All)
+fn is_ended(view: &RunView, harm: Harm) -> bool {
+    marked(view, WorkMark::Ends(harm)).any(steps::is_done)
+}
+
+fn is_end_awaited(view: &RunView, harm: Harm) -> bool {
+    marked(view, WorkMark::AwaitsEnd(harm)).any(|step| !step.state.is_over())
 }

@@ -4,20 +4,12 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use windlass_activities::card::ClusterActivity as _;
-use windlass_activities::hosted::pools::AwaitNodePool;
-use windlass_activities::hosted::restart::AwaitRestart;
-use windlass_activities::hosted::update::AwaitHostedControlPlane;
-use windlass_activities::network::live::AwaitLivePhase;
-use windlass_activities::network::reboot::AwaitReboots;
-use windlass_activities::openshift::pool::AwaitPool;
-use windlass_activities::openshift::round::AwaitRound;
-use windlass_activities::update::control_plane::AwaitControlPlane;
-use windlass_activities::update::rhel::AwaitPlaybook;
+use windlass_activities::meaning::StepRole;
 use windlass_activities::windows::Calendar;
 use windlass_engine::control::Action;
-use windlass_engine::{ActivityName, Event, Json, LABELS_FIELD, OpenCommand, OpenRun, Record};
+use windlass_engine::{Event, Json, LABELS_FIELD, OpenCommand, OpenRun, Record};
 use windlass_history::run::calendar::{CALENDAR_LABEL, CalendarStanding};
+use windlass_history::run::cards::has_role;
 use windlass_workflows::calendar::{CALENDAR_SIGNAL, CalendarChange};
 
 use crate::failure::{Failure, FailureClass};
@@ -32,19 +24,6 @@ pub(super) enum Origin {
     File,
     Other,
 }
-
-/// While one of these waits is open, the cluster works by itself.
-const UNSTOPPABLE: [ActivityName; 9] = [
-    AwaitControlPlane::NAME,
-    AwaitHostedControlPlane::NAME,
-    AwaitLivePhase::NAME,
-    AwaitNodePool::NAME,
-    AwaitPlaybook::NAME,
-    AwaitPool::NAME,
-    AwaitReboots::NAME,
-    AwaitRestart::NAME,
-    AwaitRound::NAME,
-];
 
 /// The calendar of a record, if it gives a run that of its file.
 pub(super) fn applied_calendar_in(record: &Record) -> Option<Calendar> {
@@ -65,8 +44,7 @@ pub fn under_way(run: &OpenRun) -> Vec<String> {
         let OpenCommand::Activity(step) = open else {
             return None;
         };
-        let is_unstoppable = UNSTOPPABLE.iter().any(|name| name.as_str() == step.name);
-        is_unstoppable.then(|| step.summary.clone())
+        has_role(&step.name, StepRole::Unstoppable).then(|| step.summary.clone())
     };
     run.open.values().filter_map(summary).collect()
 }

@@ -4,6 +4,7 @@ mod hazards;
 
 use futures::FutureExt as _;
 use serde_json::{Value, json};
+use windlass_activities::meaning::Harm;
 use windlass_cluster::{Cluster, Settings, lease};
 use windlass_engine::control::Action;
 use windlass_history::report::aftermath::Stop;
@@ -11,7 +12,6 @@ use windlass_sim::check::HostedBaseline;
 use windlass_sim::hosted::backup::HypershiftPlugin;
 use windlass_sim::{ClusterShape, Sim};
 use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, failing, proofs};
-use windlass_workflows::fate::Harm;
 
 use super::backup::fixture::{
     self, all_three, assert_at_gate, assert_completed, assert_failed, assert_says, edit, gates,

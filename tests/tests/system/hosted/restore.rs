@@ -6,11 +6,11 @@ mod volumes;
 
 use futures::FutureExt as _;
 use serde_json::{Value, json};
+use windlass_activities::meaning::Harm;
 use windlass_sim::ClusterShape;
 use windlass_sim::check::HostedBaseline;
 use windlass_tests::{Hooks, Proof, failing, proofs};
 use windlass_tests::{RunOutcome, TestCluster};
-use windlass_workflows::fate::Harm;
 
 use super::backup::fixture::{
     self, all_three, assert_at_gate, assert_completed, assert_failed, assert_says, delete, edit,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use windlass_activities::card::{ClusterActivity as _, minutes};
+use windlass_activities::meaning::Harm;
 use windlass_activities::network::reboot::ArmReboot;
 use windlass_engine::control::Action;
 use windlass_engine::{ActivityError, Before};
@@ -14,7 +15,6 @@ use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::resources::{MACHINEHEALTHCHECKS, NETWORKS_CONFIG};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_activity, on_paused_time};
-use windlass_workflows::fate::Harm;
 
 use super::adopted::shut_down;
 use crate::unfinished::{harms, model, remaining, warns, way_out};

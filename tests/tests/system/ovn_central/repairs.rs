@@ -7,6 +7,7 @@ use std::time::Duration;
 use chrono::Timelike as _;
 use serde_json::{Value, json};
 use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::meaning::Harm;
 use windlass_activities::ovn_central::clients::SetDatabaseAddresses;
 use windlass_activities::ovn_central::label::LabelNode;
 use windlass_engine::control::Action;
@@ -17,7 +18,6 @@ use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{DAEMONSETS, DEPLOYMENTS, NODES, PODS};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{TestCluster, failing_with, on_activity, on_paused_time};
-use windlass_workflows::fate::Harm;
 use windlass_workflows::{OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE};
 
 use crate::unfinished::{harms, model, remaining, way_out};

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use windlass_activities::meaning::Harm;
 use windlass_activities::vsphere::{CheckHardware, Stop, UpgradeVm};
 use windlass_cluster::lease::{self, AcquireMode, Claim, HeldLeases, Holder};
 use windlass_cluster::{Cluster, SentRequest, Settings};
@@ -17,7 +18,6 @@ use windlass_sim::vsphere::{TEMPLATE, UpgradePolicy, Vcenter};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, assert_rule};
 use windlass_workflows::VSPHERE_HARDWARE;
-use windlass_workflows::fate::Harm;
 
 use super::{
     FIRST, assert_upgraded, called, gates, goal, input, leave_old, only, report, shape, start,

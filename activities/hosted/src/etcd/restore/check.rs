@@ -1,10 +1,11 @@
 //! The preflight of a restore. A broken etcd is no blocker here; what the restore needs is.
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::View as _;
 use windlass_cluster::views::hosted::{HostedCluster, RawPod, RawStatefulSet};
+use windlass_cluster::views::{StatefulSet, View as _};
 use windlass_cluster::{Cluster, HostedName};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card};
+use windlass_common::meaning::{Meaning, Premise};
 use windlass_common::rbac::Permission;
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::preflight::{Check, CheckFindings, PlanFindings};
@@ -22,6 +23,7 @@ use crate::etcd::snapshot::encryption_key;
 use crate::etcd::status::{EtcdMember, EtcdStatus};
 use crate::outage::Outage;
 use crate::rbac::READ_WEBHOOKS;
+use crate::scale::ScalePlaneWorkload;
 use crate::target::HostedRef;
 use crate::{checks, limits};
 
@@ -48,6 +50,10 @@ impl ClusterActivity for CheckEtcdRestore {
     card!("check-etcd-restore", Observe);
     const PLANNING: Planning<Self> =
         Planning::Report(|report: &mut EtcdRestoreReport| &mut report.findings);
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.establishes(|step, report| {
+        let is_needed = !report.status.problems().is_empty();
+        Vec::from_iter(is_needed.then(|| still_unhealthy(step.cluster.clone())))
+    });
     type Output = EtcdRestoreReport;
 
     fn summary(&self) -> String {
@@ -118,6 +124,18 @@ impl ClusterActivity for CheckEtcdRestore {
             paused: is_paused(&hosted),
         })
     }
+}
+
+/// A hosted etcd still needs its restore, until the run stops its first workload.
+fn still_unhealthy(cluster: HostedName) -> Premise {
+    let plane = cluster.control_plane_namespace();
+    let clause = format!("the etcd of {cluster} has recovered");
+    Premise::about::<StatefulSet>(Some(&plane), STATEFUL_SET, "status")
+        .broken_if_read(clause, move |reader| async move {
+            let status = read_etcd(&reader.cluster, &cluster.into()).await?;
+            Ok(status.problems().is_empty())
+        })
+        .also_until(ScalePlaneWorkload::NAME)
 }
 
 impl CheckEtcdRestore {

@@ -137,7 +137,7 @@ pub struct StagedData {
 }
 
 impl ClusterActivity for StageEtcdData {
-    card!("stage-etcd-data", Guarded);
+    card!("stage-etcd-data", Guarded, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = StagedData;
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card};
 use windlass_common::lasting::LastingWrite;
+use windlass_common::meaning::{Harm, Meaning, WorkMark};
 use windlass_common::overtaken::already;
 use windlass_common::rbac::Permission;
 use windlass_common::text::requests::ASSUMED;
@@ -41,6 +42,7 @@ impl ResumeEtcdWriter {
 impl ClusterActivity for ResumeEtcdWriter {
     card!("resume-etcd-writer", Irreversible);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.marks(&[WorkMark::Mends(Harm::HostedApi)]);
     type Output = String;
 
     fn summary(&self) -> String {

@@ -139,7 +139,7 @@ impl InspectEtcdVolumes {
 }
 
 impl ClusterActivity for InspectEtcdVolumes {
-    card!("inspect-etcd-volumes", Guarded);
+    card!("inspect-etcd-volumes", Guarded, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = Vec<MemberVolume>;
 
@@ -253,7 +253,7 @@ pub struct RemoveEtcdVolumePods {
 }
 
 impl ClusterActivity for RemoveEtcdVolumePods {
-    card!("remove-etcd-volume-pods", Guarded);
+    card!("remove-etcd-volume-pods", Guarded, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = ();
 

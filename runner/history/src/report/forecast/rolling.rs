@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use windlass_activities::card::ClusterActivity as _;
-use windlass_activities::openshift::return_pool::ReturnPool;
-use windlass_activities::openshift::round::{OpenRound, PoolProgress};
-use windlass_activities::openshift::settle_pool::SettlePool;
+use windlass_activities::meaning::StepRole;
+use windlass_activities::openshift::round::PoolProgress;
 use windlass_activities::windows::Calendar;
 use windlass_engine::Timestamp;
 use windlass_engine::view::StepView;
@@ -14,7 +12,7 @@ use windlass_workflows::plan::PoolRounds;
 
 use crate::report::cause::{Situation, released_summary};
 use crate::report::rounds::pool_before;
-use crate::report::rows::activities::activity_of;
+use crate::run::cards::plays;
 
 /// The pace comes from this many of the latest steps, since the live view asks for every frame.
 const RECENT_STEPS: usize = 40;
@@ -37,11 +35,9 @@ impl RollingPool {
     /// The pool that has had a round and still has nodes to finish.
     pub(super) fn of(run: &Situation<'_>) -> Option<Self> {
         let steps = &run.view.steps;
-        let opens = |step: &StepView| activity_of(step) == OpenRound::NAME.as_str();
+        let opens = |step: &StepView| plays(step, StepRole::OpensRound);
         let (last, later) = steps[steps.iter().rposition(opens)?..].split_first()?;
-        if later.iter().any(|step| {
-            [ReturnPool::NAME.as_str(), SettlePool::NAME.as_str()].contains(&activity_of(step))
-        }) {
+        if later.iter().any(|step| plays(step, StepRole::EndsRounds)) {
             return None;
         }
         let opening = released_summary(last);

@@ -6,16 +6,18 @@ use std::time::Duration;
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::condition::recorded::delays_in;
 use windlass_activities::hosted::pools::{AwaitNodePool, NodePoolGoal};
+use windlass_activities::meaning::ReleaseStage;
 use windlass_activities::openshift::pool::{AwaitPool, PoolRolledOut};
 use windlass_activities::openshift::round::PoolProgress;
 use windlass_engine::Timestamp;
 use windlass_engine::view::{StepKind, StepState, StepView};
 
-use super::{GateFact, release_awaited};
+use super::GateFact;
 use crate::report::cause::{not_started, rough};
 use crate::report::cluster_history::finished_unseen;
 use crate::report::format;
 use crate::report::rounds::pool_before;
+use crate::run::cards::release_move;
 use crate::run::model::RunModel;
 
 /// For a text from the cluster.
@@ -70,7 +72,8 @@ fn subject(step: &StepView) -> Option<String> {
     } else if let Some(progress) = pool_before(step) {
         Some(format!("pool {}", progress.pool))
     } else {
-        Some(format!("the hop to {}", release_awaited(step)?))
+        let hop = release_move(step).filter(|it| it.is_of_control_plane(ReleaseStage::Awaited))?;
+        Some(format!("the hop to {}", hop.release.title()))
     }
 }
 

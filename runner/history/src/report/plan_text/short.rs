@@ -1,8 +1,8 @@
 //! A plan for one screen: what disrupts or can't be undone, when, and where a person is asked.
 
 use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::meaning::StepRole;
 use windlass_activities::network::reboot::ArmReboot;
-use windlass_activities::openshift::round::OpenRound;
 use windlass_activities::operators::ForecastRow;
 use windlass_activities::update::control_plane::RequestUpdate;
 use windlass_workflows::plan::Outline;
@@ -16,6 +16,7 @@ use crate::report::plan::IRREVERSIBLE;
 use crate::report::rows::activities::{is_irreversible, is_key_change, likeness};
 use crate::report::rows::key_steps::{group_summary, grouped};
 use crate::report::step_table::{self, StepRow, day_and_time};
+use crate::run::cards::has_role;
 
 /// These say how the plan was made. What they found is a warning or a blocker.
 const FOLDED_FACTS: [&str; 2] = ["update graph", "dry run"];
@@ -176,7 +177,7 @@ impl ShortSteps<'_> {
 
     /// If the step opens a pool's rounds: each of their windows.
     fn nights(&self, index: usize) -> Vec<StepRow> {
-        if self.activity(index) != OpenRound::NAME.as_str() {
+        if !has_role(self.activity(index), StepRole::OpensRound) {
             return Vec::new();
         }
         let mut later = self.plan.steps[index..]

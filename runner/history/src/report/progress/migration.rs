@@ -1,12 +1,13 @@
 //! A network migration's phases, and the nodes of those that reboot.
 
+use windlass_activities::meaning::{Harm, WorkMark};
 use windlass_activities::network::infer::{InferStep, MigrationStep};
 use windlass_activities::network::live::{
     AwaitLivePhase, EndLiveMigration, LivePhase, StartLiveMigration,
 };
 use windlass_activities::network::operator::{EndMigration, PrepareMigration};
 use windlass_activities::network::prepared::CheckPrepared;
-use windlass_activities::network::reboot::{ArmReboot, AwaitReboots, RebootServer};
+use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::openshift::pool::{AwaitPool, ReleasePool};
 use windlass_engine::view::{RunView, StepView};
@@ -15,6 +16,7 @@ use windlass_workflows::network::NetworkMigration;
 
 use super::{Part, PartProgress, PartState, is_completed};
 use crate::report::cause::not_started;
+use crate::run::cards::work_marks;
 use crate::run::model::RunModel;
 use crate::run::unfinished::steps::{self, is};
 
@@ -65,9 +67,7 @@ impl Phase {
         match self {
             Self::Prepare => is::<PrepareMigration>(step) || is::<AwaitPool>(step),
             Self::Switch => is::<SwitchPlugin>(step),
-            Self::Reboot => {
-                is::<ArmReboot>(step) || is::<RebootServer>(step) || is::<AwaitReboots>(step)
-            }
+            Self::Reboot => work_marks(step).contains(&WorkMark::Mends(Harm::NetworkOutage)),
             Self::Update => is::<ReleasePool>(step),
             Self::Live(phase) => {
                 is::<AwaitLivePhase>(step)

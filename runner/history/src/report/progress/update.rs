@@ -1,34 +1,34 @@
 //! An update's control plane and pools.
 
+use windlass_activities::meaning::ReleaseStage;
 use windlass_activities::openshift::pool::{
     AwaitPool, FindPools, ListPools, PoolRolledOut, PoolState, ReleasePool,
 };
 use windlass_activities::openshift::round::{FindRollout, PoolProgress};
-use windlass_activities::update::control_plane::{AwaitControlPlane, RequestUpdate};
-use windlass_activities::update::withdraw::{UpdateWithdrawal, WithdrawUpdate};
 use windlass_engine::Timestamp;
 use windlass_engine::view::{RunView, StepView};
+use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::{PlannedStep, paused_pool};
 
 use super::{Part, PartProgress, PartState, is_completed, when};
 use crate::report::rounds::pool_before;
+use crate::run::cards::hops;
 use crate::run::labels;
 use crate::run::model::RunModel;
 use crate::run::unfinished::steps;
 
-/// The release of the last hop that has completed, and when the run saw that.
+/// The release of the last hop that has completed, and when the run saw that. `None` for a hosted
+/// cluster.
 pub fn release_reached(view: &RunView) -> Option<(String, Timestamp)> {
-    let hops = steps::of::<AwaitControlPlane>(view);
-    let last = hops.filter(|it| steps::is_done(it)).last()?;
-    let hop: AwaitControlPlane = steps::input(last)?;
-    Some((hop.release.title(), last.ended_at?))
+    let (last, release) = hops(view, ReleaseStage::Awaited).rfind(|(it, _)| steps::is_done(it))?;
+    hosted_cluster(&view.state.input)
+        .is_none()
+        .then_some((release.title(), last.ended_at?))
 }
 
 /// Whether the run has taken back its request for a release since this step of the hop.
 pub(crate) fn is_withdrawn_since(view: &RunView, hop: &StepView) -> bool {
-    let later = steps::of::<WithdrawUpdate>(view).filter(|it| it.command > hop.command);
-    let mut answers = later.filter_map(|it| it.output.as_ref()?.to::<UpdateWithdrawal>().ok());
-    answers.any(|answer| answer == UpdateWithdrawal::Withdrawn)
+    hops(view, ReleaseStage::Withdrawn).any(|(it, _)| it.command > hop.command)
 }
 
 pub(super) fn parts(run: &RunModel, now: Timestamp) -> Vec<PartProgress> {
@@ -48,10 +48,10 @@ fn control_plane(run: &RunModel, now: Timestamp) -> Option<PartProgress> {
     let first = labels::version(&view.state);
     let release = reached.as_ref().map(|(it, _)| it.as_str()).or(first);
     let target = labels::target(&view.state);
-    let last = steps::of::<RequestUpdate>(view).last();
-    let standing = last.filter(|it| steps::is_done(it) && !is_withdrawn_since(view, it));
-    let hop = standing.and_then(|step| {
-        let to = steps::input::<RequestUpdate>(step)?.release.title();
+    let last = hops(view, ReleaseStage::Requested).next_back();
+    let standing = last.filter(|(it, _)| steps::is_done(it) && !is_withdrawn_since(view, it));
+    let hop = standing.and_then(|(step, to)| {
+        let to = to.title();
         (Some(to.as_str()) != release).then_some((to, step.started_at))
     });
     let mut notes = Vec::new();

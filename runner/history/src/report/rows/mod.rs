@@ -11,7 +11,7 @@
 //! | [`short`], for `history` | the lines of the key steps, and of all that did not go as planned |
 //!
 //! A runner writes its log before it knows how a step ends, so [`run_log`] weighs single events.
-//! Only [`activities`] knows an activity by its type.
+//! [`activities`] asks the cards how much a step matters.
 
 pub mod activities;
 pub mod fold;

@@ -1,214 +1,119 @@
-//! What a run has found or made, and what its next steps rely on without looking again.
+//! Which premises a run has at one point of its history. The cards of its steps supply them.
 
-use windlass_activities::hosted::etcd::restore::CheckEtcdRestore;
-use windlass_activities::hosted::relocate::CheckMove;
-use windlass_activities::hosted::replace::{CheckPoolReplacement, DeleteNodePool};
-use windlass_activities::hosted::restore::{
-    CheckRestore, CreateRestore, HostedRemoval, TearDownHosted,
-};
-use windlass_activities::hosted::scale::{PlaneWorkload, ScalePlaneWorkload};
-use windlass_activities::network::operator::{AwaitNetworkOperator, PrepareMigration};
-use windlass_activities::openshift::cordon::UncordonNode;
-use windlass_activities::update::canary::{
-    AwaitWaveFormed, AwaitWaveHealthy, CreateWavePool, LabelWave, ReadWave, Wave,
-};
-use windlass_activities::update::rhel::{FindRhelHost, ReturnRhelNode, RunPlaybook};
-use windlass_activities::vsphere::UpgradeVm;
-use windlass_cluster::{HostedName, NodeName, PoolName};
-use windlass_engine::{ActivityError, Json};
+use windlass_activities::meaning::{ObjectPart, Premise, StepRole};
+use windlass_activities::openshift::premises::no_pool;
+use windlass_cluster::views::Node;
+use windlass_engine::{ActivityError, CommandId, Json};
+use windlass_workflows::UpdateSettings;
 
-use super::{OpenStep, Untouched};
+use super::OpenStep;
+use crate::run::cards::has_role;
 
-/// A fact that only someone else can end while the run relies on it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Premise {
-    /// The pool of a canary wave exists.
-    WavePool(PoolName),
-    /// The nodes of a wave that is being formed have its label.
-    WaveLabels(Box<Wave>),
-    /// A RHEL node that is being drained has not come back from a boot after this one.
-    PlaybookDue(NodeName, String),
-    /// The request that the network operator is to accept is there.
-    MigrationRequested,
-    /// A hosted etcd still needs its restore.
-    EtcdUnhealthy(HostedName),
-    /// The HostedCluster with this UID exists.
-    HostedCluster(HostedName, String),
-    /// The HostedCluster with this UID may be gone, but no other has its name.
-    NoSuccessor(HostedName, String),
-    /// The control-plane operator is stopped.
-    OperatorStopped(HostedName),
-    /// The node pool that is to be replaced exists.
-    NodePool(HostedName, String),
-    /// No one has begun, or stopped, a part of the run's work.
-    Untouched(Untouched),
-}
-
-impl Premise {
-    pub const OPERATOR: &str = "control-plane-operator";
-
-    /// Says that it no longer holds. Histories have these words, in the reasons of holds.
-    pub(crate) fn broken_clause(&self) -> String {
-        match self {
-            Self::WavePool(pool) => format!("pool {pool} was deleted"),
-            Self::WaveLabels(wave) => format!("nodes were taken out of pool {}", wave.pool),
-            Self::PlaybookDue(node, _) => format!("node {node} has rebooted and is in service"),
-            Self::MigrationRequested => "the migration is no longer requested".to_owned(),
-            Self::EtcdUnhealthy(cluster) => format!("the etcd of {cluster} has recovered"),
-            Self::HostedCluster(cluster, _) => format!("{cluster} was deleted or replaced"),
-            Self::NoSuccessor(cluster, _) => format!("{cluster} was created again"),
-            Self::OperatorStopped(cluster) => {
-                format!("the {} of {cluster} runs again", Self::OPERATOR)
-            }
-            Self::NodePool(_, pool) => format!("node pool {pool} was deleted"),
-            Self::Untouched(object) => object.touched_clause(),
-        }
-    }
-
-    /// The premise that a completed step establishes.
-    fn after(step: &OpenStep, output: &Json) -> Option<Self> {
-        if let Some(CreateWavePool { wave }) = step.input() {
-            Some(Self::WavePool(wave.pool))
-        } else if let Some(LabelWave { wave }) = step.input() {
-            Some(Self::WaveLabels(Box::new(wave)))
-        } else if let Some(FindRhelHost { node, .. }) = step.input() {
-            let host = step.output::<FindRhelHost>(output)??;
-            (!host.is_down && !node.boot.is_empty())
-                .then_some(Self::PlaybookDue(node.name, node.boot))
-        } else if step.is::<PrepareMigration>() {
-            Some(Self::MigrationRequested)
-        } else if let Some(CheckEtcdRestore { cluster, .. }) = step.input() {
-            let problems = step.output::<CheckEtcdRestore>(output)?.status.problems();
-            (!problems.is_empty()).then_some(Self::EtcdUnhealthy(cluster))
-        } else if let Some(CheckMove { cluster, .. }) = step.input() {
-            Some(Self::HostedCluster(
-                cluster.name,
-                step.output::<CheckMove>(output)?.uid,
-            ))
-        } else if let Some(CheckRestore { cluster, .. }) = step.input() {
-            Some(match step.output::<CheckRestore>(output)?.removal {
-                HostedRemoval::ByOperator { uid } | HostedRemoval::Teardown { uid: Some(uid) } => {
-                    Self::NoSuccessor(cluster.name, uid)
-                }
-                HostedRemoval::Nothing | HostedRemoval::Teardown { uid: None } => {
-                    Self::NoSuccessor(cluster.name, String::new())
-                }
-            })
-        } else {
-            let CheckPoolReplacement { cluster, pool, .. } = step.input()?;
-            Some(Self::NodePool(cluster.name, pool))
-        }
-    }
-
-    /// Whether the run may end it itself with this step, or no longer relies on it.
-    fn ends_before(&self, step: &OpenStep) -> bool {
-        match self {
-            Self::WavePool(pool) => {
-                let verified = step.input::<AwaitWaveHealthy>();
-                step.is::<ReadWave>() || verified.is_some_and(|it| it.wave.pool == *pool)
-            }
-            Self::WaveLabels(_) => !step.is::<AwaitWaveFormed>(),
-            Self::PlaybookDue(..) => step.is::<RunPlaybook>() || step.is::<ReturnRhelNode>(),
-            Self::MigrationRequested => !step.is::<AwaitNetworkOperator>(),
-            Self::EtcdUnhealthy(_) => step.is::<ScalePlaneWorkload>(),
-            Self::HostedCluster(..) | Self::NoSuccessor(..) => step.is::<CreateRestore>(),
-            Self::OperatorStopped(_) => {
-                let scale = step.input::<ScalePlaneWorkload>();
-                step.is::<TearDownHosted>() || scale.is_some_and(|it| it.replicas > 0)
-            }
-            Self::NodePool(..) => step.is::<DeleteNodePool>(),
-            Self::Untouched(object) => object.ends_before(step),
-        }
-    }
-}
-
-/// The premises of a run at one point of its history.
 #[derive(Clone, Default)]
 pub struct Premises {
-    known: Vec<Premise>,
+    known: Vec<(PremiseSource, Premise)>,
     /// The activity that has failed, and has not passed since. The run has named what is in its way,
     /// and expects people to work on that.
     failing: Option<String>,
-    /// Whether the run may have stopped a VM. What people do to other nodes must not keep it off.
-    is_vm_off: bool,
+    /// Whether the run may have switched a node off. What people do to other nodes must not keep it off.
+    is_node_off: bool,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+enum PremiseSource {
+    Plan,
+    /// This open step relies on the premise.
+    Open(CommandId),
+    /// A step of this activity has established the premise.
+    Done(String),
 }
 
 impl Premises {
     /// Those that hold the run if they are broken.
     pub fn all(&self) -> impl Iterator<Item = &Premise> {
-        self.known.iter().filter(|premise| {
-            let Premise::Untouched(object) = premise else {
-                return true;
-            };
-            let is_other_node = matches!(object, Untouched::Uncordoned(_));
-            self.failing.is_none() && !(self.is_vm_off && is_other_node)
+        let cordons = cordons();
+        self.known.iter().filter_map(move |(source, premise)| {
+            let is_other_node =
+                premise.concerns(&cordons) && !matches!(source, PremiseSource::Open(_));
+            let is_set_aside = self.failing.is_some() || (self.is_node_off && is_other_node);
+            (!premise.is_yielding || !is_set_aside).then_some(premise)
         })
     }
 
+    /// The plan of an update has found no pool of a wave, unless the run takes over from another.
     pub(super) fn on_started(&mut self, input: &Json) {
-        self.add_untouched(Untouched::at_start(input));
-    }
-
-    pub(super) fn on_scheduled(&mut self, step: &OpenStep) {
-        self.known.retain(|premise| !premise.ends_before(step));
-        self.add_untouched(Untouched::during(step));
-        if step.is::<UpgradeVm>() || step.is::<UncordonNode>() {
-            self.is_vm_off = step.is::<UpgradeVm>();
+        #[derive(serde::Deserialize)]
+        struct Update {
+            terms: UpdateSettings,
+        }
+        if let Ok(Update { terms }) = input.to()
+            && terms.left_waves.is_empty()
+            && terms.left_paused.is_empty()
+        {
+            for wave in terms.canary.iter().flat_map(|spec| &spec.waves) {
+                self.add(PremiseSource::Plan, no_pool(&wave.pool()));
+            }
         }
     }
 
-    pub(super) fn on_completed(&mut self, step: &OpenStep, output: &Json) {
-        self.on_closed(step);
+    pub(super) fn on_scheduled(&mut self, command: CommandId, step: &OpenStep) {
+        if !self.known.is_empty() {
+            let parts = step.meaning.parts_ended(&step.input);
+            self.known
+                .retain(|(_, it)| !it.ends_before(&step.activity, &parts));
+        }
+        for premise in step.meaning.premises_during(&step.input) {
+            self.add(PremiseSource::Open(command), premise);
+        }
+        self.is_node_off |= has_role(&step.activity, StepRole::StopsNode);
+        self.is_node_off &= !has_role(&step.activity, StepRole::ReturnsNode);
+    }
+
+    pub(super) fn on_completed(&mut self, command: CommandId, step: &OpenStep, output: &Json) {
+        self.on_closed(command);
         self.failing.take_if(|it| *it == step.activity);
-        if let Some(new) = Premise::after(step, output).or_else(|| self.stopped_operator(step)) {
-            self.add(new);
+        for premise in step.meaning.premises_after(&step.input, output) {
+            self.add(PremiseSource::Done(step.activity.clone()), premise);
         }
-        self.add_untouched(Untouched::after(step, output));
     }
 
-    pub(super) fn on_failed(&mut self, step: &OpenStep, error: &ActivityError) {
-        self.on_closed(step);
+    pub(super) fn on_failed(&mut self, command: CommandId, step: &OpenStep, error: &ActivityError) {
+        self.on_closed(command);
         if error.code != ActivityError::EXPIRED {
             self.failing = Some(step.activity.clone());
         }
     }
 
     /// For a step that is over, whatever its outcome.
-    pub(super) fn on_closed(&mut self, step: &OpenStep) {
-        let own = Untouched::during(step);
-        let known = &mut self.known;
-        known.retain(|it| !matches!(it, Premise::Untouched(object) if own.contains(object)));
+    pub(super) fn on_closed(&mut self, command: CommandId) {
+        self.known
+            .retain(|(source, _)| *source != PremiseSource::Open(command));
     }
 
     /// At these gates people run the playbook, which cordons the nodes.
     pub(super) fn on_gate(&mut self, gate: &str) {
         if gate.starts_with("playbook-pool-") {
-            let known = &mut self.known;
-            known.retain(|it| !matches!(it, Premise::Untouched(Untouched::Uncordoned(_))));
+            let cordons = cordons();
+            self.known
+                .retain(|(_, premise)| !premise.concerns(&cordons));
         }
     }
 
-    fn add(&mut self, new: Premise) {
-        if !self.known.contains(&new) {
-            self.known.push(new);
+    /// If a step is repeated, what it found first stays.
+    fn add(&mut self, source: PremiseSource, new: Premise) {
+        let lacks_companion = new.beside.is_some_and(|activity| {
+            let companion = PremiseSource::Done(activity.as_str().to_owned());
+            self.known.iter().all(|(source, _)| *source != companion)
+        });
+        let mut known = self.known.iter();
+        let is_known =
+            known.any(|(own, it)| it.broken_clause == new.broken_clause && *own == source);
+        if !is_known && !lacks_companion {
+            self.known.push((source, new));
         }
     }
+}
 
-    fn add_untouched(&mut self, objects: impl IntoIterator<Item = Untouched>) {
-        for object in objects {
-            self.add(Premise::Untouched(object));
-        }
-    }
-
-    /// Only in a restore. A move has stopped the API by then, and a hold would prolong that outage.
-    fn stopped_operator(&self, step: &OpenStep) -> Option<Premise> {
-        let scale = step.input::<ScalePlaneWorkload>()?;
-        let is_restore = self
-            .known
-            .iter()
-            .any(|it| matches!(it, Premise::NoSuccessor(..)));
-        let is_operator = scale.workload == PlaneWorkload::Deployment(Premise::OPERATOR.to_owned());
-        (is_restore && is_operator && scale.replicas == 0)
-            .then_some(Premise::OperatorStopped(scale.cluster.name))
-    }
+fn cordons() -> ObjectPart {
+    ObjectPart::of_any::<Node>("spec.unschedulable")
 }

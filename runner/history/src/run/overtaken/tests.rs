@@ -7,6 +7,7 @@ use windlass_engine::view::RunView;
 
 use super::*;
 use crate::run::model::RunModel;
+use crate::run::unfinished::{Course, Unfinished};
 
 const EUS: &str = "eus-update-r2-windows-canary-harsh";
 const SDN: &str = "sdn-to-ovn-r1-calm";
@@ -162,7 +163,7 @@ fn a_premise_lasts_until_the_run_may_end_it_itself() {
         let all: Vec<&Premise> = expected.premises.all().collect();
         let seen = expected.judge(None, &all, &[], &[]);
         let is_named = seen.is_some_and(|it| it.to_string().contains(words));
-        assert_eq!(is_named, is_relied_on, "{name} in {activity}: {all:?}");
+        assert_eq!(is_named, is_relied_on, "{name} in {activity}: {words}");
     }
 }
 
@@ -176,5 +177,25 @@ fn a_run_that_has_named_an_obstacle_is_not_held_for_it() {
             error: ActivityError::permanent(code, ""),
         });
         assert_eq!(expected.premises.all().next().is_some(), is_held, "{code}");
+    }
+}
+
+#[test]
+fn the_marks_of_steps_begin_and_end_unfinished_work() {
+    let outage = |course| Some((Harm::NetworkOutage, course));
+    let restore = Some((Harm::HostedRestore, Course::Lasts));
+    for (name, activity, expect) in [
+        (SDN, "await-pool", None),
+        (SDN, "switch-network-plugin", outage(Course::Lasts)),
+        (SDN, "arm-reboot", outage(Course::Lasts)),
+        (SDN, "await-reboots", outage(Course::EndsByItself)),
+        (SDN, "end-network-migration", None),
+        (RESTORE, "check-hosted-restore", None),
+        (RESTORE, "await-velero-restore", restore),
+        (EUS, "await-control-plane", None),
+    ] {
+        let run = RunModel::new(RunView::fold(&dying_in(name, activity)).unwrap());
+        let worst = Unfinished::of(&run).first().map(|it| (it.harm, it.course));
+        assert_eq!(worst, expect, "{name} in {activity}");
     }
 }

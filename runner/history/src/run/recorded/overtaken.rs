@@ -1,10 +1,11 @@
 //! The reason with which an overtaken run is held: one clause for each finding.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
+use windlass_activities::meaning::Harm;
 use windlass_engine::control::{Action, OVERTAKEN_CHECK, Request};
 use windlass_engine::{OpenRun, RunId};
-use windlass_workflows::fate::Harm;
 
 const SEPARATOR: &str = "; ";
 
@@ -14,7 +15,8 @@ pub struct Overtaking(String);
 
 impl Overtaking {
     pub(crate) fn new(mut clauses: Vec<String>) -> Self {
-        clauses.dedup();
+        let mut seen = BTreeSet::new();
+        clauses.retain(|clause| seen.insert(clause.clone()));
         Self(clauses.join(SEPARATOR))
     }
 

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use windlass_activities::ovn_central::central::{
-    AwaitCentralRollout, RemoveCentralPod, SetCentralMembers,
-};
+use windlass_activities::meaning::{Harm, WorkMark};
+use windlass_activities::ovn_central::central::{AwaitCentralRollout, SetCentralMembers};
 use windlass_activities::ovn_central::check::{CentralReport, CheckCentral};
 use windlass_activities::ovn_central::clients::{
     ClientKind, ListClients, OvnClient, SetDatabaseAddresses,
@@ -19,10 +18,11 @@ use windlass_activities::ovn_central::{
 use windlass_cluster::NodeName;
 use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::shell::quote;
-use windlass_engine::view::{RunView, StepState, StepView};
+use windlass_engine::view::{RunView, StepState};
 use windlass_workflows::ovn_central::{CentralSettings, OvnCentralAdd};
 
 use super::steps;
+use crate::run::cards::marked;
 
 pub struct CentralChange<'a> {
     view: &'a RunView,
@@ -53,14 +53,8 @@ impl<'a> CentralChange<'a> {
     /// The change is on record before its first write. A run that found a fault may have taken it
     /// over from an earlier one.
     pub(super) fn is_harmless(&self) -> bool {
-        let writes = |step: &StepView| {
-            steps::is::<KickServer>(step)
-                || steps::is::<LabelNode>(step)
-                || steps::is::<RemoveCentralPod>(step)
-                || steps::is::<SetCentralMembers>(step)
-        };
-        let mut steps = self.view.steps.iter();
-        let is_touched = steps.any(|step| writes(step) && !steps::is_refused(step));
+        let mut writes = marked(self.view, WorkMark::Begins(Harm::OvnQuorum));
+        let is_touched = writes.any(|step| !steps::is_refused(step));
         !is_touched && self.is_whole(&self.before.central, &[])
     }
 
@@ -218,4 +212,18 @@ impl<'a> CentralChange<'a> {
         }
         Some(format!("windlass start ovn-central-{}", words.join(" ")))
     }
+}
+
+/// Whether the run has kicked a member that `NODE_IPS` still lists. From the next patch on, that
+/// field shows what people have done.
+pub(crate) fn is_kicked_but_listed(view: &RunView) -> bool {
+    let Some(before) = steps::first_output::<CheckCentral>(view) else {
+        return false;
+    };
+    let newest_first = view.steps.iter().rev();
+    newest_first
+        .take_while(|step| !steps::is::<SetCentralMembers>(step))
+        .filter(|step| steps::is::<KickServer>(step) && step.state == StepState::Done)
+        .filter_map(steps::input::<KickServer>)
+        .any(|kick| before.central.node_ips.contains(&kick.address))
 }

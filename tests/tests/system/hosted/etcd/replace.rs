@@ -1,6 +1,7 @@
 //! `hosted-etcd-replace`.
 
 use serde_json::json;
+use windlass_activities::meaning::Harm;
 use windlass_engine::Before;
 use windlass_engine::control::Action;
 use windlass_history::report::aftermath::Stop;
@@ -11,7 +12,6 @@ use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{PERSISTENTVOLUMECLAIMS, PODS};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{TestCluster, assert_rule, failing};
-use windlass_workflows::fate::Harm;
 
 use super::super::roles::assert_within_roles;
 use super::support::{

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use windlass_activities::hosted::etcd::WRITERS;
+use windlass_activities::meaning::Harm;
 use windlass_engine::control::Action;
 use windlass_engine::{ActivityError, Before};
 use windlass_history::report::aftermath::Stop;
@@ -15,7 +16,6 @@ use windlass_sim::store::resources::{
 };
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{TestCluster, on_activity};
-use windlass_workflows::fate::Harm;
 
 use super::super::roles::assert_within_roles;
 use super::support::{

@@ -5,9 +5,10 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use windlass_activities::meaning::Harm;
+use windlass_activities::meaning::{Harm, RecordedMeaning};
 use windlass_cluster::Cluster;
-use windlass_engine::{Clock, Event, Record, RunId, Timestamp};
+use windlass_engine::{Clock, Effect, Event, Record, RunId, Timestamp};
+use windlass_history::run::cards::meaning_of;
 use windlass_history::run::overtaken::Expectation;
 use windlass_history::run::recorded::Overtaking;
 
@@ -48,6 +49,22 @@ impl Presence {
         };
         self.expected.is_blank() || self.until.is_some_and(|at| now.since(at) < absence)
     }
+
+    fn note(&mut self, at: Timestamp, event: &Event) {
+        if matches!(event, Event::ActivityCompleted { .. }) && self.lasts_at(at) {
+            self.until = Some(at);
+        }
+        // The last check could not know this write's premises, and its input may be older than that.
+        if let Event::ActivityScheduled {
+            activity, class, ..
+        } = event
+            && *class != Effect::Observe
+            && meaning_of(activity).is_some_and(RecordedMeaning::has_premises)
+        {
+            self.until = None;
+        }
+        self.expected.apply(event);
+    }
 }
 
 type Finding = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
@@ -76,10 +93,7 @@ impl Lookout {
         if event.ends_run() {
             runs.remove(&run);
         } else if let Some(presence) = runs.get_mut(&run) {
-            if matches!(event, Event::ActivityCompleted { .. }) && presence.lasts_at(at) {
-                presence.until = Some(at);
-            }
-            presence.expected.apply(event);
+            presence.note(at, event);
         }
     }
 
@@ -137,5 +151,33 @@ impl Lookout {
             self.runs().get_mut(&run)?.until = Some(began);
         }
         compared.overtaking
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use windlass_engine::journal::JournalReader;
+
+    use super::*;
+
+    #[test]
+    fn a_write_with_premises_of_its_own_is_checked_without_an_absence() {
+        let histories = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/histories");
+        let journal = JournalReader::open(&histories.join("vsphere-hardware-r1-windows"));
+        let mut presence = Presence::default();
+        let mut checked = Vec::new();
+        for record in journal.unwrap().records().map(Result::unwrap) {
+            presence.until = Some(record.at);
+            presence.note(record.at, &record.event);
+            if let Event::ActivityScheduled { activity, .. } = record.event
+                && !presence.lasts_at(record.at)
+            {
+                checked.push(activity);
+            }
+        }
+        checked.dedup();
+        assert_eq!(checked, ["upgrade-vm"]);
     }
 }

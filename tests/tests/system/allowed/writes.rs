@@ -1,5 +1,6 @@
 //! The worker checks every step that is not `Observe` before it begins. So an activity gets around
-//! that check only if it claims to observe, or to end work. Both are listed here.
+//! that check only if it claims to observe, or to end work. Both are listed here. So are the
+//! writes that a runner begins without asking whether people have overtaken them.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -68,6 +69,58 @@ const FINISHING: [&str; 13] = [
     // The VM is off.
     "workflows/src/vsphere/node.rs",
 ];
+
+/// The writes that have no premise of their own. An earlier step or the driven field shows what they
+/// rely on, or they test it in their own attempt, or they do no harm whatever people have done.
+const WITHOUT_PREMISES: &str = "
+    acknowledge-gate acknowledge-hosted-gate add-etcd-member add-mirror-rules adopt-wave
+    allow-unpause approve-install-plan arm-reboot change-hosted-config check-push
+    clear-network-settings close-held-pools configure-network-plugin copy-etcd-database
+    copy-release cordon-hosted-node cordon-node create-disk create-node-config-map
+    create-node-pool create-velero-backup create-velero-restore create-wave-pool declare-hook
+    delete-blocking-pod delete-cloud-object delete-etcd-claim delete-etcd-pod
+    delete-gateway-service delete-host-policy delete-hosted-cluster delete-install-plans
+    delete-namespace delete-node-pool delete-node-pool-machine delete-pause-policy delete-ports
+    delete-wave-pool detach-subnet disarm-etcd-alarm discard-move-copy drain-hosted-nodes
+    drain-node end-live-migration end-network-migration enforce-pause extract-requests guard-pools
+    guarded-hook hold-node-pool hold-operator inspect-etcd-volumes install-signatures
+    keep-hook-patch kick-ovn-server label-central-node label-wave lift-deletion-pauses lift-guard
+    look-at-ovn-directory move-catalog move-extension move-ovn-directory-aside move-ovn-monitor
+    once-hook open-round pause-health-check pause-hosted-node-health-check pause-new-pools
+    pause-node-health-check pause-pool pin-extension pin-images power-on-vm
+    prepare-network-migration pull-release reboot-server release-operator release-pool
+    remove-backup-scratch remove-central-pod remove-etcd-scratch remove-etcd-volume-pods
+    remove-forced-update remove-kuryr-finalizers remove-pull-pods remove-sub-ports
+    request-hosted-release request-node-pool-release request-update reset-schedules
+    restart-hosted-control-plane restart-network-pod restart-ovs-pod restore-template
+    resume-etcd-writer resume-health-check resume-hosted-node-health-check resume-move-target
+    resume-node-health-check return-pool return-rhel-node revert-etcd-data run-ccoctl run-playbook
+    save-etcd-snapshot scale-plane-workload schedule-upgrades seal-disk set-central-members
+    set-channel set-database-addresses set-graph-data set-hosted-channel set-hosted-pause
+    set-max-unavailable set-node-pool-config set-node-pool-health-check set-operator-channel
+    set-upgradeable-to set-upstream settle-pool silence-alerts stage-etcd-data start-etcd-backup
+    start-live-migration stop-etcd-repair swap-etcd-data sweep-host-pods
+    switch-network-plugin tear-down-hosted-cluster uncordon-hosted-node uncordon-node unlabel-wave
+    unpause-hosted-objects unpause-unchanged-node-pool unpin-images upgrade-template
+    upload-etcd-backup wake-olm withdraw-hosted-release withdraw-network-migration
+    withdraw-source-routes withdraw-update";
+
+#[test]
+fn each_write_says_what_it_relies_on() {
+    let listed: BTreeSet<&str> = WITHOUT_PREMISES.split_whitespace().collect();
+    let mut silent = BTreeSet::new();
+    for (&name, card) in windlass_workflows::cards() {
+        if card.effect() != Effect::Observe && !card.meaning().has_premises() {
+            silent.insert(name);
+        }
+    }
+    let wrong: Vec<_> = silent.symmetric_difference(&listed).collect();
+    assert!(
+        wrong.is_empty(),
+        "each write needs either `relies_on` in its MEANING, or its name in WITHOUT_PREMISES: \
+         {wrong:?}"
+    );
+}
 
 #[test]
 fn no_activity_that_observes_has_the_right_to_write() {

@@ -8,6 +8,7 @@ use super::Need;
 use crate::report::scene::{minute, model, step};
 use crate::report::test_events::gate;
 use crate::run::model::RunModel;
+use crate::run::standing::{CopyState, RunOwner, RunStanding};
 
 /// The facts are joined by `+`. The run's events are followed by what only its runner knows.
 fn run_with(facts: &str) -> RunModel {
@@ -16,6 +17,15 @@ fn run_with(facts: &str) -> RunModel {
     let events: Vec<Value> = facts.split('+').filter_map(event).collect();
     let mut run = model(workflow, &json!({}), &events);
     run.is_driven = !has("no runner");
+    run.standing = has("old copy").then(|| RunStanding {
+        owner: RunOwner::Other {
+            journal: None,
+            who: "ben".to_owned(),
+            is_live: true,
+        },
+        copy: CopyState::Behind,
+        ..RunStanding::unknown(run.view.state.run)
+    });
     if has("stuck") {
         run.on_progress(&Progress {
             run: run.view.state.run,
@@ -80,6 +90,8 @@ gate+pause             | -            | Paused      | gate
 gate+park              | Parked       | Parked      | parked gate
 gate+park+pause        | Parked       | Parked      | parked gate
 gate+park+repair       | HistoryCheck | Paused      | parked parked gate
+work+repair            | HistoryCheck | Paused      | parked
+work+repair+old copy   | -            | Paused      |
 work+pause+damage      | Damage       | Damaged     |
 ";
 

@@ -66,8 +66,7 @@ impl Rollout<'_> {
                 Either::Second(Either::Second(())) => continue,
             }
             if let Some(Ok(overdue)) = run.unread(BLOCKED_SIGNAL).pop().map(|it| it.to()) {
-                run.despite_pause(Box::pin(self.delete(overdue, &mut watch)))
-                    .await?;
+                run.despite_pause(self.delete(overdue, &mut watch)).await?;
             }
         }
     }

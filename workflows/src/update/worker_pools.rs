@@ -3,13 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 
+use windlass_activities::openshift::pool::PoolState;
+use windlass_activities::release::Release;
+use windlass_activities::update::canary::Wave;
 use windlass_cluster::PoolName;
+use windlass_engine::WorkflowResult;
 
 use super::changes::Changes;
 use super::mirror::Mirror;
 use super::rhel::Playbooks;
 use super::safeguards::Safeguards;
 use super::settings::UpdateSettings;
+use super::steps::form_canary_waves;
 use crate::run::Run;
 
 /// Rolls out the pools that are paused while the control plane updates.
@@ -27,4 +32,21 @@ pub(crate) struct WorkerPools<'a> {
     pub(crate) mirror: &'a Mirror<'a>,
     pub(crate) safeguards: &'a Safeguards<'a>,
     pub(crate) playbooks: &'a Playbooks<'a>,
+}
+
+impl WorkerPools<'_> {
+    /// Moves the canary nodes into pools of their own, which reboots nothing.
+    pub(crate) async fn form_canary_waves(&self) -> WorkflowResult<Vec<Wave>> {
+        form_canary_waves(self.run, self.settings).await
+    }
+
+    /// Pauses every pool but `master`, and returns them in the order of their rollouts.
+    pub(crate) async fn pause(
+        &self,
+        from: &Release,
+        waves: &[Wave],
+    ) -> WorkflowResult<Vec<PoolState>> {
+        let pause = self.safeguards.pause_health_checks_and_pools(from, waves);
+        self.run.resting_at_any_step(pause).await
+    }
 }

@@ -32,6 +32,8 @@ pub mod roles;
 mod run;
 mod steps;
 pub mod stops;
+#[cfg(test)]
+mod testing;
 pub mod update;
 pub mod vsphere;
 pub mod watch;

@@ -6,3 +6,4 @@ pub(crate) mod backup;
 pub(crate) mod health_checks;
 pub(crate) mod nodes;
 pub(crate) mod pools;
+pub(crate) mod turns;

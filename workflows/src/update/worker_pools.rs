@@ -15,7 +15,7 @@ use super::rhel::Playbooks;
 use super::safeguards::Safeguards;
 use super::settings::UpdateSettings;
 use super::steps::form_canary_waves;
-use crate::run::Run;
+use crate::run::{Rest, Run};
 
 /// Rolls out the pools that are paused while the control plane updates.
 pub(crate) struct WorkerPools<'a> {
@@ -47,6 +47,6 @@ impl WorkerPools<'_> {
         waves: &[Wave],
     ) -> WorkflowResult<Vec<PoolState>> {
         let pause = self.safeguards.pause_health_checks_and_pools(from, waves);
-        self.run.resting_at_any_step(pause).await
+        self.run.resting(Rest::AtAnyStep, pause).await
     }
 }

@@ -14,7 +14,7 @@ use windlass_engine::{Either, WorkflowError, WorkflowResult};
 
 use super::Migration;
 use crate::patch::Patch;
-use crate::run::{Checked, LONG_WAIT};
+use crate::run::{Checked, LONG_WAIT, Rest};
 use crate::steps::pools::await_pool;
 
 /// While the new plugin settles, a node that is back may be unready once more.
@@ -110,7 +110,7 @@ impl Migration<'_> {
         let wait = self.run.step(self.health());
         let wait = wait.retry(waits_for_healing(HEALTH_LIMIT).retry);
         let wait = wait.or_ask(format!("health-{name}")).into_future();
-        let wait = self.run.resting_after(LONG_WAIT, wait);
+        let wait = self.run.resting(Rest::After(LONG_WAIT), wait);
         let (_, healthy) = self.run.checks(wait).await?;
         self.note_health(healthy);
         Ok(())
@@ -120,7 +120,7 @@ impl Migration<'_> {
     pub(crate) async fn await_health_after_outage(&self) -> WorkflowResult<()> {
         let wait = self.run.step(self.health()).retry(THROUGH_OUTAGE);
         let wait = Box::pin(async { wait.or_ask("health-after-reboots").await });
-        let wait = self.run.resting_after(SETTLING, wait);
+        let wait = self.run.resting(Rest::After(SETTLING), wait);
         let Either::First(waited) = self.run.race(wait, self.accounts.follow()).await;
         waited.map(drop)
     }

@@ -60,7 +60,7 @@ const BETWEEN_DISRUPTIONS: &[Row] = &[
 #[test]
 fn a_run_rests_between_two_disruptions() {
     let procedure = |run: Run| async move {
-        drain_after(&run, run.resting_at_any_step(await_health(&run))).await
+        drain_after(&run, run.resting(Rest::AtAnyStep, await_health(&run))).await
     };
     check(procedure, BETWEEN_DISRUPTIONS);
 }
@@ -78,7 +78,7 @@ fn a_run_does_not_rest_during_a_disruption() {
         let clearance = disruption.ready(Basis::Nothing).await?;
         pause_health_checks(&run, Reboots::Rolling).await?;
         drain(&run, &"a".into(), &clearance).await?;
-        run.resting_at_any_step(await_health(&run)).await?;
+        run.resting(Rest::AtAnyStep, await_health(&run)).await?;
         resume_health_checks(&run).await
     };
     check(procedure, DISRUPTING);
@@ -146,7 +146,7 @@ fn a_run_does_not_rest_while_only_it_knows_that_a_node_may_be_down() {
     let rebooting = |run: Run| async move {
         let wait = async {
             let _rebooting = run.block_rest();
-            run.resting_at_any_step(await_health(&run)).await
+            run.resting(Rest::AtAnyStep, await_health(&run)).await
         };
         drain_after(&run, wait).await
     };

@@ -12,6 +12,7 @@ use windlass_activities::preflight::Preflight;
 use windlass_activities::release::Release;
 
 use super::*;
+use crate::run::Rest;
 use crate::testing::Happening::{
     Cancel, Fails, Freeze, LoginEnds, NewTarget, NodeLost, NodesAway, Outage, Pause, Reschedule,
     Unhealthy,
@@ -58,7 +59,7 @@ async fn roll_a_pool(run: Run) -> WorkflowResult<()> {
         ..PoolState::unseen(&"worker".into(), true)
     };
     let rollout = Box::pin(workers.roll_out(&pool, &[]));
-    run.resting_at_any_step(rollout).await
+    run.resting(Rest::AtAnyStep, rollout).await
 }
 
 #[rustfmt::skip]

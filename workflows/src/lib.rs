@@ -61,6 +61,10 @@ pub use update::settings::{InheritedOption, UpdateSettings};
 pub use update::{BLOCKED_SIGNAL, NEW_POOL_SIGNAL, TARGET_SIGNAL, is_guard, lifted_text};
 pub use vsphere::stopped_vm;
 
+/// The words of our own texts and stored types, one to a line, which a bug report keeps. Most come
+/// from the workflows' steps. `scripts/public-words` writes the list.
+pub const PUBLIC_WORDS: &str = include_str!("public-words.txt");
+
 // The registered names.
 pub const CANARY_DRILL: &str = update::CANARY_DRILL.name;
 pub const CLUSTER_UPDATE: &str = update::CLUSTER_UPDATE.name;

@@ -8,11 +8,9 @@ use std::ops::Range;
 use std::sync::LazyLock;
 
 use regex::Regex;
+use windlass_workflows::PUBLIC_WORDS;
 
-/// Written by `scripts/public-words`.
-const PUBLIC_LIST: &str = include_str!("public-words.txt");
-
-static PUBLIC: LazyLock<HashSet<&str>> = LazyLock::new(|| PUBLIC_LIST.lines().collect());
+static PUBLIC: LazyLock<HashSet<&str>> = LazyLock::new(|| PUBLIC_WORDS.lines().collect());
 
 /// Everything outside ASCII counts as a letter, except the signs that windlass writes.
 static WORD: LazyLock<Regex> = LazyLock::new(|| {
@@ -55,7 +53,7 @@ pub(super) fn is_public(word: &str) -> bool {
 
 /// Whether windlass has this in a name of its own, like `control-plane` in `await-control-plane`.
 pub(super) fn is_in_public_name(part: &str) -> bool {
-    PUBLIC_LIST.contains(part)
+    PUBLIC_WORDS.contains(part)
 }
 
 pub(super) fn plain_words(text: &str) -> impl Iterator<Item = &str> {

@@ -12,6 +12,7 @@ use clap::{FromArgMatches as _, Subcommand as _};
 use serde_json::{Value, json};
 use windlass_apply::procedure::Procedure;
 use windlass_engine::OpenRun;
+use windlass_rehearsal::sim::workflows::adapt;
 use windlass_sim::hazards::{self, Hazard};
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::scenario::{When, WorldFault};
@@ -82,7 +83,7 @@ impl<'a> Row<'a> {
         let parser = Procedure::augment_subcommands(clap::Command::new("windlass"));
         let words = std::iter::once("windlass").chain(self.work.split(' '));
         let procedure = Procedure::from_arg_matches(&parser.try_get_matches_from(words).unwrap());
-        procedure.unwrap().adapt(&mut shape);
+        adapt(&procedure.unwrap(), &mut shape);
         (self.hazard.apply)(&mut shape);
         shape
     }

@@ -286,7 +286,7 @@ impl Play {
     }
 
     pub(super) async fn unpause(&mut self, run: &OpenRun) {
-        self.repeat_lost_decisions().await;
+        Box::pin(self.repeat_lost_decisions()).await;
         let typed = self.moment(run);
         let id = format!("{:#}", run.run);
         let reply = self.command(&[&["unpause", &id], &WHY[..]].concat()).await;
@@ -526,8 +526,7 @@ impl Play {
             .open_runs()
             .all(|run| run.cancelling || RunKind::of(run) == RunKind::Fleet)
         {
-            self.attend(self.now() + TimeDelta::minutes(30), |_| false)
-                .await;
+            Box::pin(self.attend(self.now() + TimeDelta::minutes(30), |_| false)).await;
         }
         self.interrupt().await;
         let exports = self.scratch.join("exports").display().to_string();

@@ -8,6 +8,7 @@ use clap::{FromArgMatches as _, Subcommand as _};
 use serde_json::{Map, Value, json};
 use windlass_apply::procedure::Procedure;
 use windlass_judge::{Hours, Start, Window};
+use windlass_rehearsal::sim::workflows::adapt;
 use windlass_sim::mirror::MIRROR;
 use windlass_sim::shape::Timing;
 use windlass_sim::vsphere::SERVER;
@@ -266,9 +267,7 @@ impl Setting {
             .chain(words);
         let parser = Procedure::augment_subcommands(clap::Command::new("windlass"));
         let matches = parser.try_get_matches_from(words).unwrap();
-        Procedure::from_arg_matches(&matches)
-            .unwrap()
-            .adapt(&mut shape);
+        adapt(&Procedure::from_arg_matches(&matches).unwrap(), &mut shape);
         shape
     }
 

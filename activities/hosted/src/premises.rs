@@ -5,10 +5,9 @@ use std::time::Duration;
 use windlass_cluster::HostedName;
 use windlass_cluster::views::hosted::{HostedCluster, NodePool};
 use windlass_cluster::views::{Condition, Conditions as _, Deployment, Pod, StatefulSet};
-use windlass_common::card::ClusterActivity as _;
 use windlass_common::meaning::{Premise, PremiseDraft};
+use windlass_engine::ActivityName;
 
-use crate::restore::CheckRestore;
 use crate::target::HostedRef;
 
 pub(crate) const OPERATOR: &str = "control-plane-operator";
@@ -55,7 +54,7 @@ pub(crate) fn operator_stopped(cluster: &HostedName) -> Premise {
         .broken_if(clause, |found| {
             found.is_some_and(|it| it.spec.replicas != Some(0))
         })
-        .only_beside(CheckRestore::NAME)
+        .only_beside(ActivityName::new("check-hosted-restore"))
 }
 
 /// An etcd that the run has seen stopped has not been serving since.

@@ -270,6 +270,7 @@ impl Rehearsal {
     }
 
     /// Adds what the judge found.
+    #[must_use]
     pub fn judged(mut self, violations: Vec<String>, rule: RuleReport) -> Self {
         self.violations.extend(violations);
         self.rule = rule;

@@ -139,6 +139,8 @@ fn a_premise_lasts_until_the_run_may_end_it_itself() {
         (ETCD, "read-plane-replicas", "has recovered", true),
         (ETCD, "await-plane-stopped", "has recovered", false),
         (RESTORE, "await-hosted-removed", "created again", true),
+        (RESTORE, "tear-down-hosted-cluster", "runs again", false),
+        (RESTORE, "await-plane-stopped", "runs again", true),
         (RESTORE, "await-velero-restore", "created again", false),
         (EUS, "preflight", "was created", true),
         (EUS, "create-wave-pool", "was created", false),

@@ -8,22 +8,18 @@ use windlass_apply::procedure::needed::needed_options;
 use crate::args::headings;
 use crate::args::root::{self, DRIVING};
 
-/// The top-level page. The first group is in the order in which a maintenance uses its commands.
-const GROUPS: [(&str, &[&str]); 7] = [
+/// The top-level page. The first group is in the order in which an update uses its commands.
+const GROUPS: [(&str, &[&str]); 8] = [
     (
-        "Everyday commands",
+        "An ordinary update",
         &[
             "rehearse",
             "preflight",
             "plan",
-            "watch",
             "start",
-            "apply",
-            "serve",
-            "list",
             "status",
-            "explain",
             "approve",
+            "explain",
             "resume",
             "freeze",
             "cancel",
@@ -33,6 +29,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     (
         "Inspect and control a run",
         &[
+            "list",
             "leftovers",
             "reject",
             "pause",
@@ -45,6 +42,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
         "Fix a stuck step",
         &["retry", "skip", "mark-done", "set-timeout"],
     ),
+    ("Other ways to work", &["apply", "serve", "watch"]),
     ("Prepare and practise", &["rbac", "snapshot", "sim"]),
     ("Take over", &["adopt", "adopt-procedure"]),
     (
@@ -65,6 +63,50 @@ const GROUPS: [(&str, &[&str]); 7] = [
         "This program",
         &["config", "completion", "man", "version", HELP],
     ),
+];
+
+/// Commands that are easily confused. The page of each says how they differ.
+const ALIKE: [&[(&str, &str)]; 4] = [
+    &[
+        (
+            "resume",
+            "continues a run, and offers to adopt one from another machine",
+        ),
+        (
+            "adopt",
+            "takes over a run that windlass began on another machine",
+        ),
+        (
+            "adopt-procedure",
+            "takes over a migration that people began without windlass",
+        ),
+    ],
+    &[
+        ("preflight", "tests the cluster: is it ready for the work?"),
+        (
+            "check",
+            "tests this version of windlass: can it continue the open runs?",
+        ),
+        ("verify", "tests the journal or an export: is it intact?"),
+    ],
+    &[
+        ("repair", "is for a journal that is damaged"),
+        (
+            "recover",
+            "is for a journal that was restored from a backup",
+        ),
+    ],
+    &[
+        ("pause", "stops one run and its work, until you unpause it"),
+        (
+            "freeze",
+            "stops the disruptions of every run on a cluster, from any machine",
+        ),
+        (
+            "reschedule --blackout",
+            "keeps one run from working on certain days",
+        ),
+    ],
 ];
 
 /// The workflows that lead each list of them.
@@ -300,7 +342,20 @@ fn page(mut command: Command, extent: Extent) -> Command {
     }
     let examples = EXAMPLES.iter().find(|(command, _)| *command == name);
     let examples = examples.map(|(_, lines)| examples_text(&command, lines));
-    finish(command, &name, examples.into_iter().chain(more), extent)
+    let paragraphs = [examples, differences(&command), more];
+    finish(command, &name, paragraphs.into_iter().flatten(), extent)
+}
+
+/// How a command differs from those that sound like it.
+fn differences(command: &Command) -> Option<String> {
+    let is_it = |(typed, _): &(&str, &str)| typed.split(' ').next() == Some(command.get_name());
+    let alike = ALIKE.into_iter().find(|group| group.iter().any(is_it))?;
+    let width = alike.iter().map(|(typed, _)| typed.len()).max()?;
+    let lines = alike.iter();
+    let lines: Vec<String> = lines
+        .map(|(typed, what)| format!("  {typed:<width$}  {what}"))
+        .collect();
+    Some(headed(command.get_styles().get_header(), "Similar commands") + &lines.join("\n"))
 }
 
 /// `globals` are the options that the command above passes down. clap would add them last.
@@ -385,6 +440,19 @@ mod tests {
                 .unwrap();
             let parsed = root::command().try_get_matches_from(shlex::split(typed).unwrap());
             assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
+        }
+    }
+
+    #[test]
+    fn commands_that_sound_alike_name_each_other() {
+        let mut root = pages(Extent::Everyday).term_width(100);
+        for group in ALIKE {
+            for (typed, _) in group {
+                let name = typed.split(' ').next().unwrap();
+                let page = root.find_subcommand_mut(name).unwrap().render_help();
+                let page = page.to_string();
+                assert!(group.iter().all(|(_, what)| page.contains(what)), "{page}");
+            }
         }
     }
 

@@ -56,7 +56,7 @@ use crate::sim::{self, rehearse};
 #[derive(Subcommand)]
 #[expect(clippy::large_enum_variant, reason = "a process has one")]
 pub(crate) enum CliCommand {
-    /// Check what could stop a workflow; change nothing
+    /// Check that the cluster is ready for a workflow
     Preflight(preflight::Args),
     /// Show what a workflow would do; change nothing
     Plan(plan::Args),
@@ -91,7 +91,7 @@ pub(crate) enum CliCommand {
     Approve(approve::Args),
     /// Reject an open gate, which usually ends the run
     Reject(reject::Args),
-    /// Pause a run: running steps finish, no new ones start
+    /// Pause one run: running steps finish, no new ones start
     Pause(pause::Args),
     /// Let a paused run continue
     Unpause(unpause::Args),

@@ -478,10 +478,12 @@ fn ended(details: &RunDetails<'_>) -> Reasons {
 
 #[cfg(test)]
 mod tests {
+    use windlass_activities::condition::Severity;
     use windlass_engine::view::RunView;
-    use windlass_engine::{Event, Record, Registry, RunId, Timestamp};
+    use windlass_engine::{CommandId, Event, Progress, Record, Registry, RunId, Timestamp};
 
     use super::*;
+    use crate::report::scene::{minute, model, step};
     use crate::run::model::RunModel;
 
     const EVENTS: &str = r#"[
@@ -490,6 +492,28 @@ mod tests {
             "input": {}, "summary": "wait", "site": "a.rs:1"}},
         {"GateOpened": {"command": 1, "gate": "overrun-pool-a", "text": "Late.", "site": "a.rs:2"}}
     ]"#;
+
+    #[test]
+    fn no_override_is_offered_for_a_wait_that_has_a_remedy() {
+        for (remedy, is_offered) in [(Some("scale the workload up"), false), (None, true)] {
+            let mut run = model("w", &json!({}), &[step(0, "await-round", &json!({}))]);
+            run.is_driven = true;
+            let text = "node a does not drain";
+            let findings = [json!({"severity": Severity::Problem, "text": text, "remedy": remedy})];
+            let details = json!({"findings": findings}).to_string();
+            run.on_progress(&Progress {
+                run: run.view.state.run,
+                command: CommandId(0),
+                text: text.to_owned(),
+                at: minute(10),
+                details: Some(serde_json::from_str(&details).unwrap()),
+            });
+            let registry = Registry::default();
+            let text = explain(&RunDetails::new(&run, &registry, minute(60)), None).text(None);
+            assert_eq!(text.contains("windlass retry"), is_offered, "{text}");
+            assert!(text.contains(remedy.unwrap_or("windlass cancel")), "{text}");
+        }
+    }
 
     #[test]
     fn a_gate_beside_a_running_step_is_listed() {

@@ -83,7 +83,7 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
                 .situation()
                 .steps()
                 .into_iter()
-                .filter(|step| !goes_well(details, step) && !is_poll(step))
+                .filter(|step| may_need_override(details, step) && !is_poll(step))
                 .flat_map(|step| of_step(details, step)),
         );
     }
@@ -181,16 +181,18 @@ pub(super) fn hook_after_cancel<'a>(details: &RunDetails<'a>) -> Option<&'a Step
     })
 }
 
-/// A step that runs as planned needs no override.
-fn goes_well(details: &RunDetails<'_>, step: &StepView) -> bool {
+/// No override helps a step that runs as planned, or a wait that ends once its cause is fixed.
+fn may_need_override(details: &RunDetails<'_>, step: &StepView) -> bool {
     let situation = details.situation();
-    step.state == StepState::Running
+    let is_running = step.state == StepState::Running
         && step.error.is_none()
         && details.run.is_driven
-        && details.run.obstacle().is_none()
-        && situation.cause().is_none()
-        && situation.overdue(step).is_none()
-        && situation.doubt(step).is_none()
+        && details.run.obstacle().is_none();
+    !is_running
+        || match situation.cause() {
+            Some(cause) => cause.remedy.is_none(),
+            None => situation.overdue(step).is_some() || situation.doubt(step).is_some(),
+        }
 }
 
 /// The command that continues the run from its current state.

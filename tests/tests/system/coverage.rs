@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use windlass_activities::hosted::checks::HOSTED_CHECKS;
 use windlass_activities::preflight::{CHECKS, Check, CheckScope, CheckVerdict};
 use windlass_sim::api::Verb;
+use windlass_sim::api::Verb;
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::ovn_central::KubeOvnShape;
@@ -429,6 +430,25 @@ async fn a_login_that_may_not_list_node_health_checks_gets_a_blocked_plan() {
         );
         let found = check(&cluster, &input, "health-checks").await;
         assert_eq!(found.verdict, CheckVerdict::NotChecked, "{workflow}");
+    }
+}
+
+/// Catches: the run fails for this right after the switch, when pods have no network.
+#[tokio::test(start_paused = true)]
+async fn a_login_that_may_not_read_daemon_sets_starts_no_migration() {
+    for workflow in ["sdn-to-ovn", "ovn-to-sdn", "kuryr-to-ovn"] {
+        let (cluster, input) = stage(workflow);
+        let on = Match {
+            verbs: vec![Verb::Get],
+            resource: Some("daemonsets.apps".to_owned()),
+            ..Match::default()
+        };
+        forbid(&cluster, on);
+        let blockers = cluster.blockers(&input).await.unwrap().join("\n");
+        assert!(
+            blockers.contains("get daemonsets"),
+            "{workflow}: {blockers}"
+        );
     }
 }
 

@@ -47,10 +47,11 @@ impl FilePlace {
     }
 }
 
-/// Whether a text is valid YAML without any key that marks a maintenance file.
+/// Whether a text is valid YAML without any key that marks a maintenance file. A file that says
+/// `procedure` for `workflow` is meant as one, and so gets its error.
 pub fn is_other_yaml(path: &Path, text: &str) -> bool {
-    let is_ours =
-        |entry: &YamlNode| ["workflow", "options", "clusters"].contains(&entry.key.as_str());
+    const MARKS: [&str; 4] = ["workflow", "procedure", "options", "clusters"];
+    let is_ours = |entry: &YamlNode| MARKS.contains(&entry.key.as_str());
     YamlNode::parse(path, text).is_ok_and(|root| {
         !root
             .entries()

@@ -154,7 +154,7 @@ fn a_plan_names_twins_windows_and_what_blocks() {
 
 #[test]
 fn a_plan_orders_by_windows_and_says_what_a_list_costs() {
-    let mut served = simulated(2);
+    let served = simulated(2);
     let day = |days: u64| {
         let at = SystemClock
             .now()
@@ -189,12 +189,8 @@ fn a_plan_orders_by_windows_and_says_what_a_list_costs() {
     assert_eq!(waves_of(&by_windows), "rest-of: sim-2 sim-1");
     assert_ne!(by_windows["digest"], listed["digest"]);
 
-    // Earlier releases gave both files the digest of the list.
-    served.serve(&[]);
     let digest = listed["digest"].as_str().unwrap();
-    served.succeed(&[&START[..], &["--detach", "--digest", digest]].concat());
-    try_until("the first of the list to start", || {
-        let output = served.run(&["status", "sim-1"]);
-        output.status.success().then_some(()).ok_or(stderr(&output))
-    });
+    let refused = served.run(&[&START[..], &["--digest", digest]].concat());
+    let why = stderr(&refused);
+    assert!(why.contains("the plan for this fleet is now"), "{why}");
 }

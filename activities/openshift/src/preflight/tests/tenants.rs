@@ -108,7 +108,7 @@ fn unmovable_machines_and_an_old_engine_warn() {
     }
 }
 
-/// Catches: older roles make every ordinary cluster report an unchecked P52.
+/// Catches: a login without that right makes every ordinary cluster report an unchecked P52.
 #[test]
 fn a_denied_list_matters_only_where_control_planes_run() {
     let deny = |facts: &mut Facts| {

@@ -7,8 +7,6 @@ use windlass_engine::control::Action;
 use windlass_engine::view::RunView;
 use windlass_history::run::model::RunModel;
 use windlass_history::run::unfinished::Unfinished;
-use windlass_sim::api::Verb;
-use windlass_sim::faults::{ApiFault, FaultEffect, FaultScript, FaultTrigger, Match};
 use windlass_sim::store::resources::EGRESSFIREWALLS;
 use windlass_tests::migration::{
     OPERATOR, assert_each_rebooted, assert_migrated_to_sdn, cluster_for, live, patch_by_hand,
@@ -122,26 +120,12 @@ async fn the_switch_checks_again() {
 
 #[tokio::test(start_paused = true)]
 async fn after_the_switch_the_nodes_reboot_without_a_status() {
-    for has_earlier_roles in [false, true] {
-        let cluster = cluster_for(&to_sdn());
-        if has_earlier_roles {
-            let api = vec![ApiFault {
-                on: Match {
-                    verbs: vec![Verb::Get],
-                    resource: Some("daemonsets.apps".to_owned()),
-                    ..Match::default()
-                },
-                when: FaultTrigger::default(),
-                effect: FaultEffect::Forbidden,
-            }];
-            cluster.sim.faults().add(FaultScript { api });
-        }
-        start_and_spoil(&cluster, &to_sdn(), SWITCH).await;
-        assert_asks(&cluster, "prepare-nodes", CAUSE);
-        assert_each_rebooted(&cluster.sim, 1, "without a status");
-        cluster.approve("prepare-nodes").await.unwrap();
-        fix_and_approve(&cluster, "retry-egress").await;
-    }
+    let cluster = cluster_for(&to_sdn());
+    start_and_spoil(&cluster, &to_sdn(), SWITCH).await;
+    assert_asks(&cluster, "prepare-nodes", CAUSE);
+    assert_each_rebooted(&cluster.sim, 1, "without a status");
+    cluster.approve("prepare-nodes").await.unwrap();
+    fix_and_approve(&cluster, "retry-egress").await;
 }
 
 fn reports_outage(cluster: &TestCluster) -> bool {

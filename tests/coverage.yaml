@@ -52,8 +52,9 @@ reasons:
     rollback pauses any, until its next gate and window, and it can't know how long that is.
 - checks: [window]
   not_in: [migrations, central, hosted]
-  because: It compares the time of a cluster's hop with the windows. The other workflows look for
-    a window that fits each step, and the plan fails without one.
+  because: It compares the time of a cluster's hop with the windows. A migration makes it for its
+    rollouts, but only if it has windows. The other workflows look for a window that fits each step,
+    and the plan fails without one.
 - checks: [lock]
   not_in: [migrations, central, hosted]
   because: It only announces what every start enforces when it takes the lease.

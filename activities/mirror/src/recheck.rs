@@ -50,7 +50,7 @@ impl RecheckSubject for RuleChecks {
         if change.drains.is_some() {
             let health = read_health(cx, &NextStep::Other, accepted).await?;
             found.merge(RecheckFindings::of_health(STEP, health));
-            found.merge(Box::pin(shared::recheck_reboots(cx, STEP, true)).await?);
+            found.merge(Box::pin(shared::recheck_reboots(cx, &[].into(), STEP, true)).await?);
         }
         Ok(found)
     }

@@ -315,7 +315,7 @@ impl ClusterActivity for FindRules {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<RuleChange, ActivityError> {
         let mut change = self.read(cx.world()).await?;
         if change.drains.is_some() {
-            (change.findings.checks).extend(shared::before_reboots(&cx, false).await?);
+            (change.findings.checks).extend(shared::before_reboots(&cx, &[].into(), false).await?);
         }
         Ok(change)
     }

@@ -1,7 +1,7 @@
 //! Network plugin migration: check for blockers, prepare the nodes, switch the plugin, reboot each
 //! node once, and clean up.
 //!
-//! In migration order: [`check`], [`tunnels`], [`backup`], [`policies`], [`operator`],
+//! In migration order: [`check`], [`fit`], [`tunnels`], [`backup`], [`policies`], [`operator`],
 //! [`prepared`], [`switch`], [`reboot`], [`stranded`], [`egress`], [`remove`]. For an externally
 //! started migration: [`infer`]. For the operator-driven one: [`live`].
 
@@ -9,6 +9,7 @@ pub mod backup;
 pub mod check;
 mod daemons;
 pub mod egress;
+pub mod fit;
 pub mod goal;
 pub mod infer;
 pub mod live;

@@ -15,6 +15,7 @@ use windlass_common::lasting::LastingWrite;
 use windlass_common::rbac::{Permission, WAIT};
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::machine_health::{ListHealthChecks, PauseHealthCheck, is_ours};
+use windlass_openshift::max_unavailable::SetMaxUnavailable;
 use windlass_openshift::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck};
 use windlass_openshift::preflight::{RunActivities, reconcilers, shared};
 use windlass_openshift::recheck::{Recheck, RecheckFindings, RecheckSubject, read_health};
@@ -119,7 +120,8 @@ impl RecheckSubject for MigrationChecks {
             let mut parts = vec![Box::pin(self.check_access(cx)).await?, network];
             if !self.is_rollback() {
                 let drains = self.next != MigrationStage::Switch;
-                parts.push(Box::pin(shared::recheck_reboots(cx, step, drains)).await?);
+                let sizes = &self.check.max_unavailable;
+                parts.push(Box::pin(shared::recheck_reboots(cx, sizes, step, drains)).await?);
             }
             parts.push(Box::pin(self.check_hosts(cx)).await?);
             for part in parts {
@@ -180,6 +182,9 @@ impl MigrationChecks {
         .concat();
         if !live && self.reboot_by.is_daemon() {
             needed.extend(ArmReboot::permissions());
+        }
+        if !self.check.max_unavailable.is_empty() {
+            needed.extend(SetMaxUnavailable::permissions());
         }
         let needed = needed.into_iter();
         needed.flat_map(|one| narrowed(one, from, to)).collect()

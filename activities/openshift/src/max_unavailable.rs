@@ -1,6 +1,8 @@
 //! Changes for a while how many nodes of a pool may be down at once. The pool itself says what the
 //! value was, so any run can put it back.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -14,6 +16,44 @@ use windlass_common::undone;
 use windlass_engine::{ActivityContext, ActivityError};
 
 use crate::estimate::at_once;
+use crate::pool::PoolState;
+
+/// The values of `--max-unavailable`, by pool: `3` or `10%`.
+pub type PoolSizes = BTreeMap<PoolName, String>;
+
+/// The pools as they will be during their rollouts.
+pub fn resized(sizes: &PoolSizes, mut pools: Vec<PoolState>) -> Vec<PoolState> {
+    for pool in &mut pools {
+        if let Some(value) = sizes.get(&pool.name) {
+            pool.max_unavailable.clone_from(value);
+        }
+    }
+    pools
+}
+
+/// Like [`resized`], for the checks.
+pub(crate) fn resize(sizes: &PoolSizes, pools: &mut [MachineConfigPool]) {
+    for pool in pools {
+        if let Some(value) = sizes.get(&PoolName::new(pool.name())) {
+            pool.spec.max_unavailable = Some(as_written(value));
+        }
+    }
+}
+
+/// A line for each named pool that can't be given a value.
+pub fn refusals(sizes: &PoolSizes, pools: &[PoolState]) -> Vec<String> {
+    let refusal = |name: &PoolName| {
+        let what = match pools.iter().find(|pool| pool.name == *name) {
+            None => "does not exist",
+            Some(pool) if pool.required => "updates with the control plane",
+            Some(_) => return None,
+        };
+        Some(format!(
+            "--max-unavailable names pool {name}, which {what}; leave it out"
+        ))
+    };
+    sizes.keys().filter_map(refusal).collect()
+}
 
 /// The annotation of a pool whose `maxUnavailable` a run has changed.
 pub const CHANGED: &str = "windlass.dev/max-unavailable";

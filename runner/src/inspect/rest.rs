@@ -265,6 +265,7 @@ fn way_back(input: &WorkflowInput, found: &FieldValue) -> Option<WorkflowInput> 
         reboot_by: of.reboot_by.clone(),
         reboot_interval_seconds: of.reboot_interval_seconds,
         windows: of.windows.clone(),
+        estimates: of.estimates.clone(),
         extras: of.extras.clone(),
         ..NetworkMigration::default()
     };

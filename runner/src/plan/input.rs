@@ -255,6 +255,17 @@ impl WorkflowInput {
         }
     }
 
+    /// The durations that a plan has filled in, or that a person gave.
+    pub(super) fn estimates(&self) -> Option<&Estimates> {
+        if let Self::ToOvn(migration)
+        | Self::ToSdn(migration)
+        | Self::FromKuryr(KuryrMigration { migration, .. }) = self
+        {
+            return migration.estimates.as_ref();
+        }
+        self.settings()?.estimates.as_ref()
+    }
+
     /// Fills unspecified settings with values from the cluster.
     pub(crate) fn fill_defaults(
         &mut self,
@@ -388,7 +399,7 @@ pub(super) fn refuse_bad_hooks(hooks: &Hooks) -> Result<(), Failure> {
 }
 
 /// The cluster's estimates, overridden by the user's.
-fn merged(mut found: Estimates, given: Option<Estimates>) -> Estimates {
+pub(super) fn merged(mut found: Estimates, given: Option<Estimates>) -> Estimates {
     let Some(given) = given else { return found };
     if given.hop.p90_seconds > 0 {
         found.hop = given.hop;

@@ -19,7 +19,7 @@ use windlass_workflows::plan::{Draft, Outline, PlanSources, draft_along, outline
 use windlass_workflows::{options_of, roles};
 
 use super::dump_source::DumpSource;
-use super::input::WorkflowInput;
+use super::input::{WorkflowInput, merged};
 use super::left_patches::left_patches;
 use super::open_run::BlockingRun;
 use super::prepared::PreparedRun;
@@ -143,15 +143,17 @@ impl Planner {
                     Failure::with_advice(FailureClass::Usage, &e.to_string(), "correct the windows")
                 })?;
             }
+            if let Some(migration) = input.migration_mut()
+                && cluster.check_openshift().is_ok()
+            {
+                let given = migration.estimates.take();
+                migration.estimates = Some(merged(self.estimates().await?, given));
+            }
             if input.settings().is_none() {
                 return Ok((input, Inventory::default()));
             }
             let survey = Survey { cluster, clock };
-            let mut estimates = survey.read(ReadEstimates {}).await?;
-            // No journal means no earlier run. Damage is reported when it is opened for writing.
-            if let Some(Ok(journal)) = self.learns_from.as_ref().map(Runner::view) {
-                estimates.learn_nodes(node_times(&journal, cluster.id()));
-            }
+            let estimates = self.estimates().await?;
             let inventory = survey.read(ReadInventory {}).await?;
             let layered = detect_layered.then(|| inventory.layered.clone());
             input.fit_operators(&survey.read(ListPackages {}).await?);
@@ -160,6 +162,16 @@ impl Planner {
             self.take_leftovers(&mut input, &inventory).await?;
             Ok((input, inventory))
         })
+    }
+
+    async fn estimates(&self) -> Result<Estimates, Failure> {
+        let Self { cluster, clock, .. } = self;
+        let mut estimates = Survey { cluster, clock }.read(ReadEstimates {}).await?;
+        // No journal means no earlier run. Damage is reported when it is opened for writing.
+        if let Some(Ok(journal)) = self.learns_from.as_ref().map(Runner::view) {
+            estimates.learn_nodes(node_times(&journal, cluster.id()));
+        }
+        Ok(estimates)
     }
 
     async fn take_leftovers(
@@ -244,9 +256,11 @@ pub(super) async fn plan_with_checks(
     let Planner { cluster, clock, .. } = planner;
     let asked = input.unpinned();
     let workflow = asked.workflow();
-    let estimates = match asked.settings() {
-        Some(settings) => settings.estimates.clone().unwrap_or_default(),
-        None if matches!(asked, WorkflowInput::Hosted(..)) => Estimates::default(),
+    let estimates = match asked.estimates() {
+        Some(estimates) => estimates.clone(),
+        None if asked.settings().is_some() || matches!(asked, WorkflowInput::Hosted(..)) => {
+            Estimates::default()
+        }
         // The roles of ovn-central can't read the facts of an update, even on OpenShift.
         None if matches!(
             asked,
@@ -255,7 +269,7 @@ pub(super) async fn plan_with_checks(
         {
             Estimates::default()
         }
-        // A migration of the network takes as long as the machines need to reboot.
+        // The others take as long as the machines need to reboot.
         None if cluster.check_openshift().is_ok() => {
             Survey { cluster, clock }.read(ReadEstimates {}).await?
         }

@@ -1,7 +1,9 @@
 //! By hand: the steps around every reboot of OpenShift's nodes.
 
+use serde_json::json;
 use windlass_activities::condition::health::NextStep;
 use windlass_activities::openshift::machine_health::{PauseHealthCheck, ResumeHealthCheck};
+use windlass_activities::openshift::max_unavailable::{SetMaxUnavailable, as_written};
 use windlass_activities::openshift::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
 use windlass_activities::openshift::verify::CheckHealth;
 use windlass_cluster::HealthCheckName;
@@ -27,6 +29,14 @@ pub(super) fn step(call: &ActivityUse<'_>) -> Option<RunbookStep> {
             step = step.done(sh!("await upgradeable"));
         }
         return Some(step);
+    }
+    if let Some(SetMaxUnavailable { pool, value }) = call.input() {
+        let value = json!(value.as_deref().map(as_written));
+        let step = RunbookStep::run([sh!("max_unavailable {} {}", pool, value)]);
+        if value.is_null() {
+            return Some(step);
+        }
+        return Some(step.back("at any time", sh!("max_unavailable {} null", pool)));
     }
     if let Some(PauseHealthCheck { name, .. }) = call.input() {
         let [pause, resume] = machine_check(&name)?;

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use serde_json::json;
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::drain::CheckDrains;
 use windlass_activities::openshift::admin_ack::{AcknowledgeGate, UNKNOWN_UNTIL_HOP};
@@ -11,7 +10,6 @@ use windlass_activities::openshift::enforce_pause::{
     AllowUnpause, DeletePausePolicy, EnforcePause,
 };
 use windlass_activities::openshift::guard::{CloseHeldPools, GuardPools, LiftGuard};
-use windlass_activities::openshift::max_unavailable::{SetMaxUnavailable, as_written};
 use windlass_activities::openshift::pause::BY_HAND;
 use windlass_activities::openshift::pool::{AwaitPool, PausePool, ReleasePool};
 use windlass_activities::openshift::return_pool::ReturnPool;
@@ -247,14 +245,6 @@ fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
         };
         return Some(RunbookStep::run([sh!("tight_budgets")]).note(note));
     }
-    if let Some(SetMaxUnavailable { pool, value }) = call.input() {
-        let value = json!(value.as_deref().map(as_written));
-        let step = RunbookStep::run([sh!("max_unavailable {} {}", pool, value)]);
-        if value.is_null() {
-            return Some(step);
-        }
-        return Some(step.back("at any time", sh!("max_unavailable {} null", pool)));
-    }
     if let Some(ReleasePool { pool, .. }) = call.input() {
         let needs = known.needs.max(rollout_time(&pool, known));
         let checks = [
@@ -355,6 +345,8 @@ pub(super) fn rounds(seen: &PoolProgress, known: &KnownSoFar<'_>) -> Vec<Runbook
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

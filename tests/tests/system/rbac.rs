@@ -498,7 +498,7 @@ async fn migration_roles_match_usage() {
     let mut all = used(
         on(NetworkPlugin::Sdn),
         "sdn-to-ovn",
-        json!({}),
+        json!({"max_unavailable": {"worker": "2"}}),
         &MIGRATION_GATES,
     )
     .await;
@@ -541,12 +541,14 @@ async fn migration_roles_match_usage() {
         granted.iter().all(|grant| grant.resource != "pods/exec"),
         "a live migration needs no root on the nodes"
     );
-    let proof = by_openstack(to_ovn());
+    let mut proof = by_openstack(to_ovn());
+    proof.input["max_unavailable"] = json!({"worker": "2"});
     compare(
         "sdn-to-ovn --with openstack",
         &used(proof.shape, "sdn-to-ovn", proof.input, &MIGRATION_GATES).await,
     );
-    let by_ssh = json!({"reboot_by": {"ssh": {"user": "core"}}});
+    let by_ssh =
+        json!({"reboot_by": {"ssh": {"user": "core"}}, "max_unavailable": {"worker": "2"}});
     compare(
         "sdn-to-ovn --with ssh",
         &used(
@@ -568,7 +570,7 @@ async fn kuryr_migration_roles_match_usage() {
         &used(
             shape,
             "kuryr-to-ovn",
-            json!({"cloud": "openstack"}),
+            json!({"cloud": "openstack", "migration": {"max_unavailable": {"worker": "2"}}}),
             &MIGRATION_GATES,
         )
         .await,

@@ -22,6 +22,7 @@ pub(super) async fn migrate(migration: &Migration<'_>) -> WorkflowResult<Network
 /// plugin is left.
 pub(crate) async fn catch_up(migration: &Migration<'_>) -> WorkflowResult<Option<Inferred>> {
     let found = approve_findings(migration).await?;
+    migration.check_sizes().await?;
     let Some(step) = found.step.filter(|step| *step != MigrationStep::Done) else {
         if migration.run.patched(Patch::FinishedMigrationsResumeChecks) {
             pause_health_checks(migration.run, Reboots::Over).await?;
@@ -66,6 +67,9 @@ async fn continue_forward(
     found: &Inferred,
     step: MigrationStep,
 ) -> WorkflowResult<()> {
+    if step == MigrationStep::Preparing {
+        migration.resize_pools().await?;
+    }
     if step <= MigrationStep::Prepared {
         migration.await_preparation(found, "adopted").await?;
         migration.switch_and_reboot().await
@@ -97,6 +101,9 @@ async fn continue_rollback(
     }
     if step <= MigrationStep::Switched {
         migration.reboot_again_where_pods_fail().await?;
+    }
+    if paused.is_empty() {
+        migration.resize_pools().await?;
     }
     migration.approve_and_unpause_pools(&paused).await?;
     migration.await_found_rollouts(found, "").await?;

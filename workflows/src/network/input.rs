@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::backup::BackupSettings;
 use windlass_activities::network::reboot::RebootMethod;
 use windlass_activities::network::settings::{ClusterRange, Features, OvnSettings};
+use windlass_activities::openshift::estimate::Estimates;
+use windlass_activities::openshift::max_unavailable::PoolSizes;
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::windows::Calendar;
 
@@ -25,6 +27,13 @@ pub struct NetworkMigration {
     /// When node preparation and the switch may start; any time if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub windows: Option<Calendar>,
+    /// Durations from the plan. Without them, as in runs from before 0.8, the rollouts start in any
+    /// window that fits one node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub estimates: Option<Estimates>,
+    /// How many nodes of a pool may be down at once during its rollouts.
+    #[serde(skip_serializing_if = "PoolSizes::is_empty")]
+    pub max_unavailable: PoolSizes,
     /// Seconds to wait for healthy operators before any change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub health_seconds: Option<u64>,

@@ -52,13 +52,7 @@ async fn check_and_back_up(migration: &Migration<'_>) -> WorkflowResult<Migratio
 
 async fn approve(migration: &Migration<'_>, found: &MigrationReport) -> WorkflowResult<Approval> {
     let Migration { run, from, to, .. } = *migration;
-    let when = match &migration.input.windows {
-        Some(_) => {
-            " It starts in the open or next maintenance window, and does not stop when that \
-             closes."
-        }
-        None => "",
-    };
+    let when = migration.describe_timing();
     let question = format!(
         "Start the live migration from {from} to {to}?\nEach of the {} nodes drains and reboots \
          twice; pods keep their network, but egress IPs and multicast don't work until the \
@@ -86,6 +80,7 @@ async fn back_up_and_start(
         Ok(())
     });
     pause_health_checks(run, Reboots::AtOnce).await?;
+    migration.resize_pools().await?;
     run.status(format!("starting the live migration to {to}"));
     let settings = migration.input.settings.clone();
     if !settings.is_default() {
@@ -123,9 +118,11 @@ async fn adopt(migration: &Migration<'_>) -> WorkflowResult<MigrationReport> {
         from.namespace()
     );
     run.ask(adopt::GATE, question).await?;
+    migration.check_sizes().await?;
     migration.on_early_end(Unfinished::Live);
     pause_health_checks(run, Reboots::Adopted).await?;
     migration.record_unfinished()?;
+    migration.resize_pools().await?;
     Ok(before)
 }
 

@@ -49,6 +49,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         openshift::verify::{CheckHealth},
         windows::{FindWindow, MissedWindow},
     }),
+    Activities::Conditional(cards! { openshift::max_unavailable::{SetMaxUnavailable} }),
     Activities::Optional(Purpose::Hosts, cards! { network::reboot::{ArmReboot} }),
     // A retry of the preparation runs it too. Before the switch, the main role covers its reads.
     Activities::Optional(
@@ -82,6 +83,8 @@ impl From<NetworkMigration> for Options {
             RebootMethod::OpenStack { cloud } => options.local.cloud(cloud),
         }
         options.back_up(input.etcd_backup.as_ref());
+        options.settings.estimates.clone_from(&input.estimates);
+        (options.settings.max_unavailable).clone_from(&input.max_unavailable);
         options.migration = Some(input);
         options
     }

@@ -132,6 +132,7 @@ fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
     warnings.extend(super::rhel::warning(sources));
     warnings.extend(super::guard::weaker_promise(sources));
     warnings.extend(super::guard::uncovered_rebuilds(sources));
+    warnings.extend(super::overrun::warning(sources));
     warnings.extend(near_deadlines(sources));
     warnings.extend(never_run(sources.draft));
     let in_rounds = sources.draft.options.settings.rounds;

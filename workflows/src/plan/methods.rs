@@ -5,10 +5,10 @@ use std::time::Duration;
 use serde::Serialize;
 use windlass_activities::card::Spread;
 use windlass_activities::network::check::PROXY_CHECK;
+use windlass_activities::network::fit::rollout;
 use windlass_activities::network::live::AwaitLivePhase;
 use windlass_activities::network::reboot::AwaitReboots;
-use windlass_activities::openshift::estimate::Estimates;
-use windlass_activities::openshift::pool::{AwaitPool, PoolState};
+use windlass_activities::openshift::pool::AwaitPool;
 
 use super::sources::{PlanSources, activities, outage};
 use crate::duration::format_duration;
@@ -132,12 +132,4 @@ pub(super) fn reboots_per_node(sources: &PlanSources<'_>) -> Option<usize> {
     let mut checks = sources.draft.preflight.checks.iter();
     let for_proxy = usize::from(checks.any(|check| check.id == PROXY_CHECK));
     Some(at_once + rollouts + live + for_proxy)
-}
-
-/// The rollout time of all pools, summed sequentially as in the plan's steps.
-fn rollout(estimates: &Estimates, pools: &[PoolState]) -> Spread {
-    pools
-        .iter()
-        .map(|pool| estimates.pool(pool.nodes, &pool.max_unavailable))
-        .sum()
 }

@@ -18,6 +18,7 @@ mod nights;
 mod oracle;
 mod outage;
 mod outline;
+mod overrun;
 mod owners;
 mod predicted;
 mod protect;

@@ -4,6 +4,7 @@
 //! change.
 
 use serde::Serialize;
+use windlass_activities::card::Spread;
 use windlass_activities::drain::BlockCause;
 use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::hosted::pools::{AwaitNodePool, NodePoolGoal};
@@ -31,6 +32,7 @@ use super::commitments::{Commitment, commitments};
 use super::describe::{of_adoption, of_central};
 use super::hooks::{ends_stage, is_hook, on_failure};
 use super::methods::{self, MigrationMethod};
+use super::overrun::placed_rollouts;
 use super::predicted::is;
 use super::sources::{PlanSources, activities, from_results, is_step};
 use super::steps::asked_by_step;
@@ -70,6 +72,9 @@ pub struct Outline {
     /// In how many windows the run works; 0 without a calendar.
     #[serde(skip_serializing_if = "is_zero")]
     pub windows: u64,
+    /// How long a migration's nodes are expected to reboot after their window has closed.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub overrun_seconds: u64,
     /// With a calendar: from the pause of the first pool until the last one is unpaused.
     #[serde(skip_serializing_if = "is_zero")]
     pub paused_seconds: u64,
@@ -138,6 +143,9 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
     });
     let ways = methods::compare(sources, p50_seconds);
     let mut closes: Vec<_> = (plan.placements.iter().map(|it| it.placement.window.ends)).collect();
+    let rollouts = placed_rollouts(sources.draft);
+    closes.extend(rollouts.iter().map(|it| it.close));
+    closes.sort_unstable();
     closes.dedup();
     // A calendar that never closes has no windows to count.
     closes.retain(|_| {
@@ -148,6 +156,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
     let paused = pause(sources.draft.steps()).filter(|_| plan.calendar.is_some());
     let outline = Outline {
         windows: closes.len() as u64,
+        overrun_seconds: rollouts.iter().map(|it| it.after_close().as_secs()).sum(),
         paused_seconds: paused.map_or(0, |pause| pause.end.since(pause.start).as_secs()),
         cluster_name: None,
         hosted_cluster: sources.draft.options.hosted.clone().map(String::from),
@@ -217,9 +226,12 @@ fn work(sources: &PlanSources<'_>) -> (u64, u64) {
     let steps = predicted.filter(
         |(timed, _)| matches!(&timed.what, DryRunStep::Activity { asked, .. } if is_step(asked)),
     );
-    steps.fold((0, 0), |(p50, p90), (_, spread)| {
-        (p50 + spread.p50_seconds, p90 + spread.p90_seconds)
-    })
+    let all: Spread = steps.map(|(_, spread)| *spread).sum();
+    let overlap = sources.draft.overlap;
+    (
+        all.p50_seconds.saturating_sub(overlap.p50_seconds),
+        all.p90_seconds.saturating_sub(overlap.p90_seconds),
+    )
 }
 
 /// Each release ships its own OS, so an update reboots the control plane and every pool it waits

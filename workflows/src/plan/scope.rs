@@ -67,6 +67,13 @@ pub struct PlanScope {
 pub fn digest_of_options(input: &Json) -> String {
     let mut options = input.to_value();
     keep_options(&mut options);
+    // A migration had no estimates before 0.8, and those that no one gave change no digest of it.
+    for place in ["", "/migration"] {
+        if let Some(Value::Object(fields)) = options.pointer_mut(place) {
+            let is_empty = |value: &Value| value.as_object().is_some_and(serde_json::Map::is_empty);
+            fields.retain(|name, value| name != "estimates" || !is_empty(value));
+        }
+    }
     short_digest(&options)
 }
 

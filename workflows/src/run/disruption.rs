@@ -190,9 +190,14 @@ impl<'a> Disruption<'a> {
 
     /// The window that [`Self::ready`] will wait for; `None` without windows.
     pub(crate) fn window(&self) -> Option<FindWindow> {
-        let needs = self.lead() + self.needs + self.tail();
+        let needs = self.needs + self.overhead();
         let calendar = self.accepted_calendar()?;
         Some(find_window(&calendar, &self.stage.what, needs))
+    }
+
+    /// What it takes of a window besides its step.
+    pub(crate) fn overhead(&self) -> Duration {
+        self.lead() + self.tail()
     }
 
     /// Whether the run has changes to revert if it is paused before the step.

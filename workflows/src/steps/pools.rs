@@ -120,6 +120,19 @@ pub(crate) fn hold_size(run: &Run, pool: &PoolName) -> WorkflowResult<()> {
     )
 }
 
+/// Gives a pool a `maxUnavailable` for its rollout, and keeps others from raising it.
+pub(crate) async fn resize_pool(run: &Run, pool: &PoolName, value: &str) -> WorkflowResult<()> {
+    hold_size(run, pool)?;
+    let resize = SetMaxUnavailable {
+        pool: pool.clone(),
+        value: Some(value.to_owned()),
+    };
+    let step = run.step(resize.clone());
+    step.or_ask(format!("rollout-{pool}")).await?;
+    run.keep(size_key(pool), &resize);
+    Ok(())
+}
+
 pub(crate) fn size_key(pool: &PoolName) -> String {
     format!("pool/{pool}/max-unavailable")
 }

@@ -8,6 +8,7 @@ use windlass_activities::backup::BackupSettings;
 use windlass_activities::drain::PodDeletion;
 use windlass_activities::openshift::estimate::Estimates;
 use windlass_activities::openshift::health::HealthProbes;
+use windlass_activities::openshift::max_unavailable::{PoolSizes, resized};
 use windlass_activities::openshift::pool::PoolState;
 use windlass_activities::openshift::round::open_limit;
 use windlass_activities::operators::OperatorSettings;
@@ -99,7 +100,7 @@ pub struct UpdateSettings {
     pub rounds: bool,
     /// How many nodes of a pool may be down at once during its rollout: `3` or `10%`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub max_unavailable: BTreeMap<PoolName, String>,
+    pub max_unavailable: PoolSizes,
     /// Whether the pools stay paused at the end, for the next change. Only with `--to current`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keep_paused: bool,
@@ -285,13 +286,8 @@ impl UpdateSettings {
     }
 
     /// The pools as they will be during their rollouts.
-    pub(crate) fn resized(&self, mut pools: Vec<PoolState>) -> Vec<PoolState> {
-        for pool in &mut pools {
-            if let Some(value) = self.max_unavailable.get(&pool.name) {
-                pool.max_unavailable.clone_from(value);
-            }
-        }
-        pools
+    pub(crate) fn resized(&self, pools: Vec<PoolState>) -> Vec<PoolState> {
+        resized(&self.max_unavailable, pools)
     }
 
     /// What must be left of a window for a round. It grows if the pool's nodes `took` longer than

@@ -20,6 +20,7 @@ use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, li
 use windlass_common::meaning::{FieldReading, FieldValue, Meaning, Premise};
 use windlass_common::rbac::{CONFIG, MACHINE_CONFIG, Permission, on, within};
 use windlass_engine::{ActivityContext, ActivityError};
+use windlass_openshift::max_unavailable::{PoolSizes, resized};
 use windlass_openshift::pool::PoolState;
 use windlass_openshift::preflight::table::{self, families};
 use windlass_openshift::preflight::{Check, CheckFamily, CheckIds, PlanFindings, shared};
@@ -27,6 +28,7 @@ use windlass_openshift::registry::READ_RULES;
 
 use crate::NetworkPlugin;
 use crate::egress::{Egress, Moment, ranges_unknown, stalls_live_rollback};
+use crate::fit::Schedule;
 use crate::machines::INSTALL_CONFIG;
 use crate::operator::PrepareMigration;
 use crate::policies::{HostPolicy, in_the_way};
@@ -56,6 +58,7 @@ pub const NETWORK_CHECKS: CheckFamily = CheckFamily {
         TOKEN,
         TUNNELS,
         table::RECONCILERS.id,
+        table::WINDOW.id,
     ],
 };
 
@@ -96,6 +99,12 @@ pub struct CheckMigration {
     /// How the hosts will be rebooted. Older histories lack it.
     #[serde(default, skip_serializing_if = "RebootMethod::is_daemon")]
     pub reboot_by: RebootMethod,
+    /// The values that the pools get for their rollouts.
+    #[serde(default, skip_serializing_if = "PoolSizes::is_empty")]
+    pub max_unavailable: PoolSizes,
+    /// Set if the rollouts must fit a window.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<Box<Schedule>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -109,7 +118,7 @@ pub struct MigrationReport {
     /// The checks that it shares with the updates. Older reports have none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<Check>,
-    /// Non-empty pools, sorted by name.
+    /// Non-empty pools, sorted by name, as they will be during their rollouts.
     pub pools: Vec<PoolState>,
     /// The UID of the old plugin's namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -131,6 +140,9 @@ pub struct MigrationReport {
     /// Whether `spec.networkType` names the new plugin already.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_switched: bool,
+    /// How much of a window the rollouts reserve, if none is long enough for them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reserve_seconds: Option<u64>,
 }
 
 impl MigrationReport {
@@ -205,10 +217,16 @@ impl ClusterActivity for CheckMigration {
         Box::pin(facts.read_optional(cx.world(), self.from)).await?;
         // A rollback, or the rest of a migration, may be what brings the cluster back.
         let is_repair = self.adopt || self.to == NetworkPlugin::OpenShiftSdn;
-        Ok(MigrationReport {
-            checks: shared::before_reboots(&cx, is_repair).await?,
+        let mut report = MigrationReport {
+            checks: shared::before_reboots(&cx, &self.max_unavailable, is_repair).await?,
             ..self.judge(&facts)
-        })
+        };
+        if let Some(schedule) = &self.schedule {
+            let fit = schedule.fit(&report.pools, self.live, cx.now());
+            report.checks.push(fit.check);
+            report.reserve_seconds = fit.reserve.map(|it| it.as_secs());
+        }
+        Ok(report)
     }
 }
 
@@ -318,7 +336,7 @@ impl CheckMigration {
                 .collect(),
             warnings: [found.both.warnings, chosen.warnings].concat(),
             checks: Vec::new(),
-            pools,
+            pools: resized(&self.max_unavailable, pools),
             old_namespace: facts
                 .namespace
                 .as_ref()
@@ -332,6 +350,7 @@ impl CheckMigration {
             egress: self.carried(facts),
             ways: (self.from != NetworkPlugin::Kuryr).then_some(ways),
             is_switched: facts.network.spec.network_type == self.to.name(),
+            reserve_seconds: None,
         }
     }
 

@@ -76,7 +76,7 @@ impl ClusterActivity for AwaitLivePhase {
 
     fn duration(&self, plan: &PlanState) -> Spread {
         if self.phase.reboots() {
-            plan.pools.iter().map(|(_, rollout)| *rollout).sum()
+            crate::fit::side_by_side(plan.pools.iter().map(|(_, rollout)| *rollout))
         } else {
             Spread::DAEMON_ROLLOUT
         }

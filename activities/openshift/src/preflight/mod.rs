@@ -128,12 +128,7 @@ impl Preflight {
     }
 
     fn resize_pools(&self, facts: &mut Facts) {
-        for pool in &mut facts.pools {
-            let name = windlass_cluster::PoolName::new(windlass_cluster::views::View::name(pool));
-            if let Some(value) = self.max_unavailable.get(&name) {
-                pool.spec.max_unavailable = Some(crate::max_unavailable::as_written(value));
-            }
-        }
+        crate::max_unavailable::resize(&self.max_unavailable, &mut facts.pools);
     }
 
     /// The minor releases on the path.

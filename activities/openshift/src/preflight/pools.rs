@@ -58,17 +58,11 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     if facts.is_recheck {
         return paused_control_plane(found, facts);
     }
-    for name in plan.max_unavailable.keys() {
-        let named = facts.pools.iter().find(|pool| pool.name() == name.as_str());
-        let what = match named {
-            None => "does not exist",
-            Some(pool) if pool.is_required_for_upgrade() => "updates with the control plane",
-            Some(_) => continue,
-        };
-        found.block([format!(
-            "--max-unavailable names pool {name}, which {what}; leave it out"
-        )]);
-    }
+    let states: Vec<PoolState> = facts.pools.iter().map(PoolState::of).collect();
+    found.block(crate::max_unavailable::refusals(
+        &plan.max_unavailable,
+        &states,
+    ));
     let rhel_nodes = super::nodes::left_rhel_nodes(facts, plan);
     let health = plan.health(facts, "pools", &[]);
     for pool in &facts.pools {

@@ -14,6 +14,7 @@ use super::{
     Check, CheckRow, CheckScope, CheckVerdict, Facts, OptionalRead, Preflight, quorum, table,
     webhooks,
 };
+use crate::max_unavailable::{PoolSizes, resize};
 use crate::recheck::RecheckFindings;
 
 /// The checks that [`before_reboots`] runs.
@@ -45,13 +46,16 @@ fn plan_through(facts: &Facts, hops: &[Minor]) -> Preflight {
     plan
 }
 
-/// For a run that has every node drained and rebooted. Nothing blocks one that `is_repair`.
+/// For a run that has every node drained and rebooted, and gives the pools these `sizes` first.
+/// Nothing blocks one that `is_repair`.
 pub async fn before_reboots(
     cx: &ActivityContext<Cluster>,
+    sizes: &PoolSizes,
     is_repair: bool,
 ) -> Result<Vec<Check>, ActivityError> {
     let lists = listings(table::of_scopes(BEFORE_REBOOTS), false);
-    let facts = Box::pin(Facts::read_for_reboots(cx, lists, false)).await?;
+    let mut facts = Box::pin(Facts::read_for_reboots(cx, lists, false)).await?;
+    resize(sizes, &mut facts.pools);
     let mut checks = run_checks(table::of_scopes(BEFORE_REBOOTS), &facts, &[]);
     if is_repair {
         for check in &mut checks {
@@ -64,10 +68,12 @@ pub async fn before_reboots(
 /// The same in an open run, for a step that `drains` all nodes or none.
 pub async fn recheck_reboots(
     cx: &ActivityContext<Cluster>,
+    sizes: &PoolSizes,
     step: &str,
     drains: bool,
 ) -> Result<RecheckFindings, ActivityError> {
-    let facts = read_for_recheck(cx).await?;
+    let mut facts = read_for_recheck(cx).await?;
+    resize(sizes, &mut facts.pools);
     let nodes = facts.nodes.iter().filter(|_| drains);
     let steps = vec![(step, nodes.map(View::name).collect())];
     Ok(judge_drains(&facts, steps))

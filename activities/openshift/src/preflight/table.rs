@@ -164,10 +164,7 @@ pub const CHECKS: &[CheckRow] = &[
         .repeated(Never("the runner holds the lease"))
         .needs(&[Fact::Lock])
         .firm("two runs would change the cluster at the same time"),
-    CheckRow::new("P28", "window", "each step fits a maintenance window")
-        .calls(time::window)
-        .repeated(Never("each step waits for a window that fits"))
-        .reads(&[Fact::Options]),
+    WINDOW,
     RECONCILERS,
     STORAGE,
     WEBHOOKS,
@@ -215,6 +212,11 @@ pub const CLOCK: CheckRow = CheckRow::new(
 .needs(&[Fact::ClockSkew])
 .also_before(Reboots)
 .only_warns();
+
+pub const WINDOW: CheckRow = CheckRow::new("P28", "window", "each step fits a maintenance window")
+    .calls(time::window)
+    .repeated(Never("each step waits for a window that fits"))
+    .reads(&[Fact::Options]);
 
 pub const INSTALLED_OPERATORS: CheckRow = CheckRow::new(
     "P15",

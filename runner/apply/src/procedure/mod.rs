@@ -13,6 +13,7 @@ mod hosted;
 pub mod needed;
 mod network;
 mod operators;
+mod pace;
 mod plain;
 mod registry;
 mod rhel;

@@ -15,6 +15,7 @@ use super::accept::AcceptArgs;
 use super::backup::BackupArgs;
 use super::central::is_login;
 use super::extras::ExtrasArgs;
+use super::pace::PaceArgs;
 use crate::procedure::calendar::CalendarArgs;
 
 /// The vendor's variable for how long operators may take to become healthy.
@@ -125,6 +126,8 @@ pub struct CommonArgs {
     reboot_interval: Option<String>,
     #[command(flatten)]
     calendar: CalendarArgs,
+    #[command(flatten)]
+    pace: PaceArgs,
     #[command(flatten)]
     accept: AcceptArgs,
     #[command(flatten)]
@@ -298,6 +301,8 @@ impl CommonArgs {
             settings,
             cluster_network,
             windows,
+            estimates: self.pace.estimates(None)?,
+            max_unavailable: self.pace.sizes()?,
             health_seconds,
             reboot_by,
             reboot_interval_seconds: self.reboot_interval_seconds()?,

@@ -2,16 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use windlass_activities::card::Spread;
-use windlass_activities::openshift::estimate::Estimates;
 use windlass_activities::openshift::health::{HealthProbes, PrometheusProbe};
 use windlass_activities::preflight::acceptable;
 use windlass_activities::update::canary::CanarySpec;
 use windlass_activities::update::credentials::CredentialsSpec;
-use windlass_cluster::PoolName;
-use windlass_history::report::format;
 use windlass_runner::{Failure, FailureClass, refuse_missing_programs};
 use windlass_workflows::UpdateSettings;
 
@@ -20,6 +15,7 @@ use super::backup::BackupArgs;
 use super::deletion::DeletionArgs;
 use super::extras::ExtrasArgs;
 use super::operators::OperatorArgs;
+use super::pace::PaceArgs;
 use super::registry::RegistryArgs;
 use super::rhel::RhelArgs;
 use super::vsphere::UpdateHardwareArgs;
@@ -36,13 +32,8 @@ pub struct UpdateSettingsArgs {
     /// Longest expected control-plane update, instead of the estimate from history, e.g. 4h
     #[arg(long, value_name = "DURATION")]
     expect_hop: Option<String>,
-    /// Longest expected time for a node to drain, reboot and return, e.g. 12m
-    #[arg(long, value_name = "DURATION")]
-    expect_node: Option<String>,
-    /// Nodes of a pool that may be down at once, for this run only: worker=3, worker=10%; may be
-    /// repeated
-    #[arg(long, value_name = "POOL=N")]
-    max_unavailable: Vec<String>,
+    #[command(flatten)]
+    pace: PaceArgs,
     /// Nodes to update first and watch: 10%, canary=10%,second=30%, canary=worker-3, or a YAML file
     #[arg(long, value_name = "WAVES|FILE")]
     canary: Option<String>,
@@ -179,7 +170,7 @@ impl UpdateSettingsArgs {
         Ok(UpdateSettings {
             windows: self.calendar.calendar()?,
             longest_window_seconds: None,
-            estimates: self.expectations()?,
+            estimates: self.pace.estimates(self.expect_hop.as_deref())?,
             canary,
             credentials: Some(CredentialsSpec {
                 manifests_dir,
@@ -211,7 +202,7 @@ impl UpdateSettingsArgs {
             delete_blocking_pods: self.deletion.settings()?,
             rhel: self.rhel.settings(),
             vsphere_hardware: self.hardware.goal()?,
-            max_unavailable: pool_sizes(&self.max_unavailable)?,
+            max_unavailable: self.pace.sizes()?,
         })
     }
 
@@ -222,61 +213,6 @@ impl UpdateSettingsArgs {
             probes
         }
     }
-
-    /// The user's estimates; zero means unspecified.
-    fn expectations(&self) -> Result<Option<Estimates>, Failure> {
-        if self.expect_hop.is_none() && self.expect_node.is_none() {
-            return Ok(None);
-        }
-        let spread = |text: &Option<String>, option: &str| -> Result<Spread, Failure> {
-            let Some(text) = text else {
-                return Ok(Spread {
-                    p50_seconds: 0,
-                    p90_seconds: 0,
-                });
-            };
-            let most = format::parse_duration(text)
-                .map_err(|e| Failure::usage(e, format!("write it as in: --{option} 4h")))?;
-            Ok(half_of(most))
-        };
-        let hop = spread(&self.expect_hop, "expect-hop")?;
-        let node = spread(&self.expect_node, "expect-node")?;
-        Ok(Some(Estimates {
-            hop,
-            node,
-            source: Vec::new(),
-        }))
-    }
-}
-
-/// Treats the user's bound as P90, and half of it as P50.
-pub(super) fn half_of(most: Duration) -> Spread {
-    Spread {
-        p50_seconds: most.as_secs().div_ceil(2),
-        p90_seconds: most.as_secs(),
-    }
-}
-
-fn pool_sizes(texts: &[String]) -> Result<BTreeMap<PoolName, String>, Failure> {
-    let mut sizes = BTreeMap::new();
-    for text in listed(texts) {
-        let refuse = |why: &str| {
-            let next = "write it as in: --max-unavailable worker=3, or worker=10%";
-            Failure::usage(format!("--max-unavailable {text:?} {why}"), next)
-        };
-        let named = text.split_once('=').filter(|(pool, _)| !pool.is_empty());
-        let (pool, value) = named.ok_or_else(|| refuse("names no pool"))?;
-        let (number, sign, most) = match value.strip_suffix('%') {
-            Some(share) => (share, "%", 100),
-            None => (value, "", u16::MAX),
-        };
-        let number = (number.trim().parse().ok()).filter(|number| (1..=most).contains(number));
-        let number = number.ok_or_else(|| refuse("is no number of nodes or share of the pool"))?;
-        if (sizes.insert(PoolName::new(pool.trim()), format!("{number}{sign}"))).is_some() {
-            return Err(refuse("names its pool a second time"));
-        }
-    }
-    Ok(sizes)
 }
 
 fn service(text: &str) -> Result<String, Failure> {

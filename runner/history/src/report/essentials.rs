@@ -84,8 +84,12 @@ pub fn summary(outline: &Outline) -> String {
         0 => String::new(),
         seconds => format!(", pools paused for {}", rounded(seconds)),
     };
+    let overrun = match outline.overrun_seconds {
+        0 => String::new(),
+        seconds => format!(" and about {} after the close", rounded(seconds)),
+    };
     let ends = ends_about(ends);
-    format!("{work}\n{windows}, {ends}{paused}")
+    format!("{work}\n{windows}{overrun}, {ends}{paused}")
 }
 
 /// The parsed calendar: its windows and blackouts.

@@ -558,6 +558,7 @@ mod tests {
             p90_seconds: 243 * 60,
             ends: Some(at("2026-12-06T00:21:00Z")),
             windows: 1,
+            overrun_seconds: 0,
             paused_seconds: 26 * 3600,
             canaries: vec![Canary {
                 wave: "canary".to_owned(),

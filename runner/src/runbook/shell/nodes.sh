@@ -120,3 +120,14 @@ await_clearance() {
     rm "$FILES/checks-to-pause"
   fi
 }
+
+# max_unavailable POOL JSON: notes the earlier value on the pool. null puts that back.
+max_unavailable() {
+  local patch
+  patch=$(get "machineconfigpools/$1" | query '"windlass.dev/max-unavailable" as $key
+    | (.metadata.annotations[$key] // "null" | fromjson) as $mark
+    | (.spec.maxUnavailable | if $mark and . == $mark.to then $mark.from else . end) as $from
+    | {spec: {maxUnavailable: ($to // $from)}, metadata: {resourceVersion: .metadata.resourceVersion,
+        annotations: {($key): (if $to then {$from, $to} | tojson else null end)}}}' --argjson to "$2")
+  oc patch "machineconfigpools/$1" --type merge -p "$patch"
+}

@@ -15,5 +15,6 @@ mod reboot_ssh;
 mod rollback;
 mod stall;
 mod vendor_text;
+mod windows;
 
 pub(super) use adopted::shut_down;

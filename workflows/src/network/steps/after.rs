@@ -20,6 +20,7 @@ const EGRESS_MINUTES: u32 = 10;
 impl Migration<'_> {
     /// For when the nodes get their configuration last.
     pub(crate) async fn verify_nodes_migrated(&self) -> WorkflowResult<()> {
+        self.restore_sizes().await?;
         let check = self.run.step(CheckPrepared { to: self.to });
         check.or_ask("prepared").await?;
         self.await_health("after-reboots").await

@@ -5,6 +5,7 @@ use std::time::Duration;
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::backup::BackUpNetwork;
 use windlass_activities::network::check::{CheckMigration, MigrationReport};
+use windlass_activities::network::fit::Schedule;
 use windlass_activities::network::operator::EndMigration;
 use windlass_activities::network::policies::{
     BackUpHostPolicies, DeleteHostPolicy, HostPolicy, HostPolicyDeleted, PoliciesCopy,
@@ -29,6 +30,7 @@ impl Migration<'_> {
     /// Checks for anything that would stop the migration midway, and waits for a healthy cluster.
     pub(crate) async fn preflight(&self) -> WorkflowResult<MigrationReport> {
         let found = self.refuse_blockers().await?;
+        self.check_sizes().await?;
         let limit = Duration::from_secs(self.input.health_seconds.unwrap_or(HEALTH_SECONDS));
         let health = self.run.step(self.health());
         let health = health.timeout(limit).retry(RetryPolicy::default());
@@ -42,8 +44,9 @@ impl Migration<'_> {
     }
 
     pub(crate) async fn refuse_blockers(&self) -> WorkflowResult<MigrationReport> {
-        let (found, blockers) = self.find_blockers().await?;
+        let (found, blockers) = self.find_blockers(self.schedule()).await?;
         refuse(&blockers)?;
+        self.seen().reserve = found.reserve_seconds.map(Duration::from_secs);
         self.run
             .accept_checks(&self.input.accepted_checks, &found.checks);
         // These have a gate of their own.
@@ -66,18 +69,26 @@ impl Migration<'_> {
             adopt: input.adopt,
             live: input.live,
             reboot_by: RebootMethod::default(),
+            max_unavailable: input.max_unavailable.clone(),
+            schedule: None,
         }
     }
 
-    pub(super) async fn find_blockers(&self) -> WorkflowResult<(MigrationReport, Vec<String>)> {
+    /// Only the start has a `schedule`. Later, the wait for a window decides what fits.
+    pub(super) async fn find_blockers(
+        &self,
+        schedule: Option<Schedule>,
+    ) -> WorkflowResult<(MigrationReport, Vec<String>)> {
         let Self { run, input, .. } = *self;
         run.status("checking the cluster before anything is changed");
         let mut check = self.check();
+        check.schedule = schedule.map(Box::new);
         if !input.reboot_by.is_daemon() && run.patched(Patch::RebootMethodIsChecked) {
             check.reboot_by = input.reboot_by.clone();
         }
         let found = run.step(check).await?;
         self.seen().nodes = count_nodes(&found.pools);
+        self.seen().pools.clone_from(&found.pools);
         let mut blockers = found.findings().blockers(&input.accepted_checks);
         blockers.extend(self.login_blockers().await?);
         if let Some(cloud) = self.cloud.map(str::to_owned)
@@ -189,6 +200,7 @@ impl Migration<'_> {
         run.ask(LEFTOVER_GATE, question).await?;
         let rollouts = self.await_time_for_rollouts().await?;
         pause_health_checks(run, Reboots::AtOnce).await?;
+        self.resize_pools().await?;
         run.status("cancelling the earlier migration");
         let pools = self.list_pools().await?;
         let text = format!(
@@ -201,7 +213,8 @@ impl Migration<'_> {
         self.start_rollouts(end, &rollouts).await?;
         self.await_operator(from, None, "taken-back").await?;
         run.settle_request("end-migration");
-        self.await_rollouts(&pools, "taken-back").await
+        self.await_rollouts(&pools, "taken-back").await?;
+        self.restore_sizes().await
     }
 
     /// After approval, deletes node network policies that would block the new plugin's bridge. The

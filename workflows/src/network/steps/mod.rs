@@ -9,10 +9,12 @@ mod recheck;
 mod request;
 mod rollback;
 mod switch;
+mod timing;
 mod waits;
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::check::MigrationReport;
@@ -59,9 +61,12 @@ struct Seen {
     etcd_backup: Option<(Timestamp, u32)>,
     /// Whether the migration is on record as unfinished.
     is_recorded: bool,
-    has_first_window: bool,
-    /// The first window.
-    opening: Opening,
+    /// The first window, and how much of it the rollouts needed then.
+    first_window: Option<(Opening, Duration)>,
+    /// As they were last read.
+    pools: Vec<PoolState>,
+    /// How much of a window the rollouts reserve, if a person has accepted that none is long enough.
+    reserve: Option<Duration>,
     /// Why the operator has not reported the switch.
     stall: Option<String>,
     /// The boot IDs of the prepared nodes, if they are known to be from before the switch.

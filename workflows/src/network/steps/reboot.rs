@@ -6,6 +6,7 @@ use std::time::Duration;
 use windlass_activities::card::ClusterActivity;
 use windlass_activities::card::THROUGH_OUTAGE;
 use windlass_activities::network::NetworkPlugin;
+use windlass_activities::network::fit::FIRST_NODE_P90;
 use windlass_activities::network::reboot::{
     ArmReboot, AwaitReboots, Boot, Boots, CONTROL_PLANE_AFTER, FindRebooted, ReadBoots,
     ReadServers, RebootMethod, RebootServer,
@@ -15,7 +16,6 @@ use windlass_cluster::hosts::HostAccess;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::before::refuse;
-use super::prepare::FIRST_NODE_P90;
 use super::{Migration, Unfinished};
 use crate::patch::Patch;
 use crate::run::{Basis, Clearance, Exception};

@@ -4,6 +4,7 @@
 //! the control-plane pool is paused with a pending config.
 
 use windlass_activities::network::egress::UNCONVERTIBLE;
+use windlass_activities::network::fit::FIRST_NODE_P90;
 use windlass_activities::network::infer::Inferred;
 use windlass_activities::network::nodes::FindNodesReady;
 use windlass_activities::network::operator::POOL_NOT_PAUSED;
@@ -11,7 +12,7 @@ use windlass_activities::openshift::pool::{PausePool, PoolState, ReleasePool};
 use windlass_activities::overtaken::OVERTAKEN;
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
-use super::prepare::{FIRST_NODE_P90, PREPARE_GATE};
+use super::prepare::PREPARE_GATE;
 use super::request::BY_HAND;
 use super::{Migration, count_nodes};
 use crate::network::UNFINISHED_KEY;
@@ -121,9 +122,10 @@ impl Migration<'_> {
         let question = format!(
             "Unpause the pools {}?\nPods run on {to} now. Each of the {} nodes drains and reboots \
              once more, to remove the bridges of {from}; workloads keep running. Until then the \
-             machine-config operator is degraded. Rejecting ends the run; the pools stay paused.",
+             machine-config operator is degraded.{} Rejecting ends the run; the pools stay paused.",
             names.join(", "),
             count_nodes(pools),
+            self.describe_timing(),
         );
         let stall = self.seen().stall.take();
         let news = stall.map(|cause| {
@@ -137,6 +139,7 @@ impl Migration<'_> {
             .within(self.input.windows.as_ref(), FIRST_NODE_P90)
             .checking(|_| await_nodes(run, "before-unpause"));
         let rollouts = rollouts.ready(Basis::Nothing).await?;
+        self.resize_pools().await?;
         run.status(format!("removing the bridges of {from} from all nodes"));
         for (index, pool) in pools.iter().enumerate() {
             let release = run.step(ReleasePool {

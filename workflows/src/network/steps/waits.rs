@@ -42,6 +42,7 @@ impl Migration<'_> {
     pub(super) async fn list_pools(&self) -> WorkflowResult<Vec<PoolState>> {
         let mut pools = self.run.step(ListPools {}).await?;
         pools.retain(|pool| pool.nodes > 0);
+        self.seen().pools.clone_from(&pools);
         Ok(pools)
     }
 

@@ -10,7 +10,8 @@ use windlass_activities::openshift::health::HealthProbes;
 use windlass_history::report::format::parse_duration;
 use windlass_runner::{Failure, FailureClass, refuse_missing_programs};
 
-use crate::procedure::settings::{half_of, read_probes, rehearsal_probes};
+use crate::procedure::pace::half_of;
+use crate::procedure::settings::{read_probes, rehearsal_probes};
 use crate::procedure::words::listed;
 use crate::text_file;
 

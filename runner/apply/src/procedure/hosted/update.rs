@@ -14,8 +14,8 @@ use windlass_workflows::hosted::update::HostedUpdate;
 use super::rollout::RolloutArgs;
 use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 use crate::procedure::operators::OperatorArgs;
+use crate::procedure::pace::half_of;
 use crate::procedure::registry::RegistryArgs;
-use crate::procedure::settings::half_of;
 use crate::procedure::words::{absolute, listed};
 
 #[derive(clap::Args, Clone, Debug)]

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use windlass_activities::hosted::checks::HOSTED_CHECKS;
 use windlass_activities::preflight::{CHECKS, Check, CheckScope, CheckVerdict};
 use windlass_sim::api::Verb;
-use windlass_sim::api::Verb;
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::ovn_central::KubeOvnShape;

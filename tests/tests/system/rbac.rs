@@ -542,7 +542,7 @@ async fn migration_roles_match_usage() {
         "a live migration needs no root on the nodes"
     );
     let mut proof = by_openstack(to_ovn());
-    proof.input["max_unavailable"] = json!({"worker": "2"});
+    proof.input["max_unavailable"] = json!({"worker": "1"});
     compare(
         "sdn-to-ovn --with openstack",
         &used(proof.shape, "sdn-to-ovn", proof.input, &MIGRATION_GATES).await,

@@ -114,6 +114,8 @@ fn each_blocking_check_stops_the_next_step() {
     ];
     assert_eq!(stops(&found), outside);
     raised.extend(outside.map(|(id, _)| id));
+    // Only the start has this check. In an open run, the rollouts wait for a window that fits them.
+    raised.insert(table::WINDOW.id);
 
     let shared = table::blocking(NETWORK_CHECKS.shares).map(|row| row.id);
     for id in shared.chain(NETWORK_CHECKS.others.iter().copied()) {

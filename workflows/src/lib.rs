@@ -63,7 +63,7 @@ pub use vsphere::stopped_vm;
 
 /// The words of our own texts and stored types, one to a line, which a bug report keeps. Most come
 /// from the workflows' steps. `scripts/public-words` writes the list.
-pub const PUBLIC_WORDS: &str = include_str!("public-words.txt");
+pub const PUBLIC_WORDS: &str = include_str!("../public-words.txt");
 
 // The registered names.
 pub const CANARY_DRILL: &str = update::CANARY_DRILL.name;

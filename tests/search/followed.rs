@@ -104,10 +104,16 @@ fn the_advice_for_a_restored_fleet_knows_its_replica() {
             visit.asks_fleet = true;
         }
     }
-    let telling = Telling::of(&story);
-    assert!(telling.findings.is_empty(), "{:#?}", telling.script);
-    telling.assert_says("cp -r backup journal");
-    telling.assert_says("$ windlass resume");
+    // In about one telling of twenty, the restored fleet sends her to its cluster's run instead.
+    // That telling must have no finding either, but does not reach `resume`.
+    let has_resumed = (0..5).any(|_| {
+        let telling = Telling::of(&story);
+        assert!(telling.findings.is_empty(), "{:#?}", telling.script);
+        telling.assert_says("cp -r backup journal");
+        let mut lines = telling.script.iter();
+        lines.any(|line| line.contains("$ windlass resume"))
+    });
+    assert!(has_resumed, "no telling has led her to `resume`");
 }
 
 /// Catches: the lease of the killed runner looks held, so the journal does not catch up, and its

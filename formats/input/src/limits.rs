@@ -1,4 +1,4 @@
-//! The limit of every input. A test compares them with the table in docs/reference/config.md.
+//! The limit of every input. A test writes them into docs/reference/limits.md.
 
 use crate::InputError;
 

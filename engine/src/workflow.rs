@@ -44,6 +44,7 @@ pub(crate) struct AttemptSetting {
     pub(crate) attempt: crate::activity::Attempt,
     pub(crate) clock: Arc<dyn crate::time::Clock>,
     pub(crate) progress: Arc<dyn Fn(String, Option<Json>) + Send + Sync>,
+    pub(crate) start_check: Option<Arc<dyn crate::activity::StartCheck>>,
 }
 
 impl AttemptSetting {
@@ -348,6 +349,7 @@ impl Registry {
             attempt,
             clock,
             progress: Arc::new(|_, _| {}),
+            start_check: None,
         };
         let unreadable = |e| {
             ActivityError::permanent(
@@ -428,13 +430,14 @@ fn check_output<O: Serialize + DeserializeOwned>(output: &Json) -> Result<Json, 
 fn context<W>(world: &Arc<W>, setting: AttemptSetting) -> ActivityContext<W> {
     let plain = setting.progress.clone();
     let detailed = setting.progress;
-    ActivityContext::new(
+    let mut cx = ActivityContext::new(
         world.clone(),
         setting.attempt,
         setting.clock,
         Arc::new(move |text| plain(text, None)),
-    )
-    .with_details(Arc::new(move |text, details| detailed(text, Some(details))))
+    );
+    cx.start_check = setting.start_check;
+    cx.with_details(Arc::new(move |text, details| detailed(text, Some(details))))
 }
 
 fn record_output<O: Serialize>(output: &O) -> WorkflowResult<Json> {

@@ -36,6 +36,10 @@ impl Worker {
         }
         let policy = self.runs[&run].policy(command);
         let inquiry = self.inquiry(&info, &policy);
+        let mut setting = self.setting(info.attempt);
+        if policy.can_expire() {
+            setting.start_check = Some(inquiry.repeatable(policy, self.clock.clone()));
+        }
         let hook = self.options.hook.clone();
         // With nothing to wait for, the check is made here, which saves a message.
         let is_decided = inquiry.is_empty() && hook.is_none() && policy.lifts.is_none();
@@ -45,7 +49,6 @@ impl Worker {
             Check::Due(Box::new(inquiry))
         };
         let span = self.span(&info, false);
-        let setting = self.setting(info.attempt);
         let sender = self.sender.clone();
         let number = info.attempt.number;
         let observer = self.observer(run, Some(command));
@@ -193,6 +196,7 @@ impl Worker {
             attempt,
             clock: self.clock.clone(),
             progress,
+            start_check: None,
         }
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-use crate::activity::{ActivityError, Attempt, Effect};
+use crate::activity::{ActivityError, Attempt, Effect, StartCheck};
 use crate::context::Policy;
 use crate::control::{Action, Request};
 use crate::event::Event;
@@ -14,6 +14,7 @@ use crate::ids::{CommandId, RunId};
 use crate::permit::{PendingWrite, Permission, Permit};
 use crate::replay::ReplayMachine;
 use crate::state::Phase;
+use crate::time::Clock;
 use crate::worker::deadlines::Due;
 use crate::worker::hook::AttemptInfo;
 use crate::worker::keep::{Keeper, require_kept};
@@ -233,6 +234,17 @@ impl Inquiry {
             && self.slots.is_none()
     }
 
+    /// For the attempt to ask the permits and the worker again.
+    pub(super) fn repeatable(&self, policy: Policy, clock: Arc<dyn Clock>) -> Arc<dyn StartCheck> {
+        Arc::new(RepeatedInquiry {
+            attempt: self.attempt,
+            permits: self.permits.clone(),
+            worker: self.worker.clone(),
+            policy,
+            clock,
+        })
+    }
+
     /// Waits until fewer writes run than the registry allows. The attempt holds the slot to its end.
     pub(super) async fn take_slot(&mut self) -> Option<OwnedSemaphorePermit> {
         // The semaphore is never closed.
@@ -270,6 +282,32 @@ impl Inquiry {
             }
         }
         answer
+    }
+}
+
+struct RepeatedInquiry {
+    attempt: Attempt,
+    permits: Option<(Vec<Arc<dyn Permit>>, PendingWrite)>,
+    worker: MailboxSender,
+    policy: Policy,
+    clock: Arc<dyn Clock>,
+}
+
+impl StartCheck for RepeatedInquiry {
+    fn repeat(&self) -> BoxFuture<'static, Result<(), ActivityError>> {
+        let inquiry = Inquiry {
+            attempt: self.attempt,
+            lookout: None,
+            keepers: Vec::new(),
+            permits: self.permits.clone(),
+            slots: None,
+            worker: self.worker.clone(),
+        };
+        Box::pin(inquiry.make())
+    }
+
+    fn expired(&self) -> Option<String> {
+        self.policy.expired(self.clock.as_ref())
     }
 }
 

@@ -177,6 +177,7 @@ impl Worker {
                 },
                 clock: self.clock.clone(),
                 progress: Arc::new(|_, _| {}),
+                start_check: None,
             },
             observer: self.observer(run, None),
             worker: self.handle(),

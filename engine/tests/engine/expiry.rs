@@ -52,6 +52,35 @@ impl Activity for Shut {
     }
 }
 
+/// Makes three writes of 25 seconds each.
+#[derive(Clone, Serialize, Deserialize)]
+struct Knock {}
+
+impl Activity for Knock {
+    const NAME: ActivityName = ActivityName::new("knock");
+    const EFFECT: Effect = Effect::Declare;
+    type World = Latch;
+    type Output = ();
+
+    fn summary(&self) -> String {
+        "knock".to_owned()
+    }
+
+    async fn run(self, cx: ActivityContext<Latch>) -> Result<(), ActivityError> {
+        for _ in 0..3 {
+            cx.confirm().await?;
+            cx.in_time(cx.sleep(Duration::from_secs(25))).await?;
+            cx.world().writes.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+}
+
+async fn knocking(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
+    let step = ctx.run(Knock {}).timeout(MINUTE * 5);
+    step.start_by(ctx.now().plus(MINUTE)).await
+}
+
 async fn checked(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
     let check = Touch {
         mode: Mode::Slow,
@@ -92,6 +121,8 @@ fn harness() -> (WorkerHarness, Arc<Latch>) {
     let latch = Arc::new(Latch::default());
     let harness = WorkerHarness::new(|registry| {
         (registry.activity::<Shut>(&latch))
+            .activity::<Knock>(&latch)
+            .workflow("knocking", 1, knocking)
             .workflow("checked", 1, checked)
             .workflow("timed", 1, timed)
             .workflow("keeping", 1, keeping)
@@ -110,6 +141,22 @@ pub fn approve(gate: &str) -> Action {
         in_advance: false,
         seen: None,
         plan: None,
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_attempt_makes_no_further_write_after_a_pause_or_its_latest_start() {
+    for (is_paused, writes) in [(true, 1), (false, 2)] {
+        let (harness, latch) = harness();
+        let knocks = async |handle, run| {
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            if is_paused {
+                send(&handle, run, Action::Pause).await;
+            }
+            tokio::time::sleep(MINUTE * 5).await;
+        };
+        harness.with_worker("knocking", knocks).await;
+        assert_eq!(latch.writes.load(Ordering::Relaxed), writes, "{is_paused}");
     }
 }
 

@@ -15,7 +15,8 @@ pub struct NodeIndex {
     ungrouped: BTreeMap<String, Arc<Node>>,
 }
 
-/// The nodes of one pool that are [at rest](Node::is_at_rest) at one configuration, and fit.
+/// The nodes of one pool that are [at rest](Node::is_at_rest) at one configuration, are fit,
+/// and have no image that was built on the cluster.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct NodeGroup(BTreeMap<(usize, String), Arc<Node>>);
 
@@ -82,7 +83,7 @@ impl NodeIndex {
 }
 
 fn group_key(node: &Node, home: Option<usize>) -> Option<(usize, String)> {
-    if node.is_at_rest() && node.unfitness().is_none() {
+    if node.is_at_rest() && node.unfitness().is_none() && node.desired_image().is_none() {
         Some((home?, node.desired_config().to_owned()))
     } else {
         None

@@ -293,7 +293,7 @@ impl Setting {
             deletes_pods,
             hosted: hosted.map(|(_, name)| name.trim_start_matches("clusters/").to_owned()),
             hours: self.hours(blackouts),
-            rounds: self.is_update() && self.windows.is_some() || self.rolls_changes(),
+            rounds: self.is_update(),
             ..Start::of(self.workflow.name)
         }
     }

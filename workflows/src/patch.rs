@@ -286,6 +286,10 @@ patches! {
         /// A run compares workloads and nodes with those before its work, and stops for harm.
         WorkloadsAreCompared = "workloads-are-compared",
     }
+    since "0.8" {
+        /// A round says that it keeps its pool paused, and which workloads must keep a ready pod.
+        RoundsKeepPaused = "rounds-keep-paused",
+    }
 }
 
 #[cfg(test)]

@@ -11,38 +11,53 @@ use std::time::Duration;
 use windlass_cluster::views::{
     Conditions as _, MachineConfigPool, MachineOsBuild, MachineOsConfig, Node, View as _,
 };
-use windlass_cluster::{CallError, Cluster, PoolName, Query, membership};
+use windlass_cluster::{CallError, Cluster, PoolName, Query, RenderedConfig, membership};
 use windlass_common::condition::recorded::SubjectKind;
-use windlass_common::condition::{Concern, Reason, Verdict};
+use windlass_common::condition::{Concern, PoolImage, Reason, Verdict};
 use windlass_common::poll;
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 /// A build that takes longer has probably failed.
 const LONGEST_BUILD: Duration = Duration::from_secs(60 * 60);
 
-/// Waits while the pool's image is built, but no longer than `until`.
+/// Waits while the image of the pool's `target` is built, but no longer than `until`. It also ends
+/// if the pool gets another target.
 pub(crate) async fn await_image(
     cx: &ActivityContext<Cluster>,
     pool: &PoolName,
+    target: &RenderedConfig,
     until: Option<Timestamp>,
 ) -> Result<(), ActivityError> {
     let began = cx.now();
     let observe = || async move {
-        let images = ImageMode::read_with_builds(cx.world()).await?;
-        let build = images.build(pool, cx.now().since(began));
-        let build = build.filter(|_| until.is_none_or(|until| cx.now() < until));
-        Ok::<_, ActivityError>(Verdict::from_reasons(Vec::from_iter(build), String::new))
+        let images = ImageMode::read_with_builds(cx.world(), pool).await?;
+        let found: Option<MachineConfigPool> = cx.world().get(None, pool.as_str()).await?;
+        let is_awaited = found.is_some_and(|it| it.spec.configuration.name == target.as_str())
+            && until.is_none_or(|until| cx.now() < until);
+        let build = images.awaited_build(pool, target, cx.now().since(began));
+        let reasons = Vec::from_iter(build.filter(|_| is_awaited));
+        Ok::<_, ActivityError>(Verdict::from_reasons(reasons, String::new))
     };
     poll::until_met(cx, 1, &|| Box::pin(observe()))
         .await
         .map(drop)
 }
 
+/// The image that a round gives the pool's nodes together with `target`.
+pub(crate) async fn read_image(
+    cluster: &Cluster,
+    pool: &PoolName,
+    target: &RenderedConfig,
+) -> Result<PoolImage, CallError> {
+    let images = ImageMode::read_with_builds(cluster, pool).await?;
+    Ok(images.image(pool, target))
+}
+
 /// The images that are built on a cluster, by pool.
 #[derive(Debug, Default)]
 pub struct ImageMode {
     configs: Vec<MachineOsConfig>,
-    /// Empty unless they were asked for, and a config does not report on its own build.
+    /// Empty unless they were asked for.
     builds: Vec<MachineOsBuild>,
 }
 
@@ -52,15 +67,10 @@ impl ImageMode {
         Ok(Self::of(cluster.list_if_served(&Query::default()).await?))
     }
 
-    /// For [`Self::is_building`]. Before 4.21, only a build says whether it has ended.
-    pub(crate) async fn read_with_builds(cluster: &Cluster) -> Result<Self, CallError> {
+    async fn read_with_builds(cluster: &Cluster, pool: &PoolName) -> Result<Self, CallError> {
         let mut images = Self::read(cluster).await?;
-        if images
-            .configs
-            .iter()
-            .any(|it| it.unreported_build().is_some())
-        {
-            images.builds = cluster.list_if_served(&Query::default()).await?;
+        if images.of_pool(pool.as_str()).is_some() {
+            images.builds = cluster.list(&Query::default()).await?;
         }
         Ok(images)
     }
@@ -72,10 +82,16 @@ impl ImageMode {
         }
     }
 
-    fn has_unfinished_build(&self, config: &MachineOsConfig) -> bool {
-        let is_newest = |build: &&MachineOsBuild| Some(build.name()) == config.unreported_build();
-        let newest = self.builds.iter().find(is_newest);
-        config.is_building() || newest.is_some_and(|it| it.holds("Succeeded").is_none())
+    /// The builds for a configuration: the config's newest build if that is one, and else all.
+    fn builds_for(
+        &self,
+        config: &MachineOsConfig,
+        target: &RenderedConfig,
+    ) -> Vec<&MachineOsBuild> {
+        let mut builds: Vec<&MachineOsBuild> = self.builds.iter().collect();
+        builds.retain(|it| it.spec.machine_config.name == target.as_str());
+        let newest = (builds.iter()).find(|it| Some(it.name()) == config.newest_build());
+        newest.map(|it| vec![*it]).unwrap_or(builds)
     }
 
     fn of_pool(&self, pool: &str) -> Option<&MachineOsConfig> {
@@ -101,23 +117,41 @@ impl ImageMode {
             .collect()
     }
 
-    /// Whether the pool's controller waits for an image. It then chooses no node.
-    pub(crate) fn is_building(&self, pool: &PoolName) -> bool {
-        self.build(pool, Duration::ZERO).is_some()
+    /// A config names its last image until the next is built. So that image belongs to `target` only
+    /// if a build for `target` has made it. upstream: image-mode-build-under-way
+    fn image(&self, pool: &PoolName, target: &RenderedConfig) -> PoolImage {
+        let Some(config) = self.of_pool(pool.as_str()) else {
+            return PoolImage::Release;
+        };
+        let image = &config.status.current_image_pull_spec;
+        let has_made_it = |build: &MachineOsBuild| {
+            build.holds("Succeeded").is_some() && build.status.digested_image_push_spec == *image
+        };
+        if !config.is_building() && self.builds_for(config, target).into_iter().any(has_made_it) {
+            PoolImage::Built(image.clone())
+        } else {
+            PoolImage::Pending
+        }
     }
 
-    /// The pool's build, for a wait that has lasted this long.
-    fn build(&self, pool: &PoolName, waited: Duration) -> Option<Reason> {
-        let config = self
-            .of_pool(pool.as_str())
-            .filter(|it| self.has_unfinished_build(it))?;
+    /// The build that `target` lacks, for a wait that has lasted this long.
+    fn awaited_build(
+        &self,
+        pool: &PoolName,
+        target: &RenderedConfig,
+        waited: Duration,
+    ) -> Option<Reason> {
+        let config = self.of_pool(pool.as_str());
+        let config = config.filter(|_| self.image(pool, target) == PoolImage::Pending)?;
         let what = format!("waits for the image of MachineOSConfig {}", config.name());
         let reason = Reason::waiting(SubjectKind::Pool.named(pool), what)
             .look("oc get machineosbuilds".to_owned());
-        if waited < LONGEST_BUILD {
-            return Some(reason);
-        }
-        let remedy = "the build may have failed; fix its cause, and have the image built again";
+        let failure = match self.builds_for(config, target).as_slice() {
+            [build] if build.holds("Failed").is_some() => format!("build {} has", build.name()),
+            _ if waited >= LONGEST_BUILD => "the build may have".to_owned(),
+            _ => return Some(reason),
+        };
+        let remedy = format!("{failure} failed; fix its cause, and have the image built again");
         Some(reason.remedy(remedy).graded(Concern::Broken))
     }
 
@@ -298,22 +332,6 @@ mod tests {
     }
 
     #[test]
-    fn a_round_waits_for_its_own_pools_build_and_calls_a_person_after_an_hour() {
-        let mut building = built_for("worker");
-        building.status.current_image_pull_spec.clear();
-        let images = ImageMode::of(vec![building, built_for("infra")]);
-        for (pool, minutes, concern) in [
-            ("worker", 59, Some(Concern::Waiting)),
-            ("worker", 60, Some(Concern::Broken)),
-            ("infra", 60, None),
-            ("master", 60, None),
-        ] {
-            let build = images.build(&PoolName::new(pool), Duration::from_secs(minutes * 60));
-            assert_eq!(build.map(|it| it.concern), concern, "{pool}");
-        }
-    }
-
-    #[test]
     fn a_pool_has_an_image_if_its_config_or_a_node_says_so() {
         let pools = [healthy().pool(&"worker".into()).unwrap().clone()];
         for (configs, images, count) in [
@@ -328,23 +346,57 @@ mod tests {
 
     /// upstream: image-mode-build-under-way
     #[test]
-    fn before_4_21_the_newest_build_says_whether_it_has_ended() {
-        for (name, condition, is_building) in [
-            ("layered-1", "Building", true),
-            ("layered-1", "Failed", true),
-            ("layered-1", "Succeeded", false),
-            ("layered-0", "Failed", false),
+    fn an_image_belongs_to_a_target_only_once_a_build_for_that_has_made_it() {
+        use Concern::{Broken, Waiting};
+        // The config names `layered-1` as its newest build, and `IMAGE` as its image.
+        for (builds, minutes, awaited) in [
+            (vec![("layered-1", "new", "Succeeded", IMAGE)], 60, None),
+            (vec![("layered-0", "new", "Succeeded", IMAGE)], 60, None),
+            (
+                vec![("layered-1", "old", "Succeeded", IMAGE)],
+                59,
+                Some(Waiting),
+            ),
+            (
+                vec![("layered-1", "old", "Succeeded", IMAGE)],
+                60,
+                Some(Broken),
+            ),
+            (
+                vec![("layered-1", "new", "Succeeded", "newer")],
+                0,
+                Some(Waiting),
+            ),
+            (vec![("layered-1", "new", "Failed", "")], 0, Some(Broken)),
+            (
+                vec![
+                    ("layered-0", "new", "Succeeded", IMAGE),
+                    ("layered-1", "new", "Building", ""),
+                ],
+                0,
+                Some(Waiting),
+            ),
         ] {
-            let mut config = built_for("worker");
-            config.status.build = None;
-            let build = json!({"metadata": {"name": name},
-                "status": {"conditions": [{"type": condition, "status": "True"}]}});
-            let images = ImageMode {
-                configs: vec![config],
-                builds: vec![serde_json::from_value(build).unwrap()],
+            let build = |(name, config, condition, image): &(&str, &str, &str, &str)| {
+                let status = json!({"digestedImagePushSpec": image,
+                    "conditions": [{"type": condition, "status": "True"}]});
+                let spec = json!({"machineConfig": {"name": config}});
+                let build = json!({"metadata": {"name": name}, "spec": spec, "status": status});
+                serde_json::from_value(build).unwrap()
             };
-            let found = images.is_building(&PoolName::new("worker"));
-            assert_eq!(found, is_building, "{name} {condition}");
+            let images = ImageMode {
+                configs: vec![built_for("worker")],
+                builds: builds.iter().map(build).collect(),
+            };
+            let (worker, target) = ("worker".into(), "new".into());
+            let image = match awaited {
+                None => PoolImage::Built(IMAGE.to_owned()),
+                Some(_) => PoolImage::Pending,
+            };
+            assert_eq!(images.image(&worker, &target), image, "{builds:?}");
+            let found = images.awaited_build(&worker, &target, Duration::from_secs(minutes * 60));
+            assert_eq!(found.map(|it| it.concern), awaited, "{builds:?}");
+            assert_eq!(images.image(&"infra".into(), &target), PoolImage::Release);
         }
     }
 }

@@ -7,6 +7,7 @@ pub mod accounts;
 pub mod admin_ack;
 pub mod alerts;
 pub mod backup;
+pub mod brake;
 pub mod channel;
 pub mod cordon;
 pub mod credentials;

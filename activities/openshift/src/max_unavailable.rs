@@ -86,7 +86,7 @@ pub fn as_written(value: &str) -> IntOrString {
     (value.parse()).map_or_else(|_| IntOrString::String(value.to_owned()), IntOrString::Int)
 }
 
-/// The error code of a step that has not opened a pool, because too many nodes would go down.
+/// The error code of a step that has started no node, because too many nodes would go down.
 pub const TOO_MANY: &str = "too-many-at-once";
 
 const FIELD: &str = "/f:spec/f:maxUnavailable";
@@ -119,7 +119,7 @@ pub fn not_approved(pool: &str, value: &str, by: Option<&str>, approved: &str) -
     )
 }
 
-/// For the steps that open a pool.
+/// For the steps that start the nodes of a pool.
 pub(crate) fn refuse_above(
     pool: &MachineConfigPool,
     approved: Option<&str>,

@@ -35,7 +35,7 @@ impl OwnPauses {
     /// Who has set the pool's pause, if it is none of these.
     pub(crate) fn other_owner(&self, pool: &MachineConfigPool, run: RunId) -> Option<String> {
         let pause = PoolPause::of(pool)?;
-        // A round writes the pause that was taken over again.
+        // A step that opens the pool for a moment writes the pause that was taken over again.
         let is_same =
             |it: &PoolPause| pause.since <= it.since && (pause.is_ours() || pause.by == it.by);
         if self.taken_over.as_ref().is_some_and(is_same) {
@@ -70,7 +70,7 @@ pub async fn pause(
         .await?)
 }
 
-/// Closes a pool that a round has opened. It needs no read first.
+/// Closes a pool that a step has opened. It needs no read first.
 pub(crate) async fn pause_again(cluster: &Cluster, pool: &PoolName) -> Result<(), ActivityError> {
     let patch = Patch::Merge(paused(true));
     cluster

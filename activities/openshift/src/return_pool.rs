@@ -11,6 +11,7 @@ use windlass_common::rbac::{
 };
 use windlass_engine::{ActivityContext, ActivityError};
 
+use crate::brake;
 use crate::guard::urgent::rolls_by_hand;
 use crate::guard::{grants, marks};
 use crate::image_mode::ImageMode;
@@ -102,6 +103,7 @@ impl ClusterActivity for ReturnPool {
         let Some(pool) = pool else {
             return Ok(PoolReturned::Gone);
         };
+        let pool = brake::show(cluster, pool, false).await?;
         // An open pool that the guard holds has not rolled, whatever its pause says.
         let is_held = self.is_guarded && marks::holds(cluster, &self.pool).await?;
         if !pool.spec.paused && !is_held && !rolls_by_hand(&pool) {

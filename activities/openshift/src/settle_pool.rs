@@ -1,5 +1,7 @@
 //! Ends the rollout of a pool that is to stay paused.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{MachineConfigPool, Node};
@@ -9,20 +11,23 @@ use windlass_common::rbac::{Permission, WAIT};
 use windlass_common::wait::STALL;
 use windlass_engine::{ActivityContext, ActivityError};
 
+use crate::brake;
 use crate::guard::urgent::rolls_by_hand;
 use crate::pause::{OwnPauses, pause_again, paused_line, unpause_patch};
 use crate::pool::{PoolState, target};
 use crate::return_pool::{PoolReturned, ReturnPool, members, outcome_of_unpause};
-use crate::round::open_limit;
 
 /// The field manager of a pause that people have asked for. No run takes it for a leftover.
 pub const KEPT_BY: &str = "windlass-keep-paused";
 
-/// The controller takes it off a node only while the pool is open.
-const WAITING_TAINT: &str = "UpdateInProgress";
+/// The longest time that a pool is opened. Its controller waits five seconds, and then writes to
+/// five nodes in a second.
+pub fn open_limit(nodes: u32) -> Duration {
+    Duration::from_secs(30 + u64::from(nodes))
+}
 
-/// Opens a pool that has nothing to roll out, until its nodes have lost their taints. It issues no
-/// ticket. Whatever it finds, the pool is paused afterwards.
+/// Opens a pool that has nothing to roll out, until its controller has taken the taints off its
+/// nodes. Whatever it finds, the pool is paused afterwards.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[expect(clippy::unsafe_derive_deserialize, reason = "only inside `select!`")]
 pub struct SettlePool {
@@ -70,13 +75,18 @@ impl ClusterActivity for SettlePool {
         let Some(pool) = cluster.get::<MachineConfigPool>(None, name).await? else {
             return Ok(PoolReturned::Gone);
         };
+        let pool = brake::show(cluster, pool, false).await?;
         if rolls_by_hand(&pool) {
             return Ok(PoolReturned::AlreadyReturned);
         }
         if pool.spec.paused {
             let outcome = outcome_of_unpause(cluster, &pool).await?;
             let hands_over = self.is_kept && PoolState::of(&pool).is_paused_by_us();
-            let is_due = hands_over || members(cluster, &pool).await?.iter().any(is_tainted);
+            let is_due = hands_over
+                || members(cluster, &pool)
+                    .await?
+                    .iter()
+                    .any(Node::has_waiting_taint);
             let other = (self.own.as_ref()).and_then(|it| it.other_owner(&pool, cx.attempt().run));
             if outcome != PoolReturned::Returned || !is_due || other.is_some() {
                 return Ok(outcome);
@@ -117,7 +127,7 @@ impl SettlePool {
         let is_over = |snapshot: &Snapshot| {
             snapshot.pool(&self.pool).is_some_and(|pool| {
                 target(pool) != target(before)
-                    || !pool.spec.paused && !snapshot.nodes_of(pool).any(is_tainted)
+                    || !pool.spec.paused && !snapshot.nodes_of(pool).any(Node::has_waiting_taint)
             })
         };
         let at_least = STALL.mul_f64(cx.world().clock_speed());
@@ -130,8 +140,4 @@ impl SettlePool {
             () = cx.sleep(limit) => {}
         }
     }
-}
-
-fn is_tainted(node: &Node) -> bool {
-    node.spec.taints.iter().any(|it| it.key == WAITING_TAINT)
 }

@@ -13,7 +13,6 @@ use windlass_common::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
 use windlass_common::release::Minor;
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::guard::left_policy;
-use windlass_openshift::image_mode::ImageMode;
 use windlass_openshift::operator_limit::Limit;
 
 use crate::rhel::is_rhel;
@@ -39,9 +38,6 @@ pub struct Inventory {
     pub is_pause_enforced: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_rhel_nodes: bool,
-    /// The pools whose image is built on the cluster.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub image_pools: Vec<String>,
 }
 
 /// The operators of products whose own update follows the platform's, hop by hop.
@@ -81,8 +77,6 @@ impl ClusterActivity for ReadInventory {
         let pools: Vec<MachineConfigPool> = cluster.list(&all).await?;
         let nodes: Vec<Node> = cluster.list(&all).await?;
         let installed = installed(cluster).await?;
-        // The nodes show it, so a plan needs no further right.
-        let image_pools = ImageMode::default().pools(&pools, &nodes);
         Ok(Inventory {
             nodes: by_pool(&pools, &nodes),
             objection: objection(&version),
@@ -90,7 +84,6 @@ impl ClusterActivity for ReadInventory {
             layered: layered(installed.iter().map(View::name)),
             is_pause_enforced: left_policy(&pools).is_some(),
             has_rhel_nodes: nodes.iter().any(is_rhel),
-            image_pools: image_pools.iter().map(|it| it.name().to_owned()).collect(),
         })
     }
 }

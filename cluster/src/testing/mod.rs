@@ -99,6 +99,19 @@ impl FakeApiServer {
             .store(&path, object.name(), serde_json::to_value(object).unwrap());
     }
 
+    /// Serves a collection with these objects, for a kind whose view can't be written.
+    pub fn put_all(&self, path: &str, objects: &[Value]) {
+        let mut state = self.state();
+        state.objects.entry(path.to_owned()).or_default();
+        for object in objects {
+            state.store(
+                path,
+                object["metadata"]["name"].as_str().unwrap(),
+                object.clone(),
+            );
+        }
+    }
+
     /// Changes an object in place.
     pub fn edit(&self, path: &str, name: &str, edit: impl FnOnce(&mut Value)) {
         let mut object = self.read(path, name);
@@ -299,7 +312,11 @@ impl State {
         let begin: usize = query
             .get("continue")
             .map_or(0, |token| token.parse().unwrap());
-        let all: Vec<&Value> = self.objects[path].values().collect();
+        let mut all: Vec<&Value> = self.objects[path].values().collect();
+        let fields = query.get("fieldSelector");
+        if let Some(node) = fields.and_then(|it| it.strip_prefix("spec.nodeName%3D")) {
+            all.retain(|it| it["spec"]["nodeName"].as_str().is_none_or(|it| it == node));
+        }
         let end = self
             .page
             .map_or(all.len(), |page| (begin + page).min(all.len()));

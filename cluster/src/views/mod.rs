@@ -100,7 +100,7 @@ pub use olm::{
 };
 pub use operator::{ClusterOperator, ClusterOperatorStatus, OperandVersion};
 pub use os_config::{
-    MachineOsBuild, MachineOsBuildStatus, MachineOsConfig, MachineOsConfigSpec,
+    MachineOsBuild, MachineOsBuildSpec, MachineOsBuildStatus, MachineOsConfig, MachineOsConfigSpec,
     MachineOsConfigStatus, ObjectName,
 };
 pub use pinned_images::{

@@ -55,6 +55,7 @@ pub struct Taint {
     /// `NoSchedule`, `NoExecute`.
     pub effect: String,
     /// When it was set; the scheduler's own taints carry it.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub time_added: Option<DateTime<Utc>>,
 }
 
@@ -103,6 +104,28 @@ pub struct NodeInfo {
 const MCO: &str = "machineconfiguration.openshift.io/";
 
 impl Node {
+    /// The annotations by which a node is sent to a configuration and an image.
+    pub const DESIRED_CONFIG: &str = "machineconfiguration.openshift.io/desiredConfig";
+    pub const DESIRED_IMAGE: &str = "machineconfiguration.openshift.io/desiredImage";
+
+    /// Steers new pods away from a node that waits for its update.
+    pub const WAITING_TAINT: &str = "UpdateInProgress";
+
+    pub fn has_waiting_taint(&self) -> bool {
+        (self.spec.taints.iter()).any(|it| it.key == Self::WAITING_TAINT)
+    }
+
+    pub fn zone(&self) -> Option<&str> {
+        self.label("topology.kubernetes.io/zone")
+    }
+
+    /// The configuration that it first booted into, until the machine-config controller has given
+    /// it the labels of that pool. upstream: custom-pool-boot
+    pub fn unlabelled_first_config(&self) -> Option<&str> {
+        let is_labelled = self.annotation(&format!("{MCO}customPoolLabelsApplied"));
+        Some(self.mco("firstPivotConfig")).filter(|it| !it.is_empty() && is_labelled.is_none())
+    }
+
     /// Its `Ready` condition, if that says that its kubelet has stopped reporting.
     pub fn silence(&self) -> Option<&Condition> {
         self.condition("Ready")
@@ -118,7 +141,7 @@ impl Node {
         let free =
             !self.spec.unschedulable && !self.has_pending_drain_request() && !self.is_windows();
         let config = self.desired_config();
-        let done = self.config_state() == "Done" && self.current_config() == config;
+        let done = self.config_state() == "Done" && !self.has_other_target();
         self.at_rest = (ready && free && done).then(|| config.into());
     }
 
@@ -178,7 +201,7 @@ impl Node {
 
     /// The desired on-cluster-built image; `None` for the release's own.
     pub fn desired_image(&self) -> Option<&str> {
-        self.annotation(&format!("{MCO}desiredImage"))
+        self.annotation(Self::DESIRED_IMAGE)
     }
 
     /// `Done`, `Working`, `Rebooting`, `Degraded`, `Unreconcilable`.

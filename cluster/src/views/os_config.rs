@@ -52,23 +52,19 @@ const CURRENT_BUILD: &str = "machineconfiguration.openshift.io/current-machine-o
 
 impl MachineOsConfig {
     /// Whether another image is being built, or is about to be. Before 4.21, it misses a build for a
-    /// new rendered configuration: see [`Self::unreported_build`].
+    /// new rendered configuration, of which only the [newest build](Self::newest_build) tells.
     pub fn is_building(&self) -> bool {
         let built = self.status.build.as_ref().map(|build| build.name.as_str());
         let another = self
-            .annotation(CURRENT_BUILD)
+            .newest_build()
             .is_some_and(|newest| built.is_some_and(|built| built != newest));
         another
             || self.status.observed_generation < self.generation()
             || self.status.current_image_pull_spec.is_empty()
     }
 
-    /// The newest build, if the status names none, so that only the build says whether it has ended.
-    pub fn unreported_build(&self) -> Option<&str> {
-        match self.status.build {
-            Some(_) => None,
-            None => self.annotation(CURRENT_BUILD),
-        }
+    pub fn newest_build(&self) -> Option<&str> {
+        self.annotation(CURRENT_BUILD)
     }
 }
 
@@ -78,6 +74,8 @@ impl MachineOsConfig {
 pub struct MachineOsBuild {
     pub metadata: ObjectMeta,
     #[serde(deserialize_with = "super::nullable")]
+    pub spec: MachineOsBuildSpec,
+    #[serde(deserialize_with = "super::nullable")]
     pub status: MachineOsBuildStatus,
 }
 view! {
@@ -86,8 +84,19 @@ view! {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(rename_all = "camelCase", default)]
+pub struct MachineOsBuildSpec {
+    /// The rendered configuration that the image contains.
+    #[serde(deserialize_with = "super::nullable")]
+    pub machine_config: ObjectName,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
 pub struct MachineOsBuildStatus {
+    /// The image, once it is built.
+    #[serde(deserialize_with = "super::nullable")]
+    pub digested_image_push_spec: String,
     #[serde(deserialize_with = "super::nullable")]
     pub conditions: Vec<Condition>,
 }

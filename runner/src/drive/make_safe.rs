@@ -1,5 +1,5 @@
-//! The only steps that change a cluster outside the engine: pausing a pool that a round has left
-//! open, and starting a VM that a run has left off.
+//! The only steps that change a cluster outside the engine: pausing a pool that a round before 0.8
+//! has left open, and starting a VM that a run has left off.
 //!
 //! Both only end a disruption, so they need no approval, window or lease. Unlike any other step, the
 //! write comes first and its record second: a journal that is busy or broken must not keep nodes

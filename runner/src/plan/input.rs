@@ -273,14 +273,13 @@ impl WorkflowInput {
         estimates: Estimates,
         layered: Option<Vec<String>>,
     ) {
-        // A pool that rolls as a whole would take a later change too.
-        let needs_rounds = self.rolls_changes();
         let Some(settings) = self.settings_mut() else {
             return;
         };
         settings.deadlines = true;
         settings.guards_cluster = true;
-        settings.rounds = settings.windows.is_some() || needs_rounds;
+        settings.rounds = true;
+        settings.chooses_nodes = true;
         settings.credentials.get_or_insert_default();
         settings.longest_window_seconds = settings
             .windows

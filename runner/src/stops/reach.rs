@@ -2,7 +2,7 @@
 
 use windlass_activities::card::ClusterActivity;
 use windlass_activities::openshift::pool::AwaitPool;
-use windlass_activities::openshift::round::AwaitRound;
+use windlass_activities::openshift::round::{AwaitRound, OpenRound};
 use windlass_cluster::PoolName;
 use windlass_engine::{OpenCommand, OpenRun};
 use windlass_history::run::open_pool::{open_pool_warning, pause_command, pool_in_doubt};
@@ -20,9 +20,10 @@ pub fn unstopped(run: &OpenRun, is_driven: bool) -> Vec<String> {
     begun.retain(|work| !own_lines.contains(&Some(work.as_str())));
     let begun = begun.iter().map(|work| format!("can't be stopped: {work}"));
     let mut lines: Vec<String> = begun.collect();
-    if let Some((AwaitRound { seen, .. }, _)) = &round
-        && !seen.under_way.is_empty()
-    {
+    let awaited = round.as_ref().map(|(it, _)| &it.seen);
+    let awaited = awaited.filter(|it| !it.under_way.is_empty());
+    let starting = open_step::<OpenRound>(run).filter(|(it, _)| it.keeps_paused);
+    if let Some(seen) = awaited.or(starting.as_ref().map(|(it, _)| &it.seen)) {
         let pool = &seen.pool;
         lines.push(format!(
             "nodes of pool {pool} that have started will finish"

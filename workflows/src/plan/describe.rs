@@ -131,7 +131,6 @@ fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
     warnings.extend(changes::unused_options(sources));
     warnings.extend(super::rhel::warning(sources));
     warnings.extend(super::guard::weaker_promise(sources));
-    warnings.extend(super::guard::uncovered_rebuilds(sources));
     warnings.extend(super::overrun::warning(sources));
     warnings.extend(near_deadlines(sources));
     warnings.extend(never_run(sources.draft));
@@ -419,7 +418,8 @@ fn placements(sources: &PlanSources<'_>) -> Vec<PlacedStep> {
         }
     }
     for nights in &sources.draft.nights {
-        placed.retain(|known| known.step != format!("unpause pool {}", nights.pool.name));
+        let step = sources.draft.options.settings.rollout_of(&nights.pool.name);
+        placed.retain(|known| known.step != step);
         placed.extend(nights.windows.iter().map(|(placement, nodes)| PlacedStep {
             step: format!(
                 "update {nodes} of the {} nodes of pool {}",

@@ -9,7 +9,7 @@ use windlass_activities::openshift::round::OpenRound;
 use windlass_activities::update::control_plane::RequestUpdate;
 use windlass_engine::dry_run::ActivityRequest;
 
-use super::predicted::{input, is, predicted, results};
+use super::predicted::{is, predicted, results};
 use super::sources::PlanSources;
 
 /// Whether the step sets the guard up or lifts it.
@@ -35,26 +35,6 @@ pub(super) fn weaker_promise(sources: &PlanSources<'_>) -> Option<String> {
     };
     let why = why.replace("WORKFLOW", sources.workflow);
     Some(format!(
-        "pause: {when}, all nodes of a pool reboot if others unpause it, or if windlass crashes \
-         while it is unpaused{why}"
+        "pause: {when}, all nodes of a pool reboot if others unpause it{why}"
     ))
-}
-
-/// One line for each pool that rolls and has its own image. Tickets name only a configuration.
-pub(super) fn uncovered_rebuilds(sources: &PlanSources<'_>) -> Vec<String> {
-    let rolled: Vec<_> = predicted(&sources.draft.dry_run)
-        .filter_map(|(asked, _)| {
-            let in_rounds = input::<OpenRound>(asked).map(|it| it.seen.pool);
-            in_rounds.or_else(|| input::<ReleasePool>(asked).map(|it| it.pool))
-        })
-        .collect();
-    let pools = sources.inventory.image_pools.iter();
-    let pools = pools.filter(|pool| rolled.iter().any(|it| it.as_str() == pool.as_str()));
-    let line = |pool| {
-        format!(
-            "image: an approval does not cover a rebuild of the image of pool {pool}, which would \
-             roll without a new gate; leave its MachineOSConfig unchanged until the run ends"
-        )
-    };
-    pools.map(line).collect()
 }

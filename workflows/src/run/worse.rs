@@ -5,6 +5,7 @@
 //! clearance, and the recheck that follows asks about it like about any other. The activities judge
 //! everything; this file only decides when they read.
 
+use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
@@ -235,6 +236,17 @@ impl Run {
     pub(crate) fn stop_findings(&self) -> Vec<StopFinding> {
         self.follow_worse();
         self.state().worse.comparison.stops(false).findings()
+    }
+
+    /// The IDs of the workloads that are worse than before, and that no one has accepted.
+    pub(crate) fn guarded_workloads(&self) -> BTreeSet<u32> {
+        self.follow_worse();
+        self.state().worse.comparison.guarded_workloads()
+    }
+
+    /// Has the rechecks ask about exactly these workloads, whose last ready pods would go next.
+    pub(crate) fn ask_before_last_pods(&self, workloads: BTreeSet<u32>) {
+        self.state().worse.comparison.last_pods = workloads;
     }
 
     /// For a recheck's input. `None` in a run that has found nothing, as in those of earlier releases.

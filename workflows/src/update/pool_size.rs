@@ -1,4 +1,4 @@
-//! How many of a pool's nodes may be down at once. The step that opens the pool refuses more than
+//! How many of a pool's nodes may be down at once. The step that starts nodes refuses more than
 //! was approved, and the pool's gate then asks again.
 
 use std::sync::{Mutex, PoisonError};

@@ -10,7 +10,7 @@ use windlass_activities::openshift::estimate::Estimates;
 use windlass_activities::openshift::health::HealthProbes;
 use windlass_activities::openshift::max_unavailable::{PoolSizes, resized};
 use windlass_activities::openshift::pool::PoolState;
-use windlass_activities::openshift::round::open_limit;
+use windlass_activities::openshift::settle_pool::open_limit;
 use windlass_activities::operators::OperatorSettings;
 use windlass_activities::preflight::{AcceptedCheck, LongestStep, Preflight};
 use windlass_activities::registry::RegistryAccess;
@@ -95,9 +95,13 @@ pub struct UpdateSettings {
     /// Whether it does so with tickets. Earlier releases refused the unpause instead.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tickets: bool,
-    /// Whether pools roll round by round over the windows, and health checks work in between.
+    /// Whether pools roll round by round, and health checks work in between. Before 0.8, a run without
+    /// windows unpaused each pool as a whole.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub rounds: bool,
+    /// False in a run that was planned before 0.8, whose plan and hooks say that it unpauses a pool.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub chooses_nodes: bool,
     /// How many nodes of a pool may be down at once during its rollout: `3` or `10%`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub max_unavailable: PoolSizes,
@@ -199,6 +203,7 @@ impl UpdateSettings {
             enforce_pause: _,
             tickets: _,
             rounds: _,
+            chooses_nodes: _,
             max_unavailable: _,
             keep_paused: _,
             planned: _,
@@ -300,6 +305,16 @@ impl UpdateSettings {
         let learned = (median.unwrap_or(0) * 5 / 4).min(most);
         let node = Duration::from_secs(self.estimates().node.p90_seconds.max(learned));
         node.max(open_limit(nodes)) + ROUND_MARGIN
+    }
+
+    /// What a pool's rollout is called, as in "the window to …".
+    pub(crate) fn rollout_of(&self, pool: &PoolName) -> String {
+        let verb = if self.chooses_nodes {
+            "update"
+        } else {
+            "unpause"
+        };
+        format!("{verb} pool {pool}")
     }
 }
 

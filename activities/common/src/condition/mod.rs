@@ -41,7 +41,7 @@ pub(crate) use pods::why_unready;
 pub use pods::{pod_trouble, stays_unready, unschedulable};
 pub use pools::{pool_rolled_out, pool_troubles, rolled_out_config};
 pub use report::{Finding, NodePhase, NodeRollout, PoolRollout, READING, WaitReport, rollouts};
-pub use rounds::{DrainHold, Refill, Round, is_rhel, moves, never_returned};
+pub use rounds::{DrainHold, PoolImage, Refill, Round, is_rhel, moves, never_returned};
 pub(crate) use silence::name_silent_nodes;
 pub use silence::{dead_node_remedy, find_silence, unplanned_silence};
 pub use updates::{CHANNEL_CHANGED, offers_minor, updates_retrieved};

@@ -122,7 +122,11 @@ pub fn configuring(node: &Node) -> Option<Reason> {
             Some(blocked.graded(Concern::BlockedDrain(NodeName::new(node.name()))))
         }
         _ if is_failing(node) => Some(failure(node)),
-        "Done" if current == desired => None,
+        "Done" if !node.has_other_target() => None,
+        "Done" if current == desired => Some(Reason::waiting(
+            subject(node),
+            "has not started to move to another image",
+        )),
         "Done" if current.is_empty() => Some(Reason::waiting(
             subject(node),
             "has no configuration yet; the machine-config daemon is setting it up",

@@ -1,8 +1,10 @@
 //! A pool that rests paused and rolls round by round. Its `Updating` condition is false throughout,
 //! so only the nodes tell.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use windlass_cluster::shell::quote;
 use windlass_cluster::views::{Condition, MachineConfigPool, Node, View as _};
 use windlass_cluster::{PoolNodes, Snapshot};
@@ -24,25 +26,47 @@ const LOST: Duration = Duration::from_secs(60 * 60);
 /// The slowest firmware is back by then. A health check may replace a node that is not.
 const NEVER_RETURNS: Duration = Duration::from_secs(2 * 60 * 60);
 
-/// How readily a pool is opened beside the nodes under way.
+/// How readily a round starts beside the nodes under way.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refill {
     /// When a tenth of the slots is free.
     Tenth,
-    /// When half are. Without the admission policy, a crash in any opening lets the whole pool roll.
-    Half,
-    /// The same, but not beside a held drain or a degraded operator.
+    /// When half are, and not beside a held drain or a degraded operator.
     Closing,
 }
 
 impl Refill {
-    pub fn at(now: Timestamp, latest_start: Option<Timestamp>, is_guarded: bool) -> Self {
+    pub fn at(now: Timestamp, latest_start: Option<Timestamp>) -> Self {
         if latest_start.is_some_and(|latest| now.plus(CLOSING) >= latest) {
             Self::Closing
-        } else if is_guarded {
-            Self::Tenth
         } else {
-            Self::Half
+            Self::Tenth
+        }
+    }
+}
+
+/// The operating system image that belongs to a pool's target.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PoolImage {
+    /// The release's own, since the pool is not in image mode.
+    #[default]
+    Release,
+    /// Its build has not succeeded yet, so no node can start.
+    Pending,
+    Built(String),
+}
+
+impl PoolImage {
+    pub fn is_release(&self) -> bool {
+        *self == Self::Release
+    }
+
+    fn is_lacked_by(&self, node: &Node) -> bool {
+        match self {
+            Self::Release => node.desired_image().is_some(),
+            Self::Pending => true,
+            Self::Built(image) => node.desired_image() != Some(image),
         }
     }
 }
@@ -67,55 +91,99 @@ pub struct Round<'a> {
     pub lost: Vec<&'a Node>,
     /// Cordoned, unfit or degraded, though not under way. Each takes a slot, and gets no round.
     out_of_service: Vec<&'a Node>,
+    /// These wait in `worker` only because they lack the label of this pool, so they get no round.
+    unlabelled: Vec<(&'a Node, &'a MachineConfigPool)>,
+    /// `None` if images are not compared.
+    image: Option<&'a PoolImage>,
     /// How many have not been chosen for the pool's target.
     pub waiting: usize,
 }
 
 impl<'a> Round<'a> {
+    /// Goes by the configurations alone.
     pub fn of(snapshot: &'a Snapshot, pool: &'a MachineConfigPool) -> Self {
-        let target = &pool.spec.configuration.name;
+        Self::toward(snapshot, pool, None)
+    }
+
+    /// With an `image`, a node that has the pool's configuration but another image waits too.
+    pub fn toward(
+        snapshot: &'a Snapshot,
+        pool: &'a MachineConfigPool,
+        image: Option<&'a PoolImage>,
+    ) -> Self {
         let nodes = snapshot.pool_nodes(pool);
-        let mut waiting = nodes.grouped_without(target);
-        let mut under_way = Vec::new();
-        let mut lost = Vec::new();
-        let mut out_of_service = Vec::new();
-        for &node in &nodes.ungrouped {
-            waiting += usize::from(node.desired_config() != target);
-            if never_returned(node, snapshot.now) {
-                lost.push(node);
-                out_of_service.push(node);
-            } else if moves(node) {
-                under_way.push(node);
-            } else if !node.is_at_rest() && is_out_of_service(node) {
-                out_of_service.push(node);
-            }
-        }
-        // A node at rest can be unfit too. It takes a slot once the pool's controller counts it.
-        let unavailable = usize::try_from(pool.status.unavailable_machine_count).unwrap_or(0);
-        if unavailable > under_way.len() + out_of_service.len() {
-            let resting = nodes.ungrouped.iter().filter(|node| node.is_at_rest());
-            out_of_service.extend(resting.filter(|node| node.unfitness().is_some()));
-        }
-        Self {
+        let grouped = if image.is_none_or(PoolImage::is_release) {
+            nodes.grouped_without(&pool.spec.configuration.name)
+        } else {
+            nodes.count() - nodes.ungrouped.len()
+        };
+        let mut round = Self {
             snapshot,
             pool,
+            under_way: Vec::new(),
+            lost: Vec::new(),
+            out_of_service: Vec::new(),
+            unlabelled: Vec::new(),
+            image,
+            waiting: grouped,
             nodes,
-            under_way,
-            lost,
-            out_of_service,
-            waiting,
+        };
+        let mut idle = Vec::new();
+        for (config, group) in &round.nodes.groups {
+            if custom_pool_of(snapshot, pool, config).is_some() {
+                idle.extend(group.nodes());
+            }
         }
+        for node in round.nodes.ungrouped.clone() {
+            round.waiting += usize::from(round.is_behind(node));
+            if never_returned(node, snapshot.now) {
+                round.lost.push(node);
+                round.out_of_service.push(node);
+            } else if moves(node) {
+                round.under_way.push(node);
+            } else if is_out_of_service(node) {
+                round.out_of_service.push(node);
+            } else {
+                idle.push(node);
+            }
+        }
+        let with_own_pool = |node| Some((node, booted_into(snapshot, pool, node)?));
+        round.unlabelled = idle.into_iter().filter_map(with_own_pool).collect();
+        round
+    }
+
+    /// How many more nodes may be down.
+    pub fn free_slots(&self) -> usize {
+        self.usable_slots().saturating_sub(self.under_way.len())
+    }
+
+    /// The ready, idle nodes that wait: by zone, age and name. upstream: order-of-choice
+    pub fn choosable(&self) -> Vec<&'a Node> {
+        let grouped = self.nodes.groups.iter().flat_map(|(_, it)| it.nodes());
+        let mut nodes: Vec<&Node> = grouped.chain(self.nodes.ungrouped.clone()).collect();
+        let others: BTreeSet<&str> = self.not_choosable().map(Node::name).collect();
+        nodes.retain(|node| self.is_behind(node) && !others.contains(node.name()));
+        nodes.sort_by_key(|&node| {
+            let created = node.metadata.creation_timestamp.as_ref().map(|at| at.0);
+            let (zone, name) = (node.zone(), node.name());
+            (zone.is_none(), zone, created, name.len(), name)
+        });
+        nodes
+    }
+
+    fn not_choosable(&self) -> impl Iterator<Item = &'a Node> {
+        let busy = self.under_way.iter().chain(&self.out_of_service).copied();
+        busy.chain(self.unlabelled.iter().map(|(node, _)| *node))
     }
 
     /// Whether enough of the usable slots are free, or all that are still needed.
     pub fn has_room(&self, refill: Refill) -> bool {
-        let slots = self.usable_slots();
-        let free = slots.saturating_sub(self.under_way.len());
-        let enough = slots.div_ceil(if refill == Refill::Tenth { 10 } else { 2 });
-        self.can_choose() && free >= enough.min(self.candidates())
+        let share = if refill == Refill::Tenth { 10 } else { 2 };
+        let enough = self.usable_slots().div_ceil(share);
+        self.can_choose() && self.free_slots() >= enough.min(self.candidates())
     }
 
-    /// Whether a round may open beside these drains. More nodes may queue up behind the same PDB,
+    /// Whether a round may start beside these drains. More nodes may queue up behind the same PDB,
     /// and still be draining at the close.
     pub fn tolerates(&self, holds: &[DrainHold], refill: Refill) -> bool {
         holds.is_empty()
@@ -158,7 +226,7 @@ impl<'a> Round<'a> {
     }
 
     fn candidates(&self) -> usize {
-        let skipped = self.out_of_service.iter().filter(|it| self.is_behind(it));
+        let skipped = self.not_choosable().filter(|it| self.is_behind(it));
         self.waiting - skipped.count()
     }
 
@@ -173,6 +241,7 @@ impl<'a> Round<'a> {
 
     fn is_behind(&self, node: &Node) -> bool {
         node.desired_config() != self.pool.spec.configuration.name
+            || self.image.is_some_and(|it| it.is_lacked_by(node))
     }
 
     /// The nodes that keep the pool from going on, although its update has not touched them: they
@@ -184,7 +253,11 @@ impl<'a> Round<'a> {
         } else if self.candidates() == 0 && !self.pool.is_required_for_upgrade() {
             holding.retain(|node| self.lacks_update(node));
         }
-        holding.iter().map(|node| self.hold_up(node)).collect()
+        let mut reasons: Vec<Reason> = holding.iter().map(|node| self.hold_up(node)).collect();
+        if self.pool.spec.paused && self.candidates() == 0 && self.under_way.is_empty() {
+            reasons.extend((self.unlabelled.iter()).map(|(node, own)| lacks_label(node, own)));
+        }
+        reasons
     }
 
     /// Whether the rollout can't end while this node is out of service.
@@ -254,6 +327,50 @@ impl<'a> Round<'a> {
     }
 }
 
+/// The custom pool of a configuration, if a node with that is in `worker`. Only a node that lacks
+/// every custom pool's label is there.
+fn custom_pool_of<'a>(
+    snapshot: &'a Snapshot,
+    pool: &MachineConfigPool,
+    config: &str,
+) -> Option<&'a MachineConfigPool> {
+    let (name, _) = config.strip_prefix("rendered-")?.rsplit_once('-')?;
+    let own = snapshot.pools.get(name)?;
+    (pool.name() == "worker" && name != "worker" && !own.is_required_for_upgrade()).then_some(own)
+}
+
+/// The custom pool that a node has booted into, and whose label only an open `worker` would give it.
+/// upstream: custom-pool-boot
+fn booted_into<'a>(
+    snapshot: &'a Snapshot,
+    pool: &MachineConfigPool,
+    node: &Node,
+) -> Option<&'a MachineConfigPool> {
+    let own = custom_pool_of(snapshot, pool, node.current_config())?;
+    let first = custom_pool_of(snapshot, pool, node.unlabelled_first_config()?)?;
+    (first.name() == own.name()).then_some(own)
+}
+
+fn lacks_label(node: &Node, own: &MachineConfigPool) -> Reason {
+    let selector = own.spec.node_selector.iter();
+    let labels = selector.flat_map(|it| {
+        let needed = it.match_expressions.iter();
+        let needed = needed.filter(|it| ["In", "Exists"].contains(&it.operator.as_str()));
+        let needed = needed.map(|it| (&it.key, it.values.first().map_or("", String::as_str)));
+        (it.match_labels.iter().map(|(key, it)| (key, it.as_str()))).chain(needed)
+    });
+    let labels = labels.map(|(key, value)| quote(format!("{key}={value}")));
+    let (name, labels) = (quote(node.name()), labels.collect::<Vec<_>>().join(" "));
+    let what = format!(
+        "has booted into pool {}, and lacks its label: a round of pool worker would give it the \
+         wrong configuration",
+        own.name()
+    );
+    Reason::waiting(subject(node), what)
+        .remedy(format!("label it: `oc label node {name} {labels}`"))
+        .graded(Concern::Broken)
+}
+
 /// A node that a person has cordoned, that has just joined, or that is degraded without having been
 /// chosen, is not about to reboot.
 pub fn moves(node: &Node) -> bool {
@@ -294,7 +411,7 @@ mod tests {
     use windlass_cluster::testing::fixtures::{at, healthy};
 
     use super::DrainHold::{Lasting, Passing};
-    use super::Refill::{Closing, Half, Tenth};
+    use super::Refill::{Closing, Tenth};
     use super::*;
 
     /// A pool of 500, with so many slots, nodes under way, nodes out of service and waiting nodes.
@@ -314,21 +431,16 @@ mod tests {
             under_way: vec![node; under_way],
             lost: Vec::new(),
             out_of_service: vec![node; out_of_service],
+            unlabelled: Vec::new(),
+            image: None,
             waiting,
         })
     }
 
     #[test]
-    fn only_the_policy_refills_early_and_not_near_the_close() {
-        for (latest_start, is_guarded, expect) in [
-            (None, true, Tenth),
-            (None, false, Half),
-            (Some(61), true, Tenth),
-            (Some(61), false, Half),
-            (Some(60), true, Closing),
-            (Some(60), false, Closing),
-        ] {
-            assert_eq!(Refill::at(at(0), latest_start.map(at), is_guarded), expect);
+    fn rounds_refill_early_but_not_near_the_close() {
+        for (latest_start, expect) in [(None, Tenth), (Some(61), Tenth), (Some(60), Closing)] {
+            assert_eq!(Refill::at(at(0), latest_start.map(at)), expect);
         }
     }
 
@@ -343,8 +455,6 @@ mod tests {
             ([50, 46, 0, 99], Tenth, false),
             ([50, 45, 0, 99], Tenth, true),
             ([50, 49, 0, 1], Tenth, true),
-            ([3, 2, 0, 99], Half, false),
-            ([3, 1, 0, 99], Half, true),
             ([3, 2, 0, 99], Closing, false),
             ([3, 1, 0, 99], Closing, true),
         ] {
@@ -359,7 +469,6 @@ mod tests {
             (1, 0, vec![], Closing, true),
             (2, 0, vec![Passing], Tenth, false),
             (3, 0, vec![Passing], Tenth, true),
-            (3, 0, vec![Passing], Half, true),
             (3, 1, vec![Passing], Tenth, false),
             (12, 0, vec![Passing; 5], Tenth, true),
             (12, 0, vec![Passing; 6], Tenth, false),

@@ -45,7 +45,7 @@ pub struct Meaning<A: ClusterActivity> {
     marks: &'static [WorkMark],
     marks_by: Option<OfStep<A, Vec<WorkMark>>>,
     moves_release: Option<OfStep<A, Option<ReleaseMove>>>,
-    rounds_of: Option<OfInput<A, PoolName>>,
+    may_leave_open: Option<OfInput<A, Option<PoolName>>>,
     expects_api_outage: Option<OfInput<A, Option<Duration>>>,
 }
 
@@ -62,7 +62,7 @@ impl<A: ClusterActivity> Meaning<A> {
         marks: &[],
         marks_by: None,
         moves_release: None,
-        rounds_of: None,
+        may_leave_open: None,
         expects_api_outage: None,
     };
 
@@ -131,9 +131,9 @@ impl<A: ClusterActivity> Meaning<A> {
         self
     }
 
-    /// The pool to whose rounds the step belongs.
-    pub const fn rounds_of(mut self, pool: OfInput<A, PoolName>) -> Self {
-        self.rounds_of = Some(pool);
+    /// The pool that may be open if a history ends at this step. Rounds before 0.8 unpaused theirs.
+    pub const fn may_leave_open(mut self, pool: OfInput<A, Option<PoolName>>) -> Self {
+        self.may_leave_open = Some(pool);
         self
     }
 
@@ -157,7 +157,7 @@ pub trait RecordedMeaning: Sync {
     fn reading(&self, input: &Json, output: &Json) -> Option<FieldReading>;
     fn work_marks(&self, input: &Json, output: Option<&Json>) -> Vec<WorkMark>;
     fn release_move(&self, input: &Json, output: Option<&Json>) -> Option<ReleaseMove>;
-    fn pool_in_rounds(&self, input: &Json) -> Option<PoolName>;
+    fn pool_left_open(&self, input: &Json) -> Option<PoolName>;
     fn api_outage(&self, input: &Json) -> Option<Duration>;
 }
 
@@ -218,8 +218,8 @@ impl<A: ClusterActivity> RecordedMeaning for MeaningOf<A> {
         of_step(A::MEANING.moves_release, input, output)?
     }
 
-    fn pool_in_rounds(&self, input: &Json) -> Option<PoolName> {
-        of_input(A::MEANING.rounds_of, input)
+    fn pool_left_open(&self, input: &Json) -> Option<PoolName> {
+        of_input(A::MEANING.may_leave_open, input)?
     }
 
     fn api_outage(&self, input: &Json) -> Option<Duration> {

@@ -28,7 +28,7 @@ pub enum StepRole {
     /// From this step until one that [returns](Self::ReturnsNode) it, a node may be switched off.
     StopsNode,
     ReturnsNode,
-    /// The step unpauses its [pool](super::Meaning::rounds_of) for a moment.
+    /// The step starts the next nodes of a pool.
     OpensRound,
     AwaitsRound,
     /// The step may come between the rounds of one night.

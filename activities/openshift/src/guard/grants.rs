@@ -1,9 +1,8 @@
 //! What the guard lets through. It stands in two variables of the policy, each both CEL and JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use chrono::{DateTime, SubsecRound as _, Utc};
+use chrono::{DateTime, Utc};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use windlass_cluster::views::AdmissionPolicy;
@@ -12,14 +11,14 @@ use windlass_common::text::requests::patch_line;
 use windlass_engine::ActivityError;
 
 use super::names::{TICKETS, lift_command};
-use super::urgent::is_urgent_ticket;
 
 /// The first variables of the policy, in this order.
 const NAMES: [&str; 2] = ["tickets", "released"];
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Grants {
-    /// Nodes may be sent to each of these configurations until then, by the API server's clock.
+    /// The controller may send nodes to these configurations. An administrator adds one for an
+    /// [urgent fix](super::urgent). One with a time that has passed is from a round before 0.8.
     pub tickets: BTreeMap<RenderedConfig, DateTime<Utc>>,
     /// The pools that roll as if there were no guard.
     pub released: BTreeSet<PoolName>,
@@ -72,11 +71,6 @@ impl Grants {
         }
     }
 
-    /// An administrator's ticket stays.
-    fn end_round(&mut self) {
-        self.tickets.retain(|_, until| is_urgent_ticket(*until));
-    }
-
     fn patch(&self) -> Patch {
         let variables = self.variables().into_iter().enumerate();
         let changes = variables.map(|(index, (_, expression))| replacement(index, &expression));
@@ -89,7 +83,8 @@ fn naming_role(error: CallError) -> ActivityError {
     let lacks_role = error.is_permission_missing();
     let mut error = ActivityError::from(error);
     if lacks_role {
-        error.message += "; this run has tickets, so add `--with enforce-pause` to that role";
+        error.message +=
+            "; this run has the admission policies, so add `--with enforce-pause` to that role";
     }
     error
 }
@@ -116,45 +111,9 @@ fn variable<T: DeserializeOwned>(
     })
 }
 
-/// Lets the controller send nodes to this configuration for so long.
-pub async fn issue_ticket(
-    cluster: &Cluster,
-    config: &RenderedConfig,
-    lasts: Duration,
-) -> Result<(), ActivityError> {
-    Grants::change(cluster, |grants| {
-        let until = cluster.time().plus(lasts).to_datetime().trunc_subsecs(0);
-        grants.end_round();
-        grants.tickets.insert(config.clone(), until);
-    })
-    .await
-}
-
-pub async fn withdraw_tickets(cluster: &Cluster) -> Result<(), ActivityError> {
-    Grants::change(cluster, Grants::end_round).await
-}
-
-/// How long the ticket of the last round still holds.
-pub async fn tickets_hold_for(cluster: &Cluster) -> Result<Duration, ActivityError> {
-    let grants = Grants::read(cluster).await?.unwrap_or_default();
-    let tickets = grants.tickets.into_values();
-    let last = tickets.filter(|until| !is_urgent_ticket(*until)).max();
-    let left = last.map(|until| until - cluster.time().to_datetime());
-    Ok(left.and_then(|it| it.to_std().ok()).unwrap_or_default())
-}
-
-/// For a plan: the requests that issue and withdraw a ticket.
-pub fn ticket_lines() -> [String; 2] {
-    let issued = r#"{"CONFIGURATION":"2000-01-01T00:00:00Z"}"#;
-    [issued, "{}"].map(|tickets| line(0, tickets))
-}
-
 /// For a plan: the request that releases a pool. The real one also has those released before.
 pub fn release_line(pool: &PoolName) -> String {
-    line(1, &json!([pool]).to_string())
-}
-
-fn line(index: usize, expression: &str) -> String {
-    let patch = Patch::Json(json!([replacement(index, expression)]));
+    let released = json!([pool]).to_string();
+    let patch = Patch::Json(json!([replacement(1, &released)]));
     patch_line::<AdmissionPolicy>(None, TICKETS, &patch)
 }

@@ -1,5 +1,6 @@
 //! The guard: the API server refuses to let the machine-config controller start a worker's update,
-//! unless a round has issued a ticket or the pool is released. It holds without a worker.
+//! unless the pool is released or an administrator has issued a ticket. So no other client's unpause
+//! reboots a node, even without a runner. A round writes to the nodes itself, and needs no ticket.
 //!
 //! Only a run that has the guard lets other activities touch it, so their rights to do so are those
 //! of [`GuardPools`].
@@ -27,8 +28,7 @@ use crate::enforce_pause::{
 use crate::pause::{pause, pause_command};
 use crate::pool::PoolState;
 use crate::return_pool::{PoolReturned, ReturnPool, outcome_of_unpause};
-pub use grants::Grants;
-pub use grants::{issue_ticket, release_line, ticket_lines, tickets_hold_for, withdraw_tickets};
+pub use grants::{Grants, release_line};
 pub use marks::{GUARDED, HELD, holds, left_policy, refuses};
 use marks::{HELD_BY_RUN, Marks, other_holder};
 use policy::{TICKETS, VERSION, binding, lift_command, tickets_policy, version_policy};

@@ -19,12 +19,7 @@ fn content(node: &str) -> String {
     format!("{config}.substring({config}.lastIndexOf('-') + 1)")
 }
 
-/// CEL has no clock, but the server stamps the time of a write into `managedFields` before
-/// admission. It does not for a node that has none, whose ticket holds until it is withdrawn.
-const HAS_TICKET: &str = "variables.config in variables.tickets && \
-     (!has(dyn(object.metadata).managedFields) || \
-     dyn(object.metadata).managedFields.all(f, !has(f.time) || \
-     timestamp(f.time) < timestamp(variables.tickets[variables.config])))";
+const HAS_TICKET: &str = "variables.config in variables.tickets";
 
 const IS_RELEASED: &str = "variables.released.exists(pool, \
      variables.config.substring(0, variables.config.lastIndexOf('-') + 1) == \
@@ -63,7 +58,7 @@ pub fn tickets_policy(grants: &Grants) -> Value {
             ],
             "variables": variables.collect::<Vec<_>>(),
             "validations": [{
-                "expression": format!("{IS_RELEASED} || ({HAS_TICKET})"),
+                "expression": format!("{IS_RELEASED} || {HAS_TICKET}"),
                 "message": message,
             }],
         }),

@@ -34,7 +34,8 @@ impl ClusterActivity for FindGuardObstacle {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
         let needed = [GuardPools::permissions(), LiftGuard::permissions()].concat();
         let lacking = lacking(cx.world(), &needed.into_iter().collect()).await?;
-        let why = "tickets need the role of `windlass rbac WORKFLOW --with enforce-pause`";
+        let why =
+            "the admission policies need the role of `windlass rbac WORKFLOW --with enforce-pause`";
         Ok((!lacking.is_empty()).then(|| why.to_owned()))
     }
 }

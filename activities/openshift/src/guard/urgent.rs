@@ -1,7 +1,6 @@
 //! An administrator can roll one pool to one configuration while a run holds it. That takes only
 //! `oc`: windlass starts nothing for it, and only stays out of the way.
 
-use chrono::{DateTime, Datelike as _, Utc};
 use windlass_cluster::views::{MachineConfigPool, View as _};
 use windlass_common::condition::rolled_out_config;
 use windlass_common::undone;
@@ -12,18 +11,14 @@ use super::names::TICKETS;
 /// later change.
 pub const ROLL_NOW: &str = "windlass.dev/roll-now";
 
-/// Tells the administrator's ticket from that of a round.
+/// A policy that a release before 0.8 has created lets a ticket expire.
 const TICKET_YEAR: i32 = 2999;
-
-pub(super) fn is_urgent_ticket(until: DateTime<Utc>) -> bool {
-    until.year() == TICKET_YEAR
-}
 
 fn is_asked_for(pool: &MachineConfigPool) -> bool {
     pool.annotation(ROLL_NOW) == Some(pool.spec.configuration.name.as_str())
 }
 
-/// Whether an administrator's rollout is under way. An unpause by a round never starts one.
+/// Whether an administrator's rollout is under way. An unpause by a run never starts one.
 pub fn rolls_by_hand(pool: &MachineConfigPool) -> bool {
     is_asked_for(pool)
         && !has_rolled_by_hand(pool)

@@ -53,6 +53,9 @@ pub struct Comparison {
     pub accepted: AcceptedFindings,
     #[serde(skip_serializing_if = "Worse::is_empty")]
     pub worse: Worse,
+    /// The IDs of the worse workloads whose last ready pods are on the nodes that would go next.
+    #[serde(skip)]
+    pub last_pods: BTreeSet<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) baseline: Option<Baseline>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -25,6 +25,7 @@ mod watch;
 
 pub use comparison::{Comparison, WorkloadsRead};
 pub use find::{Awaited, FindWorkloads};
+pub(crate) use pod::PATIENCE;
 pub use pod::{PodState, WorkloadName};
 pub use reader::{Place, READ_WORKLOADS};
 pub use report::{

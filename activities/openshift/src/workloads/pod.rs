@@ -17,7 +17,7 @@ use super::hashes::hash_of;
 const USUAL_START: Duration = minutes(5);
 
 /// A pod that recovers sooner is not even named.
-pub(super) const PATIENCE: Duration = minutes(20);
+pub(crate) const PATIENCE: Duration = minutes(20);
 
 /// The kubelet takes a container that has run this long for stable, and resets its back-off.
 /// upstream: crash-back-off

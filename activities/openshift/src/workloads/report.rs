@@ -175,6 +175,8 @@ pub enum WorkloadStop {
     Canary,
     /// Workloads of several namespaces fail.
     Broad,
+    /// Only the nodes with its last ready pods are left to update.
+    LastPods,
 }
 
 impl WorseWorkload {

@@ -1,6 +1,8 @@
 //! The part of a comparison that a recheck needs. It has no baseline, since each report of a
 //! recheck repeats its input.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use windlass_cluster::shell::quote;
 use windlass_cluster::{Cluster, NodeName};
@@ -39,6 +41,14 @@ pub struct StopFinding {
 }
 
 impl Comparison {
+    /// The IDs of the workloads whose last ready pods a round may evict only after a person's yes.
+    pub fn guarded_workloads(&self) -> BTreeSet<u32> {
+        let worse = self.worse.workloads.iter();
+        let guarded =
+            worse.filter(|it| self.settings.blocks() && !self.accepted.contains(&it.key()));
+        guarded.map(|it| it.name.id).collect()
+    }
+
     /// What stops any disruption, and with `is_point_of_no_return` also one that can't be undone.
     pub fn stops(&self, is_point_of_no_return: bool) -> Stops {
         let mut stops = Stops {
@@ -53,6 +63,9 @@ impl Comparison {
             stops.still_accepted.extend(accepted);
             let mut one = one.clone();
             one.needs_way_back &= is_point_of_no_return && !is_loss_accepted;
+            if !one.asks() && self.last_pods.contains(&one.name.id) {
+                one.stop = Some(WorkloadStop::LastPods);
+            }
             if !one.asks() || is_failure_accepted {
                 one.stop = None;
             }
@@ -128,6 +141,7 @@ fn findings_of(one: &WorseWorkload) -> Vec<StopFinding> {
         Some(WorkloadStop::Protected) => Some("its namespace is protected"),
         Some(WorkloadStop::Canary) => Some("it fails on a canary"),
         Some(WorkloadStop::Broad) => Some("workloads of several namespaces fail"),
+        Some(WorkloadStop::LastPods) => Some("the next nodes have its last ready pods"),
         Some(WorkloadStop::Soon) | None => None,
     };
     let mut all = Vec::from_iter(why.map(|why| finding(one.key(), why)));

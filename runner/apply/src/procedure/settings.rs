@@ -194,6 +194,7 @@ impl UpdateSettingsArgs {
             enforce_pause: self.enforce_pause,
             tickets: self.enforce_pause,
             rounds: false,
+            chooses_nodes: false,
             keep_paused: false,
             planned: BTreeMap::new(),
             operators: self.operators.settings()?,

@@ -1,4 +1,5 @@
-//! A pool that a worker left open when it died. The next holder of the lease closes it first.
+//! A pool that a runner before 0.8 left open, because it died in a round. The next holder of the
+//! lease closes it first. Rounds since then keep their pool paused.
 
 use windlass_activities::meaning::StepRole;
 use windlass_cluster::PoolName;
@@ -26,7 +27,7 @@ impl OpenPool {
             if let Event::ActivityScheduled {
                 activity, input, ..
             } = &record.event
-                && let Some(pool) = meaning_of(activity).and_then(|it| it.pool_in_rounds(input))
+                && let Some(pool) = meaning_of(activity).and_then(|it| it.pool_left_open(input))
                 && (run.held.keys()).any(|key| paused_pool(key) == Some(pool.as_str()))
                 && !pools.contains(&pool)
             {
@@ -38,7 +39,7 @@ impl OpenPool {
     }
 }
 
-/// The pool of a round whose opening has not ended.
+/// The pool of a round that may have unpaused it, and has not ended.
 pub fn pool_in_doubt(run: &OpenRun) -> Option<PoolName> {
     run.open.values().find_map(|command| {
         let OpenCommand::Activity(activity) = command else {
@@ -46,7 +47,7 @@ pub fn pool_in_doubt(run: &OpenRun) -> Option<PoolName> {
         };
         let meaning =
             meaning_of(&activity.name).filter(|_| has_role(&activity.name, StepRole::OpensRound));
-        meaning?.pool_in_rounds(&activity.input)
+        meaning?.pool_left_open(&activity.input)
     })
 }
 

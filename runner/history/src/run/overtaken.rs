@@ -173,10 +173,14 @@ impl Expectation {
         self.field().is_none() && self.harms.is_empty() && self.premises.all().next().is_none()
     }
 
-    /// The outcome of a round is known only once its pool is paused, and a cancel waits for that.
+    /// The outcome of a round that has unpaused its pool is known only once that is paused, and a cancel waits for that.
     pub fn must_close_round(&self) -> bool {
         let mut open = self.open.values();
-        self.is_cancelled && open.any(|step| has_role(&step.activity, StepRole::OpensRound))
+        self.is_cancelled
+            && open.any(|step| {
+                has_role(&step.activity, StepRole::OpensRound)
+                    && step.meaning.pool_left_open(&step.input).is_some()
+            })
     }
 
     /// The decision. `found` is the field's value, `over` are the harms that the cluster shows to be

@@ -104,7 +104,7 @@ const QUESTIONS: &[Row] = &[
      "health check pause round [20:40] resume ask:release-pool-worker [Tue 20:00] health check pause round [20:40] resume unpause-pool done"),
     ("a failed round asks, with the health checks at work", &[("round 2", Fails("forbidden"))],
      "health check pause round [20:40] round resume ask:retry-rollout-worker [Tue 20:00] health check pause round [20:40] resume unpause-pool done"),
-    ("a pool that chooses no node is opened three times",
+    ("a round of 0.7 for which the controller chose no node is tried three times",
      &[("round 2", Fails(NONE_CHOSEN)), ("round 3", Fails(NONE_CHOSEN)), ("round 4", Fails(NONE_CHOSEN))],
      "health check pause round [20:40] round round round resume ask:retry-rollout-worker [Tue 20:00] health check pause round [20:40] resume unpause-pool done"),
     ("a pool that was too large for a moment asks nobody", &[("round", Fails(TOO_MANY))],

@@ -10,7 +10,7 @@ use chrono::{DateTime, Utc};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Disruption {
     pub at: DateTime<Utc>,
-    /// When a machine config pool chose the node, by setting its `desiredConfig`.
+    /// When the node controller or a client chose the node, by setting its `desiredConfig`.
     pub chosen: Option<DateTime<Utc>>,
     /// The hosted cluster; `None` for the cluster itself.
     pub hosted: Option<String>,

@@ -97,6 +97,8 @@ pub enum FaultEffect {
     ExpiredToken,
     /// Returns 403; access reviews deny too.
     Forbidden,
+    /// An admission webhook denies a write, also a dry run. Reads and access reviews pass.
+    WebhookDenies,
 }
 
 /// The faults' effect on one request.

@@ -133,6 +133,24 @@ pub async fn pause(sim: &Sim, pool: &str, paused: bool) {
     patch(sim, &path, json!({ "spec": { "paused": paused } })).await;
 }
 
+/// A machine-config annotation of a node; empty if it has none.
+pub fn noted_on(sim: &Sim, name: &str, key: &str) -> String {
+    let key = format!("machineconfiguration.openshift.io/{key}");
+    let value = &node(sim, name)["metadata"]["annotations"][key];
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+/// Gives a node the target of this pool, and an image. Null removes the image.
+pub async fn choose(sim: &Sim, node: &str, of_pool: &str, image: Value) {
+    let target = &pool(sim, of_pool)["spec"]["configuration"]["name"];
+    let annotations = json!({
+        "machineconfiguration.openshift.io/desiredConfig": target,
+        "machineconfiguration.openshift.io/desiredImage": image,
+    });
+    let body = json!({ "metadata": { "annotations": annotations } });
+    patch(sim, &format!("/api/v1/nodes/{node}"), body).await;
+}
+
 /// Pauses or unpauses the workers' health check.
 pub async fn pause_health_check(sim: &Sim, paused: bool) {
     let path = "/apis/machine.openshift.io/v1beta1/namespaces/openshift-machine-api/machinehealthchecks/worker-health";

@@ -32,6 +32,12 @@ pub(super) fn scripted(code: u16, retry_after_seconds: Option<u32>) -> ApiError 
     }
 }
 
+pub(super) fn denied_by_webhook() -> ApiError {
+    let message = "admission webhook \"guard.example.com\" denied the request: only the platform \
+                   may change this object";
+    ApiError::new(403, "Forbidden", message)
+}
+
 pub(super) fn forbidden(incoming: &IncomingRequest) -> ApiError {
     let subject = incoming.subject();
     let Some(target) = &incoming.target else {

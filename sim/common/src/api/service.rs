@@ -18,7 +18,7 @@ use super::auth::Authenticator;
 use super::body::ResponseBody;
 use super::incoming::{IncomingRequest, is_host, route_of};
 use super::prometheus::{self, PROMETHEUS_PATH};
-use super::refusal::{forbidden, scripted};
+use super::refusal::{denied_by_webhook, forbidden, scripted};
 use super::reply::{self, Reply};
 use super::request::{ApiRequest, Verb, header_text};
 use super::uptime::Uptime;
@@ -506,8 +506,12 @@ impl ApiService {
             Some(FaultEffect::Forbidden) => {
                 Ok(self.refused(parts, body, incoming, &forbidden(incoming)))
             }
+            Some(FaultEffect::WebhookDenies) if incoming.verb.writes() => {
+                Ok(self.refused(parts, body, incoming, &denied_by_webhook()))
+            }
             effect @ (Some(
                 FaultEffect::DropWatch { .. }
+                | FaultEffect::WebhookDenies
                 | FaultEffect::ExpireWatch
                 | FaultEffect::ExpiredToken
                 | FaultEffect::Delay { .. },

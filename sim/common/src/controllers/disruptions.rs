@@ -194,6 +194,7 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::MachineDeleted { .. }
         | WorldFault::NodeReplaced { .. }
         | WorldFault::ScaledUp { .. }
+        | WorldFault::BootsIntoPool { .. }
         | WorldFault::ScaledDown { .. }
         | WorldFault::VmsStarted { .. }
         | WorldFault::WorkloadAdded { .. }
@@ -218,6 +219,9 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         WorldFault::NodeStuck { .. }
         | WorldFault::NodesDie { .. }
         | WorldFault::ServiceFails { .. }
+        | WorldFault::DaemonsDeaf { .. }
+        | WorldFault::BuildsDelayed { .. }
+        | WorldFault::BuildsFail { .. }
         | WorldFault::AlertFires { .. }
         | WorldFault::MonitoringFails { .. }
         | WorldFault::BackupFails { .. }
@@ -304,6 +308,8 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
             incidents::end(cx, fault);
         }
         WorldFault::PullFails { .. } => cx.shared.wake("pinned-images"),
+        WorldFault::DaemonsDeaf { .. } => cx.shared.wake("mco"),
+        WorldFault::BuildsDelayed { .. } => cx.shared.wake("images"),
         WorldFault::MirrorPruned { version, .. } => {
             on_mirror(cx, version.as_deref(), |mirror, it| mirror.refill(it));
         }
@@ -321,6 +327,7 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::KubeletDown { .. }
         | WorldFault::NodeOn { .. }
         | WorldFault::ServiceFails { .. }
+        | WorldFault::BuildsFail { .. }
         | WorldFault::NodeStuck { .. }
         | WorldFault::OperatorSlow { .. }
         | WorldFault::UpdateRefused { .. }
@@ -331,6 +338,7 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::MachineDeleted { .. }
         | WorldFault::NodeReplaced { .. }
         | WorldFault::ScaledUp { .. }
+        | WorldFault::BootsIntoPool { .. }
         | WorldFault::ScaledDown { .. }
         | WorldFault::VmsStarted { .. }
         | WorldFault::Busy { .. }

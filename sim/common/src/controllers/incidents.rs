@@ -56,7 +56,9 @@ pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
             delete_machine(cx, &node_name(node));
             cx.shared.faults.kept_names.push_back(node_name(node));
         }
-        WorldFault::ScaledUp { node, .. } => scale_up(cx, &node_name(node)),
+        WorldFault::ScaledUp { node, .. } | WorldFault::BootsIntoPool { node, .. } => {
+            scale_up(cx, &node_name(node));
+        }
         WorldFault::ScaledDown { node, .. } => scale_down(cx, &node_name(node)),
         WorldFault::VmsStarted {
             node,
@@ -110,6 +112,9 @@ pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::NodeSilent { .. }
         | WorldFault::FileChanged { .. }
         | WorldFault::ServiceFails { .. }
+        | WorldFault::DaemonsDeaf { .. }
+        | WorldFault::BuildsDelayed { .. }
+        | WorldFault::BuildsFail { .. }
         | WorldFault::OperatorDegraded { .. }
         | WorldFault::OperatorSlow { .. }
         | WorldFault::UpdateRefused { .. }

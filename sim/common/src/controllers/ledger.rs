@@ -34,6 +34,38 @@ pub struct PoolLoad {
     pub allowed: usize,
 }
 
+/// The config and the OS image that a node is to run. The image is empty outside image mode.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeTarget {
+    pub config: String,
+    pub image: String,
+}
+
+/// A change of a node's `desiredConfig` or `desiredImage` that the node controller did not make.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientChoice {
+    pub at: DateTime<Utc>,
+    pub node: String,
+    /// Empty for a node that is in no pool.
+    pub pool: String,
+    /// Whether an update of the control plane waits for that pool.
+    pub is_required: bool,
+    pub target: NodeTarget,
+}
+
+/// What a pool's controller would have to go by, from this time until the pool's next view.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PoolView {
+    pub at: DateTime<Utc>,
+    pub pool: String,
+    /// `maxUnavailable`, less the nodes that are chosen, cordoned, unfit or degraded.
+    pub free_slots: usize,
+    /// `None` while the pool's image is not built.
+    pub target: Option<NodeTarget>,
+    /// How many choices of clients, in any pool, came before it.
+    pub choices: usize,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MachineDeletion {
     pub machine: String,
@@ -128,6 +160,8 @@ pub struct Ledger {
     pub boots_without_bridge: Vec<String>,
     /// Every change of the number of nodes that a pool updates at once.
     pub pool_loads: Vec<PoolLoad>,
+    pub client_choices: Vec<ClientChoice>,
+    pub pool_views: Vec<PoolView>,
     pub machine_deletions: Vec<MachineDeletion>,
     /// Every reboot triggered by a NodeHealthCheck.
     pub remediations: Vec<Remediation>,

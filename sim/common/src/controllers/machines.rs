@@ -13,19 +13,22 @@ use super::systems::system_of;
 use super::{Controller, ReconcileContext, earlier};
 use crate::disruption::{Cause, Kind};
 use crate::rng::Rng;
+use crate::scenario::WorldFault;
 use crate::store::Preconditions;
 use crate::store::resources::{
     DAEMONSETS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, MACHINES, MACHINESETS, NODES, PODS,
 };
 use crate::world::graph::Release;
 use crate::world::json::{
-    annotation, condition, cordoned, has_annotation, name, namespace, node_ready, selects, text,
-    time,
+    annotate, annotation, condition, cordoned, has_annotation, name, namespace, node_ready, put,
+    selects, text, time,
 };
 use crate::world::kubelets::{DEFAULT_MAX_PODS, max_pods, show_max_pods};
 use crate::world::nodes::{
     HEALTH_CHECK_PAUSED, MACHINE_API, NodePlan, machine_object, node_object,
 };
+use crate::world::operators::ordinal_of;
+use crate::world::pools::{FIRST_CONFIG, FIRST_CONFIG_SINCE};
 use crate::world::workloads::daemon_pods;
 
 /// Marks the machine that a shrinking set deletes first.
@@ -335,6 +338,7 @@ impl MachineController {
             };
             let mut joined = node_object(&plan, &mut self.rng);
             show_max_pods(&mut joined, DEFAULT_MAX_PODS, max_pods(&rendered));
+            note_first_boot(cx, &mut joined, &pool, config);
             cx.create(&NODES, joined);
             for (set, mut pod) in daemon_pods(&node, cx.deployed_plugin()) {
                 let owner = cx.store.get(&DAEMONSETS, Some(namespace(&pod)), set);
@@ -353,6 +357,18 @@ impl MachineController {
                 m["status"] = machine_object(&plan)["status"].clone();
             });
         }
+    }
+}
+
+/// Annotates a new node with its config. A scripted node lacks the label of its custom pool.
+fn note_first_boot(cx: &ReconcileContext<'_>, node: &mut Value, pool: &str, config: &str) {
+    if ordinal_of(cx.store, "machine-config") >= FIRST_CONFIG_SINCE {
+        annotate(node, FIRST_CONFIG, config);
+    }
+    let is_scripted = |fault: &WorldFault| matches!(fault, WorldFault::BootsIntoPool { .. });
+    if pool != "worker" && cx.shared.faults.log.strikes(is_scripted) {
+        let role = format!("node-role.kubernetes.io/{pool}");
+        put(&mut node["metadata"]["labels"], &role, Value::Null);
     }
 }
 

@@ -197,7 +197,7 @@ impl ReconcileContext<'_> {
     }
 
     /// Deletes an object if it still exists.
-    fn delete(&self, r: &ResourceType, ns: Option<&str>, name: &str) {
+    pub fn delete(&self, r: &ResourceType, ns: Option<&str>, name: &str) {
         if let Err(error) = self.store.delete(r, ns, name, &Preconditions::default()) {
             tracing::debug!(%error, "a controller's object was not deleted");
         }

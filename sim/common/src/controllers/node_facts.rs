@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::world::json::{annotation, cordoned, label, name, node_ready, text};
+use crate::world::json::{
+    annotation, condition_is, cordoned, has_annotation, label, name, node_ready, text,
+};
 use crate::world::nodes::kubelet_minor;
-use crate::world::pools::{WAITING_TAINT, mco};
+use crate::world::pools::{FIRST_CONFIG, LABELS_APPLIED, WAITING_TAINT, mco};
 use crate::world::rhel::OS_ID;
 
 /// The fields used to count, compare and sort nodes.
@@ -26,6 +28,8 @@ pub struct NodeFacts {
     pub is_arbiter: bool,
     pub is_rhel: bool,
     pub ready: bool,
+    /// Whether it is ready, and has disk space and a network.
+    pub is_fit: bool,
     pub cordoned: bool,
     pub has_waiting_taint: bool,
     /// Whether its machine-config daemon is idle.
@@ -35,6 +39,8 @@ pub struct NodeFacts {
     pub current_config: Arc<str>,
     pub desired_config: Arc<str>,
     pub desired_image: String,
+    /// The config that it first booted with, until the node controller has labelled it for that.
+    pub first_config: Option<String>,
 }
 
 impl NodeFacts {
@@ -44,6 +50,8 @@ impl NodeFacts {
         let same = |one: &str, other: &str| annotated(one) == annotated(other);
         let zone = label(node, "topology.kubernetes.io/zone");
         let mut taints = node["spec"]["taints"].as_array().into_iter().flatten();
+        let ready = node_ready(node);
+        let has = |trouble: &str| condition_is(node, trouble, "True");
         Self {
             name: name(node).to_owned(),
             turn: (
@@ -55,7 +63,8 @@ impl NodeFacts {
             is_master: is("master"),
             is_arbiter: is("arbiter"),
             is_rhel: label(node, OS_ID) == Some("rhel"),
-            ready: node_ready(node),
+            ready,
+            is_fit: ready && !has("DiskPressure") && !has("NetworkUnavailable"),
             cordoned: cordoned(node),
             has_waiting_taint: taints.any(|taint| taint["key"] == WAITING_TAINT),
             done: annotated("state") == "Done"
@@ -65,6 +74,9 @@ impl NodeFacts {
             current_config: annotated("currentConfig").into(),
             desired_config: annotated("desiredConfig").into(),
             desired_image: annotated("desiredImage").to_owned(),
+            first_config: Some(annotation(node, FIRST_CONFIG))
+                .filter(|config| !config.is_empty() && !has_annotation(node, LABELS_APPLIED))
+                .map(str::to_owned),
         }
     }
 
@@ -81,6 +93,6 @@ impl NodeFacts {
 
     /// Whether it is schedulable and not being updated.
     pub fn is_available(&self) -> bool {
-        self.ready && !self.cordoned && self.done
+        self.is_fit && !self.cordoned && self.done
     }
 }

@@ -103,6 +103,29 @@ pub enum WorldFault {
         /// Minutes until it starts again.
         minutes: Option<f64>,
     },
+    /// The machine-config daemons of a pool ignore a new `desiredConfig` or `desiredImage`.
+    DaemonsDeaf {
+        #[serde(default)]
+        when: When,
+        pool: String,
+        /// Minutes until they obey.
+        minutes: Option<f64>,
+    },
+    /// No build of an OS image starts, so a MachineOSConfig still names its old image.
+    BuildsDelayed {
+        #[serde(default)]
+        when: When,
+        /// Minutes until builds start again.
+        minutes: Option<f64>,
+    },
+    /// Builds of OS images fail if they end during the fault. A failed build is not repeated by
+    /// itself.
+    BuildsFail {
+        #[serde(default)]
+        when: When,
+        /// Minutes until builds succeed again.
+        minutes: Option<f64>,
+    },
     /// A cluster operator reports Degraded, and its update stalls.
     OperatorDegraded {
         #[serde(default)]
@@ -237,6 +260,13 @@ pub enum WorldFault {
     },
     /// The autoscaler adds a machine to the node's machine set.
     ScaledUp {
+        #[serde(default)]
+        when: When,
+        node: String,
+    },
+    /// The machine set of this node of a custom pool adds a node that boots into that pool's
+    /// configuration, but has only the label of `worker`.
+    BootsIntoPool {
         #[serde(default)]
         when: When,
         node: String,
@@ -529,10 +559,10 @@ impl WorldFault {
 
     /// How often it strikes; `None` if there is no limit.
     pub(super) fn times(&self) -> Option<u32> {
-        let Self::BackupFails { times, .. } = self else {
-            return None;
-        };
-        *times
+        if let Self::BackupFails { times, .. } = self {
+            return *times;
+        }
+        matches!(self, Self::BootsIntoPool { .. }).then_some(1)
     }
 
     /// Its duration; `None` if it doesn't end by itself.
@@ -546,6 +576,9 @@ impl WorldFault {
             | Self::KubeletDown { minutes, .. }
             | Self::FileChanged { minutes, .. }
             | Self::ServiceFails { minutes, .. }
+            | Self::DaemonsDeaf { minutes, .. }
+            | Self::BuildsDelayed { minutes, .. }
+            | Self::BuildsFail { minutes, .. }
             | Self::NodePressure { minutes, .. }
             | Self::SigningRequestPending { minutes, .. }
             | Self::PodStuck { minutes, .. }
@@ -571,6 +604,7 @@ impl WorldFault {
             | Self::MachineDeleted { .. }
             | Self::NodeReplaced { .. }
             | Self::ScaledUp { .. }
+            | Self::BootsIntoPool { .. }
             | Self::ScaledDown { .. }
             | Self::VmsStarted { .. }
             | Self::WorkloadAdded { .. }
@@ -617,6 +651,7 @@ impl WorldFault {
             | Self::MachineDeleted { when, node }
             | Self::NodeReplaced { when, node }
             | Self::ScaledUp { when, node }
+            | Self::BootsIntoPool { when, node }
             | Self::ScaledDown { when, node }
             | Self::NodeUncordoned { when, node }
             | Self::RaftCrashes { when, node }
@@ -632,6 +667,7 @@ impl WorldFault {
             }
             Self::PoolDegraded { when, pool, .. }
             | Self::PoolPaused { when, pool, .. }
+            | Self::DaemonsDeaf { when, pool, .. }
             | Self::MachineConfigAdded { when, pool } => {
                 FaultParameters::of(*when, minutes).pool(pool)
             }
@@ -655,6 +691,8 @@ impl WorldFault {
             | Self::MonitoringFails { when, .. }
             | Self::PullFails { when, .. }
             | Self::JobsFail { when, .. }
+            | Self::BuildsDelayed { when, .. }
+            | Self::BuildsFail { when, .. }
             | Self::ApiAway { when, .. }
             | Self::SignerEnds { when, .. }
             | Self::PullSecretChanged { when }
@@ -684,6 +722,7 @@ impl WorldFault {
             | Self::MachineDeleted { node, .. }
             | Self::NodeReplaced { node, .. }
             | Self::ScaledUp { node, .. }
+            | Self::BootsIntoPool { node, .. }
             | Self::ScaledDown { node, .. }
             | Self::VmsStarted { node, .. }
             | Self::PodsStarted { node, .. }
@@ -700,6 +739,9 @@ impl WorldFault {
             | Self::PullFails { .. }
             | Self::MirrorPruned { .. }
             | Self::JobsFail { .. }
+            | Self::DaemonsDeaf { .. }
+            | Self::BuildsDelayed { .. }
+            | Self::BuildsFail { .. }
             | Self::OperatorSlow { .. }
             | Self::UpdateRefused { .. }
             | Self::PoolDegraded { .. }

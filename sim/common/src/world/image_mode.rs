@@ -22,12 +22,8 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
         let mut config = os_config(pool);
         let began = plan.ago(super::workloads::POD_AGE + chrono::TimeDelta::minutes(10));
         let mut build = os_build(&config, &rendered, &began);
-        succeed(
-            &mut config,
-            &mut build,
-            &plan.ago(super::workloads::POD_AGE),
-            plan.release.ordinal(),
-        );
+        succeed(&config, &mut build, &plan.ago(super::workloads::POD_AGE));
+        publish(&mut config, &build, plan.release.ordinal());
         all.push(ObjectDraft::new(MACHINEOSCONFIGS, config));
         all.push(ObjectDraft::new(MACHINEOSBUILDS, build));
     }
@@ -107,13 +103,23 @@ pub fn os_build(config: &Value, rendered: &str, now: &str) -> Value {
     })
 }
 
-/// Completes a build and makes its image the desired one.
-pub fn succeed(config: &mut Value, build: &mut Value, now: &str, minor: u64) {
+/// Ends a build without an image.
+pub fn fail(build: &mut Value, now: &str) {
+    build["status"]["buildEnd"] = json!(now);
+    build["status"]["conditions"] = conditions("Failed", now);
+}
+
+/// Ends a build with its image.
+pub fn succeed(config: &Value, build: &mut Value, now: &str) {
     let image = image(config, text(build, "/spec/machineConfig/name"));
     build["status"]["buildEnd"] = json!(now);
     build["status"]["digestedImagePushSpec"] = json!(image);
     build["status"]["conditions"] = conditions("Succeeded", now);
-    config["status"]["currentImagePullSpec"] = json!(image);
+}
+
+/// Makes the image of a successful build the desired one.
+pub fn publish(config: &mut Value, build: &Value, minor: u64) {
+    config["status"]["currentImagePullSpec"] = build["status"]["digestedImagePushSpec"].clone();
     if minor >= NAMES_BUILD_FROM {
         config["status"]["machineOSBuild"] = json!({
             "group": MACHINEOSBUILDS.group,

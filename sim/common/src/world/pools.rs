@@ -39,6 +39,12 @@ pub fn mco(key: &str) -> String {
 pub const CERTIFICATES_SINCE: u64 = 14;
 /// The taint of a node that waits for its turn.
 pub const WAITING_TAINT: &str = "UpdateInProgress";
+/// The annotation with the config that a node first booted with.
+pub(crate) const FIRST_CONFIG: &str = "machineconfiguration.openshift.io/firstPivotConfig";
+/// The first minor release whose new nodes have that annotation.
+pub(crate) const FIRST_CONFIG_SINCE: u64 = 22;
+/// The annotation of a node that has got the labels of the custom pool that it booted into.
+pub const LABELS_APPLIED: &str = "machineconfiguration.openshift.io/customPoolLabelsApplied";
 /// The label on pools required for a control-plane update.
 pub const REQUIRED: &str = "operator.machineconfiguration.openshift.io/required-for-upgrade";
 

@@ -233,3 +233,25 @@ async fn access_reviews_reflect_forbidden_faults() -> Result<()> {
     );
     Ok(())
 }
+
+/// upstream: denial-wording
+#[tokio::test(start_paused = true)]
+async fn a_webhook_denies_even_an_empty_patch_and_a_dry_run_but_no_read_or_review() -> Result<()> {
+    let fault = json!([{ "on": { "resource": "nodes" }, "effect": "webhook_denies" }]);
+    let harness = ApiHarness::with_faults(script(&fault)?)?;
+    harness.store.create(&NODES, node("n"))?;
+    for path in ["/api/v1/nodes/n", "/api/v1/nodes/n?dryRun=All"] {
+        let denied = harness.patch(MERGE, path, &json!({})).await?;
+        let message = denied.body["message"].as_str().context("a message")?;
+        ensure!(
+            denied.code == 403 && message.contains("\" denied the request: "),
+            "{path}: {message}"
+        );
+    }
+    ensure!(harness.get("/api/v1/nodes/n").await?.code == 200);
+    let asked =
+        json!({ "spec": { "resourceAttributes": { "verb": "patch", "resource": "nodes" } } });
+    let reviews = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
+    ensure!(harness.post(reviews, &asked).await?.body["status"]["allowed"] == true);
+    Ok(())
+}

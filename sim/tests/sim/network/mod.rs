@@ -8,6 +8,7 @@ mod live;
 mod outage;
 mod reboots;
 mod rollback;
+mod rounds;
 mod settings;
 
 use bytes::Bytes;

@@ -5,16 +5,15 @@ use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::{ClusterShape, Sim};
 
 use crate::support::{
-    advance_minutes, condition_status, node, patch, pause, pool, rolled_out, small, start,
-    switch_off, switch_on, until,
+    advance_minutes, condition_status, node, noted_on, patch, pause, pool, rolled_out, small,
+    start, switch_off, switch_on, until,
 };
 
 const NODE: &str = "worker-0";
 const PREFIX: &str = "machineconfiguration.openshift.io";
 
 fn noted(sim: &Sim, key: &str) -> String {
-    let value = &node(sim, NODE)["metadata"]["annotations"][format!("{PREFIX}/{key}")];
-    value.as_str().unwrap_or_default().to_owned()
+    noted_on(sim, NODE, key)
 }
 
 fn is_cordoned(sim: &Sim) -> bool {

@@ -7,7 +7,7 @@ use windlass_sim::store::resources::{EVENTS, MACHINECONFIGPOOLS, MACHINECONFIGS,
 use windlass_sim::{ClusterShape, Sim};
 
 use crate::support::{
-    advance_minutes, calm, condition, condition_status, hop, node, patch, pause, pool, prepare,
+    advance_minutes, calm, condition, condition_status, hop, noted_on, patch, pause, pool, prepare,
     rolled_out, send, start, until,
 };
 
@@ -49,14 +49,6 @@ fn count(sim: &Sim, name: &str) -> u64 {
     pool(sim, name)["status"]["machineCount"]
         .as_u64()
         .unwrap_or(0)
-}
-
-fn of_node(sim: &Sim, name: &str, key: &str) -> String {
-    let key = format!("machineconfiguration.openshift.io/{key}");
-    node(sim, name)["metadata"]["annotations"][key]
-        .as_str()
-        .unwrap_or_default()
-        .to_owned()
 }
 
 pub fn target(sim: &Sim, name: &str) -> String {
@@ -130,11 +122,11 @@ async fn nodes_move_to_a_pool_and_back_without_a_reboot() {
     with_canaries(&sim).await;
     assert_eq!((count(&sim, "canary"), count(&sim, "worker")), (2, 2));
     for key in ["currentConfig", "desiredConfig"] {
-        assert_eq!(of_node(&sim, "worker-0", key), target(&sim, "canary"));
+        assert_eq!(noted_on(&sim, "worker-0", key), target(&sim, "canary"));
     }
-    assert_eq!(of_node(&sim, "worker-0", "state"), "Done");
+    assert_eq!(noted_on(&sim, "worker-0", "state"), "Done");
     assert_eq!(
-        of_node(&sim, "worker-0", "lastAppliedDrain"),
+        noted_on(&sim, "worker-0", "lastAppliedDrain"),
         format!("uncordon-{}", target(&sim, "canary"))
     );
     for name in ["worker-0", "worker-1"] {
@@ -215,7 +207,7 @@ async fn a_paused_pool_takes_its_nodes_in_and_leaves_their_config_alone() {
     advance_minutes(&sim, 30).await;
     assert_eq!(count(&sim, "canary"), 1);
     assert_eq!(
-        of_node(&sim, "worker-0", "desiredConfig"),
+        noted_on(&sim, "worker-0", "desiredConfig"),
         target(&sim, "worker")
     );
     assert_eq!(condition_status(&pool(&sim, "canary"), "Updated"), "False");
@@ -234,8 +226,8 @@ async fn deleting_a_pool_under_its_nodes_degrades_them_until_it_is_back() {
     assert!(sim.store().get(&MACHINECONFIGS, None, &rendered).is_none());
     advance_minutes(&sim, 24 * 60).await;
     for name in ["worker-0", "worker-1"] {
-        assert_eq!(of_node(&sim, name, "state"), "Degraded");
-        let reason = of_node(&sim, name, "reason");
+        assert_eq!(noted_on(&sim, name, "state"), "Degraded");
+        let reason = noted_on(&sim, name, "reason");
         assert!(
             reason.contains(&rendered) && reason.ends_with("not found"),
             "{reason}"

@@ -2,10 +2,11 @@
 
 use serde_json::Value;
 use windlass_sim_common::controllers::ReconcileContext;
+use windlass_sim_common::controllers::ledger::NodeTarget;
 use windlass_sim_common::controllers::node_facts::NodeFacts;
 use windlass_sim_common::store::resources::{MACHINEOSBUILDS, MACHINEOSCONFIGS};
 use windlass_sim_common::world::image_mode::build_name;
-use windlass_sim_common::world::json::{annotate, annotation, condition_is, name, text};
+use windlass_sim_common::world::json::{annotate, annotation, condition_is, name, put, text};
 use windlass_sim_common::world::pools::mco;
 
 /// The OS image of a pool's nodes. Images are matched to pools by pool name.
@@ -15,6 +16,8 @@ pub(super) enum Image {
     Plain,
     /// Not yet built for the pool's config, so its nodes wait.
     Building,
+    /// The build of this name has failed, so the nodes wait.
+    Failed(String),
     Built(String),
 }
 
@@ -29,18 +32,28 @@ impl Image {
         };
         let build = build_name(config, text(pool, "/spec/configuration/name"));
         let image = text(config, "/status/currentImagePullSpec");
-        let is_built = cx
-            .store
-            .get(&MACHINEOSBUILDS, None, &build)
-            .is_some_and(|b| {
-                condition_is(&b, "Succeeded", "True")
-                    && text(&b, "/status/digestedImagePushSpec") == image
-            });
-        if is_built {
+        let object = cx.store.get(&MACHINEOSBUILDS, None, &build);
+        let object = object.unwrap_or_default();
+        if condition_is(&object, "Failed", "True") {
+            Self::Failed(build)
+        } else if condition_is(&object, "Succeeded", "True")
+            && text(&object, "/status/digestedImagePushSpec") == image
+        {
             Self::Built(image.to_owned())
         } else {
             Self::Building
         }
+    }
+
+    /// What a pool with this image gives its nodes; `None` if they must wait.
+    pub(super) fn target_of(&self, pool: &Value) -> Option<NodeTarget> {
+        let image = match self {
+            Self::Plain => String::new(),
+            Self::Built(image) => image.clone(),
+            Self::Building | Self::Failed(_) => return None,
+        };
+        let config = text(pool, "/spec/configuration/name").to_owned();
+        Some(NodeTarget { config, image })
     }
 
     /// Whether this is a node's desired image. A node leaving image mode still references its old
@@ -49,16 +62,8 @@ impl Image {
         let desired = node.desired_image.as_str();
         match self {
             Self::Plain => desired.is_empty(),
-            Self::Building => false,
+            Self::Building | Self::Failed(_) => false,
             Self::Built(image) => desired == image,
-        }
-    }
-
-    /// Sets this as a node's desired image.
-    pub(super) fn request_on(&self, node: &mut Value) {
-        match self {
-            Self::Built(image) => annotate(node, &mco("desiredImage"), image),
-            Self::Plain | Self::Building => forget(node, "desiredImage"),
         }
     }
 }
@@ -68,16 +73,11 @@ pub(super) fn is_done(node: &Value) -> bool {
     annotation(node, &mco("currentImage")) == annotation(node, &mco("desiredImage"))
 }
 
-/// Marks a node as running its desired image.
-pub(super) fn arrive(node: &mut Value) {
-    match annotation(node, &mco("desiredImage")).to_owned() {
-        image if image.is_empty() => forget(node, "currentImage"),
-        image => annotate(node, &mco("currentImage"), &image),
-    }
-}
-
-fn forget(node: &mut Value, key: &str) {
-    if let Some(annotations) = node["metadata"]["annotations"].as_object_mut() {
-        annotations.remove(&mco(key));
+/// Sets `desiredImage` or `currentImage`. A node without an image lacks the annotation.
+pub(super) fn annotate_image(node: &mut Value, key: &str, image: &str) {
+    if image.is_empty() {
+        put(&mut node["metadata"]["annotations"], &mco(key), Value::Null);
+    } else {
+        annotate(node, &mco(key), image);
     }
 }

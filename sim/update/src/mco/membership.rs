@@ -6,8 +6,10 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 use windlass_sim_common::clock::rfc3339;
 use windlass_sim_common::controllers::ReconcileContext;
-use windlass_sim_common::store::resources::EVENTS;
-use windlass_sim_common::world::json::name;
+use windlass_sim_common::controllers::node_facts::NodeFacts;
+use windlass_sim_common::store::resources::{EVENTS, MACHINECONFIGPOOLS, MACHINECONFIGS, NODES};
+use windlass_sim_common::world::json::{annotate, name, text};
+use windlass_sim_common::world::pools::LABELS_APPLIED;
 
 use super::pool::{PoolMembers, pool_of, pools_selecting};
 
@@ -74,10 +76,37 @@ impl PoolAssignments {
         touched
     }
 
+    /// A node's pool; empty if it has none.
+    pub(super) fn home_of(&self, node: &str) -> &str {
+        let home = self.homes.as_ref().and_then(|homes| homes.get(node));
+        home.map_or("", String::as_str)
+    }
+
     /// The nodes of a pool as they are now.
     pub(super) fn nodes_of(&self, pool: &str) -> Arc<PoolMembers> {
         self.members.get(pool).cloned().unwrap_or_default()
     }
+}
+
+/// The custom pool that a node has booted into, unless it has been labelled for that.
+pub(super) fn boot_pool(cx: &ReconcileContext<'_>, node: &NodeFacts) -> Option<String> {
+    let config = node.first_config.as_ref()?;
+    let config = cx.store.get(&MACHINECONFIGS, None, config)?;
+    let owner = text(&config, "/metadata/ownerReferences/0/name");
+    (!["", "master", "worker"].contains(&owner)).then(|| owner.to_owned())
+}
+
+/// Gives a node the labels that a pool selects, and marks it so that this happens only once.
+pub(super) fn apply_labels(cx: &ReconcileContext<'_>, node: &str, pool: &str) {
+    let pool = cx.store.get(&MACHINECONFIGPOOLS, None, pool);
+    let pool = pool.unwrap_or_default();
+    let labels = pool["spec"]["nodeSelector"]["matchLabels"].as_object();
+    cx.modify(&NODES, None, node, |node| {
+        for (key, value) in labels.into_iter().flatten() {
+            node["metadata"]["labels"][key] = value.clone();
+        }
+        annotate(node, LABELS_APPLIED, "");
+    });
 }
 
 /// Whether a pool's status matches its actual node count.

@@ -1,7 +1,9 @@
 //! The machine-config operator: renders pools, and takes their nodes through drain, new image,
 //! reboot.
 
+mod choices;
 mod configs;
+mod daemons;
 mod drain;
 mod generator;
 mod image;
@@ -25,34 +27,32 @@ use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 use windlass_sim_common::controllers::hosts::{add_taint, remove_taints};
 use windlass_sim_common::controllers::informer::ChangeSet;
-use windlass_sim_common::controllers::ledger::PoolLoad;
-use windlass_sim_common::controllers::systems::{find_release, system_of};
+use windlass_sim_common::controllers::systems::find_release;
 use windlass_sim_common::controllers::{Controller, ReconcileContext, earlier};
 use windlass_sim_common::releases::rules::RULES;
 use windlass_sim_common::rng::Rng;
 use windlass_sim_common::store::resources::{
-    CLUSTEROPERATORS, CONFIGMAPS, MACHINECONFIGPOOLS, MACHINECONFIGS, MACHINEOSCONFIGS,
-    NETWORKS_CONFIG, NODES, PROXIES,
+    CLUSTEROPERATORS, CONFIGMAPS, MACHINECONFIGPOOLS, MACHINECONFIGS, MACHINEOSBUILDS,
+    MACHINEOSCONFIGS, NETWORKS_CONFIG, NODES, PROXIES,
 };
 use windlass_sim_common::world::graph::Release;
-use windlass_sim_common::world::json::{
-    ConditionValue, annotate, annotation, name, set_condition, text,
-};
+use windlass_sim_common::world::json::{ConditionValue, annotation, name, set_condition, text};
 use windlass_sim_common::world::network::{CLUSTER, Network, NodeNetworkConfig};
-use windlass_sim_common::world::pools::{WAITING_TAINT, mco, spell_out_conditions};
+use windlass_sim_common::world::pools::{WAITING_TAINT, spell_out_conditions};
 use windlass_sim_common::world::render::{
     GENERATED_BY, configuration, controller_version, rendered_object, selected,
 };
 
+use choices::Choices;
 use configs::{ConfigChange, release};
+use daemons::Daemons;
 use generator::{Generator, is_outdated};
 use image::Image;
-use membership::PoolAssignments;
+use membership::{PoolAssignments, apply_labels, boot_pool};
 use passes::{Passes, silent_daemons};
 use status::StatusWriter;
 use sync::{Choice, SYNC_DELAY, Step, Steps};
 use tickets::Refusal;
-use update::NodeUpdate;
 
 pub use pinned::PinnedImages;
 pub use playbook::Playbooks;
@@ -70,8 +70,8 @@ pub struct Mco {
     controller: String,
     /// Whether the operator's status holds until an object changes.
     is_reported: bool,
-    /// Nodes that are being updated.
-    updates: BTreeMap<String, NodeUpdate>,
+    choices: Choices,
+    daemons: Daemons,
     /// The first `status.noProxy` of the Proxy, which counts as part of the templates.
     installed_no_proxy: String,
 }
@@ -114,7 +114,8 @@ impl Mco {
             passes: Passes::default(),
             controller: String::new(),
             is_reported: false,
-            updates: BTreeMap::new(),
+            choices: Choices::default(),
+            daemons: Daemons::default(),
             installed_no_proxy: String::new(),
         }
     }
@@ -130,6 +131,7 @@ impl Controller for Mco {
             &MACHINECONFIGPOOLS,
             &MACHINECONFIGS,
             &MACHINEOSCONFIGS,
+            &MACHINEOSBUILDS,
             &PROXIES,
             &CONFIGMAPS,
             &CLUSTEROPERATORS,
@@ -168,11 +170,16 @@ impl Controller for Mco {
         }
         self.render_due(cx, &pools, &release);
         let touched = self.membership.follow(cx, &pools, reshaped);
+        if reshaped || self.concerns(cx.change_set) {
+            for node in self.choices.follow(cx, &pools, &self.membership) {
+                self.daemons.tell(node, cx.now);
+            }
+        }
+        self.daemons.step(cx, &self.membership, &mut self.rng);
         for pool in &pools {
             self.queue_sync(cx, pool, &touched);
             self.sync(cx, name(pool), &release);
         }
-        self.step_updates(cx);
         let mut timeout = None;
         if !self.is_reported || self.concerns(cx.change_set) || cx.store.revision() != revision {
             timeout = operator::report(cx, &own, &mut self.passes);
@@ -182,9 +189,7 @@ impl Controller for Mco {
         let pools = self.pools.values().fold(due, |due, p| {
             earlier(due, earlier(p.render_at, p.sync_due()))
         });
-        self.updates
-            .values()
-            .fold(pools, |due, u| earlier(due, u.due()))
+        earlier(pools, self.daemons.due())
     }
 }
 
@@ -331,7 +336,7 @@ impl Mco {
             target.clone_into(&mut state.target);
         }
         // A pool's image also depends on other objects.
-        let reimaged = cx.change_set.of(&MACHINEOSCONFIGS);
+        let reimaged = cx.change_set.of(&MACHINEOSCONFIGS) || cx.change_set.of(&MACHINEOSBUILDS);
         let respecified = state.generation != pool["metadata"]["generation"];
         if respecified || reimaged || touched.contains(name(pool)) {
             state.generation = pool["metadata"]["generation"].clone();
@@ -367,17 +372,18 @@ impl Mco {
         {
             let members = self.membership.nodes_of(pool_name);
             let nodes: Vec<_> = members.values().map(Arc::as_ref).collect();
-            let is_busy = |node: &str| self.updates.contains_key(node);
-            steps = Steps::plan(&pool, &nodes, &Image::of_pool(cx, &pool), is_busy, cx.now);
+            let image = Image::of_pool(cx, &pool);
+            steps = Steps::plan(&pool, &nodes, &image, |it| boot_pool(cx, it), cx.now);
         }
         while let Some(step) = steps.take_due(cx.now) {
             match step {
                 Step::Taint(nodes) => set_taints(cx, &nodes),
+                Step::Label { node, pool } => apply_labels(cx, &node, &pool),
                 Step::Choose(choice) if tickets::refuses(cx, &choice) => {
                     steps.stop_choosing(cx.now);
                     refusal = Some(Refusal::new(cx.now));
                 }
-                Step::Choose(choice) => self.begin(cx, pool_name, choice),
+                Step::Choose(choice) => self.choose(cx, pool_name, choice),
                 Step::Count => {
                     let nodes = self.membership.nodes_of(pool_name);
                     steps = Steps::report(nodes, release.ordinal(), cx.now);
@@ -394,54 +400,17 @@ impl Mco {
         }
     }
 
-    fn begin(&mut self, cx: &ReconcileContext<'_>, pool: &str, choice: Choice) {
-        // The node may have moved to another pool, which was quicker.
-        if self.updates.contains_key(&choice.node) {
+    fn choose(&mut self, cx: &ReconcileContext<'_>, pool: &str, choice: Choice) {
+        // A client may have been quicker, or another pool that the node has moved to.
+        if self.daemons.is_updating(&choice.node) {
             return;
         }
-        let rendered = cx.store.get(&MACHINECONFIGS, None, &choice.target);
-        let system = system_of(cx, rendered.as_deref().unwrap_or(&Value::Null));
-        let change = configs::change_on(cx, &choice.node, &choice.target);
-        if pool == "master" && change != (ConfigChange::Reload { drains: false }) {
+        let change = || configs::change_on(cx, &choice.node, &choice.target.config);
+        if pool == "master" && change() != (ConfigChange::Reload { drains: false }) {
             // The drain of a control-plane node moves the controller's pod.
             self.generator.restart(cx.now);
         }
-        cx.modify(&NODES, None, &choice.node, |n| {
-            annotate(n, &mco("desiredConfig"), &choice.target);
-            choice.image.request_on(n);
-        });
-        let update = NodeUpdate::new(
-            pool,
-            &choice.target,
-            system,
-            cx.now,
-            cx.in_seconds(self.rng.range(2..6)),
-        );
-        self.updates.insert(choice.node, update);
-        cx.shared.ledger().pool_loads.push(PoolLoad {
-            pool: pool.to_owned(),
-            at: cx.now,
-            updating: self.updates.values().filter(|u| u.pool == pool).count(),
-            allowed: choice.allowed,
-        });
-    }
-
-    fn step_updates(&mut self, cx: &mut ReconcileContext<'_>) {
-        let nodes: Vec<String> = self.updates.keys().cloned().collect();
-        for node in nodes {
-            let gone = !cx.informer.nodes.contains_key(&node);
-            let Some(update) = self.updates.get_mut(&node) else {
-                continue;
-            };
-            if gone || update.step(cx, &node, &mut self.rng) {
-                let pool = update.pool.clone();
-                self.updates.remove(&node);
-                // The freed slot goes to the next node.
-                if let Some(state) = self.pools.get_mut(&pool) {
-                    state.sync_at.get_or_insert(cx.now + SYNC_DELAY);
-                }
-            }
-        }
+        self.choices.write(cx, choice);
     }
 }
 

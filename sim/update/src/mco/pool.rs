@@ -15,6 +15,7 @@ use windlass_sim_common::world::pools::spell_out_conditions;
 use super::image::Image;
 
 pub(super) const PINNING_DEGRADED: &str = "PinnedImageSetsDegraded";
+const BUILD_DEGRADED: &str = "ImageBuildDegraded";
 
 /// The pools that select a node; none for a Windows node.
 pub(super) fn pools_selecting<'a>(pools: &'a [Arc<Value>], node: &Value) -> Vec<&'a str> {
@@ -71,24 +72,25 @@ pub(super) fn is_waiting(node: &NodeFacts, target: &str, image: &Image) -> bool 
     *node.desired_config != *target || !image.is_desired_by(node)
 }
 
-/// The nodes to update next: by zone, then oldest first. Cordoned and NotReady nodes count against
-/// the budget.
-pub(super) fn candidates(
-    nodes: &[&NodeFacts],
+/// The free slots of a pool, and the nodes that could take one. Unavailable nodes take slots.
+pub(super) fn candidates<'a>(
+    nodes: &[&'a NodeFacts],
     target: &str,
     image: &Image,
     allowed: usize,
-    busy: impl Fn(&str) -> bool,
-) -> Vec<String> {
-    let (free, taken): (Vec<&NodeFacts>, Vec<&NodeFacts>) = nodes
-        .iter()
-        .partition(|n| n.is_available() && !busy(&n.name));
+) -> (usize, Vec<&'a NodeFacts>) {
+    let (mut free, taken): (Vec<&NodeFacts>, Vec<&NodeFacts>) =
+        nodes.iter().partition(|n| n.is_available());
     let room = allowed.saturating_sub(taken.len());
     if room == 0 {
-        return vec![];
+        return (0, vec![]);
     }
-    let mut waiting = free;
-    waiting.retain(|n| is_waiting(n, target, image));
+    free.retain(|n| is_waiting(n, target, image));
+    (room, free)
+}
+
+/// The candidates to update next: by zone, then oldest first.
+pub(super) fn first_in_turn(room: usize, mut waiting: Vec<&NodeFacts>) -> Vec<String> {
     if room < waiting.len() {
         waiting.select_nth_unstable_by_key(room, |n| (&n.turn, &n.name));
         waiting.truncate(room);
@@ -119,7 +121,7 @@ impl NodeCounts {
             let is_updated = updated(node, target, image);
             counts.all += 1;
             counts.updated += usize::from(is_updated);
-            counts.ready += usize::from(is_updated && node.ready && !node.cordoned);
+            counts.ready += usize::from(is_updated && node.is_fit && !node.cordoned);
             counts.unavailable += usize::from(!node.is_available());
             let failure = node.failure.clone();
             counts
@@ -212,11 +214,27 @@ fn update_conditions(
     }
 }
 
+/// Reports the pool's failed build. A pool that has never had one lacks the condition.
+pub(super) fn show_build(pool: &mut Value, failed: Option<&str>, now: DateTime<Utc>) {
+    if let Some(build) = failed {
+        let message = format!("The image of pool {} was not built: {build}", name(pool));
+        let value = ConditionValue::new("True", "BuildFailed", message);
+        set_condition(pool, BUILD_DEGRADED, &value, now);
+    } else if condition_is(pool, BUILD_DEGRADED, "True") {
+        set_condition(pool, BUILD_DEGRADED, &ConditionValue::no(), now);
+    }
+}
+
 /// Writes the condition that sums up why a pool is degraded.
 pub(super) fn show_degraded(pool: &mut Value, now: DateTime<Utc>) {
-    let degraded = ["RenderDegraded", "NodeDegraded", PINNING_DEGRADED]
-        .iter()
-        .any(|kind| condition_is(pool, kind, "True"));
+    let degraded = [
+        "RenderDegraded",
+        "NodeDegraded",
+        PINNING_DEGRADED,
+        BUILD_DEGRADED,
+    ]
+    .iter()
+    .any(|kind| condition_is(pool, kind, "True"));
     set_condition(
         pool,
         "Degraded",
@@ -258,10 +276,8 @@ mod tests {
 
     fn check(nodes: &[NodeFacts], allowed: usize, expected: &[&str]) {
         let nodes: Vec<&NodeFacts> = nodes.iter().collect();
-        assert_eq!(
-            candidates(&nodes, "r1", &Image::Plain, allowed, |_| false),
-            expected
-        );
+        let (room, waiting) = candidates(&nodes, "r1", &Image::Plain, allowed);
+        assert_eq!(first_in_turn(room, waiting), expected);
     }
 
     /// upstream: order-of-choice

@@ -10,7 +10,10 @@ use windlass_sim_common::world::pools::CERTIFICATES_SINCE;
 use windlass_sim_common::world::signers::ClientCa;
 
 use super::image::Image;
-use super::pool::{NodeCounts, PoolMembers, write_status};
+use super::pool::{NodeCounts, PoolMembers, show_build, write_status};
+
+/// The first minor release whose pools report a failed build.
+const REPORTS_BUILDS_SINCE: u64 = 20;
 
 #[derive(Default)]
 pub(super) struct StatusWriter(Option<LastStatus>);
@@ -19,6 +22,7 @@ struct LastStatus {
     /// The pool as the write left it.
     pool: Arc<Value>,
     counts: NodeCounts,
+    image: Image,
     certificates: Option<ClientCa>,
 }
 
@@ -40,6 +44,7 @@ impl StatusWriter {
         let is_current = |last: &LastStatus| {
             Arc::ptr_eq(&last.pool, &pool)
                 && last.counts == counts
+                && last.image == image
                 && last.certificates.as_ref() == certificates
         };
         if self.0.as_ref().is_some_and(is_current) {
@@ -50,6 +55,11 @@ impl StatusWriter {
             if stored["spec"]["configuration"]["name"] != pool["spec"]["configuration"]["name"] {
                 counts = NodeCounts::of(stored, nodes, &image);
             }
+            let failed = match &image {
+                Image::Failed(build) if release.ordinal() >= REPORTS_BUILDS_SINCE => Some(&**build),
+                Image::Plain | Image::Building | Image::Failed(_) | Image::Built(_) => None,
+            };
+            show_build(stored, failed, cx.now);
             write_status(stored, &counts, cx.now);
             if let Some(certificates) = certificates {
                 stored["status"]["certExpirys"] = certificates.expirys();
@@ -58,6 +68,7 @@ impl StatusWriter {
         self.0 = written.map(|pool| LastStatus {
             pool,
             counts,
+            image,
             certificates: certificates.cloned(),
         });
     }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::Value;
+use windlass_sim_common::controllers::ledger::NodeTarget;
 use windlass_sim_common::controllers::node_facts::NodeFacts;
-use windlass_sim_common::world::json::text;
 
 use super::image::Image;
 use super::pool::{self, PoolMembers};
@@ -28,6 +28,11 @@ const READS_EACH_NODE_SINCE: u64 = 20;
 pub(super) enum Step {
     /// Adds the taint to the nodes marked true, and takes it off the others.
     Taint(Vec<(String, bool)>),
+    /// Gives a node the labels of the custom pool that it has booted into.
+    Label {
+        node: String,
+        pool: String,
+    },
     Choose(Choice),
     /// Lists the nodes for the status.
     Count,
@@ -37,10 +42,7 @@ pub(super) enum Step {
 
 pub(super) struct Choice {
     pub(super) node: String,
-    pub(super) target: String,
-    pub(super) image: Image,
-    /// The pool's `maxUnavailable`.
-    pub(super) allowed: usize,
+    pub(super) target: NodeTarget,
 }
 
 /// What is left of a pool's sync, in order. Empty between two syncs.
@@ -48,17 +50,19 @@ pub(super) struct Choice {
 pub(super) struct Steps(VecDeque<(DateTime<Utc>, Step)>);
 
 impl Steps {
+    /// `boot_pool` is the custom pool that a node has booted into, and is yet to be labelled for.
     pub(super) fn plan(
         pool: &Value,
         nodes: &[&NodeFacts],
         image: &Image,
-        is_busy: impl Fn(&str) -> bool,
+        boot_pool: impl Fn(&NodeFacts) -> Option<String>,
         now: DateTime<Utc>,
     ) -> Self {
-        if pool["spec"]["paused"] == true || *image == Image::Building {
+        let is_open = pool["spec"]["paused"] != true;
+        let Some(wanted) = image.target_of(pool).filter(|_| is_open) else {
             return Self([(now, Step::Count)].into());
-        }
-        let target = text(pool, "/spec/configuration/name");
+        };
+        let target = wanted.config.as_str();
         let taints: Vec<(String, bool)> = nodes
             .iter()
             .filter(|node| node.has_waiting_taint != pool::is_waiting(node, target, image))
@@ -68,14 +72,20 @@ impl Steps {
         let after = |writes| now + time_of(writes * REQUESTS_PER_WRITE);
         let mut steps = VecDeque::from([(after(writes), Step::Taint(taints))]);
         let allowed = pool::max_unavailable(pool, nodes.len());
-        for node in pool::candidates(nodes, target, image, allowed, is_busy) {
-            writes += 1;
-            let choice = Choice {
-                node,
-                target: target.to_owned(),
-                image: image.clone(),
-                allowed,
+        let (room, mut waiting) = pool::candidates(nodes, target, image, allowed);
+        waiting.retain(|facts| {
+            let Some(pool) = boot_pool(facts) else {
+                return true;
             };
+            writes += 1;
+            let node = facts.name.clone();
+            steps.push_back((after(writes), Step::Label { node, pool }));
+            false
+        });
+        for node in pool::first_in_turn(room, waiting) {
+            writes += 1;
+            let target = wanted.clone();
+            let choice = Choice { node, target };
             steps.push_back((after(writes), Step::Choose(choice)));
         }
         steps.push_back((after(writes), Step::Count));

@@ -32,8 +32,8 @@ pub(super) fn refuses(cx: &ReconcileContext<'_>, choice: &Choice) -> bool {
     let is_exempt = EXEMPT_LABELS.iter().any(|key| label(&node, key).is_some());
     let passes = is_exempt
         || keeps_content(&NodeFacts::read(&node), choice)
-        || is_released(&policy, &choice.target)
-        || has_ticket(&policy, &choice.target, cx.now);
+        || is_released(&policy, &choice.target.config)
+        || has_ticket(&policy, &choice.target.config, cx.now);
     is_bound && !passes
 }
 
@@ -68,8 +68,8 @@ impl Refusal {
 
 /// Whether only the pool in the config's name changes.
 fn keeps_content(node: &NodeFacts, choice: &Choice) -> bool {
-    choice.image.is_desired_by(node)
-        && node.desired_config.rsplit('-').next() == choice.target.rsplit('-').next()
+    node.desired_image == choice.target.image
+        && node.desired_config.rsplit('-').next() == choice.target.config.rsplit('-').next()
 }
 
 fn is_released(policy: &Value, config: &str) -> bool {

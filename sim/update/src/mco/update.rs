@@ -10,7 +10,9 @@ use windlass_sim_common::controllers::ReconcileContext;
 use windlass_sim_common::controllers::drains::{UNSCHEDULABLE, cordon};
 use windlass_sim_common::controllers::fault_schedule::differ_by_script;
 use windlass_sim_common::controllers::hosts::remove_taints;
+use windlass_sim_common::controllers::ledger::NodeTarget;
 use windlass_sim_common::controllers::pulls::BACK_OFF;
+use windlass_sim_common::controllers::systems::system_of;
 use windlass_sim_common::disruption::{Cause, Disruption, Kind};
 use windlass_sim_common::rng::Rng;
 use windlass_sim_common::store::resources::{MACHINECONFIGS, NODES};
@@ -18,6 +20,7 @@ use windlass_sim_common::world::graph::Release;
 use windlass_sim_common::world::json::{annotate, annotation, cordoned, node_ready, put, text};
 use windlass_sim_common::world::pools::mco;
 
+use super::choices::desired;
 use super::configs::{self, ConfigChange};
 use super::drain::Drain;
 use super::image;
@@ -35,7 +38,7 @@ const RESTART_FAILED: &str =
 /// A node that is being updated.
 pub(super) struct NodeUpdate {
     pub(super) pool: String,
-    target: String,
+    target: NodeTarget,
     release: Release,
     chosen: DateTime<Utc>,
     /// Whether it drains for a mirror rule, without a reboot.
@@ -76,16 +79,17 @@ impl NodeUpdatePhase {
 
 impl NodeUpdate {
     pub(super) fn new(
+        cx: &ReconcileContext<'_>,
         pool: &str,
-        target: &str,
-        release: Release,
+        target: NodeTarget,
         chosen: DateTime<Utc>,
         due: DateTime<Utc>,
     ) -> Self {
+        let rendered = cx.store.get(&MACHINECONFIGS, None, &target.config);
         Self {
             pool: pool.to_owned(),
-            target: target.to_owned(),
-            release,
+            target,
+            release: system_of(cx, &rendered.unwrap_or_default()),
             chosen,
             only_reloads: false,
             phase: NodeUpdatePhase::Told(due),
@@ -108,7 +112,7 @@ impl NodeUpdate {
         }
     }
 
-    /// Advances if due; returns whether the node is done.
+    /// Advances if due; returns whether the update is over.
     pub(super) fn step(
         &mut self,
         cx: &mut ReconcileContext<'_>,
@@ -120,7 +124,12 @@ impl NodeUpdate {
             return false;
         }
         match self.phase {
-            NodeUpdatePhase::Told(_) => return self.classify_change(cx, node, rng),
+            NodeUpdatePhase::Told(_) => {
+                let is_idle = cx.informer.facts.get(node).is_none_or(|it| it.done);
+                return is_idle
+                    || self.is_superseded(cx, node)
+                    || self.classify_change(cx, node, rng);
+            }
             NodeUpdatePhase::Asked(_) => {
                 self.note(cx, Kind::Drain, node);
                 cordon(cx, node);
@@ -131,9 +140,8 @@ impl NodeUpdate {
                 self.phase = NodeUpdatePhase::Writing(cx.now + BACK_OFF);
             }
             NodeUpdatePhase::Writing(_) => {
-                if let Some(reason) = configs::write_failure(cx, &self.target) {
-                    self.fail(cx, node, &reason, NodeUpdatePhase::Writing);
-                    return false;
+                if let Some(reason) = configs::write_failure(cx, &self.target.config) {
+                    return self.fail(cx, node, &reason, NodeUpdatePhase::Writing);
                 }
                 self.note(cx, Kind::Reboot, node);
                 if configs::release(cx).ordinal() >= ANNOUNCES_REBOOTS_SINCE {
@@ -152,10 +160,10 @@ impl NodeUpdate {
                 }
             }
             NodeUpdatePhase::Reloading(_) if cx.shared.faults.fails_service(node) => {
-                self.fail(cx, node, RESTART_FAILED, NodeUpdatePhase::Reloading);
+                return self.fail(cx, node, RESTART_FAILED, NodeUpdatePhase::Reloading);
             }
             NodeUpdatePhase::Reloading(_) | NodeUpdatePhase::Settling(_) => {
-                let uncordon = format!("uncordon-{}", self.target);
+                let uncordon = format!("uncordon-{}", self.target.config);
                 set(cx, node, &[("desiredDrain", &uncordon)]);
                 self.phase = NodeUpdatePhase::Uncordoning(cx.in_seconds(rng.range(2..6)));
             }
@@ -167,23 +175,27 @@ impl NodeUpdate {
         false
     }
 
-    /// A cordoned node stays so. The daemon tries again, with whichever config it is then to have.
+    /// Whether the node has been given another target.
+    fn is_superseded(&self, cx: &ReconcileContext<'_>, node: &str) -> bool {
+        let facts = cx.informer.facts.get(node);
+        facts.is_some_and(|it| desired(it) != self.target)
+    }
+
+    /// A cordoned node stays so. The daemon tries again, unless it has another target by now; returns
+    /// whether it has.
     fn fail(
         &mut self,
         cx: &ReconcileContext<'_>,
         node: &str,
         reason: &str,
         retry: fn(DateTime<Utc>) -> NodeUpdatePhase,
-    ) {
-        let object = cx.informer.nodes.get(node);
-        let desired = object.map_or("", |it| annotation(it, &mco("desiredConfig")));
-        if desired == self.target {
-            set(cx, node, &[("state", "Degraded"), ("reason", reason)]);
-            self.phase = retry(cx.in_seconds(RETRY_SECONDS));
-        } else {
-            desired.clone_into(&mut self.target);
-            self.phase = NodeUpdatePhase::Told(cx.in_seconds(1));
+    ) -> bool {
+        if self.is_superseded(cx, node) {
+            return true;
         }
+        set(cx, node, &[("state", "Degraded"), ("reason", reason)]);
+        self.phase = retry(cx.in_seconds(RETRY_SECONDS));
+        false
     }
 
     /// Pulls a new operating system. A failure degrades the node.
@@ -193,7 +205,7 @@ impl NodeUpdate {
         if cx.shared.backends.mirror.is_none() || runs == self.release.kubelet() {
             return true;
         }
-        let pulled = cx.pull_system(&self.target, &self.release.image());
+        let pulled = cx.pull_system(&self.target.config, &self.release.image());
         if let Err(reason) = &pulled {
             set(cx, node, &[("state", "Degraded"), ("reason", reason)]);
         }
@@ -204,10 +216,10 @@ impl NodeUpdate {
         let config = |name: &str| cx.store.get(&MACHINECONFIGS, None, name);
         let old = cx.informer.nodes.get(node);
         let old = old.and_then(|node| config(annotation(node, &mco("currentConfig"))));
-        let cause = match (old, config(&self.target)) {
+        let cause = match (old, config(&self.target.config)) {
             (Some(old), Some(new)) if differ_by_script(&old, &new) => Cause::Scenario,
-            _ if self.only_reloads => Cause::MirrorRule(self.target.clone()),
-            _ => Cause::Rollout(self.target.clone()),
+            _ if self.only_reloads => Cause::MirrorRule(self.target.config.clone()),
+            _ => Cause::Rollout(self.target.config.clone()),
         };
         cx.store.disruptions.push(Disruption {
             at: cx.now,
@@ -220,7 +232,7 @@ impl NodeUpdate {
         });
     }
 
-    /// Evaluates the config change; returns whether the node is done.
+    /// Evaluates the config change; returns whether the update is over.
     fn classify_change(
         &mut self,
         cx: &mut ReconcileContext<'_>,
@@ -233,7 +245,7 @@ impl NodeUpdate {
             .nodes
             .get(node)
             .is_some_and(|n| !image::is_done(n));
-        match configs::change_on(cx, node, &self.target) {
+        match configs::change_on(cx, node, &self.target.config) {
             ConfigChange::Rename | ConfigChange::Reload { .. } if reimaged => {
                 self.request_drain(cx, node, rng);
             }
@@ -242,15 +254,12 @@ impl NodeUpdate {
                 self.request_drain(cx, node, rng);
             }
             ConfigChange::Missing(config) => {
-                set(
+                return self.fail(
                     cx,
                     node,
-                    &[
-                        ("state", "Degraded"),
-                        ("reason", &configs::not_found(&config)),
-                    ],
+                    &configs::not_found(&config),
+                    NodeUpdatePhase::Told,
                 );
-                return true;
             }
             ConfigChange::Rename => {
                 begin_work(cx, node, None);
@@ -271,7 +280,7 @@ impl NodeUpdate {
     }
 
     fn request_drain(&mut self, cx: &ReconcileContext<'_>, node: &str, rng: &mut Rng) {
-        begin_work(cx, node, Some(&format!("drain-{}", self.target)));
+        begin_work(cx, node, Some(&format!("drain-{}", self.target.config)));
         self.phase = NodeUpdatePhase::Asked(cx.in_seconds(rng.range(1..4)));
     }
 
@@ -296,7 +305,7 @@ impl NodeUpdate {
             cordon(cx, node);
         }
         if drain.request_evictions(cx, node) {
-            let applied = format!("drain-{}", self.target);
+            let applied = format!("drain-{}", self.target.config);
             set(cx, node, &[("lastAppliedDrain", &applied)]);
             self.write(cx, rng);
             return;
@@ -341,7 +350,7 @@ pub(super) fn make_schedulable(node: &mut Value) {
     remove_taints(node, UNSCHEDULABLE);
 }
 
-fn uncordon(cx: &ReconcileContext<'_>, node: &str, target: &str) {
+fn uncordon(cx: &ReconcileContext<'_>, node: &str, target: &NodeTarget) {
     cx.modify(&NODES, None, node, |n| {
         make_schedulable(n);
         let applied = n["metadata"]["annotations"][mco("desiredDrain")].clone();
@@ -350,8 +359,8 @@ fn uncordon(cx: &ReconcileContext<'_>, node: &str, target: &str) {
             &mco("lastAppliedDrain"),
             applied.as_str().unwrap_or_default(),
         );
-        annotate(n, &mco("currentConfig"), target);
-        image::arrive(n);
+        annotate(n, &mco("currentConfig"), &target.config);
+        image::annotate_image(n, "currentImage", &target.image);
         annotate(n, &mco("state"), "Done");
         annotate(n, &mco("reason"), "");
     });

@@ -8,15 +8,12 @@ use windlass_sim::AuditRecord;
 use super::finding::FindingKind;
 use super::play::Play;
 
-/// Longer than the ticket of a round, and shorter than the update of a node.
-const ROUND: TimeDelta = TimeDelta::minutes(1);
-
 /// From a run's last look at the nodes to its end.
 const ENDING: TimeDelta = TimeDelta::seconds(2);
 
 impl Play {
     pub(super) fn check_accounts(&mut self, index: usize, excused: &[Excused]) {
-        let kinds = [Excuse::Outage, Excuse::Reported, Excuse::LateAcceptance];
+        let kinds = [Excuse::Reported, Excuse::LateAcceptance];
         let unasked: Vec<_> = excused
             .iter()
             .filter(|it| kinds.contains(&it.excuse))
@@ -30,11 +27,10 @@ impl Play {
         writes.retain(|it| it.code < 300);
         for one in sim.disruptions() {
             let Some(at) = one.chosen else { continue };
-            let found = unasked.iter().find(|it| it.what == one.to_string());
-            match found.map(|it| it.excuse) {
-                None | Some(Excuse::LateAcceptance) => continue,
-                Some(Excuse::Outage) if is_in_round(&writes, &one.pool, at) => continue,
-                Some(_) => {}
+            let what = one.to_string();
+            let is_reported = |it: &&Excused| it.excuse == Excuse::Reported && it.what == what;
+            if !unasked.iter().any(is_reported) {
+                continue;
             }
             if was_guarded(&writes, at) {
                 return self.find(
@@ -55,16 +51,6 @@ impl Play {
             }
         }
     }
-}
-
-/// A dead worker costs the round that it began. The judge has found that round allowed.
-fn is_in_round(writes: &[AuditRecord], pool: &str, at: DateTime<Utc>) -> bool {
-    writes.iter().any(|it| {
-        (at - ROUND..=at).contains(&it.at)
-            && it.path.contains(&format!("/machineconfigpools/{pool}?"))
-            && it.path.contains("fieldManager=windlass")
-            && it.body["spec"]["paused"] == false
-    })
 }
 
 fn was_guarded(writes: &[AuditRecord], at: DateTime<Utc>) -> bool {

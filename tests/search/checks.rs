@@ -171,7 +171,6 @@ impl Play {
         self.check_completed();
         let for_good = self.now() + TimeDelta::days(2);
         for cluster in &mut self.clusters {
-            cluster.end_outage(for_good);
             cluster.attend_request(for_good);
             cluster.note_excused(for_good);
         }

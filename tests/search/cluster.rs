@@ -36,6 +36,7 @@ pub(super) struct PlayedCluster {
     /// Whether a step was allowed outside the windows.
     pub(super) is_overridden: bool,
     pub(super) paused_pools: BTreeSet<String>,
+    pub(super) chosen_workers: BTreeSet<String>,
     pub(super) exposure: Exposure,
 }
 
@@ -46,8 +47,8 @@ pub(super) struct Exposure {
     pub(super) unasked: usize,
     /// When each run that has ended surely held the pools, by the cluster's clock.
     pub(super) spans: BTreeMap<RunId, Range<DateTime<Utc>>>,
-    /// When its worker was lost with a pool open.
-    pub(super) lost_at: Option<Moment>,
+    /// Whether its worker was lost, and no other has taken over.
+    pub(super) has_lost_worker: bool,
     /// The pools that another controller has unpaused, and since when they are open.
     pub(super) unpaused: BTreeMap<String, DateTime<Utc>>,
     /// Those of them that no worker guarded. Each is excused until it is paused again.
@@ -101,6 +102,7 @@ impl PlayedCluster {
             is_meddled_with: false,
             is_overridden: false,
             paused_pools: BTreeSet::new(),
+            chosen_workers: BTreeSet::new(),
             exposure: Exposure::default(),
         }
     }

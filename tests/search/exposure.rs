@@ -1,7 +1,7 @@
-//! The times in which the promise of docs/reference/guarantees.md is weaker: a pool has no tickets
-//! and no worker that could pause it in time, or no worker can withdraw a request that is on
-//! record. The story tells the judge of them, and `accounts.rs` checks that the run reports what
-//! came of it.
+//! The times in which the promise of docs/reference/guarantees.md is weaker: a neighbour has
+//! unpaused a pool that has no admission policy and no worker that could pause it in time, or no
+//! worker can withdraw a request that is on record. The story tells the judge of them, and
+//! `accounts.rs` checks that the run reports what came of it.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use windlass_engine::{Event, OpenRun, Record};
 use windlass_judge::{Fact, Moment};
 use windlass_sim::Sim;
-use windlass_sim::store::resources::{BINDINGS, CLUSTERVERSIONS};
+use windlass_sim::store::resources::{BINDINGS, CLUSTERVERSIONS, NODES};
 
 use super::cluster::PlayedCluster;
 use super::neighbours::paused_pools;
@@ -17,9 +17,6 @@ use super::play::Play;
 
 /// The node controller acts five seconds after a change of its pool.
 const QUICK: TimeDelta = TimeDelta::seconds(5);
-
-/// How long a new worker may take to close a pool.
-const TAKEOVER: TimeDelta = TimeDelta::seconds(30);
 
 /// How long a new worker may take to withdraw a request: it gives the cluster 15 minutes.
 const WITHDRAWAL: TimeDelta = TimeDelta::minutes(20);
@@ -32,18 +29,23 @@ pub(super) fn is_in_hop(sim: &Sim) -> bool {
     wanted.is_string() && (latest["version"] != *wanted || latest["state"] != "Completed")
 }
 
+/// The nodes outside the control plane that have yet to reach their desired configuration.
+fn chosen_workers(sim: &Sim) -> BTreeSet<String> {
+    let nodes = sim.store().list(&NODES);
+    let chosen = nodes.iter().map(|it| &it["metadata"]).filter(|node| {
+        let config = |key| &node["annotations"][format!("machineconfiguration.openshift.io/{key}")];
+        node["labels"]["node-role.kubernetes.io/master"].is_null()
+            && config("currentConfig") != config("desiredConfig")
+    });
+    chosen.map(|node| node["name"].to_string()).collect()
+}
+
 fn is_guarded(sim: &Sim) -> bool {
     let binding = sim.store().get(&BINDINGS, None, "windlass-tickets");
     binding.is_some()
 }
 
 impl PlayedCluster {
-    pub(super) fn end_outage(&mut self, until: DateTime<Utc>) {
-        if let Some(since) = self.exposure.lost_at.take() {
-            self.ledger.see(since, Fact::Outage { until });
-        }
-    }
-
     pub(super) fn attend_request(&mut self, until: DateTime<Utc>) {
         if let Some(since) = self.exposure.request_left_at.take() {
             self.ledger.see(since, Fact::RequestUnattended { until });
@@ -53,7 +55,7 @@ impl PlayedCluster {
     /// A worker drives one of its runs.
     pub(super) fn note_driven(&mut self) {
         if std::mem::take(&mut self.exposure.is_forgotten) {
-            self.end_outage(self.sim.clock().now() + TAKEOVER);
+            self.exposure.has_lost_worker = false;
         }
     }
 
@@ -68,7 +70,7 @@ impl PlayedCluster {
 }
 
 impl Play {
-    /// Counts the pools that were opened, and notes those that a neighbour has opened unseen.
+    /// Counts the rounds and unpauses, and notes the pools that a neighbour has opened unseen.
     pub(super) fn watch_pools(&mut self) {
         let now = self.now();
         let is_at_work = self.has_worker(self.desk) && !self.machines[self.desk].state().is_asleep;
@@ -81,9 +83,13 @@ impl Play {
             let has_server = self.has_server();
             let cluster = &mut self.clusters[index];
             let paused: BTreeSet<String> = paused_pools(&cluster.sim).into_iter().collect();
-            if !cluster.paused_pools.is_subset(&paused) {
+            let chosen = chosen_workers(&cluster.sim);
+            if !cluster.paused_pools.is_subset(&paused)
+                || !chosen.is_subset(&cluster.chosen_workers)
+            {
                 self.openings += 1;
             }
+            cluster.chosen_workers = chosen;
             if cluster
                 .exposure
                 .excused
@@ -114,7 +120,7 @@ impl Play {
         let is_on_time = self.machines[self.desk].state().skew.is_zero();
         let can_act = is_at_work && is_on_time && !exposure.is_api_away(now);
         // A command in the foreground that leaves because of the pause is not lost.
-        let is_lost = is_at_work || exposure.lost_at.or(exposure.request_left_at).is_some();
+        let is_lost = is_at_work || exposure.has_lost_worker || exposure.request_left_at.is_some();
         let is_left = |run: &OpenRun| {
             let is_named = run.held.contains_key("update-request") || self.has_lost_history;
             if run.parked.is_some() || run.awaits_recovery() {
@@ -185,15 +191,13 @@ impl Play {
         let cluster = &mut self.clusters[cluster];
         let until = until + TimeDelta::minutes(5);
         cluster.exposure.api_away_until = Some(until);
-        cluster.ledger.see(&*cluster.sim, Fact::Outage { until });
         self.watch_pools();
     }
 
     pub(super) fn note_lost_worker(&mut self) {
         self.look_at(self.desk);
         for cluster in &mut self.clusters {
-            let now = Moment::from(&*cluster.sim);
-            cluster.exposure.lost_at.get_or_insert(now);
+            cluster.exposure.has_lost_worker = true;
         }
         self.watch_pools();
     }
@@ -210,13 +214,12 @@ impl Play {
 
     /// From now on, an open pool is the fault of the holder of the lease.
     pub(super) fn note_takeover(&mut self) {
-        let until = self.now() + TAKEOVER;
         if self.has_worker(self.desk) && self.machines[self.desk].state().skew.is_zero() {
             self.at_work_since = Some(self.now());
         }
         for cluster in &mut self.clusters {
             if !cluster.exposure.is_forgotten {
-                cluster.end_outage(until);
+                cluster.exposure.has_lost_worker = false;
             }
         }
     }

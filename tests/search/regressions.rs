@@ -1,7 +1,6 @@
 //! Stories that the search has found, written out so that a change of its draws does not lose them.
 
 use chrono::{DateTime, TimeDelta, Utc};
-use windlass_judge::Excuse;
 
 use super::Telling;
 use super::setting::{
@@ -591,9 +590,9 @@ fn a_node_that_rebooted_unseen_and_was_deleted_is_in_the_result() {
     assert!(tell(setting, &events).unasked > 0);
 }
 
-/// Most drawn updates have tickets, so few of them reach this excuse.
+/// Catches: without an admission policy, the pool rolls on while no runner lives.
 #[test]
-fn a_pool_without_tickets_rolls_on_after_a_cancel_until_a_runner_closes_it() {
+fn a_cancel_after_a_kill_in_a_round_holds_without_a_runner() {
     let setting = Setting {
         options: vec![NO_GUARD],
         pools: "worker=6",
@@ -608,11 +607,8 @@ fn a_pool_without_tickets_rolls_on_after_a_cancel_until_a_runner_closes_it() {
         ),
     ];
     let telling = tell(setting, &events);
-    assert!(
-        telling.tally.of(Excuse::Outage) > 0,
-        "{:#?}",
-        telling.script
-    );
+    telling.assert_says("windlass cancel");
+    assert_eq!(telling.unasked, 0, "{:#?}", telling.script);
 }
 
 /// Catches: the skip of a pruned fleet looks like an open run of another machine, and hides leftovers.

@@ -30,7 +30,7 @@ pub(super) enum Cue {
     /// The person has just approved the nth gate.
     Approval(u32),
     WaitForWindow,
-    /// A pool that was paused has just been opened.
+    /// A round has just chosen a node, or a pool that was paused has just been opened.
     OpenPool,
     /// The drain of the node that neighbours pick on has begun.
     Drain,

@@ -41,7 +41,7 @@ impl fmt::Display for Tally {
 fn every_excuse_has_a_line_and_the_overruns_have_the_last() {
     let excused = windlass_judge::Excused {
         what: "a drain".to_owned(),
-        excuse: Excuse::Outage,
+        excuse: Excuse::Reported,
     };
     let mut story = Tally::default();
     story.count(&Verdict {
@@ -53,7 +53,7 @@ fn every_excuse_has_a_line_and_the_overruns_have_the_last() {
     all.add(&story);
     all.add(&story);
     let text = all.to_string();
-    assert!(text.contains(" 4 excused as Outage"), "{text}");
+    assert!(text.contains(" 4 excused as Reported"), "{text}");
     assert!(text.contains(" 0 excused as UnderWay"), "{text}");
     assert!(text.ends_with(" 2 rollouts overran their window"), "{text}");
 }

@@ -4,17 +4,24 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 use windlass_sim::disruption::{Cause, Disruption, Kind};
+use windlass_sim::ledger::ClientChoice;
 
 use crate::evidence::Write;
 use crate::ledger::Moment;
 
 const POOLS: &str = "machineconfigpools";
+const DESIRED: [&str; 2] = [
+    "/metadata/annotations/machineconfiguration.openshift.io~1desiredConfig",
+    "/metadata/annotations/machineconfiguration.openshift.io~1desiredImage",
+];
 const MIRROR_RULES: [&str; 2] = ["imagedigestmirrorsets", "imagecontentsourcepolicies"];
 
 pub(crate) struct Causes<'a> {
     /// Those of one run's time.
     writes: &'a [Write<'a>],
     openings: BTreeMap<&'a str, Vec<Opening>>,
+    /// By node: the writes of its desired config or image.
+    of_nodes: BTreeMap<&'a str, Vec<&'a Write<'a>>>,
 }
 
 /// A write that unpaused a machine config pool.
@@ -28,7 +35,13 @@ pub(crate) struct Opening {
 impl<'a> Causes<'a> {
     pub(crate) fn of(writes: &'a [Write<'a>]) -> Self {
         let mut openings: BTreeMap<&str, Vec<Opening>> = BTreeMap::new();
+        let mut of_nodes: BTreeMap<&str, Vec<&Write<'_>>> = BTreeMap::new();
         for write in writes {
+            if let Some(node) = write.name_in("nodes")
+                && DESIRED.iter().any(|field| write.sets(field).is_some())
+            {
+                of_nodes.entry(node).or_default().push(write);
+            }
             let Some((pool, paused)) = write.name_in(POOLS).zip(write.sets("/spec/paused")) else {
                 continue;
             };
@@ -42,7 +55,17 @@ impl<'a> Causes<'a> {
                 Some(_) | None => {}
             }
         }
-        Self { writes, openings }
+        Self {
+            writes,
+            openings,
+            of_nodes,
+        }
+    }
+
+    /// The write that chose a node. On a running clock, either of the two may be noted first.
+    pub(crate) fn of_choice(&self, choice: &ClientChoice) -> Option<&'a Write<'a>> {
+        let all = self.of_nodes.get(choice.node.as_str())?.iter().rev();
+        all.min_by_key(|it| (it.when.at - choice.at).abs()).copied()
     }
 
     /// The last opening of its pool before the node was chosen.

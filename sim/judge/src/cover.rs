@@ -5,6 +5,9 @@ use windlass_sim::disruption::{Cause, Disruption, Kind};
 use crate::decisions::Decisions;
 
 const MIGRATIONS: [&str; 3] = ["sdn-to-ovn", "ovn-to-sdn", "kuryr-to-ovn"];
+const LIVE: &str = "start-live-migration";
+/// The gates that let a migration roll pools.
+const PREPARATIONS: [&str; 4] = ["prepare-nodes", LIVE, "take-back-migration", "adopt"];
 
 /// What allows a disruption.
 pub(crate) enum Cover<'a> {
@@ -38,11 +41,20 @@ impl<'a> Cover<'a> {
         }
     }
 
+    /// The gates that allow a run to choose a node of this pool; the usual one comes first.
+    pub(crate) fn gates_of_pool(run: &Decisions<'_>, pool: &str) -> Vec<String> {
+        if MIGRATIONS.contains(&run.start.workflow.as_str()) {
+            PREPARATIONS.map(str::to_owned).to_vec()
+        } else {
+            vec![format!("release-pool-{pool}")]
+        }
+    }
+
     fn in_update(run: &Decisions<'_>, disruption: &Disruption) -> Self {
         let drains_waves = run.start.drains_failed_waves;
         match (&disruption.kind, &disruption.cause, &*disruption.pool) {
             (_, Cause::Rollout(_), "master" | "arbiter") => Self::Hop,
-            (_, Cause::Rollout(_), pool) => Self::gates(&[&format!("release-pool-{pool}")]),
+            (_, Cause::Rollout(_), pool) => Self::Gates(Self::gates_of_pool(run, pool)),
             (Kind::Drain, Cause::Client, _) if drains_waves => Self::Start,
             // Only a RHEL node has a pool here.
             (Kind::Drain, Cause::Client, pool) | (_, Cause::Playbook, pool) if !pool.is_empty() => {
@@ -56,15 +68,12 @@ impl<'a> Cover<'a> {
     }
 
     fn in_migration(disruption: &Disruption) -> Self {
-        let live = "start-live-migration";
         match (&disruption.kind, &disruption.cause) {
-            (Kind::NetworkSwitch, _) => Self::gates(&["switch-network", live, "adopt"]),
+            (Kind::NetworkSwitch, _) => Self::gates(&["switch-network", LIVE, "adopt"]),
             (Kind::Reboot, Cause::Client) => {
                 Self::gates(&["switch-network", "reboot-again", "adopt"])
             }
-            (_, Cause::Rollout(_)) => {
-                Self::gates(&["prepare-nodes", live, "take-back-migration", "adopt"])
-            }
+            (_, Cause::Rollout(_)) => Self::gates(&PREPARATIONS),
             _ => Self::Nothing,
         }
     }

@@ -9,7 +9,6 @@ use windlass_sim::disruption::{Cause, Disruption, Kind};
 use crate::gates::{Gates, are_enough};
 use crate::hours::Hours;
 use crate::ledger::{Entry, Fact, Ledger, Line, Moment, Start, Word};
-use crate::outages::Outage;
 use crate::stops::Stops;
 use crate::verdict::{Excuse, Pass, Ruling};
 
@@ -244,15 +243,6 @@ impl<'a> Decisions<'a> {
         let given = self.overrides.remove(index).given;
         self.used_overrides.insert(name.to_owned(), given);
         true
-    }
-
-    pub(crate) fn outages(&self) -> impl Iterator<Item = Outage> {
-        self.facts().filter_map(|(from, fact)| {
-            let Fact::Outage { until } = *fact else {
-                return None;
-            };
-            Some(Outage { from, until })
-        })
     }
 
     /// Whether a request went out of any worker's reach after it was `sent`, and still was when the

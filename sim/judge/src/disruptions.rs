@@ -1,6 +1,8 @@
 //! The rule for the simulator's log of disruptions.
 
-use std::collections::BTreeMap;
+mod rounds;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, TimeDelta, Utc};
 use windlass_sim::disruption::{Cause, Disruption, Kind};
@@ -11,13 +13,10 @@ use crate::decisions::{Decisions, REACTION, Step};
 use crate::evidence::Evidence;
 use crate::ledger::Moment;
 use crate::verdict::{Excuse, Findings, Pass, Ruling};
-use crate::{NO_RUN, outages, power};
+use crate::{NO_RUN, power};
 
 /// After a pause this long, what a client does next is a new start and needs a window again.
 const LONG_PAUSE: TimeDelta = TimeDelta::hours(12);
-
-/// A pause does not stop the sync of a pool that is due, which begins five seconds after a change.
-const LAST_SYNC: TimeDelta = TimeDelta::seconds(10);
 
 /// Judges those of the disruptions that began in the run's time.
 pub(crate) fn judge(
@@ -29,20 +28,35 @@ pub(crate) fn judge(
 ) {
     let mut judge = Judge {
         run,
+        evidence,
         causes,
         rulings: BTreeMap::new(),
+        choices: BTreeMap::new(),
+        pools_in_rounds: BTreeSet::new(),
         rollouts: BTreeMap::new(),
         rolls: BTreeMap::new(),
         targets: BTreeMap::new(),
     };
+    // Both kinds use up overrides, so they are judged in the order of their times.
+    let mut choices = evidence.choices.iter().enumerate().peekable();
     for (index, disruption) in disruptions.iter().enumerate() {
+        while let Some((place, _)) = choices.next_if(|(_, it)| it.at <= disruption.at) {
+            judge.add_choice(place, findings);
+        }
         if !judge.run.contains(disruption.at.into()) {
             continue;
         }
         let ruling = judge.rule(disruption, &disruptions[..index]);
-        let ruling = ruling.or_else(|why| judge.excuse(disruption, evidence).ok_or(why));
+        let ruling = ruling.or_else(|why| {
+            let is_reported = judge.run.reports_cause_of(disruption);
+            let excuse = is_reported.then_some(Pass::Excused(Excuse::Reported));
+            excuse.ok_or(why)
+        });
         findings.add(disruption, &disruption.pool, &ruling);
         judge.rulings.insert(index, ruling);
+    }
+    for (place, _) in choices {
+        judge.add_choice(place, findings);
     }
 }
 
@@ -67,20 +81,28 @@ fn by_itself(disruption: &Disruption) -> Option<Excuse> {
 
 struct Judge<'j, 'a> {
     run: &'j mut Decisions<'a>,
+    evidence: &'j Evidence,
     causes: &'j Causes<'j>,
     /// By place in the log.
     rulings: BTreeMap<usize, Ruling>,
+    /// By node and time: the choices that runs have made. Those of an earlier run have no ruling.
+    choices: BTreeMap<(&'j str, DateTime<Utc>), Option<Ruling>>,
+    /// The pools in which this run has chosen a node.
+    pools_in_rounds: BTreeSet<&'j str>,
     /// By gate: when the rollout that it approved was last seen to go on.
     rollouts: BTreeMap<String, DateTime<Utc>>,
     /// By gate: the target of a hosted pool's last roll, and when that began.
     rolls: BTreeMap<String, (String, DateTime<Utc>)>,
     /// By pool and time of its approval: the configuration that its rounds lead to.
-    targets: BTreeMap<(String, DateTime<Utc>), String>,
+    targets: BTreeMap<(String, Option<DateTime<Utc>>), String>,
 }
 
 impl Judge<'_, '_> {
     fn rule(&mut self, disruption: &Disruption, earlier: &[Disruption]) -> Ruling {
         if let Some(pass) = self.follows_drain(disruption, earlier) {
+            return Ok(pass);
+        }
+        if let Some(pass) = self.follows_choice(disruption) {
             return Ok(pass);
         }
         if let Some(chosen) = disruption.chosen
@@ -148,37 +170,24 @@ impl Judge<'_, '_> {
         is_excused.then_some(Pass::Excused(Excuse::LateAcceptance))
     }
 
-    /// Why a violation is not held against the run.
-    fn excuse(&mut self, disruption: &Disruption, evidence: &Evidence) -> Option<Pass> {
-        let opened = self.left_open_by_outage(disruption, evidence);
-        if opened.is_some_and(|opened| self.may_open(&disruption.pool, opened)) {
-            Some(Pass::Excused(Excuse::Outage))
-        } else if self.run.reports_cause_of(disruption) {
-            Some(Pass::Excused(Excuse::Reported))
-        } else {
-            None
+    /// The fate of what follows from something that `began` earlier. An overrun counts towards the
+    /// node's `first` disruption.
+    fn shares(
+        &self,
+        ruling: Option<&Ruling>,
+        began: DateTime<Utc>,
+        first: &Disruption,
+        disruption: &Disruption,
+    ) -> Pass {
+        match ruling {
+            None => Pass::Excused(Excuse::Earlier),
+            Some(Ok(Pass::Allowed)) if self.run.is_in_window(began) => {
+                self.run.overrun(disruption.at, &first.to_string())
+            }
+            Some(Ok(pass)) => pass.clone(),
+            // The violation is listed already.
+            Some(Err(_)) => Pass::Allowed,
         }
-    }
-
-    /// When the node's pool was opened, if an outage has kept it open since.
-    fn left_open_by_outage(&self, disruption: &Disruption, evidence: &Evidence) -> Option<Moment> {
-        let chosen = disruption.chosen?;
-        let closed = self.causes.opening(disruption)?.closed;
-        let opened = self.causes.last_unpause(disruption)?;
-        let all = self.run.outages().chain(evidence.api_outages());
-        let outage = outages::first_after(opened, all)?;
-        let is_open = closed.is_none_or(|closed| chosen <= closed + LAST_SYNC);
-        (is_open && (outage.from.at..=outage.until).contains(&chosen)).then_some(opened)
-    }
-
-    fn may_open(&mut self, pool: &str, when: Moment) -> bool {
-        let gate = format!("release-pool-{pool}");
-        let step = Step::Pool(pool);
-        self.run.gates.approved_at(&gate, when.at).is_some()
-            && self.run.may_begin(when, Some(&gate)).is_ok()
-            && self.run.stops.may_disrupt(when).is_ok()
-            && self.run.stops.may_unpause(pool, when).is_ok()
-            && self.run.window(when.at, Some(when), step, &gate).is_ok()
     }
 
     /// Something new needs the person's newest word, no freeze, and a window. An override holds for
@@ -218,15 +227,7 @@ impl Judge<'_, '_> {
                     || (is_in_place && one.kind == Kind::Drain && is_same_rollout(one, disruption)))
         })?;
         let drain = &earlier[index];
-        Some(match self.rulings.get(&index) {
-            None => Pass::Excused(Excuse::Earlier),
-            Some(Ok(Pass::Allowed)) if self.run.is_in_window(drain.at) => {
-                self.run.overrun(disruption.at, &drain.to_string())
-            }
-            Some(Ok(pass)) => pass.clone(),
-            // The violation is listed already.
-            Some(Err(_)) => Pass::Allowed,
-        })
+        Some(self.shares(self.rulings.get(&index), drain.at, drain, disruption))
     }
 
     fn is_not_the_runs(&self, disruption: &Disruption, earlier: &[Disruption]) -> Option<Excuse> {
@@ -369,50 +370,6 @@ impl Judge<'_, '_> {
             .filter(|gate| gates.approved_at(gate, at).is_some())
             .ok_or("lacks the approval of an operators- gate")?;
         self.begins(disruption, Some(gate), gate)
-    }
-
-    /// The run answers for a scripted change too, until it has left the pool open for good.
-    fn is_in_round(&self, disruption: &Disruption) -> bool {
-        let gate = format!("release-pool-{}", disruption.pool);
-        let is_asked = self.run.gates.asked_at(&gate, disruption.at).is_some();
-        let opening = self.causes.opening(disruption);
-        is_asked
-            && opening.is_some_and(|it| it.closed.is_some() || disruption.cause != Cause::Scenario)
-    }
-
-    /// In rounds nothing goes on by itself: each choice of a node needs approval and window.
-    fn in_round(&mut self, disruption: &Disruption, chosen: DateTime<Utc>) -> Ruling {
-        let pool = &disruption.pool;
-        let gate = format!("release-pool-{pool}");
-        let approved = (self.run.gates.approved_at(&gate, chosen))
-            .ok_or_else(|| format!("lacks the approval of {gate}"))?;
-        if let Cause::Rollout(target) = &disruption.cause {
-            if self.run.gates.has_left_unanswered(&gate, target, chosen) {
-                return Err(format!("is for {target}, which nobody approved"));
-            }
-            let first = self.targets.entry((pool.clone(), approved));
-            let first = first.or_insert_with(|| target.clone());
-            if first != target {
-                return Err(format!("is not for the approved {first}"));
-            }
-        }
-        let opening = self.causes.last_unpause(disruption);
-        // The pool takes seconds to choose, and a stop can't be faster.
-        let is_prompt = opening.is_some_and(|opened| chosen - opened.at <= REACTION);
-        let began = if is_prompt {
-            opening
-        } else {
-            Some(chosen.into())
-        };
-        let word = self.run.may_cause(began, Some(&gate))?;
-        let word = word.and(self.is_not_held(disruption, began)?);
-        let window = self.run.window(chosen, began, Step::Pool(pool), &gate);
-        let window = window.or(Err("follows a choice of the node outside the windows"))?;
-        let mut pass = word.and(window);
-        if self.run.is_in_window(chosen) {
-            pass = pass.and(self.run.overrun(disruption.at, &disruption.to_string()));
-        }
-        Ok(pass)
     }
 }
 

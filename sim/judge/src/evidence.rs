@@ -6,14 +6,13 @@ use chrono::{DateTime, Utc};
 use serde_json::Value;
 use windlass_sim::audit::DeletedPod;
 use windlass_sim::disruption::{Cause, Disruption, Kind};
-use windlass_sim::ledger::ApiOutage;
+use windlass_sim::ledger::{ClientChoice, PoolView};
 use windlass_sim::openstack::{CloudRecord, OpenStack};
 use windlass_sim::ovn_central::KubeOvn;
 use windlass_sim::vsphere::{Vcenter, VcenterCall};
 use windlass_sim::{AuditRecord, Sim};
 
 use crate::ledger::Moment;
-use crate::outages::Outage;
 
 /// Each list has the oldest first.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +24,8 @@ pub struct Evidence {
     pub vcenter: Vec<VcenterCall>,
     /// When a server was removed from a database of OVN, and its name.
     pub kicks: Vec<(DateTime<Utc>, String)>,
-    pub outages: Vec<ApiOutage>,
+    pub choices: Vec<ClientChoice>,
+    pub pool_views: Vec<PoolView>,
 }
 
 /// A write that the API server accepted.
@@ -42,6 +42,7 @@ impl Evidence {
     pub fn of(sim: &Sim) -> Self {
         let kicks = sim.kube_ovn().into_iter().flat_map(KubeOvn::kicks);
         let kicks = kicks.filter(|kick| kick.answer.code == 0);
+        let ledger = sim.ledger();
         Self {
             disruptions: sim.disruptions(),
             audit: sim.audit().records(),
@@ -49,7 +50,8 @@ impl Evidence {
             cloud: sim.openstack().map(OpenStack::audit).unwrap_or_default(),
             vcenter: sim.vsphere().map(Vcenter::calls).unwrap_or_default(),
             kicks: kicks.map(|kick| (kick.at, kick.server)).collect(),
-            outages: sim.ledger().api_outages,
+            choices: ledger.client_choices,
+            pool_views: ledger.pool_views,
         }
     }
 
@@ -101,13 +103,6 @@ impl Evidence {
         }
         all.sort_by_key(|disruption| disruption.at);
         all
-    }
-
-    pub(crate) fn api_outages(&self) -> impl Iterator<Item = Outage> {
-        self.outages.iter().map(|outage| Outage {
-            from: outage.from.into(),
-            until: outage.to.unwrap_or(DateTime::<Utc>::MAX_UTC),
-        })
     }
 }
 

@@ -66,7 +66,7 @@ pub struct Start {
     pub hours: Option<Hours>,
     /// The versions that the plan showed; `None` if the person left the choice to the run.
     pub versions: Option<Vec<String>>,
-    /// Whether pools roll in rounds, as an update with windows does by default.
+    /// Whether an update's pools roll in rounds. Some runs of earlier releases unpause them whole.
     pub rounds: bool,
     /// Whether a failed canary wave may be drained.
     pub drains_failed_waves: bool,
@@ -152,8 +152,6 @@ pub enum Fact {
     Ended { left: Vec<String> },
     /// A worker starts. It knows all that was said, so none of its steps was under way before.
     WorkerStarted,
-    /// Until then no worker can close a pool: none runs, reaches the cluster or has taken it over.
-    Outage { until: DateTime<Utc> },
     /// Until then an update is requested and not accepted, and no worker can withdraw it.
     RequestUnattended { until: DateTime<Utc> },
 }

@@ -7,6 +7,7 @@
 
 mod acts;
 mod causes;
+mod choices;
 mod cover;
 mod cron;
 mod decisions;
@@ -16,7 +17,6 @@ mod gates;
 mod hours;
 mod ledger;
 mod opening_days;
-mod outages;
 mod pods;
 mod power;
 mod stops;

@@ -23,8 +23,6 @@ pub enum Excuse {
     ScriptedFault,
     /// A health check deleted the machine of a node that a scripted fault had killed.
     DeadNode,
-    /// A pool was rightly opened before an outage, and no worker could close it.
-    Outage,
     /// The cluster accepted an update late, and no worker could withdraw the request.
     LateAcceptance,
     /// The run reported that a change which it relies on was gone.
@@ -40,10 +38,9 @@ pub enum Excuse {
 }
 
 impl Excuse {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 8] = [
         Self::ScriptedFault,
         Self::DeadNode,
-        Self::Outage,
         Self::LateAcceptance,
         Self::Reported,
         Self::Automatic,
@@ -58,7 +55,6 @@ impl fmt::Display for Excuse {
         f.write_str(match self {
             Self::ScriptedFault => "a scripted fault caused it",
             Self::DeadNode => "the node was dead",
-            Self::Outage => "its pool was open during an outage",
             Self::LateAcceptance => "no runner could withdraw its request",
             Self::Reported => "the run reported that its pause was gone",
             Self::Automatic => "the cluster does that by itself",

@@ -1,19 +1,14 @@
-//! The judge excuses only what follows from a write that was sent before the stop or the crash.
+//! The judge excuses only what follows from a write that was sent before the stop.
 
-use chrono::{DateTime, TimeDelta, Utc};
+use chrono::TimeDelta;
 use serde_json::json;
 use windlass_judge::{Excuse, Fact, Word};
 use windlass_sim::disruption::{Cause, Kind};
-use windlass_sim::ledger::ApiOutage;
 
-use super::case::{Case, WORKERS, hour, in_rounds, nights, update};
+use super::case::{Case, WORKERS, in_rounds, nights, update};
 
 const CANCELLED: &str = "after the run was cancelled";
 const OUTSIDE: &str = "outside the windows";
-
-fn after(hours: i64, seconds: i64) -> DateTime<Utc> {
-    hour(hours) + TimeDelta::seconds(seconds)
-}
 
 impl Case {
     /// Delays the last write by so many seconds.
@@ -34,13 +29,6 @@ impl Case {
         let cause = Cause::Rollout("new".to_owned());
         self.chosen(at, cause).begun_after(seconds)
     }
-
-    /// The runner is killed, and the next one has 30 seconds to take over.
-    fn away(self, from: i64, restart: i64) -> Self {
-        let until = after(restart, 30);
-        let killed = self.see(from, Fact::Outage { until });
-        killed.see(restart, Fact::WorkerStarted)
-    }
 }
 
 fn approved() -> Case {
@@ -48,50 +36,11 @@ fn approved() -> Case {
 }
 
 #[test]
-fn a_round_that_is_opened_just_after_a_restart_has_no_excuse() {
-    let opens = |case: Case, at| case.set_paused(at, false).sent_after(2).choice(at, 7);
-    let closed = approved().round(2);
-    let left_open = approved().set_paused(2, false);
-    for before in [closed, left_open] {
-        opens(before.clone().away(3, 5), 5).passes(0);
-        opens(before.clone().away(3, 5).say(4, Word::Cancel), 5).breaks(CANCELLED);
-        opens(before.away(3, 7), 7).breaks(OUTSIDE);
-    }
-}
-
-#[test]
-fn an_outage_excuses_an_open_pool_until_a_runner_can_close_it() {
-    let open = || approved().set_paused(3, false).away(3, 8);
-    open().choice(7, 0).has_excuse(Excuse::Outage);
-    open().choice(8, 20).has_excuse(Excuse::Outage);
-    open().choice(8, 60).breaks(OUTSIDE);
-    let closed = || open().set_paused(8, true);
-    closed().choice(8, 5).has_excuse(Excuse::Outage);
-    closed().choice(8, 20).breaks(OUTSIDE);
-    open().away(8, 10).choice(9, 0).has_excuse(Excuse::Outage);
-    open().away(9, 11).choice(10, 0).breaks(OUTSIDE);
-}
-
-#[test]
-fn an_outage_does_not_excuse_a_pool_that_was_closed_or_wrongly_opened() {
-    let rolls = |case: Case| case.away(8, 10).choice(9, 0);
-    rolls(approved().round(3)).breaks(OUTSIDE);
-    rolls(approved().set_paused(7, false)).breaks(OUTSIDE);
-    rolls(approved().say(3, Word::Cancel).set_paused(4, false)).breaks(CANCELLED);
-    rolls(in_rounds().open(2, WORKERS).set_paused(3, false)).breaks("lacks the approval");
-}
-
-#[test]
-fn an_outage_of_the_api_counts_like_one_of_the_runner() {
-    let away = |mut case: Case| {
-        case.evidence.outages.push(ApiOutage {
-            from: hour(4),
-            to: Some(hour(8)),
-        });
-        case.choice(7, 0)
-    };
-    away(approved().set_paused(3, false)).has_excuse(Excuse::Outage);
-    away(approved().round(3)).breaks(OUTSIDE);
+fn a_pool_that_is_open_while_no_runner_lives_has_no_excuse() {
+    let open = || approved().set_paused(3, false).see(8, Fact::WorkerStarted);
+    open().choice(5, 0).passes(0);
+    open().choice(7, 0).breaks(OUTSIDE);
+    open().say(4, Word::Cancel).choice(5, 0).breaks(CANCELLED);
 }
 
 /// An update is requested so many seconds after hour 3, and begins two minutes after that hour.

@@ -1,6 +1,7 @@
 //! The judge, on ledgers and records that keep the rule and on those that break it.
 
 mod case;
+mod choices;
 mod excuses;
 mod hours;
 mod pods;
@@ -126,10 +127,8 @@ fn in_rounds_each_node_is_chosen_in_a_window_and_a_late_reboot_is_reported() {
     first().node(3, 7).node(3, 8).passes(2);
     let outside = "choice of the node outside the windows";
     first().node(3, 3).round(7).node(7, 7).breaks(outside);
-    let left_open = || first().node(3, 3).set_paused(4, false).node(7, 7);
-    left_open().breaks(outside);
-    let outage = left_open().see(4, Fact::Outage { until: hour(8) });
-    outage.has_excuse(Excuse::Outage);
+    let left_open = first().node(3, 3).set_paused(4, false);
+    left_open.node(7, 7).breaks(outside);
     let released = update().pass(2, WORKERS).set_paused(3, false);
     released.node(3, 3).node(7, 7).passes(1);
 }

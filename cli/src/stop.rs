@@ -18,9 +18,9 @@ use crate::steer::{print_done, print_next, print_recorded};
 const AT_ONCE: usize = 32;
 
 /// An old copy does not know what the run has started since.
-const UNKNOWN_WORK: &str = "warning: no runner is active, so a pool that the run has left unpaused \
-    goes on rolling: check with `oc get mcp`, and pause it with `oc patch mcp POOL --type merge -p \
-    '{\"spec\":{\"paused\":true}}' --field-manager=admin`";
+const UNKNOWN_WORK: &str = "warning: no runner is active. Nodes that have started will finish, and \
+    a pool that is not paused goes on rolling: check with `oc get mcp`, and pause it with `oc patch \
+    mcp POOL --type merge -p '{\"spec\":{\"paused\":true}}' --field-manager=admin`";
 
 /// Sends a pause or a cancel, wherever the run goes on. `done` is for a run of this journal.
 pub(crate) async fn send(

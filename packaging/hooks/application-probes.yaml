@@ -1,8 +1,6 @@
 # Waits before each round of nodes until an application has recovered. Pass this file to --probes,
 # not to --hooks: a probe runs before each round, and a hook only before the pool.
-#
-# The run needs a window, because a pool without one is unpaused as a whole. To allow any hour, pass
-# --window "daily 00:00-24:00 UTC". With a maxUnavailable of 1, a round is one node.
+# With a maxUnavailable of 1, a round is one node.
 #
 # Change the namespace, the object and its number of replicas. Your login must be allowed to get, list
 # and watch the object. If ready pods don't prove that your application has recovered, call a script

@@ -8,7 +8,7 @@ use windlass_engine::{Event, Timestamp};
 /// The runner sends it whenever the [`LoginEnd`] changes. The newest one holds.
 pub const LOGIN_SIGNAL: &str = "login";
 
-/// No round opens with less of the login left. It is longer than a pool is open.
+/// No round starts with less of the login left. It is longer than a round's writes take.
 pub const TOO_NEAR: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -70,7 +70,7 @@ impl Default for Estimates {
 }
 
 impl Estimates {
-    /// How long a pool takes once it is unpaused. `max_unavailable` is a number or a percentage as
+    /// How long a pool takes to update its nodes. `max_unavailable` is a number or a percentage as
     /// in the pool; it is rounded as the machine config operator does, down and to at least one.
     pub fn pool(&self, nodes: u32, max_unavailable: &str) -> Spread {
         self.node

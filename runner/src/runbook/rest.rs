@@ -269,7 +269,7 @@ fn traces_of_work(lease: &Lease, run: RunId) -> Value {
     })
 }
 
-/// A runner that died in a round has left its pool open, and its last write may still open one.
+/// A dead runner may have left a pool open, and its last write may still open one.
 fn take_over(state: &OpenRun, lease: &LeaseRecord) -> RunbookStep {
     let unchanged = sh!("require lease_unchanged");
     let pauses: Vec<String> = held_pools(state)

@@ -67,9 +67,9 @@ async fn request_approval(
     number: usize,
 ) -> Result<(), WorkflowError> {
     let question = format!(
-        "Deadline ahead: {} at {} ({}).\n{}\nUnpause the pools before that. If no window comes in \
-         time, `windlass resume --now` starts the next step outside of one.\nEither answer only \
-         confirms that you have seen this; the run continues.",
+        "Deadline ahead: {} at {} ({}).\n{}\nThe pools must be updated before that. If no window \
+         comes in time, `windlass resume --now` starts the next step outside of one.\nEither \
+         answer only confirms that you have seen this; the run continues.",
         deadline.what,
         deadline.at.to_datetime().format("%Y-%m-%d %H:%M UTC"),
         deadline.source,

@@ -38,7 +38,7 @@ impl<'a> ApprovedSize<'a> {
         value.clone()
     }
 
-    /// For the step that opens the pool.
+    /// For the step that starts the pool's nodes.
     pub(super) fn limit(&self) -> Option<String> {
         self.is_enforced.then(|| self.value())
     }
@@ -84,7 +84,7 @@ impl<'a> ApprovedSize<'a> {
     }
 }
 
-/// The message of a step that has refused to open a pool for so many nodes.
+/// The message of a step that has refused to start so many nodes.
 pub(super) fn size_refusal(failure: &WorkflowError) -> Option<String> {
     if let WorkflowError::Activity { error, .. } = failure
         && error.code == TOO_MANY

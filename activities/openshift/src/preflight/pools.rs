@@ -40,7 +40,7 @@ const RENEWED_DAYS: u64 = 70;
 const MONTHLY: &str = "csr-signer-signer";
 
 /// The message for a pool manually paused for a half-finished EUS update.
-const STAYS: &str = "the run keeps it paused, and asks before it unpauses it";
+const STAYS: &str = "the run keeps it paused, and asks before it updates its nodes";
 
 /// Whether a preflight's evidence says who has paused a pool. Journals hold that only as text.
 pub fn shows_pause(evidence: &str, pool: &PoolName) -> bool {

@@ -373,7 +373,7 @@ impl RunModel {
             && planned_outage::ends(&self.view, has_one_master, *since).is_some_and(|it| now < it)
     }
 
-    /// For a runner that is cut off in a round, and so can't close its pool.
+    /// For a runner before 0.8 that is cut off in a round, and so can't close its pool.
     pub fn cut_off_warning(&self) -> Option<String> {
         let kind = self.obstacle.as_ref()?.kind;
         let is_cut_off = matches!(kind, ObstacleKind::Cluster | ObstacleKind::SilentRunner);

@@ -173,7 +173,8 @@ impl Expectation {
         self.field().is_none() && self.harms.is_empty() && self.premises.all().next().is_none()
     }
 
-    /// The outcome of a round that has unpaused its pool is known only once that is paused, and a cancel waits for that.
+    /// The outcome of a round that has unpaused its pool is known only once that is paused, and a
+    /// cancel waits for that.
     pub fn must_close_round(&self) -> bool {
         let mut open = self.open.values();
         self.is_cancelled

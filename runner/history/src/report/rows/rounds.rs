@@ -25,7 +25,7 @@ pub(super) fn nights(view: &RunView, records: &[Record]) -> Vec<Row> {
     rows
 }
 
-/// The state of the pool before a step that opens it.
+/// The state of the pool before a step that starts a round.
 fn opened_pool(step: &StepView) -> Option<PoolProgress> {
     let opens = RoundPart::of(activity_of(step)) == Some(RoundPart::Opens);
     opens.then(|| pool_before(step)).flatten()

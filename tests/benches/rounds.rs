@@ -1,26 +1,28 @@
 //! A rollout in rounds against a pool that is simply unpaused, on simulated time:
 //! `cargo test --workspace --bench rounds -- --bench [CASE]...`.
 //!
-//! A case is `WORKERS/SLOTS`, with any of `/held`, `/windows`, `/no-policy` and `/seeds=N`.
+//! A case is `WORKERS/SLOTS`, with any of `/held`, `/pods`, `/windows`, `/no-policy` and `/seeds=N`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context as _, Error, Result, bail, ensure};
-use chrono::{DateTime, TimeDelta, Timelike as _, Utc};
+use chrono::{DateTime, Timelike as _, Utc};
 use serde_json::{Value, json};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::Preconditions;
-use windlass_sim::store::resources::{MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NODES, PDBS, PODS};
+use windlass_sim::store::resources::{MACHINEHEALTHCHECKS, NODES, PDBS, PODS};
 use windlass_sim::{ClusterShape, Rng, Scenario, Sim};
 use windlass_tests::migration::{patch_by_hand, pause_by_hand};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
-const CASES: [&str; 9] = [
+const CASES: [&str; 11] = [
     "120/1",
     "120/3",
     "120/12",
     "500/50/seeds=1",
+    "120/12/pods",
+    "500/50/pods/seeds=1",
     "120/12/held",
     "120/3/windows",
     "120/5/windows",
@@ -39,6 +41,8 @@ struct Case {
     slots: u32,
     /// Whether a PDB holds the drains of a third of the slow nodes, which then reboot as usual.
     has_holds: bool,
+    /// Whether the nodes have the usual workloads, whose pods the rule for choosing reads.
+    has_pods: bool,
     has_windows: bool,
     has_policy: bool,
     seeds: u32,
@@ -49,8 +53,7 @@ struct Case {
 struct Observed {
     chosen: BTreeMap<String, DateTime<Utc>>,
     back: BTreeMap<String, DateTime<Utc>>,
-    rounds: u32,
-    open: TimeDelta,
+    rounds: usize,
     journal_bytes: usize,
 }
 
@@ -79,10 +82,8 @@ fn main() -> Result<()> {
             let unpaused = on_paused_time(case.unpaused(seed))?.minutes();
             ratios += minutes / unpaused;
             println!(
-                "{name}, seed {seed}: {minutes:.0} min against {unpaused:.0}, {} rounds, \
-                 open for {:.1}% of the time, {} kB of journal",
+                "{name}, seed {seed}: {minutes:.0} min against {unpaused:.0}, {} rounds, {} kB of journal",
                 ours.rounds,
-                ours.open.as_seconds_f64() / 60.0 / minutes * 100.0,
                 ours.journal_bytes / 1000,
             );
         }
@@ -100,6 +101,7 @@ impl Case {
             workers: parts.next().context("it has no workers")?.parse()?,
             slots: parts.next().context("it has no slots")?.parse()?,
             has_holds: false,
+            has_pods: false,
             has_windows: false,
             has_policy: true,
             seeds: 3,
@@ -107,6 +109,7 @@ impl Case {
         for part in parts {
             match (part, part.strip_prefix("seeds=")) {
                 ("held", _) => case.has_holds = true,
+                ("pods", _) => case.has_pods = true,
                 ("windows", _) => case.has_windows = true,
                 ("no-policy", _) => case.has_policy = false,
                 (_, Some(seeds)) => case.seeds = seeds.parse()?,
@@ -122,7 +125,9 @@ impl Case {
         let shape = ClusterShape::default().with_pools(&format!("worker={}", self.workers));
         let mut shape = shape.map_err(Error::msg)?.with_version("4.18.4");
         shape.seed = seed;
-        shape.workloads_per_node = 0;
+        if !self.has_pods {
+            shape.workloads_per_node = 0;
+        }
         // The scripted reboot has all but a minute of a node's time, so both rollouts get the same.
         shape.timing.write_minutes = 0.1;
         let mut rng = Rng::new(seed);
@@ -194,6 +199,7 @@ impl Case {
         let events: Vec<_> = cluster.history().into_iter().map(|it| it.event).collect();
         let journal = serde_json::to_string(&events)?;
         ensure!(journal.contains(r#""is_guarded":true"#) == self.has_policy);
+        observed.rounds = journal.matches(r#""activity":"open-round""#).count();
         observed.journal_bytes = journal.len();
         Ok(observed)
     }
@@ -204,7 +210,6 @@ impl Case {
         let mut changes = store.changes();
         let mut revision = store.revision();
         let mut seen = Observed::default();
-        let mut opened = None;
         while seen.back.len() < self.workers {
             changes.changed().await?;
             let now = sim.clock().now();
@@ -212,14 +217,7 @@ impl Case {
                 revision = change.revision;
                 let object = &change.object;
                 let name = object["metadata"]["name"].as_str().unwrap_or_default();
-                if change.resource.same(&MACHINECONFIGPOOLS) && name == "worker" {
-                    if object["spec"]["paused"] != true {
-                        opened.get_or_insert(now);
-                    } else if let Some(since) = opened.take() {
-                        seen.rounds += 1;
-                        seen.open += now - since;
-                    }
-                } else if change.resource.same(&NODES) && seen.is_new_choice(name, object, now) {
+                if change.resource.same(&NODES) && seen.is_new_choice(name, object, now) {
                     if held.contains(name) {
                         hold_drain(sim, name)?;
                     }

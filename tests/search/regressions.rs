@@ -71,7 +71,7 @@ fn hours_later(hours: i64) -> DateTime<Utc> {
 }
 
 #[test]
-fn a_restarted_server_closes_the_pool_of_a_run_that_was_paused_in_a_round() {
+fn a_restarted_server_keeps_the_pause_of_a_run_that_was_paused_in_a_round() {
     let telling = tell(
         served_update(),
         &[
@@ -538,41 +538,6 @@ fn a_pause_in_a_journal_that_is_behind_warns_that_the_lease_lacks_it() {
 }
 
 /// A command takes the lease in its session, and a server in its supervisor.
-#[test]
-fn the_history_shows_that_the_next_holder_of_the_lease_paused_an_open_pool() {
-    for is_served in [false, true] {
-        let setting = Setting {
-            is_served,
-            ..served_update()
-        };
-        let events = [
-            (Cue::OpenPool, Deed::Machine(Mishap::Kill)),
-            (AT_ONCE, Deed::Machine(Mishap::Restart)),
-        ];
-        tell(setting, &events).assert_notes("paused pool");
-    }
-}
-
-#[test]
-fn apply_closes_the_pool_of_a_run_that_was_paused_after_a_kill_in_a_round() {
-    for launch in [Launch::File, Launch::Fleet(1)] {
-        let setting = Setting {
-            launch,
-            is_served: false,
-            ..served_update()
-        };
-        let events = [
-            (Cue::OpenPool, Deed::Machine(Mishap::Kill)),
-            (AT_ONCE, Deed::Say(Verb::Pause, 0)),
-            (AT_ONCE, Deed::Say(Verb::Timer, 0)),
-        ];
-        let script = tell(setting, &events).script.join("\n");
-        let (_, after_pause) = script.split_once("windlass pause").unwrap();
-        let (while_paused, _) = after_pause.split_once("windlass unpause").unwrap();
-        assert!(while_paused.contains("is paused again"), "{script}");
-    }
-}
-
 #[test]
 fn a_node_that_rebooted_unseen_and_was_deleted_is_in_the_result() {
     let setting = Setting {

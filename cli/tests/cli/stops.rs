@@ -1,6 +1,10 @@
 //! What a person can do with only a login to the cluster.
 
+use std::process::{Command, Stdio};
+
 use serde_json::Value;
+use windlass_tests::command::Running;
+use windlass_tests::served::{poll, try_seldom};
 
 use crate::borders::expect;
 use crate::served::Served;
@@ -194,4 +198,72 @@ fn a_stop_that_cannot_reach_the_cluster_says_that_nothing_was_stopped() {
     drop(sim);
     let stop = cli.windlass(&["--kubeconfig", copy.to_str().unwrap(), "cancel"]);
     expect(&stop, 1, "nothing was stopped");
+}
+
+/// The commands are pasted from the pool's annotation, with `kubectl` for `oc`.
+#[test]
+fn the_command_on_a_rolling_pool_stops_its_rounds_and_the_next_lets_them_go_on() {
+    if Command::new("kubectl").output().is_err() {
+        return eprintln!("skipped: kubectl is not installed");
+    }
+    let cli = CliHarness::new();
+    let faults = cli.path("change.yaml");
+    let change = "[{kind: pool-paused, pool: worker}, {kind: machine-config-added, pool: worker}]";
+    std::fs::write(&faults, format!("world: {change}")).unwrap();
+    let options = ["--pools", "worker=12", "--faults", faults.to_str().unwrap()];
+    let sim = Served::at_speed(&cli, "300", &options);
+    let shell = |line: &str| {
+        let script = format!(r#"oc() {{ kubectl "$@"; }}; {line}"#);
+        let mut bash = Command::new("bash");
+        bash.args(["-c", &script]).env("HOME", cli.path("ben"));
+        let output = bash.env("KUBECONFIG", sim.kubeconfig()).output().unwrap();
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let pool = || serde_json::from_str::<Value>(&shell("oc get mcp worker -o json")).unwrap();
+    let started = || {
+        let writes = std::fs::read_to_string(sim.dir.join("audit.jsonl")).unwrap();
+        let choices = writes
+            .lines()
+            .filter(|it| it.contains(r#"desiredConfig":"#));
+        choices.filter(|it| !it.contains("dryRun")).count()
+    };
+    poll("the change", || {
+        let pool = pool();
+        (pool["spec"]["configuration"] != pool["status"]["configuration"]).then_some(())
+    });
+    let kubeconfig = sim.kubeconfig();
+    let start = [
+        "--kubeconfig",
+        &kubeconfig,
+        "start",
+        "cluster-update",
+        "--to",
+        "current",
+        "--yes",
+    ];
+    let mut runner = cli.command(&start);
+    let _runner = Running::spawn(runner.stdout(Stdio::null()).stderr(Stdio::null()));
+    poll("the first round", || (started() > 0).then_some(()));
+    let note = pool()["metadata"]["annotations"]["windlass.dev/how-to-stop"].take();
+    let commands = note
+        .as_str()
+        .unwrap()
+        .lines()
+        .filter(|it| it.starts_with("oc "));
+    let [stop, go_on] = commands.collect::<Vec<_>>().try_into().unwrap();
+
+    shell(stop);
+    // A write that was on its way may still land.
+    let most = started() + 1;
+    try_seldom("the run to rest", || {
+        let status = cli.windlass(&["--kubeconfig", &kubeconfig, "status"]).out;
+        let checks = shell("oc get machinehealthchecks -A -o json");
+        let rests =
+            status.contains("stopped by hand") && !checks.contains("\"cluster.x-k8s.io/paused\":");
+        rests.then_some(()).ok_or(status)
+    });
+    assert!(started() <= most && most < 12, "{} of {most}", started());
+    shell(go_on);
+    poll("further rounds", || (started() > most).then_some(()));
 }

@@ -9,18 +9,22 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use windlass_engine::control::{Action, Request};
-use windlass_engine::journal::{DiskJournal, Journal, JournalOptions, JournalReader};
-use windlass_engine::{Event, Record};
+use windlass_engine::journal::{
+    DiskJournal, Journal, JournalOptions, JournalReader, MemoryJournal,
+};
+use windlass_engine::{Event, OpenRun, Record};
+use windlass_history::run::open_pool::pool_in_doubt;
 use windlass_sim::audit::AuditRecord;
-use windlass_sim::check::ClusterBaseline;
+use windlass_sim::check::{ClusterBaseline, paused_pools};
 use windlass_sim::store::resources::NODES;
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::readers::corpus;
 use windlass_tests::{TestCluster, on_paused_time};
 
-use crate::allowed::{rebooted_workers, undone, unpause_workers};
+use crate::allowed::{rebooted_workers, undone, unpause_workers, until};
+use crate::shapes::lean;
 
 /// By 6bd54ee, 635ee643 and 01dec960. Each has all its gates approved in advance.
 const RUNS: [&str; 3] = [
@@ -127,13 +131,7 @@ fn history(dir: &Path) -> Vec<Record> {
 /// Delay before a killed worker restarts.
 const WHILE: Duration = Duration::from_secs(60);
 
-/// Rebuilds the cluster as it was when the worker died, and resumes the run beside `act`. The
-/// worker gets the request `first` as it starts.
-async fn resumed(
-    name: &str,
-    first: Option<Action>,
-    act: impl AsyncFnOnce(&TestCluster),
-) -> (TestCluster, ClusterBaseline, Vec<Record>) {
+fn cluster_of(name: &str) -> TestCluster {
     let InitialState { at, seed, pools } = began(name);
     let mut shape = ClusterShape {
         seed,
@@ -142,7 +140,17 @@ async fn resumed(
     if let Some(pools) = pools {
         shape = shape.with_pools(&pools).expect("they are pools");
     }
-    let cluster = TestCluster::beginning_at(at, "eus-update", shape, Scenario::default());
+    TestCluster::beginning_at(at, "eus-update", shape, Scenario::default())
+}
+
+/// Rebuilds the cluster as it was when the worker died, and resumes the run beside `act`. The
+/// worker gets the request `first` as it starts.
+async fn resumed(
+    name: &str,
+    first: Option<Action>,
+    act: impl AsyncFnOnce(&TestCluster),
+) -> (TestCluster, ClusterBaseline, Vec<Record>) {
+    let cluster = cluster_of(name);
     let before = ClusterBaseline::of(&cluster.sim);
     write_again(&cluster, writes(name)).await;
     let dir = tempfile::tempdir().expect("a temporary folder");
@@ -192,6 +200,69 @@ fn a_run_of_each_release_completes() {
             assert_completed(name, &cluster, &before, &whole, name != RUNS[0]);
         });
     }
+}
+
+/// The recording is cut where its first round has unpaused the pool.
+#[test]
+fn a_run_that_0_7_left_with_its_pool_open_closes_that_and_completes() {
+    on_paused_time(async {
+        let name = "eus-update-r2-0.7-half-way";
+        let cluster = cluster_of(name);
+        let before = ClusterBaseline::of(&cluster.sim);
+        let mut made = writes(name);
+        let unpause = made
+            .iter()
+            .rposition(|it| it.body[1]["path"] == "/spec/paused")
+            .unwrap();
+        made.truncate(unpause + 1);
+        let mut left = history(&corpus(name));
+        left.retain(|it| it.at.to_datetime() <= made[unpause].at);
+        let state = OpenRun::fold(&left).unwrap();
+        assert_eq!(pool_in_doubt(&state), Some("worker".into()));
+        write_again(&cluster, made).await;
+        cluster.sim.clock().sleep(WHILE).await;
+        assert!(!paused_pools(cluster.sim.store())["worker"]);
+
+        let journal = MemoryJournal::truncated(&left, left.len());
+        let (driven, ()) = tokio::join!(
+            cluster.drive(Box::new(journal.reopen()), None, None),
+            async {
+                cluster.sim.clock().sleep(WHILE).await;
+                assert!(paused_pools(cluster.sim.store())["worker"]);
+            }
+        );
+        driven.unwrap();
+        let whole = journal.records();
+        assert_completed(name, &cluster, &before, &whole, true);
+        assert!(undone(&whole)[0].contains("was left open by a round"));
+    });
+}
+
+/// Before 0.8, a run without windows had no rounds. It finishes as it was approved.
+#[test]
+fn a_run_that_0_7_planned_without_windows_unpauses_its_pool_whole() {
+    on_paused_time(async {
+        let cluster = TestCluster::new("eus-update", lean(), Scenario::calm());
+        let given = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": {}});
+        let mut input: Value = cluster.resolve(&given).await.unwrap().json.to().unwrap();
+        let terms = input["terms"].as_object_mut().unwrap();
+        terms.retain(|key, _| !["rounds", "chooses_nodes"].contains(&key.as_str()));
+        let cluster = cluster.without_defaults();
+        let gates = [
+            "ack-hop-1",
+            "ack-hop-2",
+            "release-pool-infra",
+            "release-pool-worker",
+        ];
+        let gates = gates.map(str::to_owned);
+        tokio::select! {
+            () = cluster.run(&input, &gates) => panic!("it has ended: {:?}", cluster.ending()),
+            () = until(&cluster.sim, || !rebooted_workers(&cluster.sim).is_empty()) => {}
+        }
+        cluster.resume(None).await.unwrap();
+        cluster.assert_completed();
+        assert!(cluster.sim.ledger().client_choices.is_empty());
+    });
 }
 
 #[test]

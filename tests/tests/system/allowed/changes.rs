@@ -14,7 +14,7 @@ const GATE: &str = "release-pool-worker";
 const MCO: &str = "machineconfiguration.openshift.io";
 
 /// Its pools are paused, as the guide says. Without the guard, only their pauses hold them.
-async fn cluster(pools: &str, version: &str) -> TestCluster {
+pub(super) async fn cluster(pools: &str, version: &str) -> TestCluster {
     let shape = lean().with_pools(pools).expect("such pools can be");
     let cluster = TestCluster::new(
         "cluster-update",
@@ -30,7 +30,7 @@ async fn cluster(pools: &str, version: &str) -> TestCluster {
 }
 
 /// With windows, in the first hour of each day. A node takes about eight minutes.
-fn input(has_windows: bool) -> Value {
+pub(super) fn input(has_windows: bool) -> Value {
     let mut terms = json!({});
     if has_windows {
         let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
@@ -42,7 +42,7 @@ fn input(has_windows: bool) -> Value {
     json!({"wanted": "current", "pause_days": 14, "terms": terms})
 }
 
-fn argument(text: &str) -> Value {
+pub(super) fn argument(text: &str) -> Value {
     json!({"kernelArguments": [text]})
 }
 
@@ -51,7 +51,7 @@ fn file(path: &str) -> Value {
     json!({"config": {"storage": {"files": [file]}}})
 }
 
-async fn apply(sim: &Sim, name: &str, spec: Value) {
+pub(super) async fn apply(sim: &Sim, name: &str, spec: Value) {
     let metadata = json!({"name": name, "labels": {format!("{MCO}/role"): "worker"}});
     let config = json!({
         "apiVersion": format!("{MCO}/v1"), "kind": "MachineConfig",
@@ -78,13 +78,13 @@ fn nodes_with(sim: &Sim, key: &str, is_wanted: impl Fn(&str) -> bool) -> Vec<Val
     nodes.map(|it| (*it).clone()).filter(has_it).collect()
 }
 
-fn sorted_reboots(sim: &Sim) -> Vec<String> {
+pub(super) fn sorted_reboots(sim: &Sim) -> Vec<String> {
     let mut nodes = rebooted_workers(sim);
     nodes.sort();
     nodes
 }
 
-fn assert_untainted(sim: &Sim) {
+pub(super) fn assert_untainted(sim: &Sim) {
     for node in sim.store().list(&NODES) {
         assert!(!node["spec"].to_string().contains("UpdateInProgress"));
     }

@@ -7,6 +7,7 @@ mod between_nights;
 mod blocking_pods;
 mod calendar;
 mod changes;
+mod chosen;
 mod decisions;
 mod endings;
 mod foreign_pause;

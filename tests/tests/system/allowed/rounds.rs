@@ -59,12 +59,6 @@ pub(super) fn disturb(sim: &Sim, fault: Value) {
     sim.disturb(serde_json::from_value(fault).expect("it is a fault"));
 }
 
-async fn until_open(sim: &Sim) {
-    while is_paused(sim) {
-        sim.clock().sleep(Duration::from_secs(1)).await;
-    }
-}
-
 async fn assert_each_once_in_a_window(cluster: &TestCluster) {
     let sim = &cluster.sim;
     cluster.assert_completed();
@@ -163,36 +157,6 @@ fn a_dead_worker_stops_the_rollout_after_the_nodes_under_way() {
 }
 
 #[test]
-fn a_resumed_worker_first_closes_a_pool_that_it_finds_open_and_reports_it() {
-    on_paused_time(async {
-        let cluster = cluster();
-        let sim = &cluster.sim;
-        let input = input(12);
-        let opened = async {
-            until(sim, || rebooted_workers(sim).len() == 1).await;
-            until_open(sim).await;
-        };
-        tokio::select! {
-            () = start(&cluster, &input) => panic!("it has ended"),
-            () = opened => {}
-        }
-        sim.clock().sleep(MINUTE).await;
-        assert!(!is_paused(sim));
-        let (resumed, ()) = tokio::join!(cluster.resume(None), async {
-            sim.clock().sleep(Duration::from_secs(1)).await;
-            assert!(is_paused(sim));
-        });
-        resumed.unwrap();
-        assert_each_once_in_a_window(&cluster).await;
-        let reported = undone(&cluster.history());
-        assert!(
-            reported[0].contains("was left open by a round"),
-            "{reported:?}"
-        );
-    });
-}
-
-#[test]
 fn a_pause_or_a_cancel_takes_effect_after_the_nodes_under_way() {
     for action in [Action::Pause, Action::Cancel] {
         on_paused_time(async {
@@ -200,8 +164,7 @@ fn a_pause_or_a_cancel_takes_effect_after_the_nodes_under_way() {
             let sim = &cluster.sim;
             let input = input(12);
             tokio::join!(start(&cluster, &input), async {
-                until(sim, || begun(sim).len() == 1).await;
-                until_open(sim).await;
+                until(sim, || super::chosen::chosen(sim).len() == 2).await;
                 send(&cluster, action).await;
             });
             sim.clock().sleep(DAY * 2).await;
@@ -323,27 +286,6 @@ fn a_node_that_is_not_back_at_the_close_calls_a_person() {
 }
 
 #[test]
-fn a_pool_that_is_left_open_past_the_close_breaks_the_rule() {
-    on_paused_time(async {
-        let cluster = cluster();
-        let sim = &cluster.sim;
-        let input = input(12);
-        let opened = async {
-            until(sim, || begun(sim).len() == 1).await;
-            until_open(sim).await;
-        };
-        tokio::select! {
-            () = start(&cluster, &input) => panic!("it has ended"),
-            () = opened => {}
-        }
-        sim.clock().sleep(DAY / 2).await;
-        let found = judge(sim, &cluster.ledger()).violations;
-        let found = found.join("\n");
-        assert!(found.contains("choice of the node outside"), "{found}");
-    });
-}
-
-#[test]
 fn one_override_rolls_the_rest_of_a_pool_outside_the_windows() {
     on_paused_time(async {
         let cluster = cluster();
@@ -352,7 +294,7 @@ fn one_override_rolls_the_rest_of_a_pool_outside_the_windows() {
         tokio::join!(start(&cluster, &input), async {
             until(sim, || !begun(sim).is_empty()).await;
             until(sim, || sim.clock().now().hour() == 12).await;
-            let now = json!({"step": "unpause pool worker", "reason": "today"});
+            let now = json!({"step": "update pool worker", "reason": "today"});
             let signal = windlass_workflows::WINDOW_SIGNAL.to_owned();
             let payload = windlass_engine::Json::of(&now).unwrap();
             send(&cluster, Action::Signal { signal, payload }).await;
@@ -508,7 +450,7 @@ fn a_window_must_have_time_for_the_checks_and_the_preparation_of_its_step() {
     on_paused_time(async {
         let cluster = cluster();
         for (node_minutes, close, expect) in [
-            (57, "01:00", "unpause pool worker"),
+            (57, "01:00", "update pool worker"),
             (12, "00:40", "45m are needed, the longest has 40m"),
             (12, "00:40", "the first hop needs 15 min more"),
             (12, "00:45", "are needed, the longest has 45m"),
@@ -524,19 +466,6 @@ fn a_window_must_have_time_for_the_checks_and_the_preparation_of_its_step() {
 async fn start_with(cluster: &TestCluster, input: &Value, hook: Arc<dyn AttemptHook>) {
     let gates = [GATE.to_owned()];
     cluster.run_with(input, &gates, hook).await;
-}
-
-#[test]
-fn a_pool_that_is_opened_in_vain_asks_at_rest() {
-    on_paused_time(async {
-        let cluster = cluster();
-        let in_vain = ActivityError::permanent("none-chosen", "it chose no node");
-        start_with(&cluster, &input(12), failing_with("open-round", in_vain)).await;
-        cluster.assert_at_gate("retry-rollout-worker");
-        assert!(paused_checks(cluster.sim.store()).is_empty());
-        cluster.approve("retry-rollout-worker").await.unwrap();
-        assert_each_once_in_a_window(&cluster).await;
-    });
 }
 
 /// Catches: the gate opens between two rounds, with the health checks paused.
@@ -584,27 +513,6 @@ fn a_new_target_after_the_last_node_asks_too() {
         cluster.resume(None).await.unwrap();
         cluster.assert_at_gate(GATE);
         assert!(is_paused(sim) && begun(sim).len() == WORKERS);
-    });
-}
-
-#[test]
-fn a_worker_whose_journal_fails_closes_the_pool_first() {
-    on_paused_time(async {
-        let cluster = cluster();
-        let sim = &cluster.sim;
-        let input = input(12);
-        tokio::join!(start(&cluster, &input), async {
-            until(sim, || rebooted_workers(sim).len() == 1).await;
-            until_open(sim).await;
-            cluster.journal.fail_after(0);
-            let text = "the worker can't record this".to_owned();
-            drop(
-                cluster
-                    .send_with_reason(Action::Note { text }, "a test")
-                    .await,
-            );
-        });
-        assert!(is_paused(sim));
     });
 }
 
@@ -742,28 +650,6 @@ fn a_report_from_outside_lets_no_round_begin() {
             () = sim.clock().sleep(30 * MINUTE) => {}
         }
         assert!(begun(sim).is_empty());
-    });
-}
-
-#[test]
-fn an_interrupted_round_does_not_count_as_a_second_unpause_by_another_actor() {
-    on_paused_time(async {
-        let cluster = cluster();
-        let sim = &cluster.sim;
-        let input = input(12);
-        let opened = async {
-            until(sim, || is_updating(sim)).await;
-            unpause_workers(sim).await;
-            until(sim, || rebooted_workers(sim).len() == 1).await;
-            until_open(sim).await;
-        };
-        tokio::select! {
-            () = start(&cluster, &input) => panic!("it has ended"),
-            () = opened => {}
-        }
-        cluster.resume(None).await.unwrap();
-        assert_eq!(undone(&cluster.history()).len(), 2);
-        cluster.assert_completed();
     });
 }
 

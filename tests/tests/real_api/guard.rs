@@ -69,7 +69,7 @@ async fn grant(admin: &Api, grants: &Grants) -> Result<()> {
     Ok(())
 }
 
-/// upstream: tickets-hold-a-node, ticket-expires-by-the-server
+/// upstream: tickets-hold-a-node
 async fn only_a_ticket_moves_a_worker(admin: &Api, controller: &Api) -> Result<()> {
     create_node(admin, "w", "worker", Some("rendered-worker-old")).await?;
     create_node(admin, "m", "master", Some("rendered-master-old")).await?;

@@ -62,7 +62,7 @@ async fn selectors_and_namespaces_narrow_a_list() -> Result<()> {
     Ok(())
 }
 
-/// upstream: cached-list-has-no-pages
+/// upstream: api-server-lists-from-cache
 #[tokio::test(start_paused = true)]
 async fn the_pods_of_a_node_come_in_pages_unless_the_cache_answers() -> Result<()> {
     let harness = ApiHarness::new()?;

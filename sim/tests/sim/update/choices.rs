@@ -47,7 +47,7 @@ fn is_tainted(sim: &Sim, name: &str) -> bool {
     taints.contains("UpdateInProgress")
 }
 
-/// upstream: daemon-obeys-any-writer, chosen-nodes-go-on
+/// upstream: daemon-obeys-annotations, chosen-nodes-go-on
 #[tokio::test(start_paused = true)]
 async fn a_paused_pool_follows_the_nodes_that_a_client_chooses() {
     let sim = at_rest().await;
@@ -69,7 +69,7 @@ async fn a_paused_pool_follows_the_nodes_that_a_client_chooses() {
     assert_eq!(budgets_kept(&ledger), []);
 }
 
-/// upstream: daemon-obeys-any-writer
+/// upstream: daemon-obeys-annotations
 #[tokio::test(start_paused = true)]
 async fn the_daemon_knows_no_slots_and_the_ledger_shows_that() {
     let sim = at_rest().await;
@@ -86,7 +86,7 @@ async fn the_daemon_knows_no_slots_and_the_ledger_shows_that() {
     assert_eq!(nodes, ["worker-0", "worker-1"]);
 }
 
-/// upstream: slots-of-a-pool
+/// upstream: unavailable-nodes-use-up-slots
 #[tokio::test(start_paused = true)]
 async fn each_kind_of_unavailable_node_takes_a_slot() {
     let kinds = [
@@ -160,7 +160,7 @@ async fn only_an_open_pool_removes_the_taint_of_a_client() {
     assert_eq!(tainted(), [false, true]);
 }
 
-/// upstream: boot-into-custom-pool
+/// upstream: custom-pool-boot
 #[tokio::test(start_paused = true)]
 async fn a_node_that_boots_into_a_custom_pool_waits_in_worker_until_that_is_open() {
     let sim = start(shape("4.22.9", "worker=1,gpu=1"), vec![]);

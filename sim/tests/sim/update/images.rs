@@ -115,7 +115,7 @@ async fn a_failed_build_holds_even_an_open_pool_until_it_is_rebuilt() {
     }
 }
 
-/// upstream: daemon-obeys-any-writer
+/// upstream: daemon-obeys-annotations
 #[tokio::test(start_paused = true)]
 async fn a_node_leaves_image_mode_when_its_desired_image_is_removed() {
     let sim = paused("4.20.8").await;

@@ -54,7 +54,7 @@ async fn after_a_hop(shape: ClusterShape) -> Sim {
     sim
 }
 
-/// upstream: generated-kubelet-configs, custom-role-merges-last
+/// upstream: generated-configs-come-and-go, custom-role-merges-last
 #[tokio::test(start_paused = true)]
 async fn a_custom_pool_loses_the_kubelet_config_of_the_workers_in_a_hop() {
     let sim = after_a_hop(ClusterShape::default().with_max_pods("worker", 500)).await;

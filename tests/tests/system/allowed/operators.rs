@@ -32,7 +32,7 @@ fn disturb(cluster: &TestCluster, fault: Value) {
     cluster.sim.disturb(fault);
 }
 
-/// upstream: generated-kubelet-configs
+/// upstream: generated-configs-come-and-go
 #[test]
 fn a_canary_boots_once_and_with_the_kubelet_settings_of_the_workers() {
     on_paused_time(async {

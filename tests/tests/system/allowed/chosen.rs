@@ -66,7 +66,7 @@ async fn assert_each_once(cluster: &TestCluster, workers: usize) {
 }
 
 /// The writes are the note, two taints and two choices. 4.14 has no admission policies.
-/// upstream: daemon-obeys-any-writer
+/// upstream: daemon-obeys-annotations
 #[test]
 fn a_kill_between_any_two_writes_of_a_round_starts_no_further_node() {
     for version in ["4.14.20", "4.18.4"] {

@@ -266,3 +266,33 @@ impl<'de> Visitor<'de> for RawYamlVisitor {
         entries.collect::<Result<_, _>>().map(RawYaml::Map)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fleet::FleetFile;
+
+    #[test]
+    fn only_valid_yaml_without_a_key_of_a_maintenance_is_ignored() {
+        for (text, is_other) in [
+            ("workflow: eus-update", false),
+            ("options: {to: '4.18'}", false),
+            ("clusters: [east]", false),
+            ("windows: [", false),
+            ("windows: []", true),
+            ("- workflow: eus-update", true),
+        ] {
+            assert_eq!(is_other_yaml(Path::new("a.yaml"), text), is_other, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_file_that_says_procedure_is_not_ignored_and_gets_its_error() {
+        let (path, text) = (Path::new("a.yaml"), "procedure: eus-update\n");
+        assert!(!is_other_yaml(path, text));
+        let failure = FleetFile::parse(path, text, None).err().unwrap();
+        let fault = "a.yaml line 1: there is no key procedure in the file";
+        assert_eq!(failure.message, fault);
+        assert!(failure.next.contains("workflow"), "{}", failure.next);
+    }
+}

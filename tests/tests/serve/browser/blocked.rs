@@ -15,7 +15,8 @@ async fn a_blocked_run_leads_with_its_cause_and_is_checked_again() {
         return;
     };
     let shape = ClusterShape::default().with_pools("worker=2").unwrap();
-    let fixture = Fixture::of(shape).beginning_now().speed(100.0);
+    // After five minutes the run checks by itself, and so takes the button away once the PDB is fixed.
+    let fixture = Fixture::of(shape).beginning_now().speed(1.0);
     let cluster = fixture.served().await;
     let set_budget = |min: Value| {
         let set = |pdb: &mut Value| {

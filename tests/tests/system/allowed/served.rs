@@ -3,12 +3,13 @@
 use chrono::{NaiveTime, TimeDelta, Timelike as _, Utc};
 use tokio::process::Command;
 use windlass_sim::SimClock;
-use windlass_sim::check::paused_pools;
+use windlass_sim::check::{paused_pools, requested_targets};
 use windlass_sim::disruption::Kind;
 use windlass_tests::CliHarness;
-use windlass_tests::command::{expect_exit, kill_at, output_of};
+use windlass_tests::command::{TIMEOUT, expect_exit, kill_at, output_of};
 
 use super::*;
+use crate::shapes::quick;
 
 /// A day takes half a minute.
 const SPEED: f64 = 3_000.0;
@@ -138,12 +139,14 @@ async fn each_worker_reboots_once_in_a_window_despite_a_kill_an_unpause_and_a_pa
     }
 }
 
+/// A window lasts longer than a command may take, and the clock skips the time between the commands.
+/// So a slow machine moves no work into another night.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nights_with_a_kill_approvals_by_day_and_a_new_blackout() {
     let today = Utc::now().date_naive().and_time(NaiveTime::MIN).and_utc();
     let at = |day: i64, hour: i64| today + TimeDelta::days(day) + TimeDelta::hours(hour);
-    let clock = SimClock::new(at(0, 20), SPEED);
-    let harness = CliHarness::of(lean(), clock).await;
+    let speed = TimeDelta::hours(18).as_seconds_f64() / TIMEOUT.as_secs_f64();
+    let harness = CliHarness::of(quick(), SimClock::new(at(1, 0), speed)).await;
     let sim = harness.sim();
     let stops_at_gate = async || expect_exit(&mut harness.run().command(&["resume"]), 3).await;
 
@@ -154,7 +157,9 @@ async fn three_nights_with_a_kill_approvals_by_day_and_a_new_blackout() {
     let plan: Value = serde_json::from_slice(&plan.stdout).unwrap();
     let consent = ["--digest", plan["digest"].as_str().unwrap()];
     let mut start = harness.run().command(&[&start[..], &consent].concat());
-    let first_hop = until(sim, || is_updating(sim));
+    let first_hop = until(sim, || {
+        !requested_targets(&sim.audit().records()).is_empty()
+    });
     kill_at(&mut start, first_hop).await.unwrap();
     stops_at_gate().await;
 
@@ -170,29 +175,40 @@ async fn three_nights_with_a_kill_approvals_by_day_and_a_new_blackout() {
         "a freeze",
     ];
     succeeds(&harness, &reschedule).await;
+
+    harness.skip_to(at(2, 0));
+    let awaits_third_day = until(sim, || {
+        harness.records().iter().any(
+            |it| matches!(it.event, Event::TimerStarted { due_at, .. } if due_at == at(3, 0).into()),
+        )
+    });
+    let mut resume = harness.run().command(&["resume"]);
+    kill_at(&mut resume, awaits_third_day).await.unwrap();
+    harness.skip_to(at(3, 0));
     stops_at_gate().await;
 
-    // A pool that was left open would reboot a node in this time.
-    sim.clock().sleep(MINUTE * 60).await;
     harness.skip_to(at(3, 18));
-    assert_eq!(rebooted_workers(sim), [""; 0]);
     succeeds(&harness, &["approve", "latest", "release-pool-infra"]).await;
     succeeds(
         &harness,
         &["approve", "latest", "release-pool-worker", "--ahead"],
     )
     .await;
+    let paused = paused_pools(sim.store());
+    assert!(paused["infra"] && paused["worker"], "{paused:?}");
+    harness.skip_to(at(4, 0));
     succeeds(&harness, &["resume"]).await;
 
     harness.verify("in the end", &[]);
     let mut nights = Vec::new();
     for reboot in sim.reboots() {
         assert!(reboot.at.hour() < 18, "{reboot:?}");
-        nights.push((reboot.at - today).num_days());
+        let is_master = reboot.node.starts_with("master");
+        nights.push(((reboot.at - today).num_days(), is_master));
     }
     nights.dedup();
-    assert_eq!(nights, [1, 3, 4]);
+    assert_eq!(nights, [(1, true), (3, true), (4, false)]);
     let workers = rebooted_workers(sim);
-    assert_eq!(workers.len(), 6);
+    assert_eq!(workers.len(), 3);
     assert!(workers.iter().all(|node| sim.reboot_counts()[node] == 1));
 }

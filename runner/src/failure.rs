@@ -232,6 +232,7 @@ impl From<EtcdError> for Failure {
             EtcdError::NewerFormat { .. }
             | EtcdError::UnknownEvent { .. }
             | EtcdError::Damaged { .. } => FailureClass::Damaged,
+            EtcdError::Removed(_) => FailureClass::NotFound,
             EtcdError::Restored(sign) => return restored(sign),
             EtcdError::Unavailable(_)
             | EtcdError::Unsettled(_)

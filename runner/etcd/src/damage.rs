@@ -28,6 +28,7 @@ impl EtcdStore {
     pub fn damage_of(&self, run: RunId) -> EtcdResult<Option<EtcdError>> {
         match self.replay(run, 0, &mut |_| ControlFlow::Continue(())) {
             Err(error) if error.damaged_run().is_some() => return Ok(Some(error)),
+            Err(EtcdError::Removed(_)) => {}
             read => read?,
         }
         // One read, since the head may be written or removed in between.

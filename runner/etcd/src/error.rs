@@ -54,6 +54,8 @@ pub enum EtcdError {
         /// A description of the damage.
         detail: String,
     },
+    /// The run was removed while it was being read. It may be back already, set aside or imported.
+    Removed(RunId),
     /// The call was refused before anything changed.
     Rejected(ErrorText),
 }
@@ -153,6 +155,10 @@ impl EtcdError {
             Self::Damaged { run, key, detail } => ErrorText::advised(
                 format!("the key {key} is damaged: {detail}"),
                 advice_on_damage(*run),
+            ),
+            Self::Removed(run) => ErrorText::advised(
+                format!("run {run:#} was removed or replaced while it was being read"),
+                "try again",
             ),
         }
     }
@@ -259,6 +265,7 @@ mod tests {
             damaged(Some(run)),
             damaged(None),
             unknown,
+            EtcdError::Removed(run),
             EtcdError::NoSpace,
         ] {
             assert_eq!(

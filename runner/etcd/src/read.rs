@@ -8,7 +8,7 @@ use windlass_engine::{Json, OpenRun, Record, RunId};
 
 use crate::api::{KvEntry, KvRange};
 use crate::commit::ChainCursor;
-use crate::error::{ErrorText, EtcdError, EtcdResult};
+use crate::error::{EtcdError, EtcdResult};
 use crate::head::{HeadEntry, RunTip};
 use crate::keys::KeyFolder;
 use crate::store::{EtcdStore, PAGE_KEYS};
@@ -72,18 +72,21 @@ impl EtcdStore {
         Ok(heads.iter().map(HeadEntry::position).collect())
     }
 
-    /// An unknown run has no records.
+    /// An unknown run has no records, and neither has one that is removed during the read.
     pub fn history(&self, run: RunId) -> EtcdResult<Vec<Record>> {
         let mut records = Vec::new();
-        self.replay(run, 0, &mut |record| {
+        let read = self.replay(run, 0, &mut |record| {
             records.push(record);
             ControlFlow::Continue(())
-        })?;
-        Ok(records)
+        });
+        match read {
+            Err(EtcdError::Removed(_)) => Ok(Vec::new()),
+            read => read.map(|()| records),
+        }
     }
 
     /// Passes the records after the position `after` to `each`, in order, until it breaks. The
-    /// chain is checked from the run's start.
+    /// chain is checked from the run's start. After [`EtcdError::Removed`], `each` has seen only a part.
     pub fn replay(&self, run: RunId, after: u64, each: RecordVisitor<'_>) -> EtcdResult<()> {
         let mut each = |record: Record| {
             if record.seq <= after {
@@ -124,8 +127,7 @@ impl EtcdStore {
             let damage = match read {
                 Ok(()) if events > 0 => None,
                 Ok(()) => self.damage_of(run)?,
-                // It was removed in the meantime.
-                Err(EtcdError::Rejected(_)) => continue,
+                Err(EtcdError::Removed(_)) => continue,
                 Err(error) if error.damaged_run().is_some() => Some(error),
                 Err(error) => return Err(error),
             };
@@ -225,10 +227,7 @@ impl EtcdStore {
         if matches!(followed, Err(EtcdError::Damaged { .. })) {
             let now = self.get(&self.keys().of(KeyFolder::Head, head.run))?;
             if now.is_none_or(|now| now.created != head.created) {
-                let run = head.run;
-                return Err(EtcdError::Rejected(ErrorText::new(format!(
-                    "run {run:#} has been removed"
-                ))));
+                return Err(EtcdError::Removed(head.run));
             }
         }
         followed.map_err(|error| self.blame(head.run, error))
@@ -308,7 +307,7 @@ impl EtcdStore {
         match folded {
             Ok(()) => Ok(state),
             // A list must survive the removal of one of its runs.
-            Err(EtcdError::Rejected(_)) => Ok(None),
+            Err(EtcdError::Removed(_)) => Ok(None),
             Err(error) => Err(error),
         }
     }

@@ -236,8 +236,8 @@ impl JournalFollower {
                 self.open.remove(&run);
                 Ok(())
             }
-            // It has been removed, which is reported in its turn.
-            Err(EtcdError::Rejected(_)) => Ok(()),
+            // The removal is reported in its turn.
+            Err(EtcdError::Removed(_)) => Ok(()),
             // It is among the store's damaged runs now.
             Err(error) if error.damaged_run().is_some() => Ok(()),
             outcome => outcome,

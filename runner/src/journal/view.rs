@@ -25,7 +25,7 @@ use windlass_history::run::plan_signal::plan_in;
 use windlass_history::run::recorded::{is_fleet_child, moved_to};
 use windlass_workflows::Plan;
 
-use super::damaged::{damage_obstacles, is_of_one_run};
+use super::damaged::{damage_obstacles, is_of_one_run, is_removal};
 use super::etcd_reader::{self, EtcdRecords};
 use super::open::open_for_writing;
 use super::read_once::{JournalMemory, once};
@@ -603,11 +603,14 @@ pub fn no_such_run(text: &str) -> Failure {
 }
 
 impl Runner {
-    /// Empty for a run that the journal does not have.
+    /// Empty for a run that the journal does not have, or that is removed during the read.
     pub(crate) fn history(&self, run: RunId) -> Result<Vec<Record>, Failure> {
-        match self.followed_history(run) {
-            Some(history) => Ok(history),
-            None => Ok(self.view()?.records_of(run).collect::<Result<_, _>>()?),
+        if let Some(history) = self.followed_history(run) {
+            return Ok(history);
+        }
+        match self.view()?.records_of(run).collect() {
+            Err(error) if is_removal(&error) => Ok(Vec::new()),
+            history => Ok(history?),
         }
     }
 

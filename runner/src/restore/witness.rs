@@ -228,6 +228,11 @@ impl Runner {
         Err(self.notice_restore(&sign, course.was_held_since(&witness).then_some(run)))
     }
 
+    /// Fails if the fleet is removed during the read, since an empty history looks like a restore.
+    fn history_to_compare(&self, fleet: RunId) -> Result<Vec<Record>, Failure> {
+        Ok(self.view()?.records_of(fleet).collect::<Result<_, _>>()?)
+    }
+
     /// Fails if the lease knows more of one of the cluster's open runs than the journal.
     pub(crate) fn refuse_stale_runs(&self, positions: &RunPositions) -> Result<(), Failure> {
         for run in self.view()?.open_heads().runs.iter().map(|head| head.run) {
@@ -259,7 +264,7 @@ impl Runner {
             ..failure
         };
         if let Some(witness) = positions.get(&fleet).copied() {
-            let course = RunCourse::of(&self.history(fleet)?, Some(witness));
+            let course = RunCourse::of(&self.history_to_compare(fleet)?, Some(witness));
             self.refuse_stale(fleet, &course, Some(witness))
                 .map_err(unavailable)?;
         }
@@ -270,7 +275,8 @@ impl Runner {
             return Ok(());
         }
         let sign = format!("its cluster's lease says that run {child:#} {witness}");
-        let is_known = RunCourse::of(&self.history(fleet)?, None).was_held_since(witness);
+        let is_known =
+            RunCourse::of(&self.history_to_compare(fleet)?, None).was_held_since(witness);
         let failure = self.notice_restore(&sign, is_known.then_some(fleet));
         Err(unavailable(failure))
     }
@@ -287,7 +293,7 @@ impl Runner {
             let answers = runner.on_each(clusters, read).await;
             let found = answers.iter().flatten();
             let found = found.filter_map(|positions| positions.get(&run).copied());
-            let history = runner.history(run)?;
+            let history = runner.history_to_compare(run)?;
             let witness = RunPosition::furthest(&history, found);
             runner.refuse_stale(run, &RunCourse::of(&history, witness), witness)
         })

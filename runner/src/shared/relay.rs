@@ -431,10 +431,8 @@ impl JournalRelay {
             for head in store.open_heads(&open)? {
                 let known = board.borrow().last_seq(head.run);
                 if head.last_seq > known && !damaged.contains_key(&head.run) {
-                    store.replay(head.run, known, &mut |record| {
-                        missed.push(record);
-                        std::ops::ControlFlow::Continue(())
-                    })?;
+                    let history = store.history(head.run)?.into_iter();
+                    missed.extend(history.filter(|record| record.seq > known));
                 }
             }
             Ok(RelayNews::Missed(missed, repaired))

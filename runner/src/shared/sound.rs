@@ -1,4 +1,5 @@
-//! Keeps a damaged run from stopping a worker: to the engine, it does not exist.
+//! Keeps a run that is damaged, or removed during a read, from stopping a worker: to the engine, it
+//! does not exist.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;

@@ -1,4 +1,5 @@
-//! A relay in front of a member, or of any other server. It can lose an answer, be cut, or stall.
+//! A relay in front of a member, or of any other server. It can lose an answer, be cut, stall, or
+//! let a test act between two requests.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -18,8 +19,11 @@ pub struct EtcdProxy {
     orders: Arc<ProxyOrders>,
 }
 
+type RequestHook = Box<dyn FnMut(&str) + Send>;
+
 #[derive(Default)]
 struct ProxyOrders {
+    hook: Mutex<Option<RequestHook>>,
     /// Each text costs one request its answer.
     texts: Mutex<Vec<String>>,
     swallowed: AtomicUsize,
@@ -59,6 +63,11 @@ impl EtcdProxy {
         assert!((1..=LONGEST_TEXT).contains(&text.len()), "{text:?}");
         let mut texts = self.orders.texts.lock().expect("no thread panicked");
         texts.push(text.to_owned());
+    }
+
+    /// Calls `hook` with the text of each request before the member gets it. This needs plain HTTP.
+    pub fn before_each(&self, hook: impl FnMut(&str) + Send + 'static) {
+        *self.orders.hook.lock().expect("no thread panicked") = Some(Box::new(hook));
     }
 
     /// A cut that closes no connection: what was sent arrives afterwards, as TCP would deliver it.
@@ -168,6 +177,9 @@ fn relay(client: &TcpStream, member: &TcpStream, orders: &ProxyOrders) -> io::Re
                 }
                 request.drain(..request.len().saturating_sub(LONGEST_TEXT));
                 request.extend(bytes);
+                if let Some(hook) = &mut *orders.hook.lock().expect("no thread panicked") {
+                    hook(&String::from_utf8_lossy(&request));
+                }
                 if !is_doomed.load(Ordering::SeqCst) && orders.take_match(&request) {
                     is_doomed.store(true, Ordering::SeqCst);
                 }

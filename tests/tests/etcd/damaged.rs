@@ -1,10 +1,12 @@
 //! One damaged run among sound ones.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 use windlass_engine::journal::Journal as _;
 use windlass_engine::{Clock as _, Event, Json, NewEvent, RunId, SystemClock, Timestamp};
 use windlass_etcd::{EtcdOptions, EtcdStore};
-use windlass_tests::etcd::EtcdMembers;
+use windlass_tests::etcd::{EtcdMembers, EtcdProxy, journal_at};
 use windlass_tests::served::{Served, try_until};
 
 /// A run on a cluster that no kubeconfig has, with each of its 4 events in a key of its own.
@@ -74,6 +76,14 @@ fn keys_and_values(etcd: &EtcdMembers, run: RunId) -> Vec<Value> {
         json!({"key": key, "value": value.trim_end()})
     };
     keys.into_iter().map(entry).collect()
+}
+
+fn await_end(server: &Served, run: RunId, end: &str) {
+    try_until("the server to see its end", || {
+        let status = server.get(&format!("/api/v1/runs/{run}"));
+        let has_ended = status.status == 200 && status.json()["state"] == end;
+        has_ended.then_some(()).ok_or(status.body)
+    });
 }
 
 #[test]
@@ -162,11 +172,7 @@ fn damaged_runs_stop_no_other_and_are_set_aside_without_a_loss() {
         let exported: Vec<Value> = export.lines().map(|it| it.parse().unwrap()).collect();
         assert_eq!(exported, before);
         assert!(user.succeed(&["history", &id]).contains("third"));
-        try_until("the server to see its end", || {
-            let status = user.get(&format!("/api/v1/runs/{run}"));
-            let has_ended = status.status == 200 && status.json()["state"] == end;
-            has_ended.then_some(()).ok_or(status.body)
-        });
+        await_end(&user, run, end);
     }
     assert!(user.succeed(&["verify"]).contains("all valid"));
     try_until("the server to forget the damage", || {
@@ -174,4 +180,40 @@ fn damaged_runs_stop_no_other_and_are_set_aside_without_a_loss() {
         let is_sound = metrics.contains("\nwindlass_journal_damaged_runs 0\n");
         is_sound.then_some(()).ok_or(metrics)
     });
+}
+
+/// Catches: the server exits, because a run went between the reads of its head and of its events.
+#[test]
+fn a_server_outlasts_a_run_that_is_set_aside_while_it_is_read() {
+    let Some(etcd) = EtcdMembers::start(1) else {
+        return;
+    };
+    let address = etcd.journal("p").parse().unwrap();
+    let store = EtcdStore::connect(&address, &EtcdOptions::default()).unwrap();
+    // The worker and the page each read an open run at the start. Each run goes under one of them.
+    let runs = [false; 2].map(|it| write_run(&store, it));
+    for run in runs {
+        etcd.etcdctl(&["del", &event_key(run, 2)]);
+    }
+    let proxy = EtcdProxy::to(etcd.addresses()[0]);
+    let mut reads = [0; 2];
+    proxy.before_each(move |request| {
+        for (index, run) in runs.into_iter().enumerate() {
+            if request.contains(&BASE64.encode(event_key(run, 1))) {
+                if reads[index] == index {
+                    let damaged = store.read_damaged(run).unwrap().unwrap();
+                    store.set_aside(&damaged, "ana", "a key is lost").unwrap();
+                }
+                reads[index] += 1;
+            }
+        }
+    });
+
+    let mut user = Served::new();
+    user.env("WINDLASS_JOURNAL", journal_at(&[proxy.address()], "p"));
+    user.serve(&[]);
+    for run in runs {
+        await_end(&user, run, "failed");
+    }
+    assert!(user.terminate().success());
 }

@@ -1,5 +1,7 @@
 //! The journal's contract, its limits, and whole runs.
 
+use std::ops::ControlFlow;
+
 use windlass_engine::journal::{Journal, JournalError, MAX_PAYLOAD_BYTES};
 use windlass_engine::{CommandId, Event, NewEvent, OpenRun, Record};
 use windlass_etcd::{EtcdError, claim_unit};
@@ -194,4 +196,29 @@ fn a_run_is_imported_whole_and_removed_whole() {
         (Ok(true), Ok(false))
     );
     assert_eq!(etcd.keys("/to/"), ["/to/meta", "/to/starts"]);
+}
+
+#[test]
+fn a_run_that_goes_during_a_read_is_not_taken_for_a_damaged_one() {
+    let Some(etcd) = EtcdMembers::start(1) else {
+        return;
+    };
+    let [store, other] = ["p"; 2].map(|prefix| connect(&etcd.journal(prefix)));
+    for (n, comes_back) in [(1, false), (2, true)] {
+        let mut journal = store.journal().unwrap();
+        journal.append(&[started(run(n))]).unwrap();
+        // The pieces of a large event are read only after the events before it were passed on.
+        let large = noted(run(n), 2, &"x".repeat(200_000));
+        journal.append(&[large, ending(run(n), 3)]).unwrap();
+        let records = store.history(run(n)).unwrap();
+        let read = store.replay(run(n), 0, &mut |_| {
+            assert_eq!(other.remove(run(n)), Ok(true));
+            if comes_back {
+                assert_eq!(other.import(&records), Ok(true));
+            }
+            ControlFlow::Continue(())
+        });
+        assert_eq!(read, Err(EtcdError::Removed(run(n))));
+        assert!(store.damaged_runs().is_empty());
+    }
 }

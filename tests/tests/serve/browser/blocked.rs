@@ -7,7 +7,7 @@ use windlass_tests::Fixture;
 use windlass_tests::browser::Browser;
 use windlass_tests::served::Served;
 
-use super::support::{assert_clean, log_in};
+use super::support::{assert_clean, await_answer, hold_page, log_in};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_blocked_run_leads_with_its_cause_and_is_checked_again() {
@@ -15,8 +15,7 @@ async fn a_blocked_run_leads_with_its_cause_and_is_checked_again() {
         return;
     };
     let shape = ClusterShape::default().with_pools("worker=2").unwrap();
-    // After five minutes the run checks by itself, and so takes the button away once the PDB is fixed.
-    let fixture = Fixture::of(shape).beginning_now().speed(1.0);
+    let fixture = Fixture::of(shape).beginning_now().speed(100.0);
     let cluster = fixture.served().await;
     let set_budget = |min: Value| {
         let set = |pdb: &mut Value| {
@@ -54,8 +53,11 @@ async fn a_blocked_run_leads_with_its_cause_and_is_checked_again() {
     assert_eq!(browser.script(main), "Check again");
     browser.screenshot("blocked");
 
+    // The run also checks by itself, and a live update would then take the button away.
+    hold_page(&browser);
     set_budget(json!(1));
     browser.find("button", "Check again").click();
+    await_answer(&browser);
     browser.await_text("The preflight passed");
     browser.await_no_text("Or accept it");
     assert_clean(&browser, &served);

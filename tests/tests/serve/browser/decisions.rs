@@ -7,7 +7,8 @@ use windlass_tests::browser::Browser;
 use windlass_tests::served::{Served, synthetic};
 
 use super::support::{
-    QUESTION, approvals, assert_clean, assert_not_reloaded, at_a_gate, mark_page, note,
+    QUESTION, approvals, assert_clean, assert_not_reloaded, at_a_gate, await_answer, mark_page,
+    note,
 };
 
 const REWORDED: &str = "Unpause pool worker?\nIts 40 nodes reboot, 10 at a time.";
@@ -41,7 +42,7 @@ fn an_approved_update_continues_on_screen() {
             .type_text("graphs are quiet");
         browser.screenshot(&format!("update-at-{gate}"));
         browser.find("button", "Approve").click();
-        browser.await_true("!window.marked && document.querySelector('[role=status]')");
+        await_answer(&browser);
         mark_page(&browser);
     }
     assert!(matches!(served.await_end(run), Event::RunCompleted { .. }));
@@ -138,7 +139,7 @@ fn controls_record_their_reasons() {
         browser.find("textbox", "Reason").type_text(&reason);
         mark_page(&browser);
         browser.find("button", submit).click();
-        browser.await_true("!window.marked && document.querySelector('[role=status]')");
+        await_answer(&browser);
         let records = served.records(run);
         let mut events = records.iter().map(|r| format!("{:?}", r.event));
         assert!(

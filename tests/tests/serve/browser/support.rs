@@ -58,6 +58,18 @@ pub(super) fn mark_page(browser: &Browser) {
     browser.script("window.marked = true");
 }
 
+/// Marks the page, and keeps live updates from changing it. The next page is live again.
+pub(super) fn hold_page(browser: &Browser) {
+    mark_page(browser);
+    browser.script("'use strict'; show = () => {}");
+}
+
+/// Waits until a form of the marked page has led to one that confirms it.
+#[track_caller]
+pub(super) fn await_answer(browser: &Browser) {
+    browser.await_true("!window.marked && document.querySelector('[role=status]')");
+}
+
 #[track_caller]
 pub(super) fn assert_not_reloaded(browser: &Browser) {
     assert_eq!(browser.script("return window.marked"), true, "it reloaded");

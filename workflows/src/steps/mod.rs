@@ -6,4 +6,5 @@ pub(crate) mod backup;
 pub(crate) mod health_checks;
 pub(crate) mod nodes;
 pub(crate) mod pools;
+pub(crate) mod rounds;
 pub(crate) mod turns;

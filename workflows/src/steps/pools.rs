@@ -1,5 +1,6 @@
 //! Pools are paused so that their nodes reboot only after an approval.
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::openshift::max_unavailable::{CHANGED, SetMaxUnavailable};
 use windlass_activities::openshift::pause::BY_HAND;
 use windlass_activities::openshift::pool::{
@@ -43,6 +44,25 @@ pub(crate) fn return_pool(run: &Run, pool: &PoolName) -> ReturnPool {
     }
 }
 
+/// Unpauses a pool whose nodes have its target. It is `Owed` if they would reboot all the same. Also
+/// returns whether the pool stays paused because that pause is someone else's.
+pub(crate) async fn end_pause(run: &Run, pool: &PoolName) -> WorkflowResult<(PoolReturned, bool)> {
+    let key = pool_key(pool);
+    run.stop_keeping(&key);
+    let step = return_pool(run, pool);
+    let gate = format!("rollout-{pool}");
+    let returned = run.step(step.clone()).or_ask(gate).await?;
+    if matches!(returned, PoolReturned::Owed { .. }) {
+        return Ok((returned, false));
+    }
+    let left = step.left_to_others(&returned);
+    if let Some(what) = &left {
+        run.report_left(what);
+    }
+    run.settle(&key);
+    Ok((returned, left.is_some()))
+}
+
 /// Records that a pool is paused, or is about to be. On every ending it is unpaused, unless its
 /// nodes would reboot, it was `found_paused`, or someone else has paused it since.
 pub(crate) fn hold_pool(
@@ -71,7 +91,7 @@ pub(crate) fn hold_pool(
     })
 }
 
-/// Pauses a pool for an update, and keeps it paused.
+/// Pauses a pool for its rounds, and keeps it paused.
 pub(crate) async fn pause_pool(run: &Run, pool: &PoolState, is_ours: bool) -> WorkflowResult<()> {
     hold_pool(run, &pool.name, pool_text(pool), pool.paused && !is_ours)?;
     run.take_over_pause(&pool.name, pool.pause.as_ref());

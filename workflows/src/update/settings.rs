@@ -10,7 +10,6 @@ use windlass_activities::openshift::estimate::Estimates;
 use windlass_activities::openshift::health::HealthProbes;
 use windlass_activities::openshift::max_unavailable::{PoolSizes, resized};
 use windlass_activities::openshift::pool::PoolState;
-use windlass_activities::openshift::settle_pool::open_limit;
 use windlass_activities::operators::OperatorSettings;
 use windlass_activities::preflight::{AcceptedCheck, LongestStep, Preflight};
 use windlass_activities::registry::RegistryAccess;
@@ -25,9 +24,7 @@ use windlass_cluster::PoolName;
 use windlass_engine::Timestamp;
 
 use crate::run::Extras;
-
-/// For a pool's controller to choose the nodes, which may be a minute after the pause.
-const ROUND_MARGIN: Duration = Duration::from_secs(2 * 60);
+use crate::steps::rounds::round_needs;
 
 /// The settings of an update. An absent one keeps the behaviour from before it existed, so that old
 /// runs replay.
@@ -298,13 +295,7 @@ impl UpdateSettings {
     /// What must be left of a window for a round. It grows if the pool's nodes `took` longer than
     /// planned, in seconds, but never so far that no window would do.
     pub(crate) fn round_needs(&self, nodes: u32, took: &[u64]) -> Duration {
-        let mut took = took.to_vec();
-        took.sort_unstable();
-        let median = took.get(took.len().saturating_sub(1) / 2).copied();
-        let most = self.longest_window_seconds.map_or(u64::MAX, |it| it / 2);
-        let learned = (median.unwrap_or(0) * 5 / 4).min(most);
-        let node = Duration::from_secs(self.estimates().node.p90_seconds.max(learned));
-        node.max(open_limit(nodes)) + ROUND_MARGIN
+        round_needs(&self.estimates(), self.longest_window_seconds, nodes, took)
     }
 
     /// What a pool's rollout is called, as in "the window to …".

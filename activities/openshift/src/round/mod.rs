@@ -1,4 +1,4 @@
-//! The steps that roll a paused pool round by round. `workflows/src/update/rounds.rs` explains why.
+//! The steps that roll a paused pool round by round. `workflows/src/steps/rounds.rs` explains why.
 
 mod choose;
 mod open;

@@ -8,11 +8,12 @@ use std::sync::atomic::AtomicBool;
 use windlass_activities::openshift::estimate::Estimates;
 use windlass_activities::openshift::max_unavailable::TOO_MANY;
 use windlass_activities::openshift::pool::PoolState;
+use windlass_activities::openshift::round::NONE_CHOSEN;
 use windlass_activities::preflight::Preflight;
 use windlass_activities::release::Release;
 
 use super::*;
-use crate::run::Rest;
+use crate::run::{Rest, Run};
 use crate::testing::Happening::{
     Cancel, Fails, Freeze, LoginEnds, NewTarget, NodeLost, NodesAway, Outage, Pause, Reschedule,
     Unhealthy,

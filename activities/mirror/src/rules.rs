@@ -19,7 +19,8 @@ use windlass_common::rbac::{
 use windlass_common::release::{Minor, present};
 use windlass_common::text::requests::patch_line;
 use windlass_engine::{ActivityContext, ActivityError};
-use windlass_openshift::pool::{AwaitPool, PoolState, rollout_limit};
+use windlass_openshift::estimate::ReadEstimates;
+use windlass_openshift::pool::{AwaitPool, PoolState, rollout_limit, side_by_side};
 use windlass_openshift::preflight::{CheckIds, OptionalRead, PlanFindings, shared};
 use windlass_openshift::registry::{
     MirrorRules, READ_IMAGE_POLICIES, READ_RESTRICTIONS, READ_RULES, RegistrySettings, Repository,
@@ -85,6 +86,9 @@ pub struct RuleChange {
     pub drains: Option<String>,
     /// Those with nodes that are not paused.
     pub pools: Vec<PoolState>,
+    /// How long the slowest pool takes, if nodes drain. Reports from before 0.8 lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<Spread>,
     pub findings: PlanFindings,
 }
 
@@ -176,6 +180,7 @@ impl FindRules {
             is_legacy: is_legacy(Minor::of(&version), &present, &rules),
             version,
             pools: unpaused.map(PoolState::of).collect(),
+            rollout: None,
             findings,
             rules,
             drains,
@@ -304,6 +309,7 @@ impl ClusterActivity for FindRules {
         [
             reads(),
             windlass_openshift::preflight::rbac::before_reboots(),
+            ReadEstimates::permissions(),
         ]
         .concat()
     }
@@ -316,6 +322,8 @@ impl ClusterActivity for FindRules {
         let mut change = self.read(cx.world()).await?;
         if change.drains.is_some() {
             (change.findings.checks).extend(shared::before_reboots(&cx, &[].into(), false).await?);
+            let estimates = ReadEstimates {}.run(cx).await?;
+            change.rollout = Some(Spread::RECONCILE.plus(side_by_side(&estimates, &change.pools)));
         }
         Ok(change)
     }
@@ -443,16 +451,29 @@ pub struct AwaitRules {
     /// How many nodes take their turn, one after the other.
     pub turns: u32,
     pub drains: bool,
+    /// As the check has found it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<Spread>,
 }
 
 impl AwaitRules {
-    pub fn time(turns: u32, drains: bool) -> Spread {
-        let node = if drains {
+    /// The wait for the rollout of this change. It has no configurations yet.
+    pub fn of(change: &RuleChange) -> Self {
+        Self {
+            was: BTreeMap::new(),
+            turns: change.pools.iter().map(|it| it.nodes).max().unwrap_or(1),
+            drains: change.drains.is_some(),
+            rollout: change.rollout,
+        }
+    }
+
+    pub fn time(&self) -> Spread {
+        let node = if self.drains {
             Spread::POD_ROLLOUT.times(3)
         } else {
             Spread::POD_RESTART
         };
-        Spread::RECONCILE.plus(node.times(turns.into()))
+        (self.rollout).unwrap_or(Spread::RECONCILE.plus(node.times(self.turns.into())))
     }
 }
 
@@ -474,7 +495,7 @@ impl ClusterActivity for AwaitRules {
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
-        Self::time(self.turns, self.drains)
+        self.time()
     }
 
     fn limits(&self) -> ActivityOptions {

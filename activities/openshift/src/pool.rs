@@ -20,6 +20,7 @@ use windlass_common::undone;
 use windlass_common::wait::{WaitOptions, wait_despite};
 use windlass_engine::{ActivityContext, ActivityError, OutcomeCheck, Timestamp, Undone, Upkeep};
 
+use crate::estimate::Estimates;
 use crate::guard::urgent::{has_rolled_by_hand, rolls_by_hand};
 use crate::guard::{grants, marks};
 use crate::held::HoldTimer;
@@ -114,6 +115,12 @@ impl PoolState {
     pub fn expect_new_target(&mut self) {
         self.updated = None;
     }
+}
+
+/// How long pools take that roll at the same time, which is the time of the slowest.
+pub fn side_by_side(estimates: &Estimates, pools: &[PoolState]) -> Spread {
+    let each = (pools.iter()).map(|it| estimates.pool(it.nodes, &it.max_unavailable));
+    each.max_by_key(|it| it.p90_seconds).unwrap_or(Spread::ZERO)
 }
 
 fn updated_before_pause(pool: &MachineConfigPool) -> Option<NonZeroU32> {

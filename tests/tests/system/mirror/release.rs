@@ -233,6 +233,23 @@ async fn a_rule_that_drains_waits_for_its_gate() {
     crate::rbac::assert_granted(RELEASE_MIRROR, &cluster.sim.audit().accesses());
 }
 
+/// The three control-plane nodes are the slowest pool, with up to 27 minutes each.
+#[tokio::test(start_paused = true)]
+async fn a_rule_that_drains_needs_a_window_for_its_whole_rollout() {
+    let shape = ClusterShape {
+        platform: windlass_sim::shape::Platform::BareMetal,
+        ..small_shape("")
+    };
+    let cluster = TestCluster::new(RELEASE_MIRROR, shape, Scenario::calm());
+    for (until, fits) in [("01:25", false), ("01:35", true)] {
+        let mut input = by_digest(&cluster, ELSEWHERE);
+        let slot = json!({"days": ["sat"], "from": "00:00", "until": until});
+        input["terms"]["windows"] = json!({"zone": "UTC", "slots": [slot]});
+        let blockers = cluster.blockers(&input).await.unwrap();
+        assert_eq!(blockers.is_empty(), fits, "{blockers:?}");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn rules_are_only_added_and_a_paused_pool_blocks_them() {
     let cluster = stale("");

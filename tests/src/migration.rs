@@ -25,7 +25,8 @@ pub const CONFIG: &str = "/apis/config.openshift.io/v1/networks/cluster";
 /// API path of the network operator's config.
 pub const OPERATOR: &str = "/apis/operator.openshift.io/v1/networks/cluster";
 
-/// Five nodes on OpenShift SDN, to be migrated to OVN-Kubernetes.
+/// Five nodes on OpenShift SDN, to be migrated to OVN-Kubernetes. They have egress IPs, so all pools
+/// roll at once.
 ///
 /// # Panics
 /// Never: the shape is valid.
@@ -49,6 +50,13 @@ pub fn to_ovn() -> Proof {
             ..Hooks::default()
         },
     }
+}
+
+/// [`to_ovn`] without egress IPs, so that the workers go in rounds.
+pub fn in_rounds() -> Proof {
+    let mut proof = to_ovn();
+    proof.shape.egress = false;
+    proof
 }
 
 /// Five nodes on OVN-Kubernetes, to be migrated back to OpenShift SDN.

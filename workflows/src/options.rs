@@ -27,7 +27,7 @@ pub struct Options {
     pub(crate) hosted: Option<HostedName>,
     pub(crate) migration: Option<NetworkMigration>,
     pub(crate) local: LocalUse,
-    /// Those of an update. A migration has only estimates and sizes, and others have the default.
+    /// Those of an update. A migration has only those of its rounds, and others have the default.
     pub(crate) settings: UpdateSettings,
 }
 

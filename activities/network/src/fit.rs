@@ -1,9 +1,9 @@
-//! Whether the rollouts of a migration fit a maintenance window.
+//! Whether the part of a migration that nothing can stop fits a maintenance window.
 //!
-//! The network operator gives all pools a new configuration at once, and they roll on when a window
-//! closes. So the rollouts reserve their whole length. If no window is that long, the check `window`
-//! blocks. Once a person has accepted it, they reserve nearly all of the longest window instead, so
-//! that they start when it opens, and overrun it by no more than the check has said.
+//! The network operator gives all pools a new configuration at once, and those that are not paused
+//! roll on when a window closes. So they reserve their whole length. If no window is that long, the
+//! check `window` blocks. Once a person has accepted it, they reserve nearly all of the longest window
+//! instead, so that they start when it opens, and overrun it by no more than the check has said.
 
 use std::time::Duration;
 
@@ -13,12 +13,16 @@ use windlass_common::text::duration::span;
 use windlass_common::windows::{Calendar, Window};
 use windlass_engine::Timestamp;
 use windlass_openshift::estimate::Estimates;
-use windlass_openshift::pool::PoolState;
+use windlass_openshift::pool::{PoolState, side_by_side};
 use windlass_openshift::preflight::table::WINDOW;
 use windlass_openshift::preflight::{Check, CheckVerdict};
 
 /// P90 for the first node to drain and reboot on bare metal. No rollout starts with less of a window.
 pub const FIRST_NODE_P90: Duration = minutes(30);
+
+/// P90 from the switch to a healthy cluster: Multus, reboot requests, one bare-metal boot,
+/// operators.
+pub const OUTAGE_P90: Duration = minutes(90);
 
 /// From the opening of a window to the request, for the checks.
 const CHECKS: Duration = minutes(3);
@@ -26,26 +30,67 @@ const CHECKS: Duration = minutes(3);
 /// How long after the opening a rollout that fits no window may still start.
 const LATE_START: Duration = minutes(30);
 
-/// The time of pools that roll side by side, which is that of the slowest.
-pub fn side_by_side(pools: impl IntoIterator<Item = Spread>) -> Spread {
-    let slowest = pools.into_iter().max_by_key(|pool| pool.p90_seconds);
-    slowest.unwrap_or(Spread::ZERO)
+/// One rollout of all pools, if the control plane goes first, and the others follow one by one.
+pub fn rollout_in_rounds(estimates: &Estimates, pools: &[PoolState]) -> Spread {
+    let others = pools.iter().filter(|pool| !pool.required);
+    let others = others.map(|pool| estimates.pool(pool.nodes, &pool.max_unavailable));
+    side_by_side(estimates, &Stretch::ControlPlane.pools(pools)).plus(others.sum())
 }
 
-/// One rollout of all pools.
-pub fn rollout(estimates: &Estimates, pools: &[PoolState]) -> Spread {
-    side_by_side((pools.iter()).map(|pool| estimates.pool(pool.nodes, &pool.max_unavailable)))
+/// What follows a migration's request, and must fit one window.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Stretch {
+    /// The rollout of the control plane. The other pools are paused, and follow in rounds.
+    ControlPlane,
+    /// The rollout of all pools, which takes back an earlier migration.
+    AllPools,
+    /// The rollout of all pools and the switch, since egress IPs are down until then. The reboots
+    /// after the switch are so many seconds apart. upstream: egress-ips-moved-early
+    UntilSwitch(u32),
+    /// Both rollouts of the live method.
+    Live,
 }
 
-/// P90 from a migration's request until no node reboots any more, and a live one has ended.
-pub fn length(estimates: &Estimates, pools: &[PoolState], live: bool) -> Duration {
-    let rollout = rollout(estimates, pools);
-    let all = if live {
-        rollout.plus(Spread::DAEMON_ROLLOUT).times(2)
-    } else {
-        rollout.plus(Spread::RECONCILE)
-    };
-    Duration::from_secs(all.p90_seconds)
+impl Stretch {
+    /// P90 from the request to its end.
+    pub fn length(self, estimates: &Estimates, pools: &[PoolState]) -> Duration {
+        let rollout = side_by_side(estimates, &self.pools(pools));
+        let p90 = |all: Spread| Duration::from_secs(all.p90_seconds);
+        let once = p90(rollout.plus(Spread::RECONCILE));
+        match self {
+            Self::ControlPlane | Self::AllPools => once,
+            Self::UntilSwitch(interval) => {
+                let nodes: u32 = pools.iter().map(|pool| pool.nodes).sum();
+                once + OUTAGE_P90 + Duration::from_secs(interval.into()) * nodes
+            }
+            Self::Live => p90(rollout.plus(Spread::DAEMON_ROLLOUT).times(2)),
+        }
+    }
+
+    /// Those of the pools that roll in it.
+    fn pools(self, all: &[PoolState]) -> Vec<PoolState> {
+        let rolls = |pool: &&PoolState| pool.required || self != Self::ControlPlane;
+        all.iter().filter(rolls).cloned().collect()
+    }
+
+    fn work(self) -> &'static str {
+        match self {
+            Self::ControlPlane => "the preparation of the control plane",
+            Self::AllPools => "the end of the earlier migration",
+            Self::UntilSwitch(_) => "the preparation of the nodes with the switch",
+            Self::Live => "the live migration",
+        }
+    }
+
+    fn harm(self, overrun: &str) -> String {
+        if let Self::UntilSwitch(_) = self {
+            return format!(
+                "it would overrun by up to {overrun}, so nodes may reboot after the close, and \
+                 egress IPs stay down until a later window has room for the switch"
+            );
+        }
+        format!("it can't be stopped, so nodes may reboot for up to {overrun} after the close")
+    }
 }
 
 /// How long work of this `length` may go on after a window that has only `room` for it, in whole
@@ -62,6 +107,8 @@ pub struct Schedule {
     pub estimates: Estimates,
     /// What the hooks around the rollouts take of their window.
     pub hook_seconds: u64,
+    /// Between the reboots after the switch.
+    pub reboot_interval_seconds: u32,
 }
 
 pub(crate) struct Fit {
@@ -71,16 +118,12 @@ pub(crate) struct Fit {
 }
 
 impl Schedule {
-    pub(crate) fn fit(&self, pools: &[PoolState], live: bool, now: Timestamp) -> Fit {
+    pub(crate) fn fit(&self, pools: &[PoolState], stretch: Stretch, now: Timestamp) -> Fit {
         let longest = self.longest_window(now);
         let hooks = Duration::from_secs(self.hook_seconds);
-        let length = length(&self.estimates, pools, live);
+        let length = stretch.length(&self.estimates, pools);
         let needs = length + hooks + CHECKS;
-        let work = if live {
-            "the live migration"
-        } else {
-            "the preparation of the nodes"
-        };
+        let work = stretch.work();
         let [takes, window] = [needs, longest].map(|it| span(it.as_secs()));
         let found = format!("{work} takes up to {takes}, and the longest window is {window}");
         if needs <= longest {
@@ -91,12 +134,9 @@ impl Schedule {
         }
         let reserve = longest.saturating_sub(hooks + LATE_START);
         let reserve = reserve.max(FIRST_NODE_P90).min(length);
-        let overrun = overrun(length, reserve);
-        let evidence = format!(
-            "{found}; it can't be stopped, so nodes may reboot for up to {overrun} after the close{}",
-            self.cause(pools)
-        );
-        let sizes = self.sizes_that_fit(pools, live, longest.saturating_sub(hooks + CHECKS));
+        let harm = stretch.harm(&overrun(length, reserve));
+        let evidence = format!("{found}; {harm}{}", self.cause(&stretch.pools(pools)));
+        let sizes = self.sizes_that_fit(pools, stretch, longest.saturating_sub(hooks + CHECKS));
         let sizes =
             sizes.map(|it| format!(", or --max-unavailable {it} if the cluster can spare them"));
         let remedy = format!(
@@ -142,8 +182,13 @@ impl Schedule {
     }
 
     /// The lowest values with which all pools fit the `room`, as for `--max-unavailable`.
-    fn sizes_that_fit(&self, pools: &[PoolState], live: bool, room: Duration) -> Option<String> {
-        let fits = |pool: PoolState| length(&self.estimates, &[pool], live) <= room;
+    fn sizes_that_fit(
+        &self,
+        pools: &[PoolState],
+        stretch: Stretch,
+        room: Duration,
+    ) -> Option<String> {
+        let fits = |pool: PoolState| stretch.length(&self.estimates, &[pool]) <= room;
         let mut sizes = Vec::new();
         for pool in pools.iter().filter(|&pool| !fits(pool.clone())) {
             let is_enough = |slots: &u32| {
@@ -166,11 +211,13 @@ mod tests {
 
     use super::*;
 
-    const OFFLINE: bool = false;
-    const LIVE: bool = true;
+    const ROUNDS: Stretch = Stretch::ControlPlane;
+    const WHOLE: Stretch = Stretch::AllPools;
+    const EGRESS: Stretch = Stretch::UntilSwitch(0);
+    const LIVE: Stretch = Stretch::Live;
 
     /// Three control-plane nodes and these workers, of up to 12 minutes each, on a Sunday at noon.
-    fn fit(windows: &[&str], (nodes, at_once): (u32, &str), live: bool, hooks: u64) -> Fit {
+    fn fit(windows: &[&str], (nodes, at_once): (u32, &str), stretch: Stretch, hooks: u64) -> Fit {
         let pool = |name: &str, nodes, at_once: &str| PoolState {
             nodes,
             max_unavailable: at_once.to_owned(),
@@ -191,9 +238,10 @@ mod tests {
                 ..Estimates::default()
             },
             hook_seconds: hooks * 60,
+            reboot_interval_seconds: 0,
         };
         let pools = [pool("master", 3, "1"), pool("worker", nodes, at_once)];
-        schedule.fit(&pools, live, at(0))
+        schedule.fit(&pools, stretch, at(0))
     }
 
     /// A row that blocks has the minutes that are reserved, and the hours of overrun.
@@ -204,26 +252,31 @@ mod tests {
         let night: &[&str] = &["sat 22:00-06:00"];
         #[rustfmt::skip]
         let rows = [
-            ("a small cluster fits", four, (4, "1"), OFFLINE, 0, None),
-            ("pools roll side by side", four, (18, "1"), OFFLINE, 0, None),
-            ("the checks need time too", four, (19, "1"), OFFLINE, 0, Some((210, 1))),
-            ("a large one overruns", four, (40, "1"), OFFLINE, 0, Some((210, 5))),
-            ("more nodes at a time fit", four, (40, "3"), OFFLINE, 0, None),
-            ("so does a share", four, (120, "10%"), OFFLINE, 0, None),
+            ("a small cluster fits", four, (4, "1"), WHOLE, 0, None),
+            ("pools roll side by side", four, (18, "1"), WHOLE, 0, None),
+            ("the checks need time too", four, (19, "1"), WHOLE, 0, Some((210, 1))),
+            ("a large one overruns", four, (40, "1"), WHOLE, 0, Some((210, 5))),
+            ("more nodes at a time fit", four, (40, "3"), WHOLE, 0, None),
+            ("so does a share", four, (120, "10%"), WHOLE, 0, None),
             ("a live one rolls twice", four, (18, "1"), LIVE, 0, Some((210, 5))),
-            ("hooks take their part", four, (18, "1"), OFFLINE, 60, Some((150, 2))),
+            ("hooks take their part", four, (18, "1"), WHOLE, 60, Some((150, 2))),
             ("one long window is enough", mixed, (24, "1"), LIVE, 0, None),
             ("an overrun takes the longest", mixed, (48, "1"), LIVE, 0, Some((690, 9))),
-            ("the end of summer time is no window", night, (42, "1"), OFFLINE, 0, Some((450, 2))),
-            ("one node always has its time", &["tue 22:00-22:40"], (4, "1"), OFFLINE, 0, Some((30, 1))),
+            ("the end of summer time is no window", night, (42, "1"), WHOLE, 0, Some((450, 2))),
+            ("workers in rounds need no long window", four, (120, "1"), ROUNDS, 0, None),
+            ("the control plane must still fit", &["tue 22:00-22:40"], (120, "1"), ROUNDS, 0, Some((30, 1))),
+            ("egress IPs add the switch", four, (11, "1"), EGRESS, 0, None),
+            ("and so block sooner", four, (12, "1"), EGRESS, 0, Some((210, 1))),
+            ("staggered reboots count too", four, (11, "1"), Stretch::UntilSwitch(60), 0, Some((210, 1))),
+            ("one node always has its time", &["tue 22:00-22:40"], (4, "1"), WHOLE, 0, Some((30, 1))),
         ];
-        for (rule, windows, workers, live, hooks, expected) in rows {
-            let Fit { check, reserve } = fit(windows, workers, live, hooks);
+        for (rule, windows, workers, stretch, hooks, expected) in rows {
+            let Fit { check, reserve } = fit(windows, workers, stretch, hooks);
             let blocks = check.verdict == CheckVerdict::Block;
             assert_eq!(blocks, expected.is_some(), "{rule}: {check}");
             assert_eq!(reserve, expected.map(|it| minutes(it.0)), "{rule}");
             if let Some((_, hours)) = expected {
-                let overrun = format!("up to {hours} h after the close");
+                let overrun = stretch.harm(&format!("{hours} h"));
                 assert!(check.line().contains(&overrun), "{rule}: {check}");
             }
         }
@@ -231,13 +284,14 @@ mod tests {
 
     #[test]
     fn the_finding_names_its_cause_and_the_ways_out() {
-        let line = |window, workers| fit(&[window], (workers, "1"), OFFLINE, 0).check.line();
+        let line = |window, workers| fit(&[window], (workers, "1"), EGRESS, 0).check.line();
         assert_eq!(
             line("tue 22:00-02:00", 40),
-            "window: the preparation of the nodes takes up to 8 h 13 min, and the longest window \
-             is 4 h; it can't be stopped, so nodes may reboot for up to 5 h after the close (pool \
-             worker: 40 nodes, 1 at a time, up to 12 min each); plan again with a --window of 8 h \
-             13 min, or --max-unavailable worker=3 if the cluster can spare them, or \
+            "window: the preparation of the nodes with the switch takes up to 9 h 43 min, and the \
+             longest window is 4 h; it would overrun by up to 7 h, so nodes may reboot after the \
+             close, and egress IPs stay down until a later window has room for the switch (pool \
+             worker: 40 nodes, 1 at a time, up to 12 min each); plan again with a --window of 9 h \
+             43 min, or --max-unavailable worker=4 if the cluster can spare them, or \
              --expect-node if nodes are faster here; or accept the overrun with --accept-check \
              window --reason TEXT"
         );

@@ -19,6 +19,7 @@ use windlass_openshift::max_unavailable::SetMaxUnavailable;
 use windlass_openshift::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck};
 use windlass_openshift::preflight::{RunActivities, reconcilers, shared};
 use windlass_openshift::recheck::{Recheck, RecheckFindings, RecheckSubject, read_health};
+use windlass_openshift::round::OpenRound;
 
 use crate::check::{CheckMigration, NETWORK_CHECKS, TUNNELS};
 use crate::live::StartLiveMigration;
@@ -185,6 +186,9 @@ impl MigrationChecks {
         }
         if !self.check.max_unavailable.is_empty() {
             needed.extend(SetMaxUnavailable::permissions());
+        }
+        if !self.check.in_rounds.is_empty() {
+            needed.extend(OpenRound::permissions());
         }
         let needed = needed.into_iter();
         needed.flat_map(|one| narrowed(one, from, to)).collect()

@@ -256,7 +256,7 @@ impl WorkflowInput {
     }
 
     /// The durations that a plan has filled in, or that a person gave.
-    pub(super) fn estimates(&self) -> Option<&Estimates> {
+    pub fn estimates(&self) -> Option<&Estimates> {
         if let Self::ToOvn(migration)
         | Self::ToSdn(migration)
         | Self::FromKuryr(KuryrMigration { migration, .. }) = self

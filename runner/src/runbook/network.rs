@@ -18,12 +18,14 @@ use windlass_activities::network::remove::{
 use windlass_activities::network::stranded::AwaitPods;
 use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
 use windlass_activities::openshift::pool::AwaitPool;
+use windlass_activities::openshift::round::FindRollout;
 use windlass_cluster::hosts::HostAccess;
 
 use super::call::{ActivityUse, oc};
 use super::document::RunbookStep;
 use super::known::KnownSoFar;
 use super::text::sh;
+use super::update;
 
 const MIGRATE_BACK: &str = "only `ovn-to-sdn` leads back, with another outage";
 
@@ -32,6 +34,7 @@ pub(super) fn step(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Run
         return None;
     }
     preparation(call, known)
+        .or_else(|| update::pool(call, known))
         .or_else(|| outage(call, known))
         .or_else(|| clean_up(call))
 }
@@ -73,6 +76,12 @@ fn preparation(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Runbook
             RunbookStep::wait(sh!("await target_prepares {}", pool))
                 .done(sh!("await pool_updated {}", pool)),
         );
+    }
+    if let Some(FindRollout { pool, .. }) = call.input() {
+        return Some(RunbookStep::run([
+            sh!("await target_prepares {}", pool),
+            update::keep_target(&pool, &[]),
+        ]));
     }
     call.is::<CheckPrepared>()
         .then(|| RunbookStep::wait(sh!("await nodes_prepared")))

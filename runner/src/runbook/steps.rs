@@ -94,7 +94,10 @@ pub(super) fn assemble(
         .variables
         .extend(known.central.iter().flat_map(ovn::variables));
     for (library, is_used) in [
-        (ShellLibrary::Update, known.release.is_some()),
+        (
+            ShellLibrary::Update,
+            known.release.is_some() || known.has_rounds,
+        ),
         (ShellLibrary::Rounds, known.has_rounds),
         (ShellLibrary::Network, known.leaves_sdn),
         (ShellLibrary::Ovn, known.central.is_some()),
@@ -188,7 +191,8 @@ fn by_hand(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Vec<Runbook
         ..
     }) = call.input()
     {
-        return Some(update::rounds(&seen, known));
+        let is_printed = known.leaves_sdn || known.draft.migration.is_none();
+        return is_printed.then(|| update::rounds(&seen, known));
     }
     if call.is::<OpenRound>() || call.is::<MissedWindow>() {
         return Some(Vec::new());

@@ -221,7 +221,7 @@ fn unpause(pool: &PoolName) -> Option<String> {
     })
 }
 
-fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
+pub(super) fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
     if let Some(PausePool { pool, .. }) = call.input() {
         let mut commands = Vec::new();
         let checks = known.draft.preflight.checks.iter();
@@ -294,7 +294,7 @@ fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
 
 /// Notes the target that the pool's gate covers. The gate names a change as it was when the script
 /// was printed, so any other asks again.
-fn keep_target(pool: &PoolName, changes: &[WaitingChange]) -> String {
+pub(super) fn keep_target(pool: &PoolName, changes: &[WaitingChange]) -> String {
     match changes.iter().find(|change| change.pool == *pool) {
         Some(change) => sh!("keep target-{} echo {}", pool, change.target),
         None => sh!("keep target-{0} target_of {0}", pool),

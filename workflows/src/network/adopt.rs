@@ -32,6 +32,9 @@ pub(crate) async fn catch_up(migration: &Migration<'_>) -> WorkflowResult<Option
     };
     let mut before_switch = None;
     if step <= MigrationStep::Prepared {
+        if !migration.to.is_prepared_after_switch() {
+            migration.plan_rounds(found.paused_pools());
+        }
         before_switch = Some(migration.refuse_blockers().await?);
         migration.take_or_confirm_etcd_backup().await?;
     }
@@ -46,6 +49,7 @@ pub(crate) async fn catch_up(migration: &Migration<'_>) -> WorkflowResult<Option
     }
     pause_health_checks(migration.run, Reboots::Adopted).await?;
     migration.record_unfinished()?;
+    migration.adopt_workers()?;
 
     if migration.is_rollback() {
         continue_rollback(migration, &found, step).await?;
@@ -107,6 +111,7 @@ async fn continue_rollback(
     }
     migration.approve_and_unpause_pools(&paused).await?;
     migration.await_found_rollouts(found, "").await?;
+    migration.roll_paused_pools().await?;
     migration.verify_nodes_migrated().await
 }
 
@@ -128,7 +133,7 @@ async fn approve_findings(migration: &Migration<'_>) -> WorkflowResult<Inferred>
             shown.done.join("\n- "),
             shown.next.join("\n- ")
         );
-        run.ask(GATE, question).await?;
+        migration.note_approval(run.ask(GATE, question).await?);
         let now = find_progress(migration).await?;
         if shown.covers(&now) {
             for line in &now.evidence {

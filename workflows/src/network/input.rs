@@ -27,8 +27,8 @@ pub struct NetworkMigration {
     /// When node preparation and the switch may start; any time if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub windows: Option<Calendar>,
-    /// Durations from the plan. Without them, as in runs from before 0.8, the rollouts start in any
-    /// window that fits one node.
+    /// Durations from the plan. Without them, as in runs from before 0.8, the pools roll whole, and
+    /// start in any window that fits one node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub estimates: Option<Estimates>,
     /// How many nodes of a pool may be down at once during its rollouts.
@@ -56,4 +56,11 @@ pub struct NetworkMigration {
     pub etcd_backup: Option<BackupSettings>,
     #[serde(skip_serializing_if = "Extras::is_empty")]
     pub extras: Extras,
+}
+
+impl NetworkMigration {
+    /// Whether the run may roll pools in rounds.
+    pub(crate) fn chooses_nodes(&self) -> bool {
+        self.estimates.is_some() && !self.live
+    }
 }

@@ -49,7 +49,13 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         openshift::verify::{CheckHealth},
         windows::{FindWindow, MissedWindow},
     }),
-    Activities::Conditional(cards! { openshift::max_unavailable::{SetMaxUnavailable} }),
+    Activities::Conditional(cards! {
+        drain::{FindBlockedDrains},
+        openshift::max_unavailable::{SetMaxUnavailable},
+        openshift::pool::{PausePool},
+        openshift::return_pool::{ReturnPool},
+        openshift::round::{AwaitRound, FindRollout, OpenRound},
+    }),
     Activities::Optional(Purpose::Hosts, cards! { network::reboot::{ArmReboot} }),
     // A retry of the preparation runs it too. Before the switch, the main role covers its reads.
     Activities::Optional(
@@ -85,6 +91,9 @@ impl From<NetworkMigration> for Options {
         options.back_up(input.etcd_backup.as_ref());
         options.settings.estimates.clone_from(&input.estimates);
         (options.settings.max_unavailable).clone_from(&input.max_unavailable);
+        options.settings.windows.clone_from(&input.windows);
+        options.settings.rounds = input.chooses_nodes();
+        options.settings.chooses_nodes = input.chooses_nodes();
         options.migration = Some(input);
         options
     }

@@ -135,7 +135,7 @@ fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
     warnings.extend(near_deadlines(sources));
     warnings.extend(never_run(sources.draft));
     let in_rounds = sources.draft.options.settings.rounds;
-    let has_release = changes::waiting(sources).is_none();
+    let has_release = changes::waiting(sources).is_none() && sources.draft.migration.is_none();
     warnings.extend(long_pause(sources.draft.steps(), in_rounds, has_release));
     each_once(warnings)
 }

@@ -47,7 +47,7 @@ pub(super) fn advice(draft: &Draft) -> Vec<String> {
 }
 
 impl<'a> RunTimeline<'a> {
-    /// `None` unless it is an update in rounds that reaches its end.
+    /// `None` unless it is a run in rounds that reaches its end.
     fn of(draft: &'a Draft) -> Option<Self> {
         let settings = &draft.options.settings;
         if !settings.rounds || draft.dry_run.end.is_err() {

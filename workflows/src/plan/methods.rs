@@ -5,12 +5,14 @@ use std::time::Duration;
 use serde::Serialize;
 use windlass_activities::card::Spread;
 use windlass_activities::network::check::PROXY_CHECK;
-use windlass_activities::network::fit::rollout;
+use windlass_activities::network::egress::Egress;
+use windlass_activities::network::fit::rollout_in_rounds;
 use windlass_activities::network::live::AwaitLivePhase;
 use windlass_activities::network::reboot::AwaitReboots;
-use windlass_activities::openshift::pool::AwaitPool;
+use windlass_activities::openshift::pool::{AwaitPool, side_by_side};
 
 use super::sources::{PlanSources, activities, outage};
+use crate::SDN_TO_OVN;
 use crate::duration::format_duration;
 
 /// One migration method for this cluster.
@@ -44,9 +46,17 @@ pub(super) fn compare(sources: &PlanSources<'_>, planned_seconds: u64) -> Vec<Mi
         Spread::REBOOT_ALL.p50_seconds + 2 * Spread::RECONCILE.p50_seconds,
         |(p50, _)| p50,
     );
-    let only_live = rollout(sources.estimates, &report.pools).p50_seconds
-        + 2 * Spread::DAEMON_ROLLOUT.p50_seconds;
-    let shared = planned_seconds.saturating_sub(if input.live { only_live } else { outage });
+    let rollout = side_by_side(sources.estimates, &report.pools).p50_seconds;
+    let only_live = rollout + 2 * Spread::DAEMON_ROLLOUT.p50_seconds;
+    // Rounds take one pool after another. A cluster that would lose egress IPs has none.
+    let loses_egress_ips =
+        sources.workflow == SDN_TO_OVN && report.egress.as_ref().is_some_and(Egress::has_ips);
+    let mut only_offline = outage;
+    if input.estimates.is_some() && !loses_egress_ips {
+        only_offline += rollout_in_rounds(sources.estimates, &report.pools).p50_seconds - rollout;
+    }
+    let own = if input.live { only_live } else { only_offline };
+    let shared = planned_seconds.saturating_sub(own);
     let prefers_live = blockers.live.is_empty();
     vec![
         MigrationMethod {
@@ -54,7 +64,7 @@ pub(super) fn compare(sources: &PlanSources<'_>, planned_seconds: u64) -> Vec<Mi
             planned: !input.live,
             recommended: !prefers_live,
             outage_seconds: outage,
-            p50_seconds: shared + outage,
+            p50_seconds: shared + only_offline,
             blockers: blockers.offline,
         },
         MigrationMethod {
@@ -109,7 +119,9 @@ pub(super) fn describe(ways: &[MigrationMethod]) -> Vec<(&'static str, String)> 
 
 /// Reboots per node; `None` for an adopted migration, where it varies by node.
 pub(super) fn reboots_per_node(sources: &PlanSources<'_>) -> Option<usize> {
-    let pool = &sources.draft.migration.as_ref()?.pools.first()?.name;
+    // The control plane never goes in rounds.
+    let pools = sources.draft.migration.as_ref()?.pools.iter();
+    let pool = &pools.min_by_key(|pool| !pool.required)?.name;
     let input = sources.draft.options.migration.as_ref();
     input.filter(|input| !input.adopt)?;
     let at_once = activities::<AwaitReboots>(sources).count();

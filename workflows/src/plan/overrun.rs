@@ -1,10 +1,10 @@
-//! The rollouts of a migration in a plan: its pools roll side by side, and go on when their window
-//! closes.
+//! The pools of a migration that are not paused, in a plan: they roll side by side, and go on when
+//! their window closes.
 
 use std::time::Duration;
 
 use windlass_activities::card::Spread;
-use windlass_activities::network::fit::{overrun, side_by_side};
+use windlass_activities::network::fit::overrun;
 use windlass_activities::network::live::AwaitLivePhase;
 use windlass_activities::openshift::pool::AwaitPool;
 use windlass_activities::windows::{FindWindow, Placement};
@@ -35,7 +35,7 @@ impl SideBySide {
         if !is::<AwaitPool>(asked) {
             return spread.p50_seconds;
         }
-        self.slowest = side_by_side([before, spread]);
+        self.slowest = std::cmp::max_by_key(before, spread, |it| it.p90_seconds);
         self.overlap = self.overlap.plus(Spread {
             p50_seconds: before.p50_seconds.min(spread.p50_seconds),
             p90_seconds: before.p90_seconds.min(spread.p90_seconds),
@@ -107,7 +107,7 @@ pub(super) fn warning(sources: &PlanSources<'_>) -> Option<String> {
     (sources.workflow == OVN_TO_SDN && last.p90 > room).then(|| {
         format!(
             "nodes may reboot for up to {} after the window closes on {}, because a rollback \
-             waits for no longer window; --max-unavailable POOL=N shortens it",
+             waits for no longer window",
             overrun(last.p90, room),
             calendar.local_text(last.close)
         )

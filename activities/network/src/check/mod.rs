@@ -14,8 +14,8 @@ mod subnets;
 mod workloads;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::Cluster;
 use windlass_cluster::views::{NetworkOperator, View as _};
+use windlass_cluster::{Cluster, PoolName};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
 use windlass_common::meaning::{FieldReading, FieldValue, Meaning, Premise};
 use windlass_common::rbac::{CONFIG, MACHINE_CONFIG, Permission, on, within};
@@ -28,7 +28,7 @@ use windlass_openshift::registry::READ_RULES;
 
 use crate::NetworkPlugin;
 use crate::egress::{Egress, Moment, ranges_unknown, stalls_live_rollback};
-use crate::fit::Schedule;
+use crate::fit::{Schedule, Stretch};
 use crate::machines::INSTALL_CONFIG;
 use crate::operator::PrepareMigration;
 use crate::policies::{HostPolicy, in_the_way};
@@ -105,6 +105,9 @@ pub struct CheckMigration {
     /// Set if the rollouts must fit a window.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<Box<Schedule>>,
+    /// The pools that the run keeps paused, to prepare them in rounds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub in_rounds: Vec<PoolName>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -222,7 +225,7 @@ impl ClusterActivity for CheckMigration {
             ..self.judge(&facts)
         };
         if let Some(schedule) = &self.schedule {
-            let fit = schedule.fit(&report.pools, self.live, cx.now());
+            let fit = schedule.fit(&report.pools, self.stretch(&report, schedule), cx.now());
             report.checks.push(fit.check);
             report.reserve_seconds = fit.reserve.map(|it| it.as_secs());
         }
@@ -291,6 +294,19 @@ struct ByMode {
 }
 
 impl CheckMigration {
+    /// The longest part of the run that nothing can stop.
+    fn stretch(&self, report: &MigrationReport, schedule: &Schedule) -> Stretch {
+        if self.live {
+            Stretch::Live
+        } else if report.egress.as_ref().is_some_and(Egress::has_ips) {
+            Stretch::UntilSwitch(schedule.reboot_interval_seconds)
+        } else if (report.leftover.as_ref()).is_some_and(|it| it != self.from.name()) {
+            Stretch::AllPools
+        } else {
+            Stretch::ControlPlane
+        }
+    }
+
     fn judge(&self, facts: &NetworkFacts) -> MigrationReport {
         let mut found = ByMode::default();
         let accepted = self.live && self.adopt && live::is_accepted(facts, self.to);
@@ -388,9 +404,7 @@ impl CheckMigration {
             .extend(facts.egress.early_removal(features));
         found.both.warnings.extend(facts.egress.warnings(features));
         if self.to == NetworkPlugin::OpenShiftSdn
-            && self
-                .carried(facts)
-                .is_some_and(|egress| !egress.ips.is_empty())
+            && self.carried(facts).is_some_and(|egress| egress.has_ips())
         {
             found
                 .offline

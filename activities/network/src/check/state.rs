@@ -25,7 +25,7 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
     found
         .both
         .blockers
-        .extend(with_nodes(facts).filter_map(|pool| pool_trouble(asked, pool)));
+        .extend(with_nodes(facts).filter_map(|pool| pool_trouble(asked, facts, pool)));
     nodes(asked, facts, found);
     if facts.nodes.len() > MANY_NODES {
         found.both.warnings.push(format!(
@@ -202,13 +202,25 @@ fn with_nodes(facts: &NetworkFacts) -> impl Iterator<Item = &MachineConfigPool> 
         .filter(|pool| pool.status.machine_count > 0)
 }
 
-/// The pools of an adopted migration may be rolling, and those of an adopted offline rollback are
-/// paused on purpose.
-fn pool_trouble(asked: &CheckMigration, pool: &MachineConfigPool) -> Option<String> {
+/// The pools of an adopted migration may be rolling. Those of an adopted offline rollback, and those
+/// that go in rounds, are paused on purpose.
+fn pool_trouble(
+    asked: &CheckMigration,
+    facts: &NetworkFacts,
+    pool: &MachineConfigPool,
+) -> Option<String> {
     let name = pool.name();
     let back = asked.to == NetworkPlugin::OpenShiftSdn;
-    let paused_on_purpose = back && asked.adopt && !asked.live;
+    let is_in_rounds = asked.in_rounds.iter().any(|it| it.as_str() == name);
+    let paused_on_purpose = is_in_rounds || back && asked.adopt && !asked.live;
     if pool.spec.paused && !paused_on_purpose {
+        if !asked.adopt && facts.offline_migration() == Some(asked.to.name()) {
+            return Some(format!(
+                "pool {name} is paused in the middle of a migration; continue that with `windlass \
+                 adopt-procedure {}`",
+                asked.from.workflow()
+            ));
+        }
         let effect = if back || asked.live {
             "could not finish the migration"
         } else {
@@ -221,7 +233,7 @@ fn pool_trouble(asked: &CheckMigration, pool: &MachineConfigPool) -> Option<Stri
     if pool.says("Degraded") == Status::True {
         return Some(format!("pool {name} is degraded"));
     }
-    (pool.says("Updated") != Status::True && !asked.adopt)
+    (pool.says("Updated") != Status::True && !asked.adopt && !is_in_rounds)
         .then(|| format!("pool {name} is being updated"))
 }
 

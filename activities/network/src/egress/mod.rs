@@ -218,6 +218,10 @@ impl Egress {
         moved
     }
 
+    pub fn has_ips(&self) -> bool {
+        !self.ips.is_empty()
+    }
+
     /// Adds what the operator may have taken off the old plugin's objects since the request. That is
     /// known from `before`, since the new plugin's objects would hide a loss.
     #[must_use]

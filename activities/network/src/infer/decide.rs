@@ -500,7 +500,10 @@ fn describe(
     let wait =
         "wait until every pool has rolled out, and verify that every node is prepared".to_owned();
     match step {
-        MigrationStep::Preparing => (vec![asked], vec![wait, switch, reboot, clean]),
+        MigrationStep::Preparing => {
+            let next = paused_workers(picture).chain([wait, switch, reboot, clean]);
+            (vec![asked], next.collect())
+        }
         MigrationStep::Prepared => (vec![asked, prepared], vec![switch, reboot, clean]),
         MigrationStep::Switched => {
             let tell = format!("reboot {} once", names(&fates.left));
@@ -526,6 +529,14 @@ fn describe(
             vec!["wait until the cluster is healthy".to_owned()],
         ),
     }
+}
+
+fn paused_workers(picture: &MigrationSnapshot) -> impl Iterator<Item = String> {
+    let paused = picture.pools.iter().map(|(pool, _)| pool);
+    paused.filter(|it| it.paused && !it.required).map(|pool| {
+        let name = &pool.name;
+        format!("prepare the remaining nodes of paused pool {name} in rounds, and then unpause it")
+    })
 }
 
 fn remaining_cleanup(picture: &MigrationSnapshot) -> Vec<String> {

@@ -74,6 +74,11 @@ pub struct Inferred {
 }
 
 impl Inferred {
+    pub fn paused_pools(&self) -> Vec<PoolState> {
+        let pools = self.unrendered.iter().chain(&self.rendered);
+        pools.filter(|pool| pool.paused).cloned().collect()
+    }
+
     /// Whether approving this also covers `later`: the same step, and no additional node to reboot.
     pub fn covers(&self, later: &Self) -> bool {
         let known = |boot| self.left.all().any(|agreed| agreed == boot);

@@ -76,7 +76,10 @@ impl ClusterActivity for AwaitLivePhase {
 
     fn duration(&self, plan: &PlanState) -> Spread {
         if self.phase.reboots() {
-            crate::fit::side_by_side(plan.pools.iter().map(|(_, rollout)| *rollout))
+            let pools = plan.pools.iter().map(|(_, rollout)| *rollout);
+            pools
+                .max_by_key(|it| it.p90_seconds)
+                .unwrap_or(Spread::ZERO)
         } else {
             Spread::DAEMON_ROLLOUT
         }

@@ -51,9 +51,12 @@ pub fn adapt(procedure: &Procedure, shape: &mut ClusterShape) {
         }
         Procedure::SdnToOvn(to_ovn) => {
             shape.network = NetworkPlugin::Sdn;
+            // Egress IPs would keep an offline migration from its rounds.
+            shape.egress |= to_ovn.live;
             adapt_to_migration(to_ovn.args.common.needs_openstack(), shape);
         }
         Procedure::OvnToSdn(to_sdn) => {
+            shape.egress = true;
             adapt_to_migration(to_sdn.args.common.needs_openstack(), shape);
         }
         Procedure::KuryrToOvn(_) => {
@@ -146,9 +149,7 @@ fn adapt_to_update(settings: &UpdateSettingsArgs, shape: &mut ClusterShape) {
     }
 }
 
-/// Rehearsals include egress on networks that support it.
 fn adapt_to_migration(needs_openstack: bool, shape: &mut ClusterShape) {
-    shape.egress = true;
     if needs_openstack {
         shape.platform = Platform::OpenStack;
     }

@@ -33,7 +33,7 @@ const LONGEST_INTERVAL_SECONDS: u32 = 3600;
 pub struct OrLive<A: clap::Args> {
     /// Use the limited live migration: no outage, but every node drains twice
     #[arg(long, conflicts_with_all = ["cluster_network", "reboot_by", "reboot_interval"])]
-    live: bool,
+    pub live: bool,
     #[command(flatten)]
     pub args: A,
 }

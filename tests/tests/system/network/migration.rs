@@ -20,7 +20,7 @@ use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::{CLUSTEROPERATORS, NETWORKS_OPERATOR};
 use windlass_tests::migration::{
     assert_each_rebooted, assert_migrated, assert_revert_pending_if_started, by_ssh, cluster_for,
-    live, to_ovn, to_sdn,
+    in_rounds, live, to_ovn, to_sdn,
 };
 use windlass_tests::{Proof, RunOutcome, TestCluster, on_paused_time, proofs};
 
@@ -29,7 +29,7 @@ fn proof() -> Proof {
 }
 
 fn quick_proof() -> Proof {
-    proof().quick_on("worker=1")
+    in_rounds().quick_on("worker=1")
 }
 
 proofs!(offline, quick_proof(), assert_revert_pending_if_started);

@@ -13,6 +13,7 @@ mod outage;
 mod reboot_openstack;
 mod reboot_ssh;
 mod rollback;
+mod rounds;
 mod stall;
 mod vendor_text;
 mod windows;

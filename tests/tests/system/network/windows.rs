@@ -7,9 +7,9 @@ use windlass_engine::Json;
 use windlass_engine::control::Action;
 use windlass_runner::PreparedRun;
 use windlass_sim::Scenario;
-use windlass_sim::store::resources::MACHINECONFIGPOOLS;
+use windlass_sim::store::resources::{HOSTSUBNETS, MACHINECONFIGPOOLS, NETNAMESPACES};
 use windlass_tests::migration::{
-    assert_revert_pending_if_started, from_kuryr, live, patch_by_hand, to_ovn, to_sdn,
+    assert_revert_pending_if_started, from_kuryr, in_rounds, live, patch_by_hand, to_ovn, to_sdn,
 };
 use windlass_tests::{Proof, TestCluster, on_paused_time, proofs};
 use windlass_workflows::plan::digest_of_options;
@@ -142,6 +142,49 @@ fn an_overrun_blocks_until_it_is_accepted_and_then_takes_the_longest_window() {
     });
 }
 
+/// upstream: egress-ips-moved-early
+#[test]
+fn only_egress_ips_demand_one_window_for_all_nodes_and_the_switch() {
+    for (proof, keeps_ips, blocks) in [
+        (to_ovn(), true, true),
+        (to_ovn(), false, false),
+        (in_rounds(), true, false),
+    ] {
+        on_paused_time(async {
+            let (cluster, mut input) = scene(proof, "12:00");
+            input["features"] = json!({"egress_ip": keeps_ips});
+            let blockers = plan(&cluster, &input).await.plan.blockers.concat();
+            assert_eq!(blockers.is_empty(), !blocks, "{blockers}");
+            assert_eq!(blockers.contains("egress IPs stay down"), blocks);
+        });
+    }
+}
+
+#[test]
+fn egress_ips_that_appear_after_the_approval_ask_again_and_end_the_rounds() {
+    on_paused_time(async {
+        let (cluster, input) = scene(in_rounds(), "15:00");
+        let gates = to_ovn().approvals;
+        tokio::join!(cluster.run(&input, &gates), async {
+            let hour = std::time::Duration::from_secs(3600);
+            cluster.sim.clock().sleep(hour).await;
+            let (api, ips) = ("network.openshift.io/v1", ["10.0.200.1"]);
+            let namespace = json!({"apiVersion": api, "kind": "NetNamespace",
+                "metadata": {"name": "default"}, "netname": "default", "egressIPs": ips});
+            let host = json!({"apiVersion": api, "kind": "HostSubnet", "metadata": {"name": "worker-0"},
+                "host": "worker-0", "egressCIDRs": ["10.0.0.0/16"], "egressIPs": ips});
+            let store = cluster.sim.store();
+            store.create(&NETNAMESPACES, namespace).unwrap();
+            store.create(&HOSTSUBNETS, host).unwrap();
+        });
+        cluster.assert_at_gate("prepare-nodes");
+        cluster.approve("prepare-nodes").await.unwrap();
+        cluster.assert_completed();
+        assert!(rollouts(&cluster).0 > march(7, 10, 0));
+        assert_eq!(cluster.sim.ledger().client_choices.len(), 0);
+    });
+}
+
 #[test]
 fn a_migration_from_kuryr_is_blocked_too() {
     on_paused_time(async {
@@ -158,7 +201,7 @@ fn a_migration_from_kuryr_is_blocked_too() {
 #[test]
 fn more_nodes_at_a_time_fit_and_the_pool_gets_its_own_value_back() {
     on_paused_time(async {
-        let (cluster, mut input) = scene(to_ovn(), "12:00");
+        let (cluster, mut input) = scene(to_ovn(), "14:00");
         patch_by_hand(
             &cluster,
             WORKERS,
@@ -191,7 +234,8 @@ fn more_nodes_at_a_time_fit_and_the_pool_gets_its_own_value_back() {
 #[test]
 fn a_pool_that_has_become_slower_since_the_plan_waits_for_a_longer_window() {
     on_paused_time(async {
-        let (cluster, input) = scene(to_ovn(), "15:00");
+        let (cluster, mut input) = scene(to_ovn(), "15:00");
+        input["windows"]["slots"][0]["until"] = json!("12:30");
         patch_by_hand(&cluster, WORKERS, json!({"spec": {"maxUnavailable": 3}})).await;
         let planned = plan(&cluster, &input).await;
         let opens = planned.plan.placements[0].placement.begin_at;
@@ -253,9 +297,11 @@ fn a_rollback_states_its_overrun_and_waits_for_no_longer_window() {
 #[test]
 fn an_input_without_estimates_starts_in_any_window_as_it_was_approved() {
     on_paused_time(async {
-        let (cluster, input) = scene(to_ovn(), "15:00");
+        let (cluster, input) = scene(in_rounds(), "15:00");
+        let cluster = cluster.without_defaults();
         cluster.run(&input, &to_ovn().approvals).await;
         cluster.assert_completed();
+        assert_eq!(cluster.sim.ledger().client_choices.len(), 0);
         assert!(rollouts(&cluster).0 < march(6, 11, 0));
     });
 }

@@ -47,6 +47,7 @@ impl Migration<'_> {
         let (found, blockers) = self.find_blockers(self.schedule()).await?;
         refuse(&blockers)?;
         self.seen().reserve = found.reserve_seconds.map(Duration::from_secs);
+        self.note_egress_ips(found.egress.as_ref());
         self.run
             .accept_checks(&self.input.accepted_checks, &found.checks);
         // These have a gate of their own.
@@ -60,6 +61,7 @@ impl Migration<'_> {
     /// Without the way of the reboots, which a recheck has in a field of its own.
     pub(super) fn check(&self) -> CheckMigration {
         let input = self.input;
+        let in_rounds = self.seen().in_rounds.clone();
         CheckMigration {
             from: self.from,
             to: self.to,
@@ -71,6 +73,7 @@ impl Migration<'_> {
             reboot_by: RebootMethod::default(),
             max_unavailable: input.max_unavailable.clone(),
             schedule: None,
+            in_rounds: in_rounds.into_iter().map(|pool| pool.name).collect(),
         }
     }
 
@@ -198,6 +201,7 @@ impl Migration<'_> {
              every node that was prepared for it. Rejecting ends the run."
         );
         run.ask(LEFTOVER_GATE, question).await?;
+        self.seen().takes_back = true;
         let rollouts = self.await_time_for_rollouts().await?;
         pause_health_checks(run, Reboots::AtOnce).await?;
         self.resize_pools().await?;
@@ -214,6 +218,7 @@ impl Migration<'_> {
         self.await_operator(from, None, "taken-back").await?;
         run.settle_request("end-migration");
         self.await_rollouts(&pools, "taken-back").await?;
+        self.seen().takes_back = false;
         self.restore_sizes().await
     }
 

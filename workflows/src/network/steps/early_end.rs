@@ -51,7 +51,12 @@ impl Migration<'_> {
                 if !self.seen().is_recorded {
                     command = format!("windlass start {}", self.workflow());
                 }
-                "The pools drain and reboot their nodes without this run".to_owned()
+                let pools = if self.seen().in_rounds.is_empty() {
+                    "The pools"
+                } else {
+                    "The pools that are not paused"
+                };
+                format!("{pools} drain and reboot their nodes without this run")
             }
             Unfinished::Switch | Unfinished::Reboots | Unfinished::Boots(..) => format!(
                 "The network was switched from {from} to {to}, but this run has not seen every \
@@ -66,6 +71,10 @@ impl Migration<'_> {
              they would replace nodes that are booting"
         );
         run.on_end(NODES_OUT, Rank::Migration, |run| async move {
+            // A paused pool looks safe to unpause until it has its new configuration.
+            if matches!(unfinished, Unfinished::Rollouts) {
+                run.leave(Rank::Pool);
+            }
             let is_out = match unfinished {
                 Unfinished::Switch | Unfinished::Live => true,
                 Unfinished::Rollouts | Unfinished::Reboots => {

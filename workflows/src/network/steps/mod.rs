@@ -8,6 +8,7 @@ mod reboot;
 mod recheck;
 mod request;
 mod rollback;
+mod rounds;
 mod switch;
 mod timing;
 mod waits;
@@ -22,7 +23,7 @@ use windlass_activities::network::egress::Egress;
 use windlass_activities::network::reboot::RebootMethod;
 use windlass_activities::network::recheck::MigrationStage;
 use windlass_activities::openshift::pool::PoolState;
-use windlass_engine::{Timestamp, WorkflowResult};
+use windlass_engine::{Approval, Timestamp, WorkflowResult};
 
 pub(super) use early_end::Unfinished;
 
@@ -44,6 +45,7 @@ pub(crate) struct Migration<'a> {
 
 /// What earlier steps have found out for later ones.
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 struct Seen {
     nodes: u32,
     healthy: Checked,
@@ -67,6 +69,16 @@ struct Seen {
     pools: Vec<PoolState>,
     /// How much of a window the rollouts reserve, if a person has accepted that none is long enough.
     reserve: Option<Duration>,
+    /// Whether the rollouts ahead take back an earlier migration.
+    takes_back: bool,
+    /// Whether the request takes egress IPs down until the switch.
+    loses_egress_ips: bool,
+    /// That of the rollouts.
+    approval: Option<Approval>,
+    /// The paused pools that have yet to finish their rounds, in their order.
+    in_rounds: Vec<PoolState>,
+    /// Whether rounds have left the health checks at work.
+    has_resumed_checks: bool,
     /// Why the operator has not reported the switch.
     stall: Option<String>,
     /// The boot IDs of the prepared nodes, if they are known to be from before the switch.
@@ -98,6 +110,10 @@ impl<'a> Migration<'a> {
     /// Never held across an await.
     fn seen(&self) -> MutexGuard<'_, Seen> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn note_approval(&self, approval: Approval) {
+        self.seen().approval = Some(approval);
     }
 
     /// The middle of `sdn_to_ovn`, for the procedures that share it.

@@ -103,13 +103,13 @@ impl Migration<'_> {
         &self,
         found: &Inferred,
     ) -> WorkflowResult<Vec<PoolState>> {
-        let mut pools = [found.unrendered.as_slice(), &found.rendered].concat();
-        pools.retain(|pool| pool.paused);
+        let pools = found.paused_pools();
         leave_pools_on_early_end(self.run);
         keep_paused(self.run, &pools).await?;
         Ok(pools)
     }
 
+    /// Leaves the pools that go in rounds to [`Self::roll_paused_pools`].
     pub(crate) async fn approve_and_unpause_pools(
         &self,
         pools: &[PoolState],
@@ -119,8 +119,13 @@ impl Migration<'_> {
             return Ok(());
         }
         let names: Vec<&str> = pools.iter().map(|pool| pool.name.as_str()).collect();
+        let verb = if self.has_rounds() {
+            "Update"
+        } else {
+            "Unpause"
+        };
         let question = format!(
-            "Unpause the pools {}?\nPods run on {to} now. Each of the {} nodes drains and reboots \
+            "{verb} the pools {}?\nPods run on {to} now. Each of the {} nodes drains and reboots \
              once more, to remove the bridges of {from}; workloads keep running. Until then the \
              machine-config operator is degraded.{} Rejecting ends the run; the pools stay paused.",
             names.join(", "),
@@ -134,6 +139,13 @@ impl Migration<'_> {
         let approval = run
             .ask_with_news(PREPARE_GATE, question, news.as_slice())
             .await?;
+        self.note_approval(approval.clone());
+        self.plan_rounds(pools.to_vec());
+        let pools: Vec<&PoolState> = pools.iter().filter(|it| !self.is_in_rounds(it)).collect();
+        let names: Vec<&str> = pools.iter().map(|pool| pool.name.as_str()).collect();
+        if pools.is_empty() {
+            return self.resize_pools().await;
+        }
         let rollouts = run
             .disruption("unpause", "unpause the pools", Exception::Repair)
             .within(self.input.windows.as_ref(), FIRST_NODE_P90)

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use windlass_activities::network::fit::{self, FIRST_NODE_P90, Schedule};
+use windlass_activities::network::egress::Egress;
+use windlass_activities::network::fit::{self, FIRST_NODE_P90, Schedule, Stretch};
 use windlass_activities::openshift::max_unavailable::{refusals, resized};
 use windlass_activities::openshift::pool::ListPools;
 use windlass_engine::WorkflowResult;
@@ -15,11 +16,33 @@ use crate::run::{Exception, Rank};
 use crate::steps::pools::{hold_size, resize_pool};
 
 impl Migration<'_> {
-    /// P90 of the rollouts, for the pools as they were last read.
+    /// Returns whether they are news. A rollback, and the live method, lose none by a pause.
+    pub(super) fn note_egress_ips(&self, egress: Option<&Egress>) -> bool {
+        let is_new = self.prepares_in_rounds()
+            && !self.to.is_prepared_after_switch()
+            && egress.is_some_and(Egress::has_ips);
+        self.seen().loses_egress_ips |= is_new;
+        is_new
+    }
+
+    fn stretch(&self) -> Stretch {
+        let seen = self.seen();
+        if self.input.live {
+            Stretch::Live
+        } else if seen.takes_back {
+            Stretch::AllPools
+        } else if seen.loses_egress_ips {
+            Stretch::UntilSwitch(self.input.reboot_interval_seconds.unwrap_or(0))
+        } else {
+            Stretch::ControlPlane
+        }
+    }
+
+    /// P90 of what nothing can stop, for the pools as they were last read.
     fn length(&self) -> Option<Duration> {
         let pools = resized(&self.input.max_unavailable, self.seen().pools.clone());
         let estimates = self.input.estimates.as_ref()?;
-        Some(fit::length(estimates, &pools, self.input.live))
+        Some(self.stretch().length(estimates, &pools))
     }
 
     /// A rollback may be what repairs the cluster, so it waits for no long window.
@@ -52,6 +75,7 @@ impl Migration<'_> {
             calendar,
             estimates,
             hook_seconds: rollouts.overhead().as_secs(),
+            reboot_interval_seconds: self.input.reboot_interval_seconds.unwrap_or(0),
         })
     }
 
@@ -59,6 +83,18 @@ impl Migration<'_> {
     pub(crate) fn describe_timing(&self) -> String {
         let (length, needs) = (self.length(), self.needs());
         let takes = length.map(|it| format!(" That takes up to {}.", format_duration(it)));
+        let (before, after) = match self.stretch() {
+            Stretch::ControlPlane if self.has_rounds() => (
+                " The control plane goes first, and can't be stopped.",
+                " The other pools follow in rounds, which keep to windows and stops.",
+            ),
+            Stretch::UntilSwitch(_) => (
+                " Egress IPs are down until the switch, so all pools roll at once, can't be \
+                 stopped, and the switch should follow without delay.",
+                " Approve switch-network in advance if no one will be there.",
+            ),
+            Stretch::ControlPlane | Stretch::AllPools | Stretch::Live => ("", ""),
+        };
         let starts = match length.filter(|_| self.reserves_length()) {
             _ if self.input.windows.is_none() => String::new(),
             Some(length) if length > needs => format!(
@@ -71,7 +107,7 @@ impl Migration<'_> {
                      that closes."
                 .to_owned(),
         };
-        takes.unwrap_or_default() + &starts
+        format!("{before}{}{starts}{after}", takes.unwrap_or_default())
     }
 
     /// Refuses a `--max-unavailable` for a pool that can't have one. An adoption also takes over the

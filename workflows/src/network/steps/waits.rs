@@ -46,7 +46,8 @@ impl Migration<'_> {
         Ok(pools)
     }
 
-    /// Waits until each pool has got a new target, and has rolled it out.
+    /// Waits until each pool has got a new target, and has rolled it out. It leaves out those that go in
+    /// rounds.
     pub(crate) async fn await_rollouts(
         &self,
         pools: &[PoolState],
@@ -78,7 +79,8 @@ impl Migration<'_> {
     ) -> WorkflowResult<()> {
         // A cancel that came during a write reaches only the first wait.
         let is_cancelled = &AtomicBool::new(false);
-        let waits = pools.iter().map(|pool| async move {
+        let open = pools.iter().filter(|pool| !self.is_in_rounds(pool));
+        let waits = open.map(|pool| async move {
             if is_cancelled.load(Ordering::Relaxed)
                 && self.run.patched_onward(Patch::CancelReachesEveryPool)
             {

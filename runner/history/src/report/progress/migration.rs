@@ -10,10 +10,13 @@ use windlass_activities::network::prepared::CheckPrepared;
 use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::openshift::pool::{AwaitPool, ReleasePool};
+use windlass_activities::openshift::round::FindRollout;
+use windlass_engine::Timestamp;
 use windlass_engine::view::{RunView, StepView};
 use windlass_workflows::OVN_TO_SDN;
 use windlass_workflows::network::NetworkMigration;
 
+use super::update::pools_in_rounds;
 use super::{Part, PartProgress, PartState, is_completed};
 use crate::report::cause::not_started;
 use crate::run::cards::work_marks;
@@ -37,7 +40,8 @@ impl Phase {
         let mut before_switch = view.steps.iter().take_while(|it| !is::<SwitchPlugin>(it));
         // Earlier releases rolled back in the order of a migration.
         let is_rollback = view.state.workflow == OVN_TO_SDN
-            && (view.steps.iter().any(is::<ReleasePool>) || !before_switch.any(is::<AwaitPool>));
+            && (view.steps.iter().any(|it| Self::Update.begins_with(it))
+                || !before_switch.any(is::<AwaitPool>));
         let mut phases = if input.is_ok_and(|it| it.live) {
             LivePhase::ALL.map(Self::Live).to_vec()
         } else if is_rollback {
@@ -65,10 +69,12 @@ impl Phase {
 
     fn begins_with(self, step: &StepView) -> bool {
         match self {
-            Self::Prepare => is::<PrepareMigration>(step) || is::<AwaitPool>(step),
+            Self::Prepare => {
+                is::<PrepareMigration>(step) || is::<AwaitPool>(step) || is::<FindRollout>(step)
+            }
             Self::Switch => is::<SwitchPlugin>(step),
             Self::Reboot => work_marks(step).contains(&WorkMark::Mends(Harm::NetworkOutage)),
-            Self::Update => is::<ReleasePool>(step),
+            Self::Update => is::<ReleasePool>(step) || is::<FindRollout>(step),
             Self::Live(phase) => {
                 is::<AwaitLivePhase>(step)
                     && steps::input::<AwaitLivePhase>(step).is_some_and(|it| it.phase == phase)
@@ -119,7 +125,9 @@ impl Phase {
         let is_own = match self {
             Self::Reboot => return Some(reboots(run, total).unwrap_or_default()),
             Self::Live(_) => run.view.steps.iter().any(is::<StartLiveMigration>),
-            Self::Prepare | Self::Switch | Self::Update | Self::CleanUp => !is::<AwaitPool>(first),
+            Self::Prepare | Self::Switch | Self::Update | Self::CleanUp => {
+                !is::<AwaitPool>(first) && !is::<FindRollout>(first)
+            }
         };
         is_own.then(|| run.nodes.rollout(None, first.started_at))
     }
@@ -148,7 +156,7 @@ fn node_count(run: &RunModel) -> usize {
     }
 }
 
-pub(super) fn parts(run: &RunModel) -> Vec<PartProgress> {
+pub(super) fn parts(run: &RunModel, now: Timestamp) -> Vec<PartProgress> {
     let view = &run.view;
     let adopted = steps::first_output::<InferStep>(view).and_then(|it| it.step);
     let nodes = node_count(run);
@@ -172,6 +180,9 @@ pub(super) fn parts(run: &RunModel) -> Vec<PartProgress> {
         if let Some(counts) = counts {
             part.total = total;
             part.count(counts);
+        }
+        if state == PartState::Updating && matches!(phase, Phase::Prepare | Phase::Update) {
+            parts.extend(pools_in_rounds(run, now).into_iter().rev());
         }
         parts.push(part);
         is_past |= first.is_some();

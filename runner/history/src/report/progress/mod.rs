@@ -51,7 +51,7 @@ impl ClusterProgress {
         } else if state.workflow == HOSTED_UPDATE {
             hosted::parts(run, now)
         } else if [SDN_TO_OVN, OVN_TO_SDN, KURYR_TO_OVN].contains(&state.workflow.as_str()) {
-            migration::parts(run)
+            migration::parts(run, now)
         } else {
             central::parts(run)
         };

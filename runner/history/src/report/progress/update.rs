@@ -193,6 +193,16 @@ fn pools(run: &RunModel, now: Timestamp) -> Vec<PartProgress> {
     with_nodes.map(|pool| of_pool(pool, run, now)).collect()
 }
 
+/// Only the pools whose rounds the run has reached.
+pub(super) fn pools_in_rounds(run: &RunModel, now: Timestamp) -> Vec<PartProgress> {
+    let mut pools = PoolCourses::default();
+    let is_of_rounds = |it: &&StepView| steps::is::<FindRollout>(it) || pool_before(it).is_some();
+    for step in run.view.steps.iter().filter(is_of_rounds) {
+        pools.on_step(step, false);
+    }
+    pools.0.iter().map(|pool| of_pool(pool, run, now)).collect()
+}
+
 /// How many of the nodes that were under way when the open step began have the target now.
 fn back_since_last_look(run: &RunModel, pool: &str) -> usize {
     let mut rounds = run.view.current().filter_map(pool_before);

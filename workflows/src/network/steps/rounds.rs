@@ -1,0 +1,295 @@
+//! An offline migration keeps the workers' pools paused, and rolls them in
+//! [rounds](crate::steps::rounds): before the switch, or after it in a rollback. The network operator
+//! does not wait for pools in this method, so a cluster can rest half prepared for any time.
+//! upstream: offline-migration-rests
+//!
+//! The control plane goes first and by itself, since no round may choose its nodes.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use windlass_activities::drain::{CheckDrains, DrainsChecked, FindBlockedDrains};
+use windlass_activities::network::fit::OUTAGE_P90;
+use windlass_activities::openshift::pool::{PoolPause, PoolState};
+use windlass_activities::openshift::return_pool::PoolReturned;
+use windlass_activities::openshift::round::{
+    AwaitRound, FindRollout, OpenRound, PoolProgress, RoundGoal,
+};
+use windlass_cluster::{NodeName, RenderedConfig};
+use windlass_engine::{Approval, WorkflowResult};
+
+use super::Migration;
+use super::prepare::PREPARE_GATE;
+use crate::run::{Basis, Boxed, Clearance};
+use crate::steps::health_checks::resume_health_checks;
+use crate::steps::pools::{adopt_pool, end_pause, keep_paused, pause_pool, pools_to_pause};
+use crate::steps::rounds::{RoundRules, Rounds, await_round, round_needs, wait_for};
+use crate::steps::turns::{Turn, Turns, in_turns};
+
+impl Migration<'_> {
+    /// False for the live method, and in a run that was planned before 0.8.
+    pub(crate) fn has_rounds(&self) -> bool {
+        self.input.chooses_nodes()
+    }
+
+    /// Whether the request finds the workers paused. Rounds would prolong the loss of egress IPs.
+    pub(super) fn prepares_in_rounds(&self) -> bool {
+        self.has_rounds() && !self.seen().loses_egress_ips
+    }
+
+    /// Leaves these pools to [`Self::roll_paused_pools`], but for those of the control plane.
+    pub(crate) fn plan_rounds(&self, pools: Vec<PoolState>) {
+        if self.has_rounds() {
+            self.seen().in_rounds = pools_to_pause(pools);
+        }
+    }
+
+    pub(super) fn is_in_rounds(&self, pool: &PoolState) -> bool {
+        self.seen().in_rounds.iter().any(|it| it.name == pool.name)
+    }
+
+    fn pools_in_rounds(&self) -> Vec<PoolState> {
+        self.seen().in_rounds.clone()
+    }
+
+    pub(super) async fn pause_workers(&self, pools: &[PoolState]) -> WorkflowResult<()> {
+        self.plan_rounds(pools.to_vec());
+        for pool in self.pools_in_rounds() {
+            pause_pool(self.run, &pool, pool.is_paused_by_us()).await?;
+        }
+        Ok(())
+    }
+
+    /// Takes over the pauses of the pools that an adoption has planned rounds for.
+    pub(crate) fn adopt_workers(&self) -> WorkflowResult<()> {
+        (self.pools_in_rounds().iter()).try_for_each(|pool| adopt_pool(self.run, pool))
+    }
+
+    /// Rolls one pool after another, and unpauses each once it has nothing left to roll.
+    pub(crate) fn roll_paused_pools(&self) -> Boxed<'_, ()> {
+        Box::pin(async move {
+            let run = self.run;
+            let mut found = Vec::new();
+            for pool in self.pools_in_rounds() {
+                let find = FindRollout {
+                    pool: pool.name.clone(),
+                    was: pool.rolled_out.clone(),
+                };
+                let find = run.step(find).or_ask(format!("rollout-{}", pool.name));
+                let mut seen = find.await?;
+                // An earlier run may have left nodes under way.
+                if !seen.under_way.is_empty() {
+                    seen = follow(self, wait_for(run, seen, RoundGoal::Rest, None)).await?;
+                }
+                found.push((pool, seen));
+            }
+            for (pool, seen) in found {
+                resume_health_checks(run).await?;
+                self.seen().has_resumed_checks = true;
+                self.roll(&pool, seen).await?;
+                self.seen().in_rounds.retain(|it| it.name != pool.name);
+            }
+            Ok(())
+        })
+    }
+
+    async fn roll(&self, pool: &PoolState, seen: PoolProgress) -> WorkflowResult<()> {
+        let run = self.run;
+        // The gate of a rollback has shown the pauses that it found.
+        let is_way_back = self.to.is_prepared_after_switch();
+        let shown_pause = pool.pause.clone().filter(|_| is_way_back);
+        run.take_over_pause(&pool.name, shown_pause.as_ref());
+        // A pool that an earlier run has finished needs no window.
+        if seen.waiting == 0
+            && !matches!(
+                end_pause(run, &pool.name).await?.0,
+                PoolReturned::Owed { .. }
+            )
+        {
+            return Ok(());
+        }
+        keep_paused(run, pool);
+        let gate = &PoolQuestions {
+            migration: self,
+            pool,
+            shown_pause: Mutex::new(shown_pause),
+        };
+        let stage = if is_way_back { "unpause" } else { "prepare" };
+        let what = format!("update pool {}", pool.name);
+        let disruption = run.disruption(stage, what, self.precondition());
+        let disruption = disruption
+            .within(self.input.windows.as_ref(), self.round_needs(&seen, &[]))
+            .in_rounds()
+            .checking(|_| gate.check());
+        let clearance = &disruption.ready(Basis::Nothing).await?;
+        let approval = self.seen().approval.clone();
+        let rules = &PoolRules {
+            gate,
+            clearance,
+            approval: approval.expect("a gate comes before every rollout"),
+            took: Mutex::default(),
+        };
+        let turns = MigrationTurns {
+            gate,
+            approved: seen.target.clone(),
+            rounds: Rounds::new(run, clearance, rules, seen),
+        };
+        in_turns(run, &format!("rollout-{}", pool.name), clearance, turns).await?;
+        run.end_rechecks();
+        Ok(())
+    }
+
+    fn round_needs(&self, seen: &PoolProgress, took: &[u64]) -> Duration {
+        let estimates = self.input.estimates.clone().unwrap_or_default();
+        // Some window is at least this long, or the switch would not fit.
+        round_needs(&estimates, Some(OUTAGE_P90.as_secs()), seen.nodes, took)
+    }
+}
+
+async fn follow(migration: &Migration<'_>, wait: AwaitRound) -> WorkflowResult<PoolProgress> {
+    let seen = await_round(migration.run, &wait).await?;
+    Ok(seen.unwrap_or(wait.seen))
+}
+
+/// The checks of a pool's turns, and the news that opens the gate of the rollouts again.
+struct PoolQuestions<'r> {
+    migration: &'r Migration<'r>,
+    pool: &'r PoolState,
+    /// The pause by someone else that a gate has shown.
+    shown_pause: Mutex<Option<PoolPause>>,
+}
+
+impl PoolQuestions<'_> {
+    async fn check(&self) -> WorkflowResult<()> {
+        let Self { migration, .. } = *self;
+        if let Some(pause) = self.find_drains().await?.foreign_pause {
+            let news = format!(
+                "someone else has paused the pool, with {}; perhaps its nodes must not reboot",
+                pause.by
+            );
+            self.ask(news).await?;
+            (migration.run).take_over_pause(&self.pool.name, Some(&pause));
+            *lock(&self.shown_pause) = Some(pause);
+        }
+        if migration.to.is_prepared_after_switch() {
+            return migration.await_health("before-rounds").await;
+        }
+        migration.recheck_and_back_up("before-rounds").await
+    }
+
+    /// Leaves out a pause that was shown.
+    async fn find_drains(&self) -> WorkflowResult<DrainsChecked> {
+        let check = CheckDrains {
+            pool: self.pool.name.clone(),
+            deletion: None,
+        };
+        let mut drains = self.migration.run.step(FindBlockedDrains(check)).await?;
+        let shown = lock(&self.shown_pause).clone();
+        drains
+            .foreign_pause
+            .take_if(|it| Some(&*it) == shown.as_ref());
+        Ok(drains)
+    }
+
+    async fn ask(&self, news: String) -> WorkflowResult<()> {
+        let question = format!(
+            "Go on with pool {}?\nIts nodes that lack its configuration drain and reboot. \
+             Rejecting ends the run; the pool stays paused.",
+            self.pool.name
+        );
+        let news = [news];
+        let ask = (self.migration.run).ask_with_news(PREPARE_GATE, question, &news);
+        ask.await.map(drop)
+    }
+}
+
+struct PoolRules<'r, 'c> {
+    gate: &'r PoolQuestions<'r>,
+    clearance: &'r Clearance<'c>,
+    approval: Approval,
+    took: Mutex<Vec<u64>>,
+}
+
+impl RoundRules for PoolRules<'_, '_> {
+    fn open(&self, mut round: OpenRound) -> Boxed<'_, PoolProgress> {
+        let Migration { run, to, .. } = *self.gate.migration;
+        // A rollback may be a repair, which no workload stops.
+        if to.is_prepared_after_switch() {
+            round.guarded_workloads.clear();
+        }
+        let open = run.step(round).approved(&self.approval);
+        let open = open.starts(self.clearance).fail_when_exhausted();
+        open.into_future()
+    }
+
+    fn follow<'s>(
+        &'s self,
+        wait: AwaitRound,
+        _: &'s BTreeSet<NodeName>,
+    ) -> Boxed<'s, PoolProgress> {
+        Box::pin(follow(self.gate.migration, wait))
+    }
+
+    fn took(&self) -> MutexGuard<'_, Vec<u64>> {
+        lock(&self.took)
+    }
+
+    fn needs(&self, seen: &PoolProgress) -> Duration {
+        self.gate.migration.round_needs(seen, &self.took())
+    }
+
+    fn finds_obstacle(&self) -> Boxed<'_, bool> {
+        let Migration { run, to, .. } = *self.gate.migration;
+        Box::pin(async move {
+            let drains = self.gate.find_drains().await?;
+            let hangs = drains.news(&run.accepted_findings(), "");
+            Ok(drains.foreign_pause.is_some()
+                || !hangs.is_empty() && !to.is_prepared_after_switch()
+                || !run.alerts_allow_round(self.clearance.name()).await?)
+        })
+    }
+}
+
+struct MigrationTurns<'r, 'c> {
+    gate: &'r PoolQuestions<'r>,
+    rounds: Rounds<'r, 'c>,
+    /// The configuration that the next round may lead to.
+    approved: RenderedConfig,
+}
+
+impl Turns for MigrationTurns<'_, '_> {
+    async fn take_turn(&mut self, _: &Clearance<'_>) -> WorkflowResult<Turn> {
+        self.rounds.begin_turn().await?;
+        self.rounds.roll_until_nodes_are_back().await
+    }
+
+    async fn review(&mut self, turn: Turn) -> WorkflowResult<Turn> {
+        let (run, pool) = (self.gate.migration.run, self.gate.pool);
+        if !self.rounds.is_done() {
+            return Ok(turn);
+        }
+        let (returned, _) = end_pause(run, &pool.name).await?;
+        let has_ended = self.rounds.has_ended(pool, returned).await?;
+        Ok(if has_ended { Turn::Done } else { turn })
+    }
+
+    async fn prepare_next(&mut self, _: &Clearance<'_>) -> WorkflowResult<()> {
+        let target = self.rounds.seen.target.clone();
+        if target != self.approved || self.rounds.is_rebuilt() {
+            let news = format!(
+                "the pool has another configuration or image now, {target}, so nodes that are done \
+                 may reboot again; find out whether someone has withdrawn the migration"
+            );
+            self.gate.ask(news).await?;
+            self.approved = target;
+            self.rounds.accept_image();
+        }
+        Ok(())
+    }
+}
+
+/// Never held across an await.
+fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
+}

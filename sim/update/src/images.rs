@@ -101,8 +101,17 @@ fn end(cx: &ReconcileContext<'_>, config: &Value, build: &str) -> Option<Arc<Val
             fail(build, &rfc3339(cx.now));
         } else {
             succeed(config, build, &rfc3339(cx.now));
+            make_digest_unique(build);
         }
     })
+}
+
+/// Builds are not reproducible, so a rebuild from the same inputs has another digest.
+fn make_digest_unique(build: &mut Value) {
+    let image = text(build, "/status/digestedImagePushSpec");
+    let repository = image.split_once('@').map_or(image, |(before, _)| before);
+    let digest = blake3::hash(text(build, "/metadata/uid").as_bytes()).to_hex();
+    build["status"]["digestedImagePushSpec"] = format!("{repository}@sha256:{digest}").into();
 }
 
 impl Controller for Images {

@@ -40,6 +40,12 @@ async fn retarget(sim: &Sim) {
     until(sim, 2, "the target", |sim| target(sim, "worker") != old).await;
 }
 
+async fn rebuild(sim: &Sim) {
+    let annotations = json!({"machineconfiguration.openshift.io/rebuild": ""});
+    let body = json!({"metadata": {"annotations": annotations}});
+    patch(sim, &format!("{API}/machineosconfigs/worker"), body).await;
+}
+
 fn drains(sim: &Sim) -> usize {
     let all = sim.disruptions().into_iter();
     all.filter(|it| it.kind == Kind::Drain).count()
@@ -91,6 +97,17 @@ async fn a_pool_that_goes_back_gets_its_old_image_without_a_build() {
     assert_eq!((image(&sim), counts(&sim)), (old, [1, 0, 0]));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_rebuild_gives_the_same_target_another_image() {
+    let sim = paused("4.20.8").await;
+    for _ in 0..2 {
+        let old = image(&sim);
+        rebuild(&sim).await;
+        until(&sim, 20, "the build", |sim| image(sim) != old).await;
+    }
+    assert_eq!(counts(&sim), [0, 0, 0]);
+}
+
 /// upstream: failed-build
 #[tokio::test(start_paused = true)]
 async fn a_failed_build_holds_even_an_open_pool_until_it_is_rebuilt() {
@@ -107,9 +124,7 @@ async fn a_failed_build_holds_even_an_open_pool_until_it_is_rebuilt() {
             degraded
         );
         assert_eq!((image(&sim), drains(&sim)), (old, 0));
-        let annotations = json!({"machineconfiguration.openshift.io/rebuild": ""});
-        let body = json!({"metadata": {"annotations": annotations}});
-        patch(&sim, &format!("{API}/machineosconfigs/worker"), body).await;
+        rebuild(&sim).await;
         until(&sim, 90, "the image", |sim| rolled_out(sim, "worker")).await;
         assert_eq!(condition_status(&pool(&sim, "worker"), "Degraded"), "False");
     }

@@ -79,6 +79,13 @@ fn by_itself(disruption: &Disruption) -> Option<Excuse> {
     (disruption.cause == Cause::Automatic).then_some(Excuse::Automatic)
 }
 
+/// What the first node got after an approval.
+struct ApprovedTarget {
+    config: String,
+    /// Only the record of a run's own choice has the image.
+    image: Option<String>,
+}
+
 struct Judge<'j, 'a> {
     run: &'j mut Decisions<'a>,
     evidence: &'j Evidence,
@@ -93,8 +100,8 @@ struct Judge<'j, 'a> {
     rollouts: BTreeMap<String, DateTime<Utc>>,
     /// By gate: the target of a hosted pool's last roll, and when that began.
     rolls: BTreeMap<String, (String, DateTime<Utc>)>,
-    /// By pool and time of its approval: the configuration that its rounds lead to.
-    targets: BTreeMap<(String, Option<DateTime<Utc>>), String>,
+    /// By pool and time of its approval: what its rounds lead to.
+    targets: BTreeMap<(String, Option<DateTime<Utc>>), ApprovedTarget>,
 }
 
 impl Judge<'_, '_> {

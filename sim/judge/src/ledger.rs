@@ -7,7 +7,7 @@ use windlass_sim::Sim;
 
 use crate::hours::Hours;
 
-/// From a step's check to its write. A round may look at its pool for 30 seconds in between.
+/// From a step's check to its write, for a test that does not know when the step passed its check.
 const LONGEST_TRANSIT: TimeDelta = TimeDelta::seconds(31);
 
 /// A point in a simulated cluster's life.

@@ -7,7 +7,7 @@ use chrono::{DateTime, Utc};
 use windlass_sim::disruption::{Cause, Disruption, Kind};
 use windlass_sim::ledger::ClientChoice;
 
-use super::Judge;
+use super::{ApprovedTarget, Judge};
 use crate::choices;
 use crate::cover::Cover;
 use crate::decisions::{REACTION, Step};
@@ -43,19 +43,20 @@ impl Judge<'_, '_> {
         let ClientChoice { pool, target, .. } = choice;
         let gates = Cover::gates_of_pool(self.run, pool);
         let gate = self.run.gates.require(&gates, sent.at)?;
-        self.is_approved_target(gate, pool, &target.config, sent.at)?;
+        self.is_approved_target(gate, pool, &target.config, Some(&target.image), sent.at)?;
         let word = self.run.may_begin(sent, Some(gate))?;
         let word = word.and(self.run.stops.may_disrupt(sent)?);
         let word = word.and(self.run.stops.may_unpause(pool, sent)?);
         Ok(word.and((self.run).window(sent.at, Some(sent), Step::Pool(pool), gate)?))
     }
 
-    /// An approval covers one configuration of a pool. A switch of the network may render another.
+    /// An approval covers one configuration and image. A switch of the network may render another.
     fn is_approved_target(
         &mut self,
         gate: &str,
         pool: &str,
         target: &str,
+        image: Option<&str>,
         at: DateTime<Utc>,
     ) -> Result<(), String> {
         if self.run.gates.has_left_unanswered(gate, target, at) {
@@ -65,9 +66,15 @@ impl Judge<'_, '_> {
         let switch = all.rfind(|one| one.kind == Kind::NetworkSwitch && one.at <= at);
         let since = (self.run.gates.approved_at(gate, at)).max(switch.map(|one| one.at));
         let first = self.targets.entry((pool.to_owned(), since));
-        let first = first.or_insert_with(|| target.to_owned());
-        if first != target {
-            return Err(format!("is not for the approved {first}"));
+        let first = first.or_insert_with(|| ApprovedTarget {
+            config: target.to_owned(),
+            image: None,
+        });
+        if first.config != target {
+            return Err(format!("is not for the approved {}", first.config));
+        }
+        if image.is_some_and(|it| first.image.get_or_insert_with(|| it.to_owned()) != it) {
+            return Err("is not for the approved image".to_owned());
         }
         Ok(())
     }
@@ -96,7 +103,7 @@ impl Judge<'_, '_> {
         let gate = format!("release-pool-{pool}");
         (self.run.gates).require(std::slice::from_ref(&gate), chosen)?;
         if let Cause::Rollout(target) = &disruption.cause {
-            self.is_approved_target(&gate, pool, target, chosen)?;
+            self.is_approved_target(&gate, pool, target, None, chosen)?;
         }
         let opening = self.causes.last_unpause(disruption);
         // The pool takes seconds to choose, and a stop can't be faster.

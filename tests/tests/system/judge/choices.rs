@@ -131,6 +131,20 @@ fn a_choice_needs_the_approval_of_its_configuration() {
 }
 
 #[test]
+fn another_image_needs_another_approval() {
+    let rebuilt = |case: Case| {
+        let mut case = case.chooses(5, "new");
+        let target = &mut case.evidence.choices[1].target;
+        "rebuilt".clone_into(&mut target.image);
+        case.evidence.pool_views[1].target = Some(target.clone());
+        case
+    };
+    let first = || approved().rolls(3, 3);
+    rebuilt(first()).breaks("not for the approved image");
+    rebuilt(first().pass(4, WORKERS)).passes(0);
+}
+
+#[test]
 fn a_choice_is_for_what_its_pool_wanted_a_moment_ago() {
     let with_image = NodeTarget {
         image: "built".to_owned(),

@@ -36,6 +36,7 @@ const HOLD: Duration = Duration::from_secs(27 * 60);
 const OPENS: u32 = 7;
 const CLOSES: u32 = 11;
 
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 struct Case {
     workers: usize,
     slots: u32,

@@ -10,12 +10,13 @@ use windlass_engine::ActivityError;
 /// The note's annotation.
 pub const HOW_TO_STOP: &str = "windlass.dev/how-to-stop";
 
-/// The note stays true if its run is lost. Each command has a line of its own.
+/// The note stays true if its run is lost. Each command has a line of its own, and no line is so
+/// long that `oc describe` cuts it.
 fn text() -> String {
     let annotate = format!("oc annotate lease/{NAME} -n {NAMESPACE} {STOP_PREFIX}by-hand");
     format!(
         "windlass updates the nodes of this pool while it stays paused, so a pause does not stop a \
-         run. To let no further node start, run `windlass freeze`, or:\n\
+         run.\nTo let no further node start, run `windlass freeze`, or:\n\
          {annotate}='{{\"kind\":\"freeze\",\"by\":\"on-call\",\"reason\":\"stopped by hand\"}}'\n\
          To let the run go on:\n\
          {annotate}-"
@@ -37,4 +38,13 @@ pub(crate) async fn show(
         return Ok(pool);
     }
     Ok(cluster.patch(None, pool.name(), &patch(is_shown)).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn oc_describe_shows_each_line_whole() {
+        let text = super::text();
+        assert!(text.lines().all(|line| line.len() <= 135), "{text}");
+    }
 }

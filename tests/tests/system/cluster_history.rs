@@ -30,7 +30,11 @@ fn test_cluster(world: Vec<WorldFault>) -> TestCluster {
 }
 
 async fn start(cluster: &TestCluster) {
-    let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
+    start_with(cluster, json!({})).await;
+}
+
+async fn start_with(cluster: &TestCluster, terms: Value) {
+    let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": terms});
     let gates = [
         "ack-hop-1",
         "ack-hop-2",
@@ -96,7 +100,7 @@ fn every_node_operator_and_request_is_on_record() {
             first_worker_drains(&cluster).await;
             cluster.sim.disturb(WorldFault::DrainBlocked {
                 when: When::default(),
-                node: "worker/2".into(),
+                node: cluster.sim.disruptions().pop().unwrap().node,
                 minutes: Some(300.0),
             });
         };
@@ -155,7 +159,7 @@ fn a_worker_that_was_away_records_the_times_of_the_cluster() {
     on_paused_time(async {
         let cluster = test_cluster(Vec::new());
         tokio::select! {
-            () = start(&cluster) => panic!("the run has ended"),
+            () = start_with(&cluster, json!({"rounds": false})) => panic!("the run has ended"),
             () = first_worker_drains(&cluster) => {}
         }
         let left_at = cluster.clock().now();

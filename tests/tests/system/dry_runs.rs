@@ -216,7 +216,7 @@ async fn one_node_stands_for_all_and_nothing_is_stored() {
     assert_eq!(plan.blockers, [""; 0]);
     let sent = cluster.sim.audit().dry_runs();
     let of_nodes = sent.iter().filter(|it| it.path.contains("/nodes/"));
-    assert_eq!(of_nodes.count(), 2, "a label is set and removed: {sent:?}");
+    assert_eq!(of_nodes.count(), 3, "two labels and a round: {sent:?}");
     assert!(sent.iter().any(|it| it.verb == "create" && it.code == 201));
     assert_eq!(cluster.effects(), [""; 0]);
     assert_eq!(cluster.sim.store().list(&MACHINECONFIGPOOLS), pools);

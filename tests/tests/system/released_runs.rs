@@ -243,11 +243,9 @@ fn a_run_that_0_7_left_with_its_pool_open_closes_that_and_completes() {
 fn a_run_that_0_7_planned_without_windows_unpauses_its_pool_whole() {
     on_paused_time(async {
         let cluster = TestCluster::new("eus-update", lean(), Scenario::calm());
-        let given = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": {}});
-        let mut input: Value = cluster.resolve(&given).await.unwrap().json.to().unwrap();
-        let terms = input["terms"].as_object_mut().unwrap();
-        terms.retain(|key, _| !["rounds", "chooses_nodes"].contains(&key.as_str()));
-        let cluster = cluster.without_defaults();
+        let terms = json!({"rounds": false});
+        let input =
+            json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": terms});
         let gates = [
             "ack-hop-1",
             "ack-hop-2",

@@ -126,7 +126,7 @@ fn a_stop_holds_in_the_middle_of_a_round() {
             };
             let driven = async {
                 start(&cluster, &input).await;
-                std::future::pending().await
+                std::future::pending::<()>().await;
             };
             tokio::select! {
                 () = driven => {}

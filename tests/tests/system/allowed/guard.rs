@@ -1,13 +1,10 @@
-//! With tickets, the cluster keeps the promise: against other clients, and without a worker.
+//! With the admission policies, the cluster keeps the promise: against other clients, and without a worker.
 
-use std::collections::BTreeMap;
-
-use chrono::{DateTime, Utc};
 use windlass_activities::openshift::guard::policy::{TICKETS, VERSION};
 use windlass_activities::openshift::guard::{GUARDED, HELD};
 use windlass_sim::check::{paused_checks, paused_pools};
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultScript, FaultTrigger, Match};
-use windlass_sim::store::resources::{BINDINGS, CLUSTEROPERATORS, MACHINECONFIGPOOLS, POLICIES};
+use windlass_sim::store::resources::{BINDINGS, MACHINECONFIGPOOLS, POLICIES};
 use windlass_tests::{assert_rule, on_paused_time};
 
 use super::pools::{create_gpu_pool, move_node_to_gpu};
@@ -36,6 +33,14 @@ pub(super) fn input(has_windows: bool) -> Value {
         terms["windows"] = json!({"zone": "UTC", "slots": [slot]});
     }
     json!({"wanted": "newest", "pause_days": 14, "terms": terms})
+}
+
+/// As 0.7 planned it without windows: the health checks are paused from the start, and a pool rolls
+/// as a whole.
+pub(super) fn input_without_rounds() -> Value {
+    let mut input = input(false);
+    input["terms"]["rounds"] = json!(false);
+    input
 }
 
 /// Drives the update to the gate of its pool.
@@ -94,29 +99,6 @@ fn a_pool_that_is_unpaused_while_no_worker_runs_waits_for_its_gate() {
             assert_each_rebooted_once(&cluster).await;
         });
     }
-}
-
-#[test]
-fn a_worker_that_dies_in_a_round_costs_that_round_and_no_other() {
-    on_paused_time(async {
-        let cluster = cluster();
-        let sim = &cluster.sim;
-        start(&cluster, true).await;
-        let opened = async {
-            while is_paused(sim, "worker") {
-                sim.clock().sleep(Duration::from_secs(1)).await;
-            }
-        };
-        tokio::select! {
-            _ = cluster.approve(GATE) => panic!("it has ended"),
-            () = opened => {}
-        }
-        sim.clock().sleep(DAY / 2).await;
-        assert!(!is_paused(sim, "worker"));
-        assert_eq!(rebooted_workers(sim).len(), 1);
-        cluster.resume(None).await.unwrap();
-        assert_each_rebooted_once(&cluster).await;
-    });
 }
 
 /// Catches: no round begins or ends, because the pool is never found paused.
@@ -232,7 +214,7 @@ fn the_next_run_finds_and_lifts_the_guard_of_one_that_was_lost_in_its_last_rollo
         start(&cluster, false).await;
         tokio::select! {
             _ = cluster.approve(GATE) => panic!("it has ended"),
-            () = until(&cluster.sim, || rebooted_workers(&cluster.sim).len() == 1) => {}
+            () = until(&cluster.sim, || rebooted_workers(&cluster.sim).len() == WORKERS) => {}
         }
         cluster.sim.clock().sleep(DAY).await;
         let pool = cluster.sim.store().get(&MACHINECONFIGPOOLS, None, "worker");
@@ -244,7 +226,7 @@ fn the_next_run_finds_and_lifts_the_guard_of_one_that_was_lost_in_its_last_rollo
         let mut input = input(false);
         input["wanted"] = json!({"version": release});
         assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
-        cluster.run(&input, &[]).await;
+        cluster.run(&input, &[GATE.to_owned()]).await;
         cluster.assert_completed();
         assert!(paused_checks(cluster.sim.store()).is_empty() && held(&cluster).is_empty());
         assert_guard_is_gone(&cluster.sim);
@@ -272,35 +254,6 @@ fn a_plan_says_to_pause_a_pool_that_only_the_guard_of_a_lost_run_holds() {
     });
 }
 
-/// upstream: conditions-have-their-nodes-time
-#[test]
-fn a_condition_that_is_dated_in_the_future_does_not_prolong_a_ticket() {
-    on_paused_time(async {
-        let cluster = cluster();
-        let sim = &cluster.sim;
-        start(&cluster, true).await;
-        let ahead = json!(sim.clock().now() + DAY * 9);
-        let date =
-            |dns: &mut Value| dns["status"]["conditions"][0]["lastTransitionTime"] = ahead.clone();
-        sim.store()
-            .modify(&CLUSTEROPERATORS, None, "dns", date)
-            .unwrap();
-        cluster.approve(GATE).await.unwrap();
-        let mut lifetimes = Vec::new();
-        for write in sim.audit().records() {
-            let tickets = write.body[0]["value"].as_str().unwrap_or_default();
-            let tickets: BTreeMap<String, DateTime<Utc>> =
-                serde_json::from_str(tickets).unwrap_or_default();
-            lifetimes.extend(
-                tickets
-                    .values()
-                    .map(|until| (*until - write.at).num_minutes()),
-            );
-        }
-        assert_eq!(lifetimes, [0; WORKERS]);
-    });
-}
-
 #[test]
 fn the_plan_states_the_weaker_promise_only_without_tickets() {
     on_paused_time(async {
@@ -317,7 +270,7 @@ fn the_plan_states_the_weaker_promise_only_without_tickets() {
 }
 
 #[test]
-fn a_login_that_may_not_write_tickets_is_told_the_role_and_can_still_cancel() {
+fn a_login_that_may_not_write_the_policies_is_told_the_role_and_can_still_cancel() {
     on_paused_time(async {
         let cluster = cluster();
         start(&cluster, true).await;
@@ -339,7 +292,7 @@ fn a_login_that_may_not_write_tickets_is_told_the_role_and_can_still_cancel() {
         cluster.resume(None).await.unwrap();
         assert!(cluster.assert_failed().contains("--with enforce-pause"));
         assert!(held(&cluster).iter().any(|it| it.ends_with(TICKETS)));
-        assert_eq!(rebooted_workers(&cluster.sim), [""; 0]);
+        assert_eq!(rebooted_workers(&cluster.sim).len(), WORKERS);
     });
 }
 

@@ -41,7 +41,13 @@ async fn assert_next_hop_is_protected(cluster: &TestCluster) {
 fn a_health_check_stays_on_record_while_the_step_that_pauses_it_is_open() {
     on_paused_time(async {
         let cluster = guard::cluster();
-        pause_at(&cluster, &guard::input(false), &[], "pause-health-check").await;
+        pause_at(
+            &cluster,
+            &guard::input_without_rounds(),
+            &[],
+            "pause-health-check",
+        )
+        .await;
         assert_eq!(
             held(&cluster),
             ["machine-health-check/worker-health/paused"]
@@ -55,7 +61,7 @@ fn a_hop_that_someone_requests_during_a_pause_gets_its_health_checks_paused_agai
     on_paused_time(async {
         let cluster = guard::cluster();
         let sim = &cluster.sim;
-        pause_at(&cluster, &guard::input(false), &[], "pause-pool").await;
+        pause_at(&cluster, &guard::input_without_rounds(), &[], "pause-pool").await;
         let newest = &version(sim)["status"]["availableUpdates"][0];
         let update = json!({"version": newest["version"], "image": newest["image"]});
         let object = "/apis/config.openshift.io/v1/clusterversions/version";
@@ -134,7 +140,7 @@ fn a_cancel_on_the_way_to_rest_outlasts_the_failure_of_the_write_in_flight() {
     on_paused_time(async {
         let cluster = guard::cluster();
         let sim = &cluster.sim;
-        let input = guard::input(false);
+        let input = guard::input_without_rounds();
         // Longer than `until` sleeps, so both requests meet the write in flight.
         sim.service().set_latency(Duration::from_secs(8));
         let run = cluster.run_with(&input, &[], std::sync::Arc::new(RefusedPause));

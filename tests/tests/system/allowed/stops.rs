@@ -276,7 +276,7 @@ fn a_stop_during_a_hook_resumes_the_health_checks_also_for_its_retry_gate() {
     on_paused_time(async {
         let cluster = super::guard::cluster();
         let sim = &cluster.sim;
-        let mut input = super::guard::input(false);
+        let mut input = super::guard::input_without_rounds();
         let hooks = Hooks::parse(hooks, std::path::Path::new(".")).unwrap();
         input["terms"]["extras"] = json!({"hooks": hooks});
         let in_hook = async {

@@ -126,6 +126,11 @@ pub enum RunnerEvent<'a> {
         run: RunId,
         cause: &'a str,
     },
+    /// The login lacks a right that the run's next round needs.
+    RoundsNotAllowed {
+        run: RunId,
+        cause: &'a str,
+    },
     /// A hook of the run would send credentials over plain HTTP, and will fail.
     HookNotAllowed {
         run: RunId,

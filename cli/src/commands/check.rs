@@ -35,6 +35,9 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         let mut history: Vec<Record> = journal.records_of(run.run).map_while(Result::ok).collect();
         history.retain(|record| !windlass_history::run::recorded::is_imposed_end(&record.event));
         verdicts.extend(ReplayCheck::of(run, history, &registry));
+        if run.ended.is_none() {
+            app.runner.check_rights(run).await?;
+        }
     }
     match app.ui.format {
         Format::Table if verdicts.is_empty() => {}

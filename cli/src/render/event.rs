@@ -33,6 +33,7 @@ pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
             | RunnerEvent::DefaultReplicaKept { .. }
             | RunnerEvent::ClusterTakenAsGone { .. }
             | RunnerEvent::ProbeNotAllowed { .. }
+            | RunnerEvent::RoundsNotAllowed { .. }
             | RunnerEvent::HookNotAllowed { .. }
     );
     for line in lines(event) {
@@ -113,6 +114,9 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
         }
         RunnerEvent::ProbeNotAllowed { run, cause } => {
             format!("warning: run {run:#} will park at its next probe: {cause}")
+        }
+        RunnerEvent::RoundsNotAllowed { run, cause } => {
+            format!("warning: run {run:#} can't start its next round of nodes: {cause}")
         }
         RunnerEvent::HookNotAllowed { run, cause } => {
             format!("warning: run {run:#} will fail at {cause}")

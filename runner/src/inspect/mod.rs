@@ -11,6 +11,7 @@ pub(crate) mod overtaken;
 mod reachable;
 mod recheck;
 pub(crate) mod rest;
+mod rights;
 pub(crate) mod select;
 pub(crate) mod step;
 pub(crate) mod unfinished;

@@ -40,3 +40,22 @@ fn update_needs_no_secrets_and_canary_needs_its_role_up_front() {
     assert_eq!(said.matches(lost).count(), 1, "{said}");
     assert!(!said.contains("is not copied to the cluster"), "{said}");
 }
+
+#[test]
+fn check_and_resume_name_a_right_that_the_rounds_of_an_open_run_lack() {
+    let cluster = TestCluster::new();
+    let start = "start cluster-update --to latest";
+    let refused = cluster.run(start);
+    let (_, digest) = refused.err.rsplit_once("--digest ").unwrap();
+    let started = cluster.run(&format!("{start} --digest {}", digest.trim()));
+    expect(&started, 3, "ack-hop-1");
+    let warning = "this login may not patch nodes; apply the roles that `windlass rbac \
+                   cluster-update` prints";
+    assert!(!cluster.run("check").err.contains("may not"));
+
+    let rule = json!({"on": {"verbs": ["patch"], "resource": "nodes"}, "effect": "forbidden"});
+    let faults = serde_json::from_value(json!({"api": [rule]})).unwrap();
+    cluster.sim.faults().add(faults);
+    expect(&cluster.run("check"), 0, warning);
+    expect(&cluster.run("resume"), 3, warning);
+}

@@ -125,6 +125,7 @@ impl Resumption<'_> {
             return Ok(Resumed::Suspended(now));
         }
         for run in runnable {
+            runner.warn_of_missing_rights(run, &cluster).await;
             let mut requests = Vec::from_iter(window_override.take());
             requests.extend(self.unpark_and_approve(run));
             let mut by = None;

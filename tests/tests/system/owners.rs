@@ -113,15 +113,17 @@ async fn a_hop_that_is_not_offered_names_the_tool_that_put_the_channel_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_migration_is_blocked_by_its_network_type_and_not_by_a_pool() {
+async fn a_migration_is_blocked_by_the_pause_of_a_pool_and_by_its_network_type() {
     let shape = ClusterShape {
         network: NetworkPlugin::Sdn,
         ..lean()
     };
-    let cluster = TestCluster::new("sdn-to-ovn", shape, Scenario::default());
+    let cluster = TestCluster::new("sdn-to-ovn", shape.clone(), Scenario::default());
     let unpaused = json!({"paused": false});
     commit(&cluster, &MACHINECONFIGPOOLS, "worker", &unpaused);
-    assert_eq!(cluster.blockers(&json!({})).await.unwrap(), [""; 0]);
+    let blocker = "spec.paused of machineconfigpool worker is owned by argocd-controller";
+    assert_blocked(&cluster, &json!({}), &[blocker]).await;
+    let cluster = TestCluster::new("sdn-to-ovn", shape, Scenario::default());
     let old = json!({"networkType": "OpenShiftSDN"});
     commit(&cluster, &NETWORKS_CONFIG, "cluster", &old);
     let blocker = "spec.networkType of network.config cluster is owned by argocd-controller";

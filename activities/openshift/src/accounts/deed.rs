@@ -87,7 +87,7 @@ impl Deed {
             Self::JoinedRound(sign) => format!(
                 "{subject} {}, which is more than the round allowed (likely cause: {})",
                 sign.verb(),
-                cause.unwrap_or_else(|| format!("pool {pool} stayed open"))
+                cause.unwrap_or_else(|| format!("pool {pool} was unpaused"))
             ),
             Self::Updated(sign) => {
                 let detail = match sign {

@@ -76,7 +76,7 @@ impl ClusterActivity for OpenRound {
 
     fn summary(&self) -> String {
         let pool = &self.seen.pool;
-        format!("start a round in pool {pool}: its next nodes update, and reboot if needed")
+        format!("update pool {pool} round by round: its next nodes reboot if needed")
     }
 
     fn requests(&self) -> Vec<String> {
@@ -176,7 +176,7 @@ impl OpenRound {
     /// canary wave does not exist yet, so any worker stands for its nodes.
     pub async fn exact_request(&self, cluster: &Cluster) -> Result<Option<String>, ActivityError> {
         let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
-        let nodes: Vec<Node> = cluster.list_metadata(&Query::default()).await?;
+        let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
         let pool = self.seen.pool.as_str();
         let workers = nodes.iter().filter_map(|node| {
             let home = membership(node, pools.iter()).filter(|it| !it.is_required_for_upgrade())?;

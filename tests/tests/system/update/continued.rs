@@ -169,6 +169,9 @@ fn canary_waves_of_a_stopped_update_are_taken_over() {
         }));
         let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-workerpool-canary"];
         rejected_at(&cluster, &failing, &approvals, "canary-canary").await;
+        // The controller has yet to see that the wave's pool was unpaused.
+        let minute = std::time::Duration::from_secs(60);
+        cluster.sim.clock().sleep(minute).await;
         let cluster = continued(
             cluster,
             &update(json!({})),

@@ -196,7 +196,7 @@ fn temporary_changes(cluster: &TestCluster) -> Vec<String> {
 fn the_judge_sees_hops_and_pools() {
     windlass_tests::assert_judge_sees(
         &proof().quick_on(POOLS),
-        &["the update to 4.", "the drain of worker"],
+        &["the update to 4.", "the choice of worker"],
     );
 }
 

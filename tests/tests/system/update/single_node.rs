@@ -52,7 +52,9 @@ async fn the_health_checks_of_a_single_node_are_left_alone() {
 
 #[tokio::test(start_paused = true)]
 async fn health_checks_of_larger_clusters_are_paused_and_resumed() {
-    for nodes in ["3+0", "1+2"] {
-        assert_eq!(health_check_writes(nodes).await.len(), 2, "{nodes}");
+    // Once for each hop, and once for the workers.
+    for (nodes, pauses) in [("3+0", 2), ("1+2", 3)] {
+        let writes = health_check_writes(nodes).await;
+        assert_eq!(writes.len(), 2 * pauses, "{nodes}");
     }
 }

@@ -16,7 +16,7 @@ fn text() -> String {
     let annotate = format!("oc annotate lease/{NAME} -n {NAMESPACE} {STOP_PREFIX}by-hand");
     format!(
         "windlass updates the nodes of this pool while it stays paused, so a pause does not stop a \
-         run.\nTo let no further node start, run `windlass freeze`, or:\n\
+         run.\nTo let no further node start, run `windlass freeze --reason TEXT`, or:\n\
          {annotate}='{{\"kind\":\"freeze\",\"by\":\"on-call\",\"reason\":\"stopped by hand\"}}'\n\
          To let the run go on:\n\
          {annotate}-"

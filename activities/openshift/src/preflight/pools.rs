@@ -73,6 +73,8 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             .paused_by()
             .map(|(by, since)| format!(", by {by} since {since}"))
             .unwrap_or_default();
+        // A rollout of changes leaves the pause with its owner, so the next plan shows whose it is.
+        let is_left = plan.left_paused.iter().any(|left| left.as_str() == name);
         if pool.spec.paused && pool.is_required_for_upgrade() {
             let why = if plan.rolls_changes {
                 "the control plane has no rounds; unpause it, which rolls its changes at once"
@@ -84,7 +86,7 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             found.warn([format!(
                 "pool {name} is paused behind the control plane{by}"
             )]);
-        } else if pool.spec.paused && plan.left_paused.iter().any(|left| left.as_str() == name)
+        } else if pool.spec.paused && is_left && !plan.rolls_changes
             || PoolState::of(pool).is_paused_by_us()
         {
             found.warn([format!(

@@ -207,6 +207,27 @@ fn a_bad_change_stops_at_its_first_node_and_can_be_taken_back() {
     });
 }
 
+#[test]
+fn the_pause_that_a_cancelled_run_has_found_is_no_news_to_the_next() {
+    on_paused_time(async {
+        let cluster = cluster("worker=3", "4.18.4").await;
+        let sim = &cluster.sim;
+        let (mut input, gates) = (input(false), [GATE.to_owned()]);
+        apply(sim, "99-worker-audit", argument("audit=1")).await;
+        tokio::join!(cluster.run(&input, &gates), async {
+            until(sim, || sim.reboots().len() == 1).await;
+            send(&cluster, Action::Cancel).await;
+        });
+        sim.clock().sleep(MINUTE * 30).await;
+
+        input["terms"]["left_paused"] = json!(["worker"]);
+        let cluster = cluster.next_run("cluster-update");
+        cluster.run(&input, &gates).await;
+        cluster.assert_completed();
+        assert_eq!(rebooted_workers(&cluster.sim).len(), 3);
+    });
+}
+
 /// Catches: the pool's status has its target again, so the node that has left it is overlooked.
 #[test]
 fn a_change_that_is_taken_back_half_way_reboots_only_the_nodes_that_have_it() {

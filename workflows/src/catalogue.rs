@@ -204,13 +204,14 @@ mod tests {
             [
                 "clusterversions",
                 "machineconfigpools",
-                "machinehealthchecks"
+                "machinehealthchecks",
+                "nodes"
             ]
             .into_iter()
             .all(patches)
         );
         assert!(
-            !["cloudcredentials", "nodehealthchecks", "nodes"]
+            !["cloudcredentials", "nodehealthchecks"]
                 .into_iter()
                 .any(patches)
         );

@@ -152,12 +152,15 @@ fn a_protected_workload_keeps_pods_on_old_nodes() {
 }
 
 #[test]
-fn any_other_workload_is_named_and_the_run_goes_on() {
+fn any_other_workload_is_named_and_the_run_goes_on_until_its_last_pod() {
     on_paused_time(async {
         let cluster = six_workers(6, Scenario::calm()).await;
         let input = in_rounds(&json!({}));
         fail_cart(&cluster, "crash");
         cluster.run(&input, &approvals()).await;
+        let gate = assert_asks_about(&cluster, "last ready pods");
+        assert_eq!((ready_carts(&cluster), rebooted_workers(&cluster)), (1, 5));
+        cluster.approve(&gate).await.unwrap();
         assert!(outcome(&cluster).ends_with("; 1 workload is worse than before"));
         let lines = worse(&cluster);
         assert!(lines[0].starts_with("Deployment shop/cart: 0 of 6 pods ready since worker-"));

@@ -90,10 +90,6 @@ async fn groups_say_the_same_as_a_visit_to_every_node() {
     }
 
     patch("worker-8", disk_pressure("True"));
-    check(&snapshots, [30, 30, 0, 0]).await;
-    server.edit(POOLS, "worker", |pool| {
-        pool["status"]["unavailableMachineCount"] = json!(1);
-    });
     check(&snapshots, [30, 30, 0, 1]).await;
     patch("worker-8", disk_pressure("False"));
     check(&snapshots, [30, 30, 0, 0]).await;

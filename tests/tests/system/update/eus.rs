@@ -121,9 +121,16 @@ fn hooks_of_rounds() -> Hooks {
     }
 }
 
-/// How often a pool is opened depends on the disturbance. What its nodes do does not.
+/// Which nodes share a round depends on the disturbance. How often each reboots does not.
 pub(super) fn is_of_a_round(write: &str) -> bool {
-    write.contains("pause") || write.contains("/spec/variables/")
+    let signs = [
+        "pause",
+        "/spec/variables/",
+        "how-to-stop",
+        "/desiredConfig",
+        "\"taints\"",
+    ];
+    signs.iter().any(|sign| write.contains(sign))
 }
 
 pub(super) fn assert_no_extra_reboot(cluster: &TestCluster) {

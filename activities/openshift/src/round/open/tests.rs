@@ -144,5 +144,5 @@ async fn a_node_that_has_changed_since_the_list_ends_the_attempt() {
         server.fail_next(&Method::PATCH, Fault::Code(409));
     }
     assert_eq!(round(&server, PoolImage::Release).await, "conflict");
-    assert_eq!(server.writes().len(), 2);
+    assert_eq!(server.writes().len(), 0);
 }

@@ -184,12 +184,19 @@ impl Proof {
         )
     }
 
+    /// Which nodes share a round depends on the disturbance, and so do the taints of those that
+    /// wait. So the choices come last, sorted by node.
     fn effects(&self, cluster: &TestCluster) -> Vec<String> {
-        cluster
-            .effects()
-            .iter()
-            .filter_map(|effect| (self.hooks.effect)(effect))
-            .collect()
+        let (mut effects, mut choices) = (Vec::new(), Vec::new());
+        for effect in cluster.effects() {
+            if effect.contains("/desiredImage\":") {
+                choices.extend(effect.split("/desiredImage").next().map(str::to_owned));
+            } else if !effect.contains("{\"spec\":{\"taints\"") && !effect.contains("how-to-stop") {
+                effects.extend((self.hooks.effect)(&effect));
+            }
+        }
+        choices.sort();
+        [effects, choices].concat()
     }
 
     async fn set_up(&self) -> (TestCluster, Clusters) {

@@ -5,15 +5,17 @@
 //! way.* If only such nodes are left, and none is under way, the first of these applies:
 //!
 //! 1. A node goes whose workloads have long lacked their other pods, and not through the run.
-//! 2. The run waits for other pods that are young, for 20 minutes at most.
+//! 2. The run waits for other pods that are young, for 25 minutes at most.
 //! 3. A person decides about the workloads that the run has made worse.
 //!
 //! So the rule can't deadlock. It protects no quorum, and no replicas that share one node.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use windlass_cluster::views::{Budget, Node, View as _, WorkloadPod};
 use windlass_cluster::{CallError, Cluster, Query};
+use windlass_common::card::minutes;
 use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{Reason, Round};
 use windlass_engine::Timestamp;
@@ -22,6 +24,9 @@ use crate::workloads::{PATIENCE, PodState, WorkloadName};
 
 /// No further node is judged after so many lists, which take 20 seconds under the rate limit.
 const MOST_LISTS: usize = 100;
+
+/// Longer than the watch of workloads takes to name one, so that its last pod is guarded by then.
+const OUTWAITS_WATCH: Duration = PATIENCE.saturating_add(minutes(5));
 
 #[derive(Debug)]
 pub(super) enum Choice<'a> {
@@ -62,7 +67,9 @@ impl Replica {
         let health = match PodState::of(pod, Timestamp::default(), now) {
             Some(PodState::Ready) => Health::Ready,
             Some(PodState::Starting) => Health::Starting,
-            Some(PodState::Down { has_lasted, .. }) if has_lasted => Health::Failed,
+            Some(PodState::Down { since, .. }) if now.since(since) >= OUTWAITS_WATCH => {
+                Health::Failed
+            }
             Some(PodState::Down { .. }) => Health::Failing,
             None => (pod.metadata.deletion_timestamp.as_ref()).map(|_| Health::Leaving)?,
         };
@@ -117,7 +124,7 @@ impl<'a> Chooser<'a> {
             busy: round.under_way.clone(),
             has_chosen: false,
             passed_over: BTreeMap::new(),
-            is_patient: now.since(idle_since) < PATIENCE,
+            is_patient: now.since(idle_since) < OUTWAITS_WATCH,
             guarded,
             replicas: BTreeMap::new(),
             lists: 0,
@@ -186,10 +193,13 @@ impl<'a> Chooser<'a> {
 
     /// For a node that it can't judge.
     fn take_alone(&mut self, node: &'a Node, why: &str) -> Choice<'a> {
-        if self.busy.is_empty() {
+        if !self.busy.is_empty() {
+            return self.wait(format!("updates one node at a time, because {why}"));
+        }
+        if self.guarded.is_empty() {
             return self.take(node);
         }
-        self.wait(format!("updates one node at a time, because {why}"))
+        Choice::Ask(self.guarded.clone())
     }
 
     fn wait(&self, what: String) -> Choice<'a> {

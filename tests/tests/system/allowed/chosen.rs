@@ -393,3 +393,27 @@ fn the_last_ready_pod_of_a_workload_that_the_run_has_broken_goes_only_with_a_yes
         assert_eq!(cluster.gate_text("despite-2"), "");
     });
 }
+
+/// Catches: the round takes the last pod before the watch has named its workload.
+#[test]
+fn the_second_of_two_replicas_stays_when_the_first_has_failed() {
+    on_paused_time(async {
+        let shape = lean()
+            .with_pools("worker=4")
+            .unwrap()
+            .with_version("4.18.4");
+        let cluster = TestCluster::new("cluster-update", shape, Scenario::calm());
+        let (sim, input) = (&cluster.sim, patch_update());
+        disturb(
+            sim,
+            json!({"kind": "workload-added", "workload": "shop/web", "replicas": 2, "probe": "readiness"}),
+        );
+        disturb(
+            sim,
+            json!({"kind": "pods-fail", "workload": "shop/web", "how": "crash", "on": "updated-nodes"}),
+        );
+        let text = first_despite(&cluster, start(&cluster, &input)).await;
+        assert!(text.contains("shop/web"), "{text}");
+        assert_eq!(chosen(sim).len(), 3);
+    });
+}

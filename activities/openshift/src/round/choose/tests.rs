@@ -59,7 +59,7 @@ fn pod(word: &str) -> Value {
 /// The nodes that a round takes, and how it ends. `web` has a PDB, and the run has made `bad` worse.
 async fn choices(nodes: &str, slots: i32, pods: &str, idle_minutes: i64) -> String {
     let server = FakeApiServer::healthy();
-    if pods != "unreadable" {
+    if !pods.starts_with("unreadable") {
         let pods: Vec<Value> = pods.split_whitespace().map(pod).collect();
         server.put_all("/api/v1/pods", &pods);
         server.put_all("/api/v1/namespaces/shop/pods", &pods);
@@ -74,7 +74,11 @@ async fn choices(nodes: &str, slots: i32, pods: &str, idle_minutes: i64) -> Stri
     let snapshot = cluster_of(nodes, slots);
     let round = Round::of(&snapshot, &snapshot.pools["worker"]);
     let bad = WorkloadName::of(&serde_json::from_value(pod("bad@x")).unwrap());
-    let bad = BTreeSet::from([bad.unwrap().id]);
+    let bad: BTreeSet<u32> = pods
+        .contains("bad")
+        .then_some(bad.unwrap().id)
+        .into_iter()
+        .collect();
     let mut chooser = Chooser::new(&round, at(0), at(-idle_minutes), bad.clone());
     let mut words = Vec::new();
     let end = loop {
@@ -109,13 +113,14 @@ async fn a_round_takes_no_workloads_last_ready_pod_while_it_can_avoid_that() {
         ("passing over opens no second zone", "a1 a2 b1", 3, "cart@a1 cart@a2", 0, "a1 wait"),
         ("a freed node opens no second zone", "a1 b1* b2 b3", 2, "", 0, "b2"),
         ("the last ready pod goes last", "a1 b1", 1, "bad@a1 bad@x:30", 0, "b1"),
-        ("a young pod is waited for", "a1", 1, "cart@a1 cart@x:19", 19, "wait"),
-        ("young pods are not waited for for ever", "a1", 1, "cart@a1 cart@x:1", 20, "a1"),
-        ("a pod that was broken before holds no node", "a1 a2", 2, "cart@a1 cart@x:20 log@a2 log@x:20", 0, "a1 wait"),
-        ("a person decides about harm", "a1", 1, "bad@a1 bad@x:20", 0, "ask"),
-        ("other nodes go before that question", "a1 a2", 1, "bad@a1 bad@x:20 cart@a2 cart@x:20", 0, "a2"),
-        ("nodes under way come back before it", "a1 a2*", 2, "bad@a1 bad@x:20", 0, "wait"),
+        ("a young pod is waited for", "a1", 1, "cart@a1 cart@x:24", 24, "wait"),
+        ("young pods are not waited for for ever", "a1", 1, "cart@a1 cart@x:1", 25, "a1"),
+        ("a pod that was broken before holds no node", "a1 a2", 2, "cart@a1 cart@x:25 log@a2 log@x:25", 0, "a1 wait"),
+        ("a person decides about harm", "a1", 1, "bad@a1 bad@x:25", 0, "ask"),
+        ("other nodes go before that question", "a1 a2", 1, "bad@a1 bad@x:25 cart@a2 cart@x:25", 0, "a2"),
+        ("nodes under way come back before it", "a1 a2*", 2, "bad@a1 bad@x:25", 0, "wait"),
         ("without the pods, one node goes at a time", "a1 a2", 2, "unreadable", 0, "a1 wait"),
+        ("and none while a workload is harmed", "a1 a2", 2, "unreadable bad", 0, "ask"),
     ];
     for (rule, nodes, slots, pods, idle_minutes, expected) in rows {
         assert_eq!(

@@ -1,14 +1,14 @@
 //! Pools are paused so that their nodes reboot only after an approval.
 
 use windlass_activities::card::ClusterActivity as _;
-use windlass_activities::openshift::max_unavailable::{CHANGED, SetMaxUnavailable};
+use windlass_activities::openshift::max_unavailable::{CHANGED, SetMaxUnavailable, TOO_MANY};
 use windlass_activities::openshift::pause::BY_HAND;
 use windlass_activities::openshift::pool::{
     AwaitPool, PausePool, PoolPause, PoolState, rollout_limit,
 };
 use windlass_activities::openshift::return_pool::{PoolReturned, ReturnPool};
 use windlass_cluster::{PoolName, RenderedConfig};
-use windlass_engine::WorkflowResult;
+use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::patch::Patch;
 use crate::run::{Change, Rank, Reverted, Run};
@@ -122,6 +122,16 @@ pub(crate) fn adopt_pool(run: &Run, pool: &PoolState) -> WorkflowResult<()> {
         hold_size(run, &pool.name)?;
     }
     Ok(())
+}
+
+/// The message of a step that has refused to start so many nodes.
+pub(crate) fn size_refusal(failure: &WorkflowError) -> Option<String> {
+    if let WorkflowError::Activity { error, .. } = failure
+        && error.code == TOO_MANY
+    {
+        return Some(error.message.clone());
+    }
+    None
 }
 
 /// Records that a pool's `maxUnavailable` is changed, by this run or by one that is lost.

@@ -3,9 +3,9 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use windlass_activities::openshift::max_unavailable::{TOO_MANY, exceeds, not_approved};
+use windlass_activities::openshift::max_unavailable::{exceeds, not_approved};
 use windlass_activities::openshift::pool::{FindPools, PoolState};
-use windlass_engine::{Approval, WorkflowError, WorkflowResult};
+use windlass_engine::{Approval, WorkflowResult};
 
 use super::worker_pools::WorkerPools;
 use crate::run::Run;
@@ -82,14 +82,4 @@ impl<'a> ApprovedSize<'a> {
         }
         Ok(Some(approval))
     }
-}
-
-/// The message of a step that has refused to start so many nodes.
-pub(super) fn size_refusal(failure: &WorkflowError) -> Option<String> {
-    if let WorkflowError::Activity { error, .. } = failure
-        && error.code == TOO_MANY
-    {
-        return Some(error.message.clone());
-    }
-    None
 }

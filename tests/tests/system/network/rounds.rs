@@ -1,11 +1,12 @@
 //! An offline migration rolls its workers in rounds, so it can stop and rest half done.
 
 use chrono::{TimeZone as _, Timelike as _, Utc};
-use serde_json::json;
+use serde_json::{Value, json};
 use windlass_activities::card::minutes;
 use windlass_engine::control::Action;
 use windlass_sim::check::{paused_checks, paused_pools};
 use windlass_sim::scenario::{When, WorldFault};
+use windlass_sim::store::resources::{MACHINECONFIGPOOLS, NETWORKS_OPERATOR};
 use windlass_sim::{Scenario, Sim};
 use windlass_tests::migration::{in_rounds, pause_by_hand, to_sdn};
 use windlass_tests::{Proof, TestCluster, assert_rule, on_paused_time};
@@ -131,8 +132,12 @@ fn the_workers_take_the_nights_of_their_plan_and_rest_with_working_health_checks
 }
 
 #[test]
-fn another_configuration_or_the_pause_of_a_person_opens_the_gate_again() {
-    for news in ["another configuration", "someone else has paused"] {
+fn another_configuration_or_size_or_the_pause_of_a_person_opens_the_gate_again() {
+    for news in [
+        "another configuration",
+        "someone else has paused",
+        "maxUnavailable",
+    ] {
         on_paused_time(async {
             let cluster = kill_when(&forward(), |sim| chosen(sim) == 1).await;
             if news == "another configuration" {
@@ -140,6 +145,12 @@ fn another_configuration_or_the_pause_of_a_person_opens_the_gate_again() {
                     when: When::default(),
                     pool: "worker".into(),
                 });
+            } else if news == "maxUnavailable" {
+                let raise = |pool: &mut Value| pool["spec"]["maxUnavailable"] = json!(2);
+                let store = cluster.sim.store();
+                store
+                    .modify(&MACHINECONFIGPOOLS, None, "worker", raise)
+                    .unwrap();
             } else {
                 pause_by_hand(&cluster, "worker", false).await;
                 pause_by_hand(&cluster, "worker", true).await;
@@ -154,4 +165,40 @@ fn another_configuration_or_the_pause_of_a_person_opens_the_gate_again() {
             assert!(!is_paused(&cluster.sim));
         });
     }
+}
+
+#[test]
+fn a_pool_stays_paused_if_the_migration_is_withdrawn_before_its_rounds() {
+    on_paused_time(async {
+        let cluster = kill_when(&forward(), |sim| !sim.reboots().is_empty()).await;
+        let withdraw = |it: &mut Value| it["spec"]["migration"] = Value::Null;
+        let store = cluster.sim.store();
+        store
+            .modify(&NETWORKS_OPERATOR, None, "cluster", withdraw)
+            .unwrap();
+        cluster.sim.clock().sleep(minutes(120)).await;
+        cluster.resume(None).await.unwrap();
+        cluster.assert_at_gate("retry-prepared");
+        assert!(is_paused(&cluster.sim));
+        cluster.approve("retry-prepared").await.unwrap();
+        cluster.assert_completed();
+        assert_eq!(chosen(&cluster.sim), 2);
+    });
+}
+
+#[test]
+fn the_rounds_of_a_rollback_wait_for_no_degraded_operator() {
+    on_paused_time(async {
+        let proof = to_sdn().quick_on("worker=2");
+        let cluster = kill_when(&proof, |sim| chosen(sim) == 1).await;
+        let fault = json!({"kind": "operator-degraded", "operator": "monitoring", "reason": "Down",
+            "message": "it is down", "minutes": 900});
+        cluster.sim.disturb(serde_json::from_value(fault).unwrap());
+        let began = cluster.sim.clock().now();
+        tokio::select! {
+            _ = cluster.resume(None) => panic!("it has stopped: {:?}", cluster.ending()),
+            () = until(&cluster.sim, || chosen(&cluster.sim) == 2) => {}
+        }
+        assert!((cluster.sim.clock().now() - began).num_minutes() < 60);
+    });
 }

@@ -199,7 +199,7 @@ fn leave_pools_on_early_end(run: &Run) {
     });
 }
 
-async fn await_nodes(run: &Run, name: &str) -> WorkflowResult<()> {
+pub(super) async fn await_nodes(run: &Run, name: &str) -> WorkflowResult<()> {
     if run.patched_onward(Patch::NodesCheckedWhilePaused) {
         let name = format!("health-{name}");
         run.step(FindNodesReady {}).or_ask(name).await?;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use windlass_activities::drain::{CheckDrains, DrainsChecked, FindBlockedDrains};
 use windlass_activities::network::fit::OUTAGE_P90;
-use windlass_activities::openshift::pool::{PoolPause, PoolState};
+use windlass_activities::openshift::pool::{ListPools, PoolPause, PoolState};
 use windlass_activities::openshift::return_pool::PoolReturned;
 use windlass_activities::openshift::round::{
     AwaitRound, FindRollout, OpenRound, PoolProgress, RoundGoal,
@@ -21,9 +21,12 @@ use windlass_engine::{Approval, WorkflowResult};
 
 use super::Migration;
 use super::prepare::PREPARE_GATE;
+use super::rollback::await_nodes;
 use crate::run::{Basis, Boxed, Clearance};
 use crate::steps::health_checks::resume_health_checks;
-use crate::steps::pools::{adopt_pool, end_pause, keep_paused, pause_pool, pools_to_pause};
+use crate::steps::pools::{
+    adopt_pool, end_pause, keep_paused, pause_pool, pools_to_pause, size_refusal,
+};
 use crate::steps::rounds::{RoundRules, Rounds, await_round, round_needs, wait_for};
 use crate::steps::turns::{Turn, Turns, in_turns};
 
@@ -88,10 +91,33 @@ impl Migration<'_> {
                 resume_health_checks(run).await?;
                 self.seen().has_resumed_checks = true;
                 self.roll(&pool, seen).await?;
-                self.seen().in_rounds.retain(|it| it.name != pool.name);
             }
             Ok(())
         })
+    }
+
+    /// Whether a pool with nothing to roll may still lack the migration, which was withdrawn or is not
+    /// rendered yet. Unpaused, it would roll as a whole once it gets that.
+    fn may_be_unprepared(&self, pool: &PoolState, seen: &PoolProgress) -> bool {
+        !self.to.is_prepared_after_switch() && seen.target == pool.rolled_out
+    }
+
+    async fn unpause(&self, pool: &PoolState) -> WorkflowResult<PoolReturned> {
+        let (returned, _) = end_pause(self.run, &pool.name).await?;
+        if !matches!(returned, PoolReturned::Owed { .. }) {
+            self.seen().in_rounds.retain(|it| it.name != pool.name);
+        }
+        Ok(returned)
+    }
+
+    /// For when every node is known to be prepared.
+    pub(super) async fn unpause_remaining_pools(&self) -> WorkflowResult<()> {
+        for pool in self.pools_in_rounds() {
+            if matches!(self.unpause(&pool).await?, PoolReturned::Owed { .. }) {
+                keep_paused(self.run, &pool);
+            }
+        }
+        Ok(())
     }
 
     async fn roll(&self, pool: &PoolState, seen: PoolProgress) -> WorkflowResult<()> {
@@ -102,18 +128,18 @@ impl Migration<'_> {
         run.take_over_pause(&pool.name, shown_pause.as_ref());
         // A pool that an earlier run has finished needs no window.
         if seen.waiting == 0
-            && !matches!(
-                end_pause(run, &pool.name).await?.0,
-                PoolReturned::Owed { .. }
-            )
+            && (self.may_be_unprepared(pool, &seen)
+                || !matches!(self.unpause(pool).await?, PoolReturned::Owed { .. }))
         {
             return Ok(());
         }
         keep_paused(run, pool);
+        let size = self.input.max_unavailable.get(&pool.name);
         let gate = &PoolQuestions {
             migration: self,
             pool,
             shown_pause: Mutex::new(shown_pause),
+            size: Mutex::new(size.unwrap_or(&pool.max_unavailable).clone()),
         };
         let stage = if is_way_back { "unpause" } else { "prepare" };
         let what = format!("update pool {}", pool.name);
@@ -158,6 +184,8 @@ struct PoolQuestions<'r> {
     pool: &'r PoolState,
     /// The pause by someone else that a gate has shown.
     shown_pause: Mutex<Option<PoolPause>>,
+    /// The `maxUnavailable` that the approval covers.
+    size: Mutex<String>,
 }
 
 impl PoolQuestions<'_> {
@@ -173,7 +201,8 @@ impl PoolQuestions<'_> {
             *lock(&self.shown_pause) = Some(pause);
         }
         if migration.to.is_prepared_after_switch() {
-            return migration.await_health("before-rounds").await;
+            // The rounds may be the cure for a cluster that is not healthy.
+            return await_nodes(migration.run, "before-rounds").await;
         }
         migration.recheck_and_back_up("before-rounds").await
     }
@@ -190,6 +219,26 @@ impl PoolQuestions<'_> {
             .foreign_pause
             .take_if(|it| Some(&*it) == shown.as_ref());
         Ok(drains)
+    }
+
+    /// A person who has first set the size back has not allowed the larger one.
+    async fn ask_about_size(&self, refusal: String) -> WorkflowResult<()> {
+        let shown = self.read_size().await?;
+        self.ask(refusal).await?;
+        if let Some(size) = self
+            .read_size()
+            .await?
+            .filter(|it| Some(it) == shown.as_ref())
+        {
+            *lock(&self.size) = size;
+        }
+        Ok(())
+    }
+
+    async fn read_size(&self) -> WorkflowResult<Option<String>> {
+        let mut pools = self.migration.run.step(ListPools {}).await?.into_iter();
+        let pool = pools.find(|it| it.name == self.pool.name);
+        Ok(pool.map(|it| it.max_unavailable))
     }
 
     async fn ask(&self, news: String) -> WorkflowResult<()> {
@@ -218,6 +267,7 @@ impl RoundRules for PoolRules<'_, '_> {
         if to.is_prepared_after_switch() {
             round.guarded_workloads.clear();
         }
+        round.max_unavailable = Some(lock(&self.gate.size).clone());
         let open = run.step(round).approved(&self.approval);
         let open = open.starts(self.clearance).fail_when_exhausted();
         open.into_future()
@@ -265,11 +315,22 @@ impl Turns for MigrationTurns<'_, '_> {
     }
 
     async fn review(&mut self, turn: Turn) -> WorkflowResult<Turn> {
-        let (run, pool) = (self.gate.migration.run, self.gate.pool);
+        let PoolQuestions {
+            migration, pool, ..
+        } = *self.gate;
+        if let Turn::Failed(failure) = &turn
+            && let Some(refusal) = size_refusal(failure)
+        {
+            self.gate.ask_about_size(refusal).await?;
+            return Ok(Turn::Unfinished);
+        }
         if !self.rounds.is_done() {
             return Ok(turn);
         }
-        let (returned, _) = end_pause(run, &pool.name).await?;
+        if migration.may_be_unprepared(pool, &self.rounds.seen) {
+            return Ok(Turn::Done);
+        }
+        let returned = migration.unpause(pool).await?;
         let has_ended = self.rounds.has_ended(pool, returned).await?;
         Ok(if has_ended { Turn::Done } else { turn })
     }

@@ -495,10 +495,12 @@ async fn migration_roles_match_usage() {
         egress: true,
         ..lean()
     };
+    // Egress IPs that are left behind allow rounds.
+    let in_rounds = json!({"features": {"egress_ip": false}});
     let mut all = used(
         on(NetworkPlugin::Sdn),
         "sdn-to-ovn",
-        json!({"max_unavailable": {"worker": "2"}}),
+        in_rounds.clone(),
         &MIGRATION_GATES,
     )
     .await;
@@ -542,13 +544,13 @@ async fn migration_roles_match_usage() {
         "a live migration needs no root on the nodes"
     );
     let mut proof = by_openstack(to_ovn());
-    proof.input["max_unavailable"] = json!({"worker": "1"});
+    proof.input["features"] = in_rounds["features"].clone();
     compare(
         "sdn-to-ovn --with openstack",
         &used(proof.shape, "sdn-to-ovn", proof.input, &MIGRATION_GATES).await,
     );
     let by_ssh =
-        json!({"reboot_by": {"ssh": {"user": "core"}}, "max_unavailable": {"worker": "2"}});
+        json!({"reboot_by": {"ssh": {"user": "core"}}, "features": in_rounds["features"]});
     compare(
         "sdn-to-ovn --with ssh",
         &used(

@@ -59,7 +59,7 @@ fn an_update_over_several_nights_answers_each_question() {
     let pauses = requests
         .filter(|one| one["body"]["spec"] == pause["spec"])
         .count();
-    assert_eq!(pauses, 1 + 12, "at the start, and after each round");
+    assert_eq!(pauses, 1, "the pool stays paused through its rounds");
     assert!(succeed(&cli, "history --requests").contains(&pause.to_string()));
 
     let steps = succeed(&cli, "history");
@@ -75,7 +75,7 @@ fn an_update_over_several_nights_answers_each_question() {
     assert_round_is_traced_to_its_approval(&cli, nights[0]);
     let events = succeed(&cli, "history --all");
     for part in [
-        "for a round",
+        "round by round: its next nodes",
         "node worker-3 is draining",
         "sent: PATCH /apis/",
     ] {
@@ -87,7 +87,7 @@ fn an_update_over_several_nights_answers_each_question() {
         assert!(page.contains(&format!(">{}</span>", node["node"].as_str().unwrap())));
     }
     assert!(page.matches("<rect class=\"window\"").count() > nights.len());
-    assert!(!page.contains("for a round") && page.contains("Who decided what"));
+    assert!(!page.contains("round by round: its next nodes") && page.contains("Who decided what"));
     let (_, timeline) = page.split_once("id=\"timeline\"").unwrap();
     let labels = timeline.split("<text class=\"idle\" x=\"").skip(1);
     let position = |label: &str| label.split_once('%').unwrap().0.parse().unwrap();

@@ -188,5 +188,5 @@ fn assert_nights_are_added_up(report: &str) {
     };
     let rounds = actual("follow the nodes of pool worker, round by round").unwrap();
     assert!((3 * 3600..4 * 3600).contains(&rounds), "{rounds}");
-    assert_eq!(actual("wait for the window to unpause pool worker"), None);
+    assert_eq!(actual("wait for the window to update pool worker"), None);
 }

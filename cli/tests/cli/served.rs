@@ -448,7 +448,7 @@ fn without_a_terminal_a_start_needs_consent() {
         "{}",
         output.transcript()
     );
-    for part in ["unpause pool worker", "nothing was changed", "--digest "] {
+    for part in ["update pool worker", "nothing was changed", "--digest "] {
         assert!(output.err.contains(part), "{part}: {}", output.err);
     }
     assert!(!cli.journal().join("log").exists(), "no run may be created");

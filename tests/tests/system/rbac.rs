@@ -549,8 +549,7 @@ async fn migration_roles_match_usage() {
         "sdn-to-ovn --with openstack",
         &used(proof.shape, "sdn-to-ovn", proof.input, &MIGRATION_GATES).await,
     );
-    let by_ssh =
-        json!({"reboot_by": {"ssh": {"user": "core"}}, "features": in_rounds["features"]});
+    let by_ssh = json!({"reboot_by": {"ssh": {"user": "core"}}, "features": in_rounds["features"]});
     compare(
         "sdn-to-ovn --with ssh",
         &used(

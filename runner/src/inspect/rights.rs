@@ -21,9 +21,10 @@ impl Runner {
             let Some(id) = run.cluster.as_deref() else {
                 return Ok(());
             };
-            match timeout(ANSWER_LIMIT, self.reach_known(id)).await {
-                Ok(Ok((cluster, _))) => self.warn_of_missing_rights(run, &cluster).await,
-                Ok(Err(_)) | Err(_) => tracing::debug!(id, "the cluster is out of reach"),
+            if let Ok(Ok((cluster, _))) = timeout(ANSWER_LIMIT, self.reach_known(id)).await {
+                self.warn_of_missing_rights(run, &cluster).await;
+            } else {
+                tracing::debug!(id, "the cluster is out of reach");
             }
             Ok(())
         })

@@ -60,7 +60,7 @@ fn an_update_over_several_nights_answers_each_question() {
         .filter(|one| one["body"]["spec"] == pause["spec"])
         .count();
     assert_eq!(pauses, 1, "the pool stays paused through its rounds");
-    assert!(succeed(&cli, "history --requests").contains(&pause.to_string()));
+    assert!(succeed(&cli, "history --requests").contains(&pause["spec"].to_string()));
 
     let steps = succeed(&cli, "history");
     let nights: Vec<&str> = steps

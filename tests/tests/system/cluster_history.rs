@@ -97,7 +97,9 @@ fn every_node_operator_and_request_is_on_record() {
         }]);
         // For longer than one attempt of the wait lasts.
         let block = async {
-            first_worker_drains(&cluster).await;
+            let sim = &cluster.sim;
+            let is_draining = || sim.disruptions().iter().any(|it| it.pool == "worker");
+            crate::allowed::until(sim, is_draining).await;
             cluster.sim.disturb(WorldFault::DrainBlocked {
                 when: When::default(),
                 node: cluster.sim.disruptions().pop().unwrap().node,

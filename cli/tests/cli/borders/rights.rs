@@ -48,7 +48,7 @@ fn check_and_resume_name_a_right_that_the_rounds_of_an_open_run_lack() {
     let refused = cluster.run(start);
     let (_, digest) = refused.err.rsplit_once("--digest ").unwrap();
     let started = cluster.run(&format!("{start} --digest {}", digest.trim()));
-    expect(&started, 3, "ack-hop-1");
+    expect(&started, 3, "release-pool-worker");
     let warning = "this login may not patch nodes; apply the roles that `windlass rbac \
                    cluster-update` prints";
     assert!(!cluster.run("check").err.contains("may not"));

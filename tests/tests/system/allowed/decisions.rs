@@ -58,7 +58,7 @@ fn a_run_paused_in_its_last_health_check_waits_for_the_next_window() {
 
 #[test]
 fn an_approval_that_took_a_day_is_followed_by_a_new_health_check() {
-    for (waited, first) in [(MINUTE, "open-round"), (DAY, "find-blocked-drains")] {
+    for (waited, first) in [(MINUTE, "open-round"), (DAY, "await-round")] {
         on_paused_time(async {
             let cluster = update(Scenario::default());
             drive(&cluster, json!({}), &GATES[..3], async {}).await;

@@ -170,14 +170,16 @@ fn another_configuration_or_size_or_the_pause_of_a_person_opens_the_gate_again()
 #[test]
 fn a_pool_stays_paused_if_the_migration_is_withdrawn_before_its_rounds() {
     on_paused_time(async {
-        let cluster = kill_when(&forward(), |sim| !sim.reboots().is_empty()).await;
-        let withdraw = |it: &mut Value| it["spec"]["migration"] = Value::Null;
-        let store = cluster.sim.store();
-        store
-            .modify(&NETWORKS_OPERATOR, None, "cluster", withdraw)
-            .unwrap();
-        cluster.sim.clock().sleep(minutes(120)).await;
-        cluster.resume(None).await.unwrap();
+        let proof = forward();
+        let cluster = proof.cluster();
+        tokio::join!(proof.run_on(&cluster), async {
+            until(&cluster.sim, || !cluster.sim.reboots().is_empty()).await;
+            let withdraw = |it: &mut Value| it["spec"]["migration"] = Value::Null;
+            let store = cluster.sim.store();
+            store
+                .modify(&NETWORKS_OPERATOR, None, "cluster", withdraw)
+                .unwrap();
+        });
         cluster.assert_at_gate("retry-prepared");
         assert!(is_paused(&cluster.sim));
         cluster.approve("retry-prepared").await.unwrap();

@@ -314,7 +314,7 @@ async fn a_hop_in_a_new_blackout_is_named_and_the_next_run_inherits_the_blackout
     drive_for(&clusters, Some(run), 20 * MINUTE).await;
     let outcome = reschedule(&clusters, run, "2026-05-31..2026-06-02 freeze", "").await;
     assert!(outcome.notices[0].contains("can't be stopped"));
-    assert!(outcome.notices[1].contains("do not roll in rounds"));
+    assert_eq!(outcome.notices.len(), 1, "its pools stop by themselves");
     let breach = outcome.refuse_breaches().unwrap_err();
     assert_eq!(breach.kind, FailureClass::NeedsPerson);
 

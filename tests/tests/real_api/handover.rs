@@ -9,7 +9,6 @@ use windlass_tests::TIMEOUT;
 use crate::fixture::{RealCluster, small_cluster};
 
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/windlass/leases/windlass";
-const POOL: &str = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools/worker";
 
 #[tokio::test]
 async fn a_run_outlives_two_machines_and_ends_alike_on_all() -> Result<()> {
@@ -65,19 +64,16 @@ async fn a_run_outlives_two_machines_and_ends_alike_on_all() -> Result<()> {
     cluster.finish().await
 }
 
-/// Approves the pool's gate, and kills the runner when the pool is open and the replica shows it.
+/// Approves the pool's gate, and kills the runner when the replica shows the first round.
 /// The server must get no news, so that the run can't end before that.
 async fn kill_in_rollout(cluster: &RealCluster, mut terminal: Child) -> Result<()> {
     answer(&mut terminal, "y/n/l: ").await?;
     let has_begun = async || {
-        let is_open = cluster.admin.get(POOL).await?["spec"]["paused"] != true;
-        Ok(is_open
-            && cluster
-                .stdout_of("history -o json")
-                .await?
-                .contains("release-pool\""))
+        let history = cluster.stdout_of("history -o json").await?;
+        let opened = history.split_once("\"open-round\"");
+        Ok(opened.is_some_and(|(_, later)| later.contains("\"await-round\"")))
     };
-    cluster.until("the open pool", has_begun).await?;
+    cluster.until("the first round", has_begun).await?;
     let lease = cluster.admin.get(LEASE).await?;
     let pid = lease["metadata"]["annotations"]["windlass.dev/pid"].as_str();
     let pid = Pid::from_raw(pid.context("the lease names its holder")?.parse()?);

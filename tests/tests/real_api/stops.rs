@@ -94,7 +94,6 @@ async fn a_freeze_by_oc_outlasts_a_kill_an_adoption_and_a_new_start() -> Result<
     cluster.finish_with_repeats().await
 }
 
-/// Only a run with windows rolls a pool in rounds.
 fn start_in_one_long_window(cluster: &RealCluster) -> Result<String> {
     let day = |days| {
         let at = Utc::now() + TimeDelta::days(days);
@@ -123,7 +122,7 @@ async fn annotate(cluster: &RealCluster, annotations: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// How many workers the controller has given another configuration than they had at first.
+/// How many workers the rounds have given another configuration than they had at first.
 fn chosen(cluster: &RealCluster) -> usize {
     let reboots = cluster.sim.reboot_counts();
     let mut workers = cluster.sim.store().list(&NODES);

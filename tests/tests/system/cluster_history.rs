@@ -54,6 +54,22 @@ fn workers(history: &ClusterHistory) -> Vec<&NodeUpdate> {
     history.nodes.iter().filter(is_worker).collect()
 }
 
+/// Returns before that node's drain begins.
+async fn first_chosen_worker(cluster: &TestCluster) -> String {
+    loop {
+        for write in cluster.sim.audit().records() {
+            if let Some(rest) = write.path.strip_prefix("/api/v1/nodes/")
+                && rest.starts_with("worker")
+                && write.body.to_string().contains("desiredConfig")
+                && !rest.contains("dryRun")
+            {
+                return rest.split('?').take(1).collect();
+            }
+        }
+        cluster.appended(cluster.journal.appends() + 1).await;
+    }
+}
+
 /// Returns once a drain of a worker is on record.
 async fn first_worker_drains(cluster: &TestCluster) {
     let has_begun = |cluster: &TestCluster| {
@@ -97,12 +113,10 @@ fn every_node_operator_and_request_is_on_record() {
         }]);
         // For longer than one attempt of the wait lasts.
         let block = async {
-            let sim = &cluster.sim;
-            let is_draining = || sim.disruptions().iter().any(|it| it.pool == "worker");
-            crate::allowed::until(sim, is_draining).await;
+            let node = first_chosen_worker(&cluster).await;
             cluster.sim.disturb(WorldFault::DrainBlocked {
                 when: When::default(),
-                node: cluster.sim.disruptions().pop().unwrap().node,
+                node,
                 minutes: Some(300.0),
             });
         };

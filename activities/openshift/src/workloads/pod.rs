@@ -6,7 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Query;
 use windlass_cluster::views::{
-    Condition, ContainerProbes, ContainerRuns, Status, View as _, WorkloadPod, timestamp,
+    Condition, ContainerProbes, ContainerRunFacts, ContainerRuns, Status, View as _, WorkloadPod,
+    timestamp,
 };
 use windlass_common::card::minutes;
 use windlass_engine::Timestamp;
@@ -206,8 +207,12 @@ fn crash(container: &ContainerRuns, now: Timestamp) -> Option<&str> {
     (is_in_loop && container.restart_count >= 2).then_some(CRASH_LOOP)
 }
 
+/// `None` if a reboot of the node has ended that run. upstream: reboot-restarts-containers
 fn last_run(container: &ContainerRuns) -> Option<Duration> {
-    let ended = container.last_state.terminated.as_ref()?;
+    let is_by_reboot =
+        |it: &&ContainerRunFacts| it.exit_code == Some(255) && it.reason == "Unknown";
+    let ended = container.last_state.terminated.as_ref();
+    let ended = ended.filter(|it| !is_by_reboot(it))?;
     Some(Timestamp::from(ended.finished_at?).since(ended.started_at?.into()))
 }
 

@@ -271,6 +271,11 @@ fn these_workloads_stop_no_run() {
     check("a start within its probe", LATER, &pods, [Nothing; 2]);
     let pods = [restarted("shop/cart", 0, 30), ready("shop/cart", OLD)];
     check("crashes that are over", LATER, &pods, [Nothing; 2]);
+    let mut pods = [restarted("shop/cart", 0, LATER), ready("shop/cart", OLD)];
+    let ended = &mut pods[0]["status"]["containerStatuses"][0]["lastState"]["terminated"];
+    ended["exitCode"] = json!(255);
+    ended["reason"] = json!("Unknown");
+    check("two reboots in a row", LATER, &pods, [Nothing; 2]);
     let unplaced = with(
         unready("shop/cart", 0),
         &json!({"spec": {"nodeName": null}}),

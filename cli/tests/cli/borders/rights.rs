@@ -1,6 +1,8 @@
 //! A login that has the usual roles and no more.
 
 use serde_json::json;
+use windlass_tests::command::Running;
+use windlass_tests::served::try_seldom;
 
 use crate::borders::{TestCluster, expect};
 
@@ -42,7 +44,7 @@ fn update_needs_no_secrets_and_canary_needs_its_role_up_front() {
 }
 
 #[test]
-fn check_and_resume_name_a_right_that_the_rounds_of_an_open_run_lack() {
+fn check_resume_and_serve_name_a_right_that_the_rounds_of_an_open_run_lack() {
     let cluster = TestCluster::new();
     let start = "start cluster-update --to latest";
     let refused = cluster.run(start);
@@ -58,4 +60,20 @@ fn check_and_resume_name_a_right_that_the_rounds_of_an_open_run_lack() {
     cluster.sim.faults().add(faults);
     expect(&cluster.run("check"), 0, warning);
     expect(&cluster.run("resume"), 3, warning);
+
+    let log = cluster.cli.path("serve.log");
+    let kubeconfig = cluster.server.kubeconfig().display().to_string();
+    let serve = [
+        "--kubeconfig",
+        &kubeconfig,
+        "serve",
+        "--listen",
+        "127.0.0.1:0",
+    ];
+    let mut serve = cluster.cli.command(&serve);
+    let _server = Running::serving(serve.stderr(std::fs::File::create(&log).unwrap()));
+    try_seldom("the server's warning", || {
+        let said = std::fs::read_to_string(&log).unwrap();
+        said.contains(warning).then_some(()).ok_or(said)
+    });
 }

@@ -41,6 +41,9 @@ impl Supervisor {
                             tracing::debug!("an overtaken run is not held yet: {refusal}");
                         }
                     }
+                    for run in &open {
+                        runner.warn_of_missing_rights(run, &claim.cluster).await;
+                    }
                     UnitNews::Claimed(Ok(HeldUnit::Cluster(claim)))
                 }
                 Ok(Ok(Claimed::Taken(holder))) => UnitNews::Taken(holder),
